@@ -5,9 +5,11 @@
 //!
 //! May import: `shell`, `base`.
 
+pub(crate) mod alerts;
 pub(crate) mod devnet;
 pub(crate) mod first_boot;
 pub(crate) mod migrate;
+mod prober;
 pub(crate) mod setup;
 pub(crate) mod update;
 pub(crate) mod watch;

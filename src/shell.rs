@@ -11,6 +11,7 @@ pub mod host;
 pub mod http;
 pub mod memory;
 pub mod net;
+pub(crate) mod outbound;
 pub mod telemetry;
 
 // The paths of release 0.1.0, for programs that were written against it. Our own code uses the

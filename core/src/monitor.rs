@@ -3,6 +3,7 @@
 //!
 //! May import: `types`, `rules`, `contract`, `p2p`, `blocks`, `membership`.
 
+pub mod alert_limits;
 pub mod health;
 pub mod holder;
 pub(crate) mod member_tests;

@@ -1,16 +1,15 @@
 //! What `hypernode watch` remembers on a simulated host, and when it sends. `world/watch.rs` runs
 //! it.
 //!
-//! It follows `src/services/watch/uplink.rs`: while its node reaches hardly anybody, it calls a
+//! It follows `src/services/alerts/uplink.rs`: while its node reaches hardly anybody, it calls a
 //! member away only after its own line has worked for a while. Otherwise the message would leave in
 //! the moment in which a dead line comes back.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hypernode_core::monitor::alert_limits::RETRY_MS;
 use hypernode_core::types::watch::Occasion;
 
-/// After a failed message the client waits. The wait doubles within these bounds.
-const RETRY_BACKOFF_RANGE_MS: (u64, u64) = (60_000, 3_600_000);
 /// How long an isolated node's internet connection must have worked before the client reports
 /// anybody as away.
 const ONLINE_BEFORE_ALERT_MS: u64 = 45_000;
@@ -78,7 +77,7 @@ impl WatchClient {
         if has_line {
             self.retries.retain(|(host, _), _| *host != to);
         } else {
-            let wait = (2 * wait).clamp(RETRY_BACKOFF_RANGE_MS.0, RETRY_BACKOFF_RANGE_MS.1);
+            let wait = (2 * wait).clamp(RETRY_MS.0, RETRY_MS.1);
             self.retries.insert((to, occasion), (now + wait, wait));
         }
         has_line

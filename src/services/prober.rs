@@ -1,5 +1,7 @@
-//! Makes one probe of a monitor's target. Read `addresses` first: every address that a probe
-//! contacts on somebody's behalf has passed it.
+//! Makes one probe of a monitor's target. Every address that it contacts on somebody's behalf has
+//! passed `src/shell/outbound/guard.rs`.
+//!
+//! May import: no other service.
 
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpStream};
@@ -7,15 +9,18 @@ use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use hypernode_monitors::definition::Check;
-use hypernode_monitors::probe::{Obstacle, Outcome, Probe, Problem};
+use hypernode_monitors::probe::{Obstacle, Outcome, Probe, Problem, Scope};
 use rustix::io::Errno;
 use smol::future::{self, FutureExt};
 use smol::{Async, Timer};
 
-mod addresses;
+use crate::shell::outbound::guard::{self, Allowed, HostError};
+use crate::shell::outbound::{instant, until};
+
 mod curl;
 mod dns;
 mod icmp;
+pub(super) mod queue;
 mod web;
 
 /// How long one address of a target is tried alone before the next joins it, as in RFC 8305.
@@ -29,15 +34,18 @@ pub(super) async fn run(probe: &Probe) -> Outcome {
     try_probe(probe).await.unwrap_or_else(|outcome| outcome)
 }
 
-/// The present moment on the monotonic clock.
-#[allow(clippy::disallowed_methods, reason = "probes are timed")]
-pub(super) fn instant() -> Instant {
-    Instant::now()
+/// The address that is the first to accept a connection.
+pub(super) async fn first_reachable(all: &[SocketAddr], deadline: Instant) -> Option<SocketAddr> {
+    first_success(all, deadline, |it| async move { connect(it).await.map(|_| it) }).await.ok()
 }
 
 async fn try_probe(probe: &Probe) -> StepResult<Outcome> {
     let deadline = instant() + Duration::from_millis(probe.timeout_ms);
-    let scope = &probe.scope;
+    let scope = match &probe.scope {
+        Scope::Any => Allowed::All,
+        Scope::Public => Allowed::Public,
+        Scope::Foreign { own_ips } => Allowed::OutsideHome(own_ips),
+    };
     let time = match &probe.check {
         Check::Http { url, keyword, statuses, insecure, .. } => {
             let (keyword, insecure) = (keyword.as_deref().unwrap_or_default(), *insecure);
@@ -45,11 +53,11 @@ async fn try_probe(probe: &Probe) -> StepResult<Outcome> {
             return check.run(url, &probe.headers).await;
         }
         Check::Tcp { host, port } => {
-            let found = addresses::resolve(host, *port, scope, deadline).await?;
+            let found = resolve(host, *port, scope, deadline).await?;
             first_success(&found, deadline, connect).await?
         }
         Check::Ping { host } => {
-            let found = addresses::resolve(host, 0, scope, deadline).await?;
+            let found = resolve(host, 0, scope, deadline).await?;
             first_success(&found, deadline, |address| icmp::ping(address, deadline)).await?
         }
         Check::Dns { name, record, server, expect } => {
@@ -59,6 +67,28 @@ async fn try_probe(probe: &Probe) -> StepResult<Outcome> {
         Check::Job { .. } => return Err(Outcome::Unable(Obstacle::System)),
     };
     Ok(Outcome::Up { time_ms: milliseconds(time), certificate_ends: None })
+}
+
+/// The addresses of `host` that may and can be contacted; at least one.
+async fn resolve(
+    host: &str,
+    port: u16,
+    scope: Allowed<'_>,
+    deadline: Instant,
+) -> StepResult<Vec<SocketAddr>> {
+    let mut found = guard::resolve(host, port, scope, deadline).await.map_err(host_outcome)?;
+    let lack = if found[0].is_ipv6() { Obstacle::NoIpv6 } else { Obstacle::NoIpv4 };
+    found.retain(|address| guard::has_route(*address));
+    if found.is_empty() { Err(Outcome::Unable(lack)) } else { Ok(found) }
+}
+
+fn host_outcome(error: HostError) -> Outcome {
+    match error {
+        HostError::UnknownName => Outcome::Down(Problem::UnknownName),
+        HostError::Private => Outcome::Down(Problem::PrivateAddress),
+        HostError::InOwnHome => Outcome::Unable(Obstacle::InOwnHome),
+        HostError::UnknownHome => Outcome::Unable(Obstacle::System),
+    }
 }
 
 /// Opens a TCP connection, and returns how long that took.
@@ -97,16 +127,6 @@ async fn first_success<T, F: Future<Output = StepResult<T>>>(
     });
     until(deadline, race).await;
     success.ok_or(failure.unwrap_or(Outcome::Down(Problem::Timeout)))
-}
-
-/// Waits for `work`. Returns `None` if the deadline comes first.
-pub(super) async fn until<T>(deadline: Instant, work: impl Future<Output = T>) -> Option<T> {
-    let expiry = async {
-        Timer::at(deadline).await;
-        None
-    };
-    // The timer is asked first, so that a target that never stops sending cannot outlast it.
-    expiry.or(async { Some(work.await) }).await
 }
 
 /// The time after which an unanswered datagram is sent again. It allows at least four tries.

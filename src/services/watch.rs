@@ -1,24 +1,31 @@
 //! Reports what an owner should know, as it happens: members that are away, problems of this node,
 //! open decisions.
 //!
-//! With `--on-change` it starts a program for each message, which sends it to the owner. Then it
-//! also does what other members ask of this node: it sends messages to their owners when they are
-//! away (`core/src/monitor/watchers.rs`). And it probes the targets of monitors and sends their
-//! alerts (`monitor_worker`).
+//! With `--send` or `--on-change` it sends each message to the owner. Then it also does what other
+//! members ask of this node: it writes to their owners when they are away
+//! (`core/src/monitor/watchers.rs`). And it probes the targets of monitors and sends their alerts
+//! (`monitor_worker`).
 //!
 //! It polls the node every few seconds for the present situation, and compares that with what it
 //! has reported. So everything is reported once, also when the node restarts, and with `--remember`
 //! when this command restarts. A list of events in the node would be simpler. But a client that
 //! starts late would miss some of them, or report them twice.
 //!
-//! May import: `update`.
+//! May import: `alerts`, `prober`, `update`.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hypernode_core::types::clock::Timestamp;
-use smol::channel::{self, Receiver, Sender};
+use hypernode_core::types::contact::Contact;
+use hypernode_core::types::watch::Occasion;
+use hypernode_monitors::probe::{Alert, Delivery};
+use smol::future;
 
+use super::alerts::message::{Envelope, Event, Message, Source};
+use super::alerts::queue::{AlertQueue, Attempt};
+use super::alerts::sender::Sender;
+use super::alerts::uplink::Uplink;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::{self, ApiClient};
@@ -26,20 +33,16 @@ use crate::base::input::config::Layers;
 use crate::base::text::output::print_stderr;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{NoticeDocument, SentNotice, WatchDocument, WatchOrder};
-use condition::{Event, IsolationLevel, PollFindings};
+use crate::shell::outbound::{instant, until};
+use condition::{IsolationLevel, PollFindings};
 use memory::Memory;
 use monitor_changes::DownMonitors;
-use notifier::{Message, Notifier};
+use monitor_worker::WorkerChannels;
 
 pub(crate) mod condition;
 mod memory;
 mod monitor_changes;
 mod monitor_worker;
-pub(crate) mod notifier;
-mod outbox;
-mod probe_queue;
-mod prober;
-mod uplink;
 
 /// The time between two polls of the node.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -54,7 +57,9 @@ const FALLBACK_SILENT_POLLS: u32 = 12;
 pub(crate) struct WatchService {
     api: ApiClient,
     config: Option<PathBuf>,
-    notifier: Option<Notifier>,
+    /// `None` if messages are only printed.
+    queue: Option<AlertQueue>,
+    uplink: Uplink,
     alert_state: Memory,
     /// Messages to the owners of other members that were sent, and not yet reported to the node.
     unreported_sent_notices: Vec<SentNotice>,
@@ -67,52 +72,47 @@ pub(crate) struct WatchService {
     poll_count: u32,
     /// Whether the node has started this service, because its owner runs none.
     is_fallback: bool,
-    /// `None` if the worker for monitors runs, whose alerts say the same.
-    down_monitors: Option<DownMonitors>,
-    /// Alerts that the worker for monitors wants printed.
-    alerts_to_print: (Sender<Message>, Receiver<Message>),
+    worker: Option<WorkerChannels>,
+}
+
+/// What can happen between two polls.
+enum Wakeup {
+    MonitorAlert(Alert),
+    AttemptEnded(Attempt),
 }
 
 impl WatchService {
-    /// Loads the saved state, if there is a `state_file`. Without a `notifier` nothing is sent.
+    /// Loads the saved state, if there is a `state_file`. Without a `sender` nothing is sent.
     pub(crate) fn new(
         api: ApiClient,
         config: Option<PathBuf>,
-        notifier: Option<Notifier>,
+        sender: Option<Sender>,
         state_file: Option<&Path>,
+        is_fallback: bool,
     ) -> Result<WatchService, Failure> {
         Ok(WatchService {
             api,
             config,
-            notifier,
+            queue: sender.map(AlertQueue::new),
+            uplink: Uplink::default(),
             alert_state: Memory::read(state_file)?,
             unreported_sent_notices: Vec::new(),
             is_node_down: false,
             isolation: IsolationLevel::None,
             isolated_polls: 0,
             poll_count: 0,
-            is_fallback: false,
-            down_monitors: Some(DownMonitors::default()),
-            alerts_to_print: channel::bounded(monitor_worker::ALERTS_MAX),
+            is_fallback,
+            worker: None,
         })
-    }
-
-    /// The service that a node starts for its monitors if no other runs.
-    pub(crate) fn fallback(
-        api: ApiClient,
-        config: Option<PathBuf>,
-    ) -> Result<WatchService, Failure> {
-        let service = WatchService::new(api, config, Some(Notifier::built_in()), None)?;
-        Ok(WatchService { is_fallback: true, ..service })
     }
 
     /// Starts to probe for the node, if it is on this machine and we can send its alerts. `api` is
     /// a second client of that node.
     pub(crate) fn start_probing(&mut self, api: ApiClient) -> Result<(), Failure> {
-        let (Some(notifier), Ok(())) = (&self.notifier, api.require_local()) else { return Ok(()) };
-        self.down_monitors = None;
-        let to_print = self.alerts_to_print.0.clone();
-        monitor_worker::start(api, notifier.duplicate(), self.is_fallback, to_print)
+        if self.queue.is_some() && api.require_local().is_ok() {
+            self.worker = Some(monitor_worker::start(api, self.is_fallback)?);
+        }
+        Ok(())
     }
 
     /// Takes the owner's contact from the configuration, in case the node is down from the start.
@@ -129,27 +129,80 @@ impl WatchService {
         mut self,
         mut print: impl FnMut(&Message) -> Result<(), Failure>,
     ) -> CommandResult {
+        let (mut down_monitors, mut last_alert) = (DownMonitors::default(), String::new());
         loop {
             self.poll(&mut print)?;
-            if let Some(monitors) = self.down_monitors.as_mut().filter(|_| !self.is_node_down) {
-                monitors.poll(&self.api, now()).iter().try_for_each(&mut print)?;
+            // The alerts of a worker would say the same.
+            if self.worker.is_none() && !self.is_node_down {
+                down_monitors.poll(&self.api, now()).iter().try_for_each(&mut print)?;
             }
-            let next_poll = prober::instant() + POLL_INTERVAL;
-            let next_alert = || prober::until(next_poll, self.alerts_to_print.1.recv());
-            while let Some(Ok(message)) = smol::future::block_on(next_alert()) {
-                print(&message)?;
+            let next_poll = instant() + POLL_INTERVAL;
+            while let Some(wakeup) = smol::block_on(until(next_poll, self.next_wakeup())) {
+                let Some(queue) = &mut self.queue else { break };
+                match wakeup {
+                    Wakeup::MonitorAlert(alert) => {
+                        let envelope = Envelope::from_alert(alert);
+                        if !queue.offer(now(), envelope.clone()) {
+                            self.report_delivery(envelope.source, Delivery::Failed);
+                        }
+                        // The node repeats an alert until it is sent.
+                        if envelope.recipient.is_none() && envelope.message.text != last_alert {
+                            print(&envelope.message)?;
+                            last_alert = envelope.message.text;
+                        }
+                    }
+                    Wakeup::AttemptEnded(attempt) => {
+                        let (sources, delivery) = queue.finish(now(), attempt);
+                        sources.into_iter().for_each(|it| self.report_delivery(it, delivery));
+                    }
+                }
             }
+        }
+    }
+
+    async fn next_wakeup(&self) -> Wakeup {
+        let Some(queue) = &self.queue else { return future::pending().await };
+        let alert = async {
+            let Some(worker) = &self.worker else { return future::pending().await };
+            Wakeup::MonitorAlert(worker.alerts.recv().await.expect("the worker never ends"))
+        };
+        future::or(async { Wakeup::AttemptEnded(queue.next_attempt().await) }, alert).await
+    }
+
+    /// Tells the source of a message what has become of it.
+    fn report_delivery(&mut self, source: Source, delivery: Delivery) {
+        match source {
+            Source::Outbox => {
+                self.alert_state.outbox.finish(now(), delivery);
+                self.alert_state.write();
+            }
+            Source::Monitors(ticket) => {
+                // If the channel is full, the node offers the alert again.
+                let _ = self.worker.as_ref().map(|it| it.deliveries.try_send((ticket, delivery)));
+            }
+            // The node must know at once, or another member would write as well.
+            Source::Notice(public_key, event) if delivery == Delivery::Sent => {
+                self.unreported_sent_notices.push(SentNotice { public_key, event });
+                let sent = self.unreported_sent_notices.clone();
+                let order = WatchOrder { can_tell: true, sent, ..WatchOrder::default() };
+                if send_watch_request(&self.api, &order).is_ok() {
+                    self.unreported_sent_notices.clear();
+                }
+            }
+            Source::Notice(..) => {}
         }
     }
 
     /// Polls the node once, passes new messages to `print`, and sends those that are due.
     fn poll(&mut self, print: impl FnMut(&Message) -> Result<(), Failure>) -> Result<(), Failure> {
         let now = now();
-        let (contact, last_error) =
-            (self.alert_state.contact.as_ref(), self.alert_state.outbox.last_send_error());
+        let Memory { contact, outbox, .. } = &self.alert_state;
         let order = WatchOrder {
-            can_tell: self.notifier.is_some(),
-            sending: self.notifier.as_mut().map(|program| program.report(now, contact, last_error)),
+            can_tell: self.queue.is_some(),
+            sending: self
+                .queue
+                .as_mut()
+                .map(|it| it.report(now, contact.as_ref(), outbox.is_empty())),
             sent: std::mem::take(&mut self.unreported_sent_notices),
             ..WatchOrder::default()
         };
@@ -181,9 +234,13 @@ impl WatchService {
         // counts too.
         let isolation =
             facts.isolation.max(std::mem::replace(&mut self.isolation, facts.isolation));
+        if let Some(queue) = self.queue.as_mut().filter(|_| !facts.home_ips.is_empty()) {
+            queue.sender.home_ips = facts.home_ips;
+        }
         if let Some(watch) = &watch {
             if self.alert_state.contact != watch.contact {
-                self.alert_state.outbox.reset_backoff();
+                self.alert_state.outbox.has_no_contact = false;
+                self.queue.iter_mut().for_each(|queue| queue.forget_failures(&None));
             }
             (self.alert_state.contact, self.alert_state.muted_until) =
                 (watch.contact.clone(), watch.muted_until);
@@ -191,15 +248,30 @@ impl WatchService {
             self.notify_other_owners(now, &watch.notices, isolation);
         }
         let doubted = self.events_to_hold_back(now, isolation, watch.as_ref());
-        let Memory { outbox, contact, muted_until, .. } = &mut self.alert_state;
-        let is_muted = muted_until.is_some_and(|until| Timestamp::from_secs(now) < until);
-        // Without a program, a message counts as delivered once it is printed.
-        let send = |message: &_| {
-            self.notifier.as_ref().map_or(Ok(()), |it| it.send(message, contact.as_ref(), true))
-        };
-        outbox.send(now, is_muted, doubted, send);
+        if self.reports_own_conditions() {
+            self.notify_own_owner(now, doubted);
+        }
         self.alert_state.write();
         Ok(())
+    }
+
+    fn notify_own_owner(&mut self, now: u64, doubted: &[Event]) {
+        let Memory { outbox, contact, muted_until, .. } = &mut self.alert_state;
+        let is_muted = muted_until.is_some_and(|until| Timestamp::from_secs(now) < until);
+        outbox.offer_next(now, is_muted, doubted, |message| {
+            let envelope = Envelope::new(message, contact.clone());
+            self.queue.as_mut().is_none_or(|queue| queue.offer(now, envelope))
+        });
+        // Without a sender, a message counts as delivered once it is printed.
+        if self.queue.is_none() {
+            outbox.finish(now, Delivery::Sent);
+        }
+    }
+
+    /// Whether a contact's server has been reachable for long enough. `None` if we cannot find out.
+    fn has_steady_uplink(&mut self, now: u64, to: &Contact, is_own: bool) -> Option<bool> {
+        let sender = &self.queue.as_ref()?.sender;
+        sender.can_check.then(|| self.uplink.is_steady(now, to, || sender.can_reach(to, is_own)))
     }
 
     /// A fallback does so only for an owner who has set a contact.
@@ -216,10 +288,10 @@ impl WatchService {
             IsolationLevel::None => 0,
             _ => self.isolated_polls.saturating_add(1),
         };
-        if let (1..=EARLY_UPLINK_PROBE_POLLS, Some(program), Some(contact)) =
-            (self.isolated_polls, &mut self.notifier, &self.alert_state.contact)
+        if let (1..=EARLY_UPLINK_PROBE_POLLS, Some(contact)) =
+            (self.isolated_polls, self.alert_state.contact.clone())
         {
-            program.has_steady_uplink(now, contact, true);
+            self.has_steady_uplink(now, &contact, true);
         }
     }
 
@@ -238,17 +310,16 @@ impl WatchService {
             false => &[Event::MemberAway, Event::CutOff],
         };
         let is_doubtful = isolation != IsolationLevel::None || watch.is_none();
-        let (Some(program), Some(contact)) = (&mut self.notifier, &self.alert_state.contact) else {
+        let Some(contact) = self.alert_state.contact.clone() else {
             return &[];
         };
         let must_wait = is_doubtful
             && self.alert_state.outbox.has_condition(kinds)
-            && program.has_steady_uplink(now, contact, true) == Some(false);
+            && self.has_steady_uplink(now, &contact, true) == Some(false);
         if must_wait { kinds } else { &[] }
     }
 
-    /// Writes to the owners of other members, and reports each message at once: or another member
-    /// would write as well.
+    /// Queues the messages that the node asks for. It asks again and again until they are sent.
     fn notify_other_owners(
         &mut self,
         now: u64,
@@ -256,32 +327,19 @@ impl WatchService {
         isolation: IsolationLevel,
     ) {
         for notice in notices {
-            let Some(program) = &mut self.notifier else { return };
-            match program.send_notice(now, notice, isolation) {
-                None => {}
-                Some(Ok(())) => {
-                    let (public_key, event) = (notice.public_key, notice.event);
-                    print_stderr(format_args!(
-                        "told the owner of {}: {}",
-                        notice.member,
-                        event.name()
-                    ));
-                    self.unreported_sent_notices.push(SentNotice { public_key, event });
-                    let order = WatchOrder {
-                        can_tell: true,
-                        sent: self.unreported_sent_notices.clone(),
-                        ..WatchOrder::default()
-                    };
-                    if send_watch_request(&self.api, &order).is_ok() {
-                        self.unreported_sent_notices.clear();
-                    }
-                }
-                Some(Err(why)) => {
-                    print_stderr(format_args!(
-                        "the owner of {} was not told: {why}",
-                        notice.member
-                    ));
-                }
+            let is_isolated = isolation != IsolationLevel::None && notice.event == Occasion::Away;
+            let envelope = Envelope::from_notice(notice, is_isolated);
+            if !self.queue.as_ref().is_some_and(|queue| queue.accepts(now, &envelope)) {
+                continue;
+            }
+            // A program that cannot check the line might only put the message into a queue of its
+            // own, from which it would leave late.
+            let may_send = !is_isolated
+                || self
+                    .has_steady_uplink(now, &notice.contact, notice.own)
+                    .unwrap_or(isolation != IsolationLevel::CutOff);
+            if let Some(queue) = self.queue.as_mut().filter(|_| may_send) {
+                queue.offer(now, envelope);
             }
         }
     }

@@ -2,7 +2,7 @@
 //! (`docs/protocol/13-storage.md`). The core selects and checks the content. This module encodes
 //! and stores it.
 //!
-//! May import: `host`, `disk`.
+//! May import: `host`, `disk`, `outbound`.
 
 mod compression;
 pub(crate) mod disks;

@@ -13,9 +13,9 @@ import time
 from pathlib import Path
 
 import pytest
-from lib import messages
+from lib import messages, ntfy
 from lib.boards import HTTP_PORT, Board
-from lib.commands import children, released_program, run
+from lib.commands import released_program, run
 from lib.services import DROPS, LATE, REFUSES, Incident, Service, Services, call, monitors, statements
 from lib.village import SECOND_WATCHER_SECONDS, SETTLE_SECONDS, Village, side_by_side
 from lib.waiting import wait, wait_until
@@ -340,8 +340,7 @@ def test_node_alone_probes_and_alerts(network):
     anna.stop()
     anna.start(with_watch=False)
     wait("the node to take monitors", 30, lambda: call(anna, "/v1/monitors"))
-    commands = [Path(f"/proc/{it}/cmdline").read_text() for it in children(anna.node.pid)]
-    assert not [it for it in commands if "watch" in it], "without monitors, the node needs no prober"
+    wait("the sender for its contact", 30, lambda: anna.ask("status")["alerts"]["is_sending"])
     incident = services.fail(services.add(anna, "cloud"), REFUSES)
     [message] = wait("the alarm", incident.limit_seconds, lambda: services.told(incident, "down"))
     assert "Seen only from anna." in message.text
@@ -351,11 +350,30 @@ def test_node_alone_probes_and_alerts(network):
     print(*figures, sep="\n")
     assert not faults
 
+    del network.name_server.names[ntfy.NAME]
+    services.fail(incident.service, REFUSES)
+    wait("the failure to show", 90, lambda: "cannot send a message" in anna.run("status").stdout)
+    network.name_server.names[ntfy.NAME] = [ntfy.IP]
+    wait("the retry", 90, lambda: anna.ask("status")["alerts"]["error"] is None)
+
     network.add_home("ben").join(anna.invite("--address", anna.public_address))
     wait("the alert about ben's request", 120, lambda: any("ben" in it.text for it in network.ntfy.messages))
 
     anna.node.kill()
     wait("the node's own `watch` to end with it", 30, lambda: not run("ip", "netns", "pids", anna.name))
+
+
+def test_other_members_contact_cannot_lead_to_our_router(network):
+    anna, ben = network.add_home("anna"), network.add_home("ben")
+    anna.forward_port()
+    anna.found()
+    ben.join(anna.invite("--address", anna.public_address))
+    anna.admit(ben)
+    wait("watchers", 180, lambda: all(it.ask("status")["alerts"]["watchers"] for it in (anna, ben)))
+    # Ben's port is closed, so only Anna can have told him his address.
+    network.name_server.names[ntfy.NAME] = [ben.router.ip]
+    call(anna, "/v1/watch", {"test": True})
+    wait("the refusal", 60, lambda: "leads into this home" in (ben.ask("status")["alerts"]["error"] or ""))
 
 
 def test_member_on_the_release_is_not_disturbed(network):

@@ -19,6 +19,7 @@ from lib.targets import (
     LOSSY,
     PRIVATE,
     SILENT,
+    SILENT_IPV6,
     UNREACHABLE,
     Blackbox,
     ScriptedNode,
@@ -196,14 +197,17 @@ def test_other_members_board_touches_no_private_address(network):
     wait("the board to reach the same address for its own owner", 30, packets)
 
 
-def test_probes_for_others_reveal_nothing_of_the_home(network):
+def test_probes_and_alerts_for_others_reveal_nothing_of_the_home(network):
     Targets(network)
     machine, node = start_worker(network)
     machine.sh("ip route add 15.0.8.0/24 dev eth0")
-    packets = count_packets(machine, "15.0.8.8, 15.0.9.9, 12.1.0.2", "2a01:1:0:7::7")
+    packets = count_packets(machine, f"15.0.8.8, 15.0.9.9, 12.1.0.2, {PRIVATE}", "2a01:1:0:7::7")
     scope = {"foreign": {"own_ips": ["15.0.9.9"]}}
     at_home = [http_check(f"http://{it}/") for it in ["15.0.8.8", "15.0.9.9", "12.1.0.2", "[2a01:1:0:7::7]"]]
     assert node.probe(at_home, scope) == [{"unable": "in_own_home"}] * 4
+    for ip in "15.0.8.8", "12.1.0.2", "2a01:1:0:7::7", PRIVATE:
+        network.name_server.names["hook.example.org"] = [ip]
+        assert node.alert("https://hook.example.org/", is_own=False) == "failed"
     assert packets() == 0
 
     guesses = [dns_check("inside.example.org", expect=it) for it in (PRIVATE, "192.168.7.8")]
@@ -214,6 +218,21 @@ def test_probes_for_others_reveal_nothing_of_the_home(network):
     assert all("up" in it for it in node.probe([dns_check("other.example.org"), http_check(WWW)], scope))
     # One question for each family: curl does not look the name up again.
     assert network.name_server.asked.count("www.example.org") == 2
+
+
+def test_alert_reaches_a_private_server_whose_ipv6_is_dead(network):
+    Targets(network).names["nas.fritz.box"] = [PRIVATE, SILENT_IPV6]
+    _, node = start_worker(network)
+    assert node.alert("http://nas.fritz.box/anna") == "sent"
+
+
+def test_answer_without_a_length_needs_no_closing_message_of_tls(network):
+    """Only a curl with OpenSSL 3.2 or later, as in Debian 13, reports an error here."""
+    Targets(network)
+    _, node = start_worker(network)
+    whole, *cut = [f"https://www.example.org:{HTTPS_PORT}/{it}" for it in ["no-length", "cut", "cut-chunks"]]
+    assert ["up" in it for it in node.probe(list(map(http_check, [whole, *cut])))] == [True, False, False]
+    assert [node.alert(it) for it in (whole, *cut)] == ["sent"] * 3
 
 
 def test_secret_headers_stay_with_their_origin(network):
@@ -257,7 +276,7 @@ def test_stuck_alert_delays_nothing_and_its_delivery_waits_for_the_node(network)
     _, node = start_worker(network, "--on-change", program)
     alert = {"event": "monitor_down", "own": True, "at": 0, "text": "cloud is down."}
     stuck = alert | {"ticket": 1, "member": "anna", "subject": "stuck"}
-    node.work.put({"alerts": [stuck, alert | {"ticket": 2, "member": "ben", "subject": "quick"}]})
+    node.work.put({"alerts": [stuck, alert | {"ticket": 2, "member": "ben", "own": False, "subject": "quick"}]})
     assert "up" in node.probe([http_check(WWW)])[0]
     wait("the other owner's alert", 20, lambda: node.deliveries == {2: "sent"}, pause=0.1)
     node.is_down = True

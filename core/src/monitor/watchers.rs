@@ -44,6 +44,7 @@ use crate::types::watch::{
     WatchMessage,
 };
 
+use super::alert_limits::DAILY_ALERTS_PER_MEMBER_MAX;
 use super::presence::{AHEAD_MS, Identity, Presence, send, send_to_all};
 
 /// How much longer each watcher waits than the one before it.
@@ -65,8 +66,6 @@ const CLIENT_TIMEOUT_MS: u64 = 3 * 60_000;
 const WATCHER_REVIEW_INTERVAL_MS: u64 = 30_000;
 /// A test message is sent within this time or not at all: its owner is waiting for it.
 const TEST_ALERT_TIMEOUT_MS: u64 = 10 * 60_000;
-/// The most messages that this node sends about one member in a day.
-const DAILY_ALERTS_PER_MEMBER_MAX: u32 = 20;
 /// How many statements that an owner was notified we accept from one member in ten minutes. An
 /// honest watcher needs far fewer.
 const ALERT_REPORTS_PER_WINDOW_MAX: usize = 32;

@@ -8,7 +8,7 @@
 //! - It must not reach into the home of who sends: `https://192.168.1.1/reboot` would be the router
 //!   there. So only names that can be public are taken, and no IP addresses. A public name can
 //!   still lead to a private address: the sender looks at that again
-//!   (`src/services/watch/notifier.rs`).
+//!   (`src/shell/outbound/guard.rs`).
 //! - It must not be anything else than a contact for a shell, a mail program or `curl`. So only a
 //!   few characters are allowed.
 //!
@@ -22,9 +22,12 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
+use super::host_port::is_home_name;
+
 /// The longest contact, in characters.
 pub const CONTACT_MAX: usize = 200;
-/// Top-level domains that resolve only in a private network, or not at all.
+/// Top-level domains that make a peer's contact malformed. This is a rule of the protocol: if it
+/// grew with [`is_home_name`], we would ban peers of earlier releases.
 const PRIVATE_DOMAINS: [&str; 9] =
     ["local", "localhost", "localdomain", "lan", "home", "internal", "arpa", "intranet", "private"];
 
@@ -84,7 +87,7 @@ impl Contact {
             return Err(ContactError::Characters);
         }
         let (host, _) = split_port(authority)?;
-        match scheme == "https" || is_private_host(host) {
+        match scheme == "https" || is_private_host(host) || is_home_name(host) {
             true => Ok(Contact(text.to_owned())),
             false => Err(ContactError::Kind),
         }
@@ -92,7 +95,7 @@ impl Contact {
 
     /// Whether other members may send alerts to this contact.
     pub fn is_public(&self) -> bool {
-        Contact::parse(&self.0).is_ok()
+        Contact::parse(&self.0).is_ok() && !self.web_host().is_some_and(is_home_name)
     }
 
     /// The contact as a URL.
@@ -210,6 +213,7 @@ mod tests {
             ("http://192.168.1.20:8080/anna", "192.168.1.20"),
             ("https://[fd00::1]/anna", "fd00::1"),
             ("http://nas.local", "nas.local"),
+            ("http://nas.fritz.box", "nas.fritz.box"),
         ] {
             let contact = Contact::parse_own(text).unwrap();
             assert_eq!((contact.web_host(), contact.is_public()), (Some(host), false));

@@ -175,9 +175,23 @@ impl<'de> Deserialize<'de> for HostPort {
     }
 }
 
+/// Whether a name has a meaning only within a home. That includes reverse lookups.
+pub fn is_home_name(name: &str) -> bool {
+    let name = name.trim_end_matches('.');
+    let dotted = format!(".{}", name.to_ascii_lowercase());
+    let mut suffixes = include_str!("home_domains.txt").lines().chain([".arpa"]);
+    !name.contains('.') || suffixes.any(|suffix| dotted.ends_with(suffix))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn home_names_are_recognised_by_whole_labels() {
+        assert!(["nas.", "nas.lan.", "fritz.box", "tv.Fritz.box"].into_iter().all(is_home_name));
+        assert!(!["example.milan", "lan.example.org"].into_iter().any(is_home_name));
+    }
     use crate::types::codec;
 
     #[test]

@@ -14,20 +14,8 @@ use hyper::http::request::Parts;
 
 /// Endings of names that no stranger can point at a board: the reserved ones, and those that
 /// routers give. `.box` and `.arpa` as a whole are missing, since strangers own names there.
-const LOCAL_DOMAIN_SUFFIXES: [&str; 12] = [
-    ".local",
-    ".localhost",
-    ".localdomain",
-    ".home.arpa",
-    ".internal",
-    ".intranet",
-    ".private",
-    ".corp",
-    ".lan",
-    ".home",
-    ".fritz.box",
-    ".speedport.ip",
-];
+/// The file is a link to the core's, since programs should not have to build the core.
+const LOCAL_DOMAIN_SUFFIXES: &str = include_str!("home_domains.txt");
 /// Headers that proxies add, beside those that begin with `x-forwarded-`.
 const PROXY_HEADERS: [&str; 5] =
     ["forwarded", "via", "x-real-ip", "cf-connecting-ip", "true-client-ip"];
@@ -76,7 +64,7 @@ impl<'a> RequestSender<'a> {
         // Browsers always send `Host`; the health checks of some proxies do not.
         self.host().map(host_name).is_none_or(|name| {
             let is_home =
-                !name.contains('.') || LOCAL_DOMAIN_SUFFIXES.iter().any(|end| name.ends_with(end));
+                !name.contains('.') || LOCAL_DOMAIN_SUFFIXES.lines().any(|end| name.ends_with(end));
             name.parse::<IpAddr>().is_ok()
                 || is_dns_name(&name) && (is_home || names.contains(&name))
         })

@@ -7,6 +7,9 @@
 
 use std::collections::BTreeMap;
 
+use hypernode_core::monitor::alert_limits::{
+    DAILY_FOREIGN_ALERTS_MAX, MONITOR_RETRY_MS, SEND_MS_MAX,
+};
 use hypernode_core::types::clock::{DAY_MS, Timestamp};
 use hypernode_core::types::key::PublicKey;
 
@@ -22,13 +25,8 @@ const GATHER_MS_MIN: u64 = 1_500;
 const GATHER_MS_MAX: u64 = 5_000;
 /// How long we wait for each board before us. It may have just connected, and be catching up.
 const STAGGER_MS: u64 = 25_000;
-/// How long sending may take. The worker gives its program a minute.
-const SENDING_MS_MAX: u64 = 80_000;
-/// The pause after a failed alert. It doubles up to the second time.
-const RETRY_MS_MIN: u64 = 15_000;
-const RETRY_MS_MAX: u64 = 10 * 60_000;
-/// The most alerts in a day to another owner, whose contact may really be a stranger's.
-const DAILY_FOREIGN_ALERTS_MAX: u32 = 60;
+/// How long the worker may take to send an alert and to report that.
+const SENDING_MS_MAX: u64 = SEND_MS_MAX + 20_000;
 
 /// This board's alerts to one owner.
 #[derive(Default)]
@@ -130,10 +128,11 @@ impl Alerter {
         let sending = self.sending.take_if(|it| it.ticket == ticket)?;
         // If our line is dead, the news may be false, and must not slip out when the line returns.
         self.has_failed_cut_off = delivery != Delivery::Sent && homes.is_cut_off();
+        let (min_ms, max_ms) = MONITOR_RETRY_MS;
         self.retry_delay_ms = match delivery {
             Delivery::Sent => 0,
-            _ if self.has_failed_cut_off => RETRY_MS_MAX,
-            _ => (2 * self.retry_delay_ms).clamp(RETRY_MS_MIN, RETRY_MS_MAX),
+            _ if self.has_failed_cut_off => max_ms,
+            _ => (2 * self.retry_delay_ms).clamp(min_ms, max_ms),
         };
         (self.retry_at, self.news_since) = (now.plus(self.retry_delay_ms), None);
         Some(sending.told)

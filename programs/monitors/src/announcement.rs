@@ -1,5 +1,6 @@
 //! What an owner has yet to hear about a monitor, and the words for it.
 
+use hypernode_core::monitor::alert_limits::DAILY_ALARMS_MAX;
 use hypernode_core::types::clock::{DAY_MS, Timestamp, words};
 use time::OffsetDateTime;
 use time::macros::format_description;
@@ -12,8 +13,6 @@ use crate::tracker::{LastingState, Tracker};
 use crate::verdict::OpenIncident;
 use crate::wire::Alerted;
 
-/// The most incidents of one monitor that are announced in a day. Their ends are always announced.
-const DAILY_ALARMS_MAX: u8 = 10;
 /// How often an owner is reminded of a certificate that is about to end.
 const CERTIFICATE_REMINDER_MS: u64 = 6 * DAY_MS;
 /// Once a message has so many bytes, further monitors are only named. Discord takes 2,000.

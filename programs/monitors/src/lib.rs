@@ -39,5 +39,4 @@ pub use machine::{MonitorEffects, Monitors};
 pub use record::{IncidentReport, MonitorRecord};
 pub use saved::{SavedHistory, SavedState};
 pub use surroundings::{MemberNames, Surroundings};
-pub use target::is_home_name;
 pub use view::{HistoryDepth, MonitorsView};

@@ -5,27 +5,13 @@
 use std::net::{IpAddr, Ipv6Addr};
 
 use hypernode_core::types::endpoint::is_public;
+use hypernode_core::types::host_port::is_home_name;
 use hypernode_core::types::text::{is_active, is_invisible};
 use serde::{Deserialize, Serialize};
 use url::{Host, Url};
 
 use crate::definition::{URL_BYTES_MAX, is_host};
 
-/// The domains that only a home's own router or machines resolve.
-const HOME_DOMAINS: [&str; 12] = [
-    "local",
-    "localhost",
-    "localdomain",
-    "lan",
-    "home",
-    "arpa",
-    "internal",
-    "intranet",
-    "private",
-    "corp",
-    "fritz.box",
-    "speedport.ip",
-];
 const EXAMPLES: &str =
     "give a target such as https://example.org, 192.168.1.30:445, ping://nas or dns://example.org";
 
@@ -142,14 +128,6 @@ impl ParsedTarget {
 /// Whether a host in its normal form can only be in a home's own network.
 pub(crate) fn is_at_home(host: &str) -> bool {
     host.parse().map_or_else(|_| is_home_name(host), |ip| !is_public(ip))
-}
-
-/// Whether a name in lower case has a meaning only within a home.
-pub fn is_home_name(name: &str) -> bool {
-    let name = name.trim_end_matches('.');
-    let is_below =
-        |domain| name.strip_suffix(domain).is_some_and(|it| it.is_empty() || it.ends_with('.'));
-    !name.contains('.') || HOME_DOMAINS.into_iter().any(is_below)
 }
 
 /// Reads `HOST` or `HOST:PORT`. An IPv6 address needs brackets only before a port.

@@ -58,7 +58,8 @@ pub(crate) fn describe(status: &Status) -> Vec<AlertStatement> {
     }
     if let Some(error) = &alerts.error {
         let text = format!("this board cannot send a message: {error}");
-        describe.push((Severity::Warning, text, Some("see `journalctl -u hypernode-watch`")));
+        let advice = "see `journalctl -u hypernode-watch`, or without the package the node's log";
+        describe.push((Severity::Warning, text, Some(advice)));
     } else if alerts.reaches_contact {
         describe.push((
             Severity::Good,

@@ -16,7 +16,7 @@ use crate::base::input::config::Layers;
 use crate::base::input::parent;
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::{date, duration};
-use crate::services::watch::notifier::Notifier;
+use crate::services::alerts::sender::{self, Sender};
 use crate::services::watch::{POLL_INTERVAL, WatchService, now};
 use crate::shell::http::document::{WatchDocument, WatchOrder};
 
@@ -38,8 +38,12 @@ pub(crate) struct Watch {
     #[argh(option)]
     pub api: Option<PathBuf>,
 
-    /// program that sends each message. It finds the message in HN_EVENT, HN_MEMBER, HN_TIME,
-    /// HN_SUBJECT and HN_TEXT, and where it goes in HN_TO. With it, monitors are probed too
+    /// send each message to its contact, and probe monitors
+    #[argh(switch)]
+    pub send: bool,
+
+    /// like --send, but this program sends each message. It finds the message in HN_EVENT,
+    /// HN_MEMBER, HN_TIME, HN_SUBJECT and HN_TEXT, and where it goes in HN_TO
     #[argh(option)]
     pub on_change: Option<PathBuf>,
 
@@ -52,10 +56,14 @@ pub(crate) struct Watch {
     #[argh(option)]
     pub remember: Option<PathBuf>,
 
-    /// probe monitors and send alerts with a built-in program. A node that has monitors starts this
-    /// by itself if no `watch --on-change` runs
+    /// like --send, as a node with a contact or monitors starts it if nothing else sends for it
     #[argh(switch)]
     pub fallback: bool,
+
+    /// only send the message in HN_TEXT to HN_TO, as `tell` does; with --check-program, answer as
+    /// `tell --check`
+    #[argh(switch)]
+    pub tell: bool,
 
     /// have another member write to you now, to see whether it arrives
     #[argh(switch)]
@@ -71,14 +79,20 @@ pub(crate) struct Watch {
 }
 
 impl Watch {
-    /// Watches until it is stopped. With `--test` or `--mute` it does only that.
+    /// Watches until it is stopped. With `--tell`, `--test` or `--mute` it does only that.
     pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+        if self.tell {
+            let Err(error) = sender::tell(self.check_program) else { return Ok(Exit::Done) };
+            // The `watch` that has started us shows this line in `status`.
+            print_stderr(error.why);
+            return Ok(if error.needs_contact { Exit::Configuration } else { Exit::Failed });
+        }
         let api = self.client()?;
         if self.mute.is_some() && self.test {
             return Err(Failure::usage("--mute and --test exclude each other"));
         }
         if self.fallback {
-            return self.run_fallback(api);
+            self.become_fallback(&api)?;
         }
         if let Some(time) = self.mute {
             return mute(&api, time, self.json, out);
@@ -86,18 +100,22 @@ impl Watch {
         if self.test {
             return request_test_alert(&api, self.json, out);
         }
-        let program = self.on_change.as_ref().map(|path| Notifier::new(path, self.check_program));
-        let mut service = WatchService::new(
-            api,
-            self.config.clone(),
-            program.transpose()?,
-            self.remember.as_deref(),
-        )?;
+        let sender = match &self.on_change {
+            Some(path) => Some(Sender::with_program(path, self.check_program)?),
+            None => (self.send || self.fallback).then(Sender::built_in),
+        };
+        let (config, state_file) = (self.config.clone(), self.remember.as_deref());
+        let mut service = WatchService::new(api, config, sender, state_file, self.fallback)?;
         if self.api.is_none() {
             service.load_contact();
         }
         service.start_probing(self.client()?)?;
         service.run(|message| {
+            if self.fallback {
+                // Standard error is the node's log.
+                print_stderr(message.line());
+                return Ok(());
+            }
             out.line(if self.json { message.json() } else { message.line() })?;
             out.flush()
         })
@@ -105,22 +123,16 @@ impl Watch {
 
     /// Runs as a child of the node. The node takes the end of our standard input for our exit, so
     /// we must keep it open, and give each of our children another.
-    fn run_fallback(&self, api: ApiClient) -> CommandResult {
+    fn become_fallback(&self, api: &ApiClient) -> Result<(), Failure> {
         let has_program = self.on_change.is_some() || self.check_program;
-        if has_program || self.remember.is_some() || self.mute.is_some() || self.test || self.json {
-            return Err(Failure::usage("--fallback goes only with --config or --api"));
+        if has_program || self.mute.is_some() || self.test || self.json {
+            return Err(Failure::usage("--fallback goes only with --config, --api or --remember"));
         }
         api.require_local()?;
         if self.api.is_none() {
             parent::exit_with_parent(&Layers::read(self.config.as_deref())?)?;
         }
-        let mut service = WatchService::fallback(api, self.config.clone())?;
-        service.start_probing(self.client()?)?;
-        // Standard error is the node's log.
-        service.run(|message| {
-            print_stderr(message.line());
-            Ok(())
-        })
+        Ok(())
     }
 
     fn client(&self) -> Result<ApiClient, Failure> {
@@ -165,7 +177,7 @@ fn request_test_alert(api: &ApiClient, json: bool, out: &mut Output) -> CommandR
     if watchers.is_empty() {
         let message = "no connected member can send messages to your contact";
         return Err(Failure::new(Exit::Later, "no_watcher", message).action(
-            "a friend has to let his board send them: `sudo systemctl enable --now hypernode-watch`, or `hypernode watch --on-change PROGRAM`. \
+            "a friend has to let his board send them: `sudo systemctl enable --now hypernode-watch`, or `hypernode watch --send`. \
              After that it takes a minute",
         ));
     }

@@ -62,7 +62,7 @@ impl Run {
             Some((kv_store_command(&layers, *etcd_listen, config.log), etcd_listen.is_some()));
         let monitors = MonitorOptions {
             probes_for_others: *probes_for_others,
-            fallback_worker: fallback_worker(&layers),
+            fallback_worker: fallback_worker(&layers, &config.data_dir),
         };
         let (port, recorder) = (http.clone(), self.recorder()?);
         let registration = settings.registration.clone();
@@ -149,12 +149,15 @@ fn kv_store_command(layers: &Layers, at: Option<Endpoint>, log: LevelFilter) -> 
 
 /// The package has a service for probes, which cannot read the key. Only without that does the node
 /// start a worker of its own.
-fn fallback_worker(layers: &Layers) -> Option<Rc<dyn Fn() -> Command>> {
+fn fallback_worker(layers: &Layers, data_dir: &Path) -> Option<Rc<dyn Fn() -> Command>> {
     let file = layers.file.clone();
     if file.as_deref() == Some(Path::new(config::FILE)) && Path::new(WATCH_UNIT).exists() {
         return None;
     }
-    Some(Rc::new(move || child_command(&["watch", "--fallback"], file.as_deref())))
+    let memory = data_dir.join("watch.json").display().to_string();
+    Some(Rc::new(move || {
+        child_command(&["watch", "--fallback", "--remember", &memory], file.as_deref())
+    }))
 }
 
 /// Another command of this program, which ends when the node does.

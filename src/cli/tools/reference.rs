@@ -64,7 +64,7 @@ fn health_page() -> String {
     for ReasonKind { code, health, meaning, is_urgent, .. } in ReasonKind::all() {
         assert!(!meaning.is_empty(), "the row of {code} does not say when it is given");
         let reason = Reason::new(code, "");
-        let event = event_of(&reason).name();
+        let event = event_of(&reason);
         let alert = match (reason.raises_alert(false), reason.raises_alert(true)) {
             (false, _) => "none".to_owned(),
             (true, false) => format!("`{event}`, among friends"),

@@ -7,20 +7,15 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use hypernode_core::monitor::alert_limits::{DAILY_ALARMS_MAX, DAILY_MISSED_SLOT_ALERTS_MAX};
+use hypernode_monitors::probe::Delivery;
 use serde::{Deserialize, Serialize};
 
-use super::condition::Event;
-use super::notifier::{Backoff, Message, SendError};
-use crate::base::text::output::print_stderr;
+use super::message::{Event, Message};
 
 /// How many messages about the past wait at most. Those about the present are bounded by what can
 /// be wrong at once.
 const PAST_EVENTS_QUEUED_MAX: usize = 100;
-/// The daily limit on messages of one kind about one member. Other members can trigger some kinds
-/// at will.
-const DAILY_ALERTS_PER_KIND_MAX: u32 = 10;
-/// The daily limit on messages about missed slots. It is lower because misses come in series.
-const DAILY_MISSED_SLOT_ALERTS_MAX: u32 = 3;
 const DAY_SECONDS: u64 = 24 * 60 * 60;
 
 /// The messages that wait, the oldest first.
@@ -30,16 +25,12 @@ pub(crate) struct Outbox {
     waiting: VecDeque<Waiting>,
     /// For each kind of message: the start of its 24-hour window, and how many were sent in it.
     counts: BTreeMap<String, (u64, u32)>,
-    /// When to try again. It is not saved: whoever has repaired something starts the command again,
-    /// and it tries at once.
+    /// The message that is in the queue. It stays in `waiting` until it has arrived.
     #[serde(skip)]
-    retry: Backoff,
-    /// Why the last try has failed.
+    sending: Option<Message>,
+    /// Whether the sender has said that it needs a contact.
     #[serde(skip)]
-    error: Option<String>,
-    /// Whether the program has said that it needs a contact.
-    #[serde(skip)]
-    has_no_contact: bool,
+    pub has_no_contact: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -68,7 +59,8 @@ impl Outbox {
         if let Some(at) =
             self.waiting.iter().position(|it| it.condition.as_deref() == Some(condition))
         {
-            if self.waiting[at].is_held || message.is_none() {
+            let is_sending = self.sending.as_ref() == Some(&self.waiting[at].message);
+            if self.waiting[at].is_held && !is_sending || message.is_none() {
                 self.waiting.remove(at);
                 return;
             }
@@ -93,25 +85,18 @@ impl Outbox {
         self.waiting.iter().any(|it| it.condition.is_some() && events.contains(&it.message.event))
     }
 
-    /// Why the last attempt to send failed, if messages are still waiting.
-    pub(crate) fn last_send_error(&self) -> Option<&String> {
-        self.error.as_ref().filter(|_| !self.waiting.is_empty())
+    pub(crate) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
     }
 
-    /// Clears the backoff and the last error, so that the next message is tried at once.
-    pub(crate) fn reset_backoff(&mut self) {
-        (self.retry, self.error, self.has_no_contact) = (Backoff::default(), None, false);
-    }
-
-    /// Sends the oldest message that may go. Only one, because sending blocks: a node that is not
-    /// polled for three minutes assumes that we have stopped. Messages about conditions of the
-    /// `doubted` kinds are held back.
-    pub(crate) fn send(
+    /// Passes the oldest message that may go to `offer`, which says whether it is being sent.
+    /// Messages about conditions of the `doubted` kinds are held back.
+    pub(crate) fn offer_next(
         &mut self,
         now: u64,
         is_muted: bool,
         doubted: &[Event],
-        mut send: impl FnMut(&Message) -> Result<(), SendError>,
+        offer: impl FnOnce(Message) -> bool,
     ) {
         self.counts.retain(|_, (day, _)| now < *day + DAY_SECONDS);
         let (counts, is_muted) = (&self.counts, is_muted || self.has_no_contact);
@@ -125,40 +110,42 @@ impl Outbox {
         };
         self.waiting.iter_mut().for_each(|it| it.is_held |= is_held(it));
         self.waiting.retain(|it| !(it.is_held && it.message.event == Event::SlotMissed));
-        let next = self.waiting.iter().position(|it| !is_held(it));
-        let Some(at) = next.filter(|_| self.retry.is_due(now)) else { return };
-        let mut message = self.waiting[at].message.clone();
+        let Some(next) = self.waiting.iter().find(|it| !is_held(it)) else { return };
+        let mut message = next.message.clone();
         if left(&message) == 1 {
             message.text += " There were many messages like this one: the next one comes tomorrow at the earliest.";
         }
-        match send(&message) {
-            Ok(()) => {
+        if offer(message) {
+            self.sending = Some(next.message.clone());
+        }
+    }
+
+    /// Notes what has become of the message that was being sent.
+    pub(crate) fn finish(&mut self, now: u64, delivery: Delivery) {
+        let Some(message) = self.sending.take() else { return };
+        match delivery {
+            Delivery::Sent => {
                 self.counts.entry(rate_limit_key(&message)).or_insert((now, 0)).1 += 1;
-                self.waiting.remove(at);
-                self.reset_backoff();
+                if let Some(at) = self.waiting.iter().position(|it| it.message == message) {
+                    self.waiting.remove(at);
+                }
             }
-            Err(SendError::NoContact) => {
+            Delivery::NoContact => {
                 self.has_no_contact = true;
                 self.waiting.iter_mut().for_each(|it| it.is_held = true);
             }
-            Err(SendError::Failed(why)) => {
-                let (event, wait) = (message.event.name(), self.retry.record_failure(now));
-                print_stderr(format_args!(
-                    "the message {event} could not be sent: {why}; the next try is in {wait} s, or when this command starts again"
-                ));
-                self.error = Some(why);
-            }
+            Delivery::Failed => {}
         }
     }
 }
 
 fn rate_limit_key(message: &Message) -> String {
-    format!("{} {}", message.event.name(), message.member.as_deref().unwrap_or_default())
+    format!("{} {}", message.event, message.member.as_deref().unwrap_or_default())
 }
 
 fn daily_max(event: Event) -> u32 {
     match event {
-        Event::SlotMissed => DAILY_MISSED_SLOT_ALERTS_MAX,
+        Event::SlotMissed => DAILY_MISSED_SLOT_ALERTS_MAX.into(),
         // All-clear messages have no limit. Each follows an alert that was counted, and without it
         // the owner would think that the problem goes on.
         Event::MemberBack | Event::Over => u32::MAX,
@@ -173,7 +160,7 @@ fn daily_max(event: Event) -> u32 {
         | Event::MonitorDown
         | Event::MonitorUp
         | Event::Certificate
-        | Event::Test => DAILY_ALERTS_PER_KIND_MAX,
+        | Event::Test => DAILY_ALARMS_MAX.into(),
     }
 }
 
@@ -189,27 +176,23 @@ mod tests {
     fn sent(outbox: &mut Outbox, now: u64) -> Vec<u64> {
         let mut times = Vec::new();
         for _ in 0..5 {
-            outbox.send(now, false, &[], |message| {
+            outbox.offer_next(now, false, &[], |message| {
                 times.push(message.at);
-                Ok(())
+                true
             });
+            outbox.finish(now, Delivery::Sent);
         }
         times
     }
 
     #[test]
-    fn message_that_cannot_be_sent_is_kept_and_tried_ever_more_seldom() {
-        let (mut outbox, mut tries) = (Outbox::default(), Vec::new());
+    fn message_that_cannot_be_sent_is_kept() {
+        let mut outbox = Outbox::default();
         outbox.push_condition_start("line", message(Event::CutOff, 7));
-        for now in 0..1_000 {
-            outbox.send(now, false, &[], |_| {
-                tries.push(now);
-                Err(SendError::Failed("no line".to_owned()))
-            });
-        }
-        assert_eq!((tries, outbox.last_send_error().is_some()), (vec![0, 60, 180, 420, 900], true));
+        outbox.offer_next(7, false, &[], |_| true);
+        outbox.finish(7, Delivery::Failed);
         outbox.push_condition_end("line", Some(message(Event::Over, 8)));
-        assert_eq!((sent(&mut outbox, 10_000), outbox.last_send_error()), (vec![7, 8], None));
+        assert_eq!(sent(&mut outbox, 9), [7, 8]);
     }
 
     #[test]
@@ -221,12 +204,11 @@ mod tests {
             outbox.push_condition_start("passes", message(Event::MemberAway, 2));
             outbox.push_condition_start("stays", message(Event::Disk, 3));
             outbox.push_past_event(message(Event::SlotMissed, 4));
-            outbox.send(10, is_muted, &[], |_| {
-                if is_muted { Ok(()) } else { Err(SendError::NoContact) }
-            });
+            outbox.offer_next(10, is_muted, &[], |_| true);
+            outbox.finish(10, if is_muted { Delivery::Sent } else { Delivery::NoContact });
             outbox.push_condition_end("passes", Some(message(Event::MemberBack, 5)));
             outbox.push_condition_end("told", Some(message(Event::Over, 6)));
-            outbox.reset_backoff();
+            outbox.has_no_contact = false;
             assert_eq!(sent(&mut outbox, 100), [3, 6]);
         }
     }
@@ -235,7 +217,7 @@ mod tests {
     fn doubted_message_is_dropped_when_its_condition_ends() {
         let mut outbox = Outbox::default();
         outbox.push_condition_start("ben", message(Event::MemberAway, 1));
-        outbox.send(2, false, &[Event::MemberAway], |_| panic!("our line may be the cause"));
+        outbox.offer_next(2, false, &[Event::MemberAway], |_| panic!("our line may be the cause"));
         outbox.push_condition_end("ben", Some(message(Event::MemberBack, 3)));
         assert!(sent(&mut outbox, 4).is_empty());
     }
@@ -249,7 +231,7 @@ mod tests {
             outbox.push_condition_end("ben", Some(message(Event::MemberBack, at)));
             count += sent(&mut outbox, at).len();
         }
-        assert_eq!(count, 2 * DAILY_ALERTS_PER_KIND_MAX as usize);
+        assert_eq!(count, 2 * usize::from(DAILY_ALARMS_MAX));
         outbox.push_condition_start("ben", message(Event::MemberAway, 100));
         assert_eq!((sent(&mut outbox, 100), sent(&mut outbox, DAY_SECONDS)), (vec![], vec![100]));
     }

@@ -1,26 +1,26 @@
-//! Makes one HTTP request with curl, which brings the system's TLS and its security updates.
+//! Makes one HTTP request of a probe with curl.
 //!
-//! Curl gets its options on standard input, since all users can read a command line. The answer
-//! comes on standard output, where it is searched and not kept. Curl's own report comes on standard
-//! error, so a body cannot imitate it. Before version 7.88 that report has no certificates.
+//! The answer comes on standard output, where it is searched and not kept. Curl's own report comes
+//! on standard error, so a body cannot imitate it. Before version 7.88 it has no certificates.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind, Seek, Write};
+use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Child;
 use std::time::{Duration, Instant};
 
 use hypernode_core::types::clock::Timestamp;
 use hypernode_monitors::probe::{Obstacle, Outcome, Problem};
-use rustix::fs::{MemfdFlags, memfd_create};
 use smol::io::{AsyncBufRead, AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
 use smol::{Async, future};
 use url::Url;
 
-use super::{StepResult, instant, own_fault, until};
+use super::{StepResult, own_fault};
 use crate::base::input::api::non_empty_env_var;
 use crate::base::text::date;
+use crate::shell::outbound::curl::{Curl, format_ip};
+use crate::shell::outbound::until;
 
 /// So much of a body is read and searched for the keyword.
 const BODY_BYTES_MAX: usize = 1 << 20;
@@ -34,16 +34,11 @@ const COOKIES_MAX: usize = 32;
 const KILL_DELAY: Duration = Duration::from_secs(2);
 /// Where Debian and its relatives keep the certificates of trusted authorities.
 const CA_DIRECTORY: &str = "/etc/ssl/certs";
-/// The options of every request, in the syntax of curl's configuration.
-const FIXED_OPTIONS: &str = r#"silent
-show-error
-globoff
-include
-no-buffer
-noproxy = "*"
-proto = "=http,https"
-write-out = "%{stderr}\ntotal:%{time_total}\nfirst:%{time_starttransfer}\nip:%{remote_ip}\n%{certs}"
-"#;
+/// What curl reports after a request.
+const REPORT_FORMAT: &str =
+    "%{stderr}\ntotal:%{time_total}\nfirst:%{time_starttransfer}\nip:%{remote_ip}\n%{certs}";
+/// How OpenSSL says that a server has closed the connection without TLS's closing message.
+const MISSING_CLOSE_NOTIFY: [&str; 2] = ["unexpected eof", "SSL_ERROR_SYSCALL, errno 0"];
 
 /// A GET request.
 pub(super) struct CurlRequest<'a> {
@@ -77,6 +72,8 @@ pub(super) struct PageFindings {
     pub cookies: Vec<(String, String)>,
     pub has_keyword: bool,
     has_content_length: bool,
+    /// Whether the body comes in chunks or frames, which mark its end.
+    is_framed: bool,
     body_bytes: usize,
 }
 
@@ -97,6 +94,7 @@ impl CurlRequest<'_> {
         let problem = match page.body_bytes {
             // We have closed the pipe, which curl takes for an error.
             BODY_BYTES_MAX => None,
+            _ if page.has_ended_by_closing(&report) => None,
             _ => exit_problem(status.code(), &report)?,
         };
         // A camera or a feed of events never ends its answer, and works all the same.
@@ -116,46 +114,38 @@ impl CurlRequest<'_> {
     }
 
     fn spawn(&self) -> io::Result<Child> {
-        let mut options = File::from(memfd_create("curl", MemfdFlags::CLOEXEC)?);
-        options.write_all(self.options().as_bytes())?;
-        options.rewind()?;
-        // `-q` keeps curl from reading the user's own configuration.
-        Command::new("curl")
-            .args(["-q", "--config", "-"])
-            .env("LC_ALL", "C")
-            .stdin(options)
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-    }
-
-    fn options(&self) -> String {
-        let mut text = FIXED_OPTIONS.to_owned() + if self.insecure { "insecure\n" } else { "" };
-        let mut set = |name: &str, value: &str| text += &format!("{name} = {}\n", quote(value));
-        let port = self.addresses.first().map_or(0, SocketAddr::port);
-        let bracketed = |address: &SocketAddr| match address.ip() {
-            IpAddr::V4(ip) => ip.to_string(),
-            IpAddr::V6(ip) => format!("[{ip}]"),
-        };
-        let ips: Vec<String> = self.addresses.iter().map(bracketed).collect();
-        // Every host is mapped to our addresses, in case curl reads the URL differently than we do.
-        set("connect-to", &format!("::pinned.invalid:{port}"));
-        set("resolve", &format!("pinned.invalid:{port}:{}", ips.join(",")));
-        // To curl, a time of 0 means no limit.
-        let left_ms = self.deadline.duration_since(instant()).as_millis() + 2;
-        set("max-time", &format!("{}.{:03}", left_ms / 1000, left_ms % 1000));
-        set("user-agent", concat!("hypernode/", env!("CARGO_PKG_VERSION"), " (monitor)"));
-        if let Some(file) = (self.url.scheme() == "https").then(single_ca_file).flatten() {
-            set("capath", CA_DIRECTORY);
-            set("cacert", &file);
+        let mut curl = Curl::new(self.url.as_str());
+        curl.flag("include").flag("no-buffer").set("noproxy", "*");
+        curl.set("write-out", REPORT_FORMAT).set_deadline(self.deadline);
+        if self.insecure {
+            curl.flag("insecure");
         }
-        set("url", self.url.as_str());
-        self.headers.iter().for_each(|header| set("header", header));
-        text
+        let port = self.addresses.first().map_or(0, SocketAddr::port);
+        let ips: Vec<String> = self.addresses.iter().map(|it| format_ip(it.ip())).collect();
+        // Every host is mapped to our addresses, in case curl reads the URL differently than we do.
+        curl.set("connect-to", &format!("::pinned.invalid:{port}"));
+        curl.set("resolve", &format!("pinned.invalid:{port}:{}", ips.join(",")));
+        curl.set("user-agent", concat!("hypernode/", env!("CARGO_PKG_VERSION"), " (monitor)"));
+        if let Some(file) = (self.url.scheme() == "https").then(single_ca_file).flatten() {
+            curl.set("capath", CA_DIRECTORY).set("cacert", &file);
+        }
+        for header in self.headers {
+            // A line end in a target's cookie would start another header.
+            curl.set("header", &header.replace(|it: char| it.is_ascii_control(), " "));
+        }
+        curl.spawn()
     }
 }
 
 impl PageFindings {
+    /// Whether the server has ended an answer of no given length by just closing the connection.
+    /// Browsers accept that, but with OpenSSL 3.2 or later curl calls it an error.
+    fn has_ended_by_closing(&self, report: &str) -> bool {
+        let error = field(report, "curl").unwrap_or_default();
+        let is_open_ended = self.status != 0 && !self.has_content_length && !self.is_framed;
+        is_open_ended && MISSING_CLOSE_NOTIFY.iter().any(|words| error.contains(words))
+    }
+
     /// Reads an answer as `curl --include` prints it.
     async fn read(answer: impl AsyncRead + Unpin, keyword: &[u8]) -> io::Result<PageFindings> {
         let mut answer = BufReader::new(answer).take(HEAD_BYTES_MAX);
@@ -196,6 +186,8 @@ impl PageFindings {
             }
             page.location = page.location.or(field(&line, "location").map(str::to_owned));
             page.has_content_length |= field(&line, "content-length").is_some();
+            page.is_framed |=
+                line.starts_with("HTTP/2") || field(&line, "transfer-encoding").is_some();
             let cookie =
                 field(&line, "set-cookie").and_then(|it| it.split(';').next()?.split_once('='));
             if let Some((name, value)) = cookie.filter(|_| page.cookies.len() < COOKIES_MAX) {
@@ -256,12 +248,6 @@ fn single_ca_file() -> Option<String> {
     paths.find(|it| is_hashed(it) && File::open(it).is_ok())?.into_os_string().into_string().ok()
 }
 
-/// Quotes a value for curl's configuration. A line end in it would start another option.
-fn quote(value: &str) -> String {
-    let value = value.replace(|it: char| it.is_ascii_control(), " ");
-    format!("\"{}\"", value.replace('\\', "\\\\").replace('"', "\\\""))
-}
-
 /// The value in the first line of the form `name: value`.
 fn field<'a>(text: &'a str, name: &str) -> Option<&'a str> {
     let mut fields = text.lines().filter_map(|line| line.split_once(':'));
@@ -285,11 +271,6 @@ fn parse_certificate_date(text: &str) -> Option<Timestamp> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn value_cannot_add_an_option() {
-        assert_eq!(quote("a\\\"\noutput = b"), r#""a\\\" output = b""#);
-    }
 
     #[test]
     fn certificate_dates_of_both_forms_are_parsed() {

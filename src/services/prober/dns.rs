@@ -7,19 +7,20 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
 use std::time::{Duration, Instant};
 use std::{fs, io};
 
+use hypernode_core::types::host_port::is_home_name;
 use hypernode_monitors::definition::RecordType;
-use hypernode_monitors::is_home_name;
-use hypernode_monitors::probe::{Obstacle, Outcome, Problem, Scope};
+use hypernode_monitors::probe::{Obstacle, Outcome, Problem};
 use simple_dns::rdata::RData;
 use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, TYPE};
 use smol::io::{AsyncReadExt, AsyncWriteExt};
 use smol::{Async, future};
 
-use super::addresses::{self, is_on_internet, refuse_own_home, wildcard_for};
 use super::{
-    StepResult, first_success, instant, own_fault, resend_interval, socket_outcome, until,
+    StepResult, first_success, host_outcome, own_fault, resend_interval, resolve, socket_outcome,
 };
 use crate::shell::host::random;
+use crate::shell::outbound::guard::{Allowed, is_on_internet, refuse_own_home, wildcard_for};
+use crate::shell::outbound::{instant, until};
 
 const DNS_PORT: u16 = 53;
 /// The C library uses no more name servers than this.
@@ -34,7 +35,7 @@ pub(super) struct DnsCheck<'a> {
     pub name: &'a str,
     pub record: RecordType,
     pub expect: Option<&'a str>,
-    pub scope: &'a Scope,
+    pub scope: Allowed<'a>,
     pub deadline: Instant,
 }
 
@@ -49,11 +50,9 @@ enum DnsValue {
 impl DnsCheck<'_> {
     /// Asks `server`, or else this machine's resolvers. Returns how long the right answer took.
     pub(super) async fn run(&self, server: Option<&(String, u16)>) -> StepResult<Duration> {
-        let is_foreign = matches!(self.scope, Scope::Foreign { .. });
+        let is_foreign = matches!(self.scope, Allowed::OutsideHome(_));
         let servers = match server {
-            Some((host, port)) => {
-                addresses::resolve(host, *port, self.scope, self.deadline).await?
-            }
+            Some((host, port)) => resolve(host, *port, self.scope, self.deadline).await?,
             None if is_foreign && is_home_name(self.name) => {
                 return Err(Outcome::Down(Problem::PrivateAddress));
             }
@@ -82,7 +81,8 @@ impl DnsCheck<'_> {
         let mut values = parse_values(&answer, kind).map_err(Outcome::Down)?;
         if hides_home {
             values.retain(DnsValue::is_public);
-            refuse_own_home(values.iter().filter_map(DnsValue::ip), self.scope)?;
+            refuse_own_home(values.iter().filter_map(DnsValue::ip), self.scope)
+                .map_err(host_outcome)?;
         }
         if values.is_empty() {
             let problem = if hides_home { Problem::UnknownName } else { Problem::DnsNoRecord };

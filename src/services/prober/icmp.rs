@@ -8,8 +8,9 @@ use rustix::io::Errno;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, ipproto, socket_with};
 use smol::{Async, future};
 
-use super::{StepResult, instant, own_fault, resend_interval, socket_outcome, until};
+use super::{StepResult, own_fault, resend_interval, socket_outcome};
 use crate::shell::host::random;
+use crate::shell::outbound::{instant, until};
 
 /// The size of our echo requests: a header of 8 bytes, and random bytes that identify the replies.
 const ECHO_BYTES: usize = 24;

@@ -17,7 +17,7 @@ const FRESH_PROBES_MIN: usize = 2;
 const FRESH_PROBES_MAX: usize = 8;
 
 /// The probes that wait, and the count of those that run.
-pub(super) struct ProbeQueue {
+pub(crate) struct ProbeQueue {
     /// Our own owner's probes come first.
     waiting: VecDeque<Probe>,
     /// The ticket of each running probe that is not yet slow, and when it will be; earliest first.
@@ -29,13 +29,13 @@ pub(super) struct ProbeQueue {
 
 impl ProbeQueue {
     /// Makes a queue that never runs more than `running_max` probes, however slow they are.
-    pub(super) fn new(running_max: usize) -> ProbeQueue {
+    pub(crate) fn new(running_max: usize) -> ProbeQueue {
         let (waiting, fresh) = Default::default();
         ProbeQueue { waiting, fresh, fresh_limit: FRESH_PROBES_MIN, running: 0, running_max }
     }
 
     /// Adds a probe. If the queue is full, returns the probe that it has no room for.
-    pub(super) fn push(&mut self, probe: Probe) -> Option<Probe> {
+    pub(crate) fn push(&mut self, probe: Probe) -> Option<Probe> {
         let is_foreign = |probe: &Probe| matches!(probe.scope, Scope::Foreign { .. });
         let position = self.waiting.partition_point(|it| is_foreign(&probe) || !is_foreign(it));
         self.waiting.insert(position, probe);
@@ -43,7 +43,7 @@ impl ProbeQueue {
     }
 
     /// Takes the next probe, if it may start now.
-    pub(super) fn start_next(&mut self, now: Instant) -> Option<Probe> {
+    pub(crate) fn start_next(&mut self, now: Instant) -> Option<Probe> {
         while self.next_change().is_some_and(|at| at <= now) {
             self.fresh.pop_front();
             self.fresh_limit = (self.fresh_limit + 1).min(FRESH_PROBES_MAX);
@@ -58,14 +58,14 @@ impl ProbeQueue {
     }
 
     /// Notes that a probe has ended.
-    pub(super) fn finish(&mut self, ticket: u64) {
+    pub(crate) fn finish(&mut self, ticket: u64) {
         self.fresh.retain(|(fresh, _)| *fresh != ticket);
         self.fresh_limit = FRESH_PROBES_MIN;
         self.running -= 1;
     }
 
     /// When the next running probe becomes slow, which may let another start.
-    pub(super) fn next_change(&self) -> Option<Instant> {
+    pub(crate) fn next_change(&self) -> Option<Instant> {
         self.fresh.front().map(|(_, at)| *at)
     }
 }
@@ -74,8 +74,8 @@ impl ProbeQueue {
 mod tests {
     use hypernode_monitors::definition::Check;
 
-    use super::super::prober::instant;
     use super::*;
+    use crate::shell::outbound::instant;
 
     fn probe(ticket: u64, scope: Scope) -> Probe {
         let check = Check::Ping { host: "example.org".to_owned() };

@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use hypernode_monitors::probe::{Outcome, Problem, Scope};
+use hypernode_monitors::probe::{Outcome, Problem};
 use url::Url;
 
 use super::curl::{CurlRequest, CurlResult};
-use super::{StepResult, addresses, connect, first_success, instant, milliseconds};
+use super::{StepResult, connect, first_success, milliseconds, resolve};
+use crate::shell::outbound::guard::Allowed;
+use crate::shell::outbound::instant;
 
 /// The most redirects that are followed.
 const REDIRECTS_MAX: usize = 10;
@@ -25,7 +27,7 @@ pub(super) struct WebCheck<'a> {
     pub keyword: &'a str,
     pub statuses: &'a [(u16, u16)],
     pub insecure: bool,
-    pub scope: &'a Scope,
+    pub scope: Allowed<'a>,
     pub deadline: Instant,
 }
 
@@ -43,7 +45,7 @@ impl WebCheck<'_> {
             let (host, port) =
                 url.host_str().zip(url.port_or_known_default()).ok_or(bad_redirect)?;
             let (host, started) = (host.trim_matches(['[', ']']), instant());
-            let found = addresses::resolve(host, port, self.scope, self.deadline).await?;
+            let found = resolve(host, port, self.scope, self.deadline).await?;
             time += started.elapsed();
             let mut headers =
                 if url.origin() == own_origin { secret_headers.to_vec() } else { Vec::new() };

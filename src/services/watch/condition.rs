@@ -3,6 +3,7 @@
 //! Among friends, that includes every member and every vote. On a public network it is only the
 //! owner's node, the members that the owner follows, and dangers to the whole network.
 
+use std::net::IpAddr;
 use std::path::Path;
 
 use hypernode_core::contract::status::{Duty, Status};
@@ -15,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::check;
 use crate::base::input::api::{self, ApiClient};
 use crate::base::text::date;
+use crate::services::alerts::message::{Event, Message};
 use crate::services::update;
 use crate::shell::http::document::{
     AwayDocument, DecisionDocument, FoundMembers, MemberDocument, MembersDocument, StatusDocument,
@@ -26,31 +28,6 @@ const SETTLED_AFTER_MS: u64 = 120_000;
 /// On a public network any stranger can open a decision. It is news once this much of the weight
 /// is for it.
 const NOTABLE_DECISION_PERCENT: u64 = 34;
-
-/// What a message is about. Programs find the name in `HN_EVENT`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum Event {
-    MemberAway,
-    MemberBack,
-    /// This node reaches at most half of the others.
-    CutOff,
-    /// A problem that was reported earlier has ended.
-    Over,
-    SlotMissed,
-    SealLate,
-    DecisionOpen,
-    Disk,
-    Clock,
-    Update,
-    /// Anything else for which the node does not do its work.
-    Trouble,
-    Test,
-    MonitorDown,
-    MonitorUp,
-    /// The certificate of a monitor's target ends soon.
-    Certificate,
-}
 
 /// An ongoing situation that the owner should know about.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -96,6 +73,8 @@ pub(crate) struct PollFindings {
     /// Whether the node starts or fetches blocks. Then it does not know yet how the network is.
     pub is_starting_or_syncing: bool,
     pub isolation: IsolationLevel,
+    /// The addresses at which the other members see this home.
+    pub home_ips: Vec<IpAddr>,
     /// Whether the node answered. Without an answer, no condition can be declared over.
     pub node_answered: bool,
 }
@@ -108,30 +87,13 @@ struct StatusWithHolder {
     holder: Option<HolderStatus>,
 }
 
-impl Event {
-    /// The name of the event in `HN_EVENT`.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Event::MemberAway => "member_away",
-            Event::MemberBack => "member_back",
-            Event::CutOff => "cut_off",
-            Event::Over => "over",
-            Event::SlotMissed => "slot_missed",
-            Event::SealLate => "seal_late",
-            Event::DecisionOpen => "decision_open",
-            Event::Disk => "disk",
-            Event::Clock => "clock",
-            Event::Update => "update",
-            Event::Trouble => "trouble",
-            Event::Test => "test",
-            Event::MonitorDown => "monitor_down",
-            Event::MonitorUp => "monitor_up",
-            Event::Certificate => "certificate",
-        }
-    }
-}
-
 impl Condition {
+    /// The message that the condition began at `at`.
+    pub(crate) fn message(&self, at: u64) -> Message {
+        let member = self.subject.clone().filter(|_| self.event == Event::MemberAway);
+        Message { event: self.event, member, at, text: self.text.clone() }
+    }
+
     fn new(event: Event, subject: Option<String>, text: String) -> Condition {
         Condition { event, subject, since: None, text, is_certain: false }
     }
@@ -276,7 +238,10 @@ impl PollFindings {
         let told = reasons.iter().filter(|it| it.raises_alert(self.is_public));
         let told = told.filter(|it| !(may_be_restart && it.code == "votes_missing"));
         self.conditions.extend(told.filter_map(|reason| health_condition(reason, is_cut_off)));
-        if let Some(Status { duties, disk, uptime_ms, .. }) = status.status {
+        if let Some(Status { duties, disk, uptime_ms, ports, .. }) = status.status {
+            let own = members.members.iter().find(|it| it.address == members.own);
+            self.home_ips = own.map(|it| it.ips.clone()).unwrap_or_default();
+            self.home_ips.extend(ports.iter().map(|it| it.endpoint.ip));
             self.is_settled = uptime_ms >= SETTLED_AFTER_MS
                 && !self.is_starting_or_syncing
                 && self.isolation == IsolationLevel::None;

@@ -7,14 +7,14 @@ use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::contact::Contact;
 use serde::{Deserialize, Serialize};
 
-use super::condition::{Condition, Event, IsolationLevel, PollFindings};
-use super::notifier::Message;
-use super::outbox::Outbox;
+use super::condition::{Condition, IsolationLevel, PollFindings};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::file;
 use crate::base::text::date;
 use crate::base::text::output::print_stderr;
+use crate::services::alerts::message::{Event, Message};
+use crate::services::alerts::outbox::Outbox;
 
 /// Problems that may end by themselves are reported only after this many seconds.
 const ALERT_GRACE_SECONDS: u64 = 120;
@@ -98,7 +98,7 @@ impl Memory {
         let mut present = BTreeMap::new();
         for condition in &facts.conditions {
             let subject = condition.subject.as_deref().unwrap_or_default();
-            present.insert(format!("{} {subject}", condition.event.name()), condition);
+            present.insert(format!("{} {subject}", condition.event), condition);
         }
         self.lasting.retain(|key, _| present.contains_key(key));
         let mut messages = Vec::new();
@@ -113,7 +113,7 @@ impl Memory {
             let begun = *self.lasting.entry(key.clone()).or_insert(now);
             if condition.is_certain || now >= begun + ALERT_GRACE_SECONDS {
                 self.said.insert(key.clone(), (*condition).clone());
-                let message = Message::new(condition, condition.since.unwrap_or(begun));
+                let message = condition.message(condition.since.unwrap_or(begun));
                 self.outbox.push_condition_start(key, message.clone());
                 messages.push(message);
             }
@@ -354,9 +354,9 @@ mod tests {
         )
         .unwrap();
         let mut sent = Vec::new();
-        Memory::read(Some(&file)).unwrap().outbox.send(8, false, &[], |message| {
-            sent.push(message.text.clone());
-            Ok(())
+        Memory::read(Some(&file)).unwrap().outbox.offer_next(8, false, &[], |message| {
+            sent.push(message.text);
+            true
         });
         assert_eq!(sent, ["full"]);
         std::fs::write(&file, "my notes").unwrap();

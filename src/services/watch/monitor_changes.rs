@@ -5,10 +5,9 @@ use std::collections::BTreeSet;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_monitors::document::{MonitorDocument, MonitorState, MonitorsDocument};
 
-use super::condition::Event;
-use super::notifier::Message;
 use crate::base::input::api::ApiClient;
 use crate::base::text::date;
+use crate::services::alerts::message::{Event, Message};
 
 /// The names of the owner's monitors that were reported as down.
 #[derive(Default)]

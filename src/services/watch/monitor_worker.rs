@@ -1,16 +1,15 @@
-//! Fetches probes and alerts from the node, carries them out, and reports the results.
+//! Fetches probes and alerts from the node, and reports what has become of them.
 //!
 //! The node decides everything about monitors, but it holds the member's key, so it leaves all
 //! contact with targets to this process. The work has a thread of its own, because the poll loop of
-//! `watch` can wait a minute for a mail server. Nothing blocks that thread: requests to the node,
-//! lookups and the program that sends messages each borrow another one.
+//! `watch` blocks. That loop gets the alerts for its queue. Nothing blocks the worker's thread:
+//! requests to the node and lookups each borrow another one.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hypernode_core::types::text::plain;
 use hypernode_monitors::definition::Check;
 use hypernode_monitors::probe::{
     Alert, Delivery, Obstacle, Outcome, Probe, RUNNING_PROBES_MAX, Work, WorkRequest,
@@ -18,18 +17,15 @@ use hypernode_monitors::probe::{
 use smol::channel::{self, Receiver, Sender};
 use smol::{LocalExecutor, Timer, future};
 
-use super::notifier::{Message, Notifier, SendError};
-use super::probe_queue::ProbeQueue;
-use super::prober::{self, instant, until};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::api::{self, ApiClient};
-use crate::base::text::output::print_stderr;
+use crate::services::alerts::queue::QUEUED_MAX;
+use crate::services::prober::{self, queue::ProbeQueue};
+use crate::shell::outbound::{instant, until};
 
 /// The most curl processes at a time. It is enough for all targets of one owner to be dead at once.
 const CURLS_MAX: usize = 64;
-/// The most alerts that wait or are being sent. Further ones fail, and the node repeats them.
-pub(super) const ALERTS_MAX: usize = 32;
 /// The most outcomes, and the most deliveries, that wait for the node. The oldest are dropped.
 const UNREPORTED_MAX: usize = 2 * RUNNING_PROBES_MAX;
 /// The most outcomes, and the most deliveries, in one request. The node takes only small bodies.
@@ -43,20 +39,21 @@ const OLD_NODE_RETRY_DELAY: Duration = Duration::from_secs(10);
 /// The node holds a request for work for eight seconds, and longer if it is busy.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// The poll loop's side of the worker.
+pub(super) struct WorkerChannels {
+    pub alerts: Receiver<Alert>,
+    /// Takes what has become of each alert, with its ticket.
+    pub deliveries: Sender<(u64, Delivery)>,
+}
+
 /// The state that the tasks of the worker's thread share.
 struct MonitorWorker {
     api: Arc<ApiClient>,
-    notifier: Arc<Notifier>,
     is_fallback: bool,
-    /// Messages for the main thread, which owns standard output.
-    to_print: Sender<Message>,
-    /// The last message printed. The node repeats an alert until it is sent.
-    last_printed: RefCell<String>,
+    alerts: Sender<Alert>,
     /// The probes that need curl, and all others.
     queues: [RefCell<ProbeQueue>; 2],
     queues_changed: WakeSignal,
-    /// Alerts in their order of arrival. The first of each owner is being sent.
-    alerts: RefCell<VecDeque<Alert>>,
     outcomes: RefCell<VecDeque<(u64, Outcome)>>,
     deliveries: RefCell<VecDeque<(u64, Delivery)>>,
     has_results: WakeSignal,
@@ -67,21 +64,15 @@ struct WakeSignal(Sender<()>, Receiver<()>);
 
 /// Starts the worker, which runs until the process ends.
 #[allow(clippy::disallowed_methods, reason = "the poll loop blocks the main thread")]
-pub(super) fn start(
-    api: ApiClient,
-    notifier: Notifier,
-    is_fallback: bool,
-    to_print: Sender<Message>,
-) -> Result<(), Failure> {
+pub(super) fn start(api: ApiClient, is_fallback: bool) -> Result<WorkerChannels, Failure> {
+    let (new_alerts, alerts) = channel::bounded(QUEUED_MAX);
+    let (deliveries, new_deliveries) = channel::bounded(UNREPORTED_MAX);
     let worker = MonitorWorker {
         api: Arc::new(api.with_timeout(REQUEST_TIMEOUT)),
-        notifier: Arc::new(notifier),
         is_fallback,
-        to_print,
-        last_printed: RefCell::default(),
+        alerts: new_alerts,
         queues: [CURLS_MAX, RUNNING_PROBES_MAX].map(ProbeQueue::new).map(RefCell::new),
         queues_changed: WakeSignal::new(),
-        alerts: RefCell::default(),
         outcomes: RefCell::default(),
         deliveries: RefCell::default(),
         has_results: WakeSignal::new(),
@@ -89,15 +80,16 @@ pub(super) fn start(
     let started = std::thread::Builder::new().name("monitors".to_owned()).spawn(move || {
         let tasks = LocalExecutor::new();
         tasks.spawn(worker.report_results()).detach();
-        smol::block_on(tasks.run(future::or(worker.fetch_work(&tasks), worker.run_probes(&tasks))));
+        tasks.spawn(worker.collect_deliveries(new_deliveries)).detach();
+        smol::block_on(tasks.run(future::or(worker.fetch_work(), worker.run_probes(&tasks))));
     });
-    started.map(drop).map_err(|error| {
+    started.map(|_| WorkerChannels { alerts, deliveries }).map_err(|error| {
         Failure::new(Exit::Failed, "no_thread", "probes cannot be started").with_cause(&error)
     })
 }
 
 impl MonitorWorker {
-    async fn fetch_work<'a>(&'a self, tasks: &LocalExecutor<'a>) {
+    async fn fetch_work(&self) {
         loop {
             let asked_at = instant();
             let pause = match self.post(WorkRequest { wait: true, ..WorkRequest::default() }).await
@@ -106,7 +98,7 @@ impl MonitorWorker {
                 Ok(work) if work.probes.is_empty() && work.alerts.is_empty() => RETRY_DELAY,
                 Ok(work) => {
                     work.probes.into_iter().for_each(|probe| self.queue_probe(probe));
-                    work.alerts.into_iter().for_each(|alert| self.queue_alert(alert, tasks));
+                    work.alerts.into_iter().for_each(|alert| self.queue_alert(alert));
                     continue;
                 }
                 Err(failure) if failure.has_code("not_found") => OLD_NODE_RETRY_DELAY,
@@ -146,30 +138,15 @@ impl MonitorWorker {
         self.queues_changed.raise();
     }
 
-    fn queue_alert<'a>(&'a self, alert: Alert, tasks: &LocalExecutor<'a>) {
-        if alert.own && self.last_printed.replace(alert.text.clone()) != alert.text {
-            // If nobody reads our output, the alert is sent all the same.
-            let _ = self.to_print.try_send(Message::from_alert(&alert));
+    fn queue_alert(&self, alert: Alert) {
+        if let Err(full) = self.alerts.try_send(alert) {
+            self.add_result(&self.deliveries, (full.into_inner().ticket, Delivery::Failed));
         }
-        let mut alerts = self.alerts.borrow_mut();
-        if alerts.len() >= ALERTS_MAX {
-            return self.add_result(&self.deliveries, (alert.ticket, Delivery::Failed));
-        }
-        if alerts.iter().all(|it| it.member != alert.member) {
-            tasks.spawn(self.send_alerts(alert.member.clone())).detach();
-        }
-        alerts.push_back(alert);
     }
 
-    /// Sends one owner's alerts in their order, so that "up again" cannot overtake "down".
-    #[allow(clippy::disallowed_methods, reason = "a slow server must not delay other work")]
-    async fn send_alerts(&self, member: String) {
-        let next = || self.alerts.borrow().iter().find(|it| it.member == member).cloned();
-        while let Some(alert) = next() {
-            let (ticket, notifier) = (alert.ticket, Arc::clone(&self.notifier));
-            let delivery = smol::unblock(move || deliver(&notifier, &alert)).await;
-            self.alerts.borrow_mut().retain(|it| it.ticket != ticket || it.member != member);
-            self.add_result(&self.deliveries, (ticket, delivery));
+    async fn collect_deliveries(&self, deliveries: Receiver<(u64, Delivery)>) {
+        while let Ok(delivery) = deliveries.recv().await {
+            self.add_result(&self.deliveries, delivery);
         }
     }
 
@@ -225,20 +202,4 @@ impl WakeSignal {
 
 fn take_batch<T>(results: &RefCell<VecDeque<T>>) -> Vec<T> {
     std::iter::from_fn(|| results.borrow_mut().pop_front()).take(RESULTS_PER_REQUEST_MAX).collect()
-}
-
-/// Sends an alert, and logs what has become of it.
-fn deliver(notifier: &Notifier, alert: &Alert) -> Delivery {
-    let (member, subject) = (plain(&alert.member), plain(&alert.subject));
-    match notifier.send_alert(alert) {
-        Ok(()) => {
-            print_stderr(format_args!("told the owner of {member}: {subject}"));
-            Delivery::Sent
-        }
-        Err(SendError::NoContact) => Delivery::NoContact,
-        Err(SendError::Failed(why)) => {
-            print_stderr(format_args!("the owner of {member} was not told ({subject}): {why}"));
-            Delivery::Failed
-        }
-    }
 }

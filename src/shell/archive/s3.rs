@@ -1,13 +1,11 @@
 //! S3-compatible storage, through `curl`, which signs requests and knows about TLS and proxies.
 //!
-//! curl gets its options on standard input, because all users can see a command line. Bodies go
-//! through files in memory, so that a push also works when the card is full or read-only.
+//! Bodies go through files in memory, so that a push also works when the card is full or read-only.
 
 use std::fmt::Write as _;
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::os::fd::AsRawFd;
-use std::process::{Command, Stdio};
 
 use ct_codecs::{Base64, Encoder};
 use hypernode_core::types::hex;
@@ -16,6 +14,7 @@ use rustix::fs::{MemfdFlags, memfd_create};
 use sha2::{Digest, Sha256};
 
 use super::error::ArchiveError;
+use crate::shell::outbound::curl::Curl;
 
 /// The size limit of the response to an upload or a deletion.
 const ANSWER_BYTES_MAX: u64 = 64 * 1024;
@@ -115,53 +114,36 @@ impl Bucket {
         max_bytes: u64,
     ) -> Result<(u16, Vec<u8>), ArchiveError> {
         let (answer, path) = file_in_memory()?;
-        let mut config = self.curl_config(url, body);
-        let output =
-            [("output", &*path), ("max-filesize", &max_bytes.to_string())].map(curl_config_line);
-        config.extend(
-            options.iter().copied().chain(TIMEOUT_OPTIONS).map(curl_config_line).chain(output),
-        );
-        let mut curl = Command::new("curl");
-        // -q must come first: it keeps curl from reading ~/.curlrc.
-        curl.args([
-            "-q",
-            "--silent",
-            "--show-error",
-            "--globoff",
-            "--write-out",
-            "%{http_code}",
-            "--config",
-            "-",
-        ]);
-        let curl = curl.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
-        let mut curl = curl.map_err(ArchiveError::NoCurl)?;
-        let written = curl.stdin.take().expect("it is a pipe").write_all(config.as_bytes());
-        let ended = curl.wait_with_output()?;
-        let status =
-            String::from_utf8_lossy(&ended.stdout).parse().ok().filter(|_| ended.status.success());
-        let Some(status) = status.filter(|_| written.is_ok()) else {
-            let stderr = String::from_utf8_lossy(&ended.stderr);
-            let stderr = stderr.lines().rfind(|line| line.starts_with("curl: ("));
-            return Err(ArchiveError::Unreachable(stderr.unwrap_or("curl has failed").to_owned()));
+        let mut curl = self.signed_request(url, body);
+        curl.set("max-filesize", &max_bytes.to_string());
+        for (option, value) in options.iter().copied().chain(TIMEOUT_OPTIONS) {
+            match value {
+                "" => curl.flag(option),
+                _ => curl.set(option, value),
+            };
+        }
+        let status = match curl.run(&path).map_err(ArchiveError::NoCurl)? {
+            (status, None) => status,
+            (_, Some(error)) => return Err(ArchiveError::Unreachable(error)),
         };
         let mut bytes = Vec::new();
         answer.take(max_bytes).read_to_end(&mut bytes)?;
         Ok((status, bytes))
     }
 
-    /// The lines of curl's configuration that address and sign a request.
-    fn curl_config(&self, url: &str, body: &[u8]) -> String {
-        let mut lines = vec![
-            ("url", url.to_owned()),
-            ("user", format!("{}:{}", self.access_key, self.secret_key)),
-            ("aws-sigv4", format!("aws:amz:{}:s3", self.region)),
-            ("header", format!("x-amz-content-sha256: {}", hex::encode(&Sha256::digest(body)))),
-        ];
-        lines.extend(
-            self.session_token.iter().map(|it| ("header", format!("x-amz-security-token: {it}"))),
-        );
-        lines.extend(self.certificates.iter().map(|it| ("cacert", it.clone())));
-        lines.iter().map(|(option, value)| curl_config_line((option, value))).collect()
+    fn signed_request(&self, url: &str, body: &[u8]) -> Curl {
+        let mut curl = Curl::new(url);
+        curl.set("user", &format!("{}:{}", self.access_key, self.secret_key));
+        curl.set("aws-sigv4", &format!("aws:amz:{}:s3", self.region));
+        let digest = hex::encode(&Sha256::digest(body));
+        curl.set("header", &format!("x-amz-content-sha256: {digest}"));
+        if let Some(token) = &self.session_token {
+            curl.set("header", &format!("x-amz-security-token: {token}"));
+        }
+        if let Some(file) = &self.certificates {
+            curl.set("cacert", file);
+        }
+        curl
     }
 
     fn url(&self, object: &str) -> String {
@@ -189,16 +171,6 @@ impl Bucket {
         }
         path
     }
-}
-
-/// Formats a line of curl's configuration, escaped so that a value cannot inject an option.
-fn curl_config_line((option, value): (&str, &str)) -> String {
-    if value.is_empty() {
-        return format!("{option}\n");
-    }
-    let value =
-        value.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n").replace('\r', r"\r");
-    format!("{option} = \"{value}\"\n")
 }
 
 /// A file that is on no disk, and the path by which curl, which inherits it, can open it.
@@ -270,21 +242,18 @@ mod tests {
     }
 
     #[test]
-    fn no_name_or_key_can_add_an_option_or_leave_the_prefix() {
+    fn no_name_can_leave_the_prefix() {
         let bucket = Bucket {
             endpoint: None,
             region: "eu-west-1".to_owned(),
             name: "b".to_owned(),
             prefix: "my node/ä?x=1#".to_owned(),
             access_key: "id".to_owned(),
-            secret_key: "a\"\nurl = \"x".to_owned(),
+            secret_key: "secret".to_owned(),
             session_token: None,
             certificates: None,
         };
         let url = "https://b.s3.eu-west-1.amazonaws.com/my%20node/%C3%A4%3Fx%3D1%23/head.zst";
         assert_eq!(bucket.url("head.zst"), url);
-        let config = bucket.curl_config(url, &[]);
-        assert_eq!(config.lines().nth(1), Some(r#"user = "id:a\"\nurl = \"x""#));
-        assert_eq!(config.lines().count(), 4);
     }
 }

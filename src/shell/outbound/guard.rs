@@ -1,4 +1,4 @@
-//! Resolves the host of a target, and decides which of its addresses a probe may contact.
+//! Resolves a host, and decides which of its addresses a probe or an alert may contact.
 //!
 //! Another member must not reach into this home through our board. Refusing private addresses is
 //! not enough for that: devices at home have public IPv6 addresses, and a router shows its settings
@@ -9,10 +9,9 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Instant;
 
 use hypernode_core::types::endpoint::{Endpoint, Family, is_public};
-use hypernode_monitors::is_home_name;
-use hypernode_monitors::probe::{Obstacle, Outcome, Problem, Scope};
+use hypernode_core::types::host_port::is_home_name;
 
-use super::{StepResult, own_fault, until};
+use super::until;
 use crate::shell::net::discovery::route::local_ip;
 
 /// The most addresses of each family that are tried, so that one name cannot cause a port scan.
@@ -23,47 +22,63 @@ const HOME_PREFIX_BITS: u32 = 56;
 /// A range of addresses: one of them, and the number of leading bits that all share.
 type IpPrefix = (IpAddr, u32);
 
-/// The addresses of `host` that may and can be contacted; at least one. The caller must use exactly
-/// these, since a second lookup may give others.
-pub(super) async fn resolve(
+/// Which addresses a call may contact.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Allowed<'a> {
+    All,
+    Public,
+    /// Public ones outside this home, which has these addresses. It is for hosts that another
+    /// member has named.
+    OutsideHome(&'a [IpAddr]),
+}
+
+/// Why a host is not called.
+pub(crate) enum HostError {
+    UnknownName,
+    Private,
+    InOwnHome,
+    /// The routing table cannot be read, so any address might be in this home.
+    UnknownHome,
+}
+
+/// The addresses of `host` that may be contacted; at least one. The caller must use exactly these,
+/// since a second lookup may give others.
+pub(crate) async fn resolve(
     host: &str,
     port: u16,
-    scope: &Scope,
+    allowed: Allowed<'_>,
     deadline: Instant,
-) -> StepResult<Vec<SocketAddr>> {
+) -> Result<Vec<SocketAddr>, HostError> {
     let mut found = match host.parse::<IpAddr>() {
         Ok(ip) => vec![SocketAddr::new(ip, port)],
         // The result of a lookup would tell another member which devices this home has.
-        Err(_) if matches!(scope, Scope::Foreign { .. }) && is_home_name(host) => {
-            return Err(Outcome::Down(Problem::PrivateAddress));
+        Err(_) if matches!(allowed, Allowed::OutsideHome(_)) && is_home_name(host) => {
+            return Err(HostError::Private);
         }
         Err(_) => until(deadline, async_net::resolve((host, port)))
             .await
             .and_then(Result::ok)
             .filter(|found| !found.is_empty())
-            .ok_or(Outcome::Down(Problem::UnknownName))?,
+            .ok_or(HostError::UnknownName)?,
     };
     found.iter_mut().for_each(|address| address.set_ip(address.ip().to_canonical()));
-    found.retain(|address| *scope == Scope::Any || is_on_internet(address.ip()));
-    let first = *found.first().ok_or(Outcome::Down(Problem::PrivateAddress))?;
+    found.retain(|address| allowed == Allowed::All || is_on_internet(address.ip()));
     let mut counts = [0, 0];
     found.retain(|address| {
         let count = &mut counts[usize::from(address.is_ipv6())];
         *count += 1;
         *count <= ADDRESSES_PER_FAMILY_MAX
     });
-    refuse_own_home(found.iter().map(SocketAddr::ip), scope)?;
-    found.retain(|address| has_route(*address));
+    refuse_own_home(found.iter().map(SocketAddr::ip), allowed)?;
     // The second address is of the other family, so that it gets its turn within any timeout.
     if let Some(other) = found.iter().position(|it| it.is_ipv6() != found[0].is_ipv6()) {
         found.swap(1, other);
     }
-    let lack = if first.is_ipv6() { Obstacle::NoIpv6 } else { Obstacle::NoIpv4 };
-    if found.is_empty() { Err(Outcome::Unable(lack)) } else { Ok(found) }
+    if found.is_empty() { Err(HostError::Private) } else { Ok(found) }
 }
 
 /// Whether an address is public, and in no range for benchmarks or for a provider's own machinery.
-pub(super) fn is_on_internet(ip: IpAddr) -> bool {
+pub(crate) fn is_on_internet(ip: IpAddr) -> bool {
     let reserved: [IpPrefix; 3] = [
         ([198, 18, 0, 0].into(), 15),
         ([192, 0, 0, 0].into(), 24),
@@ -72,16 +87,16 @@ pub(super) fn is_on_internet(ip: IpAddr) -> bool {
     is_public(ip) && !reserved.iter().any(|prefix| contains(*prefix, ip))
 }
 
-/// Fails if the probe is for another member, and any of the addresses is in this home. The other
+/// Fails if the call is for another member, and any of the addresses is in this home. The other
 /// addresses of such a name probably lead here too.
-pub(super) fn refuse_own_home(
+pub(crate) fn refuse_own_home(
     mut ips: impl Iterator<Item = IpAddr>,
-    scope: &Scope,
-) -> StepResult<()> {
-    let Scope::Foreign { own_ips } = scope else { return Ok(()) };
+    allowed: Allowed<'_>,
+) -> Result<(), HostError> {
+    let Allowed::OutsideHome(own_ips) = allowed else { return Ok(()) };
     // The systemd unit hides `/proc/net`. A kernel without IPv6 has only the first of these files.
     let read = |name: &str| fs::read_to_string(format!("/proc/self/net/{name}"));
-    let routes = read("route").map_err(own_fault)?;
+    let routes = read("route").map_err(|_| HostError::UnknownHome)?;
     let [routes_v6, interfaces] = ["ipv6_route", "if_inet6"].map(|it| read(it).unwrap_or_default());
     let machine = interfaces.lines().filter_map(|line| parse_hex_ipv6(line.get(..32)?));
     let home: Vec<IpPrefix> = machine
@@ -92,11 +107,11 @@ pub(super) fn refuse_own_home(
     let is_at_home = |ip: IpAddr| {
         home.iter().any(|prefix| contains(*prefix, ip)) || source_ip((ip, 9).into()) == Some(ip)
     };
-    if ips.any(is_at_home) { Err(Outcome::Unable(Obstacle::InOwnHome)) } else { Ok(()) }
+    if ips.any(is_at_home) { Err(HostError::InOwnHome) } else { Ok(()) }
 }
 
 /// The address to bind for sending to `target`.
-pub(super) fn wildcard_for(target: SocketAddr) -> SocketAddr {
+pub(crate) fn wildcard_for(target: SocketAddr) -> SocketAddr {
     (family(target).unspecified(), 0).into()
 }
 
@@ -105,7 +120,7 @@ fn family(address: SocketAddr) -> Family {
 }
 
 /// Whether this machine has a route to the address, or at least to the rest of its family.
-fn has_route(target: SocketAddr) -> bool {
+pub(crate) fn has_route(target: SocketAddr) -> bool {
     let is_link_local = |ip| matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local());
     // Some routers announce themselves for IPv6 although they have no addresses to give out.
     source_ip(target)
@@ -165,14 +180,6 @@ mod tests {
         for ip in ["198.20.0.1", "192.0.2.1", "2001:db8::1"] {
             assert!(is_on_internet(ip.parse().unwrap()), "{ip}");
         }
-    }
-
-    #[test]
-    fn home_names_are_recognised_by_whole_labels() {
-        assert!(
-            ["nas", "nas.", "nas.lan.", "fritz.box", "tv.fritz.box"].into_iter().all(is_home_name)
-        );
-        assert!(!["example.milan", "lan.example.org"].into_iter().any(is_home_name));
     }
 
     #[test]

@@ -31,7 +31,7 @@ fn wait_for_check(net: &Village, name: &str, level: &str, words: &str) {
 fn owners_learn_who_cannot_send_and_get_what_was_muted() {
     let mut net = Village::new(&["anna", "ben", "cleo"]);
     net.configure("anna", "contact = \"anna@example.org\"");
-    net.configure("ben", "contact = \"http://192.168.1.20:8080/ben\"");
+    net.configure("ben", "contact = \"http://127.0.0.1:9/ben\"");
     ["anna", "ben", "cleo"].iter().for_each(|name| net.start(name));
     ["anna", "ben", "cleo"].iter().for_each(|name| net.wait_until_healthy(name));
     assert!(text(&net.on("cleo", &["status"])).contains("alerts    nobody would tell you"));
@@ -52,5 +52,5 @@ fn owners_learn_who_cannot_send_and_get_what_was_muted() {
     net.wait_for_words("ben-watch.log", "anna would like to rename cleo to clara");
     assert!(!Path::new(&net.path("sent")).exists(), "it is muted");
     text(&net.on("ben", &["watch", "--mute", "0s"]));
-    net.wait_for_words("sent", "192.168.1.20 anna would like to rename");
+    net.wait_for_words("sent", "127.0.0.1 anna would like to rename");
 }

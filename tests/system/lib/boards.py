@@ -1,7 +1,7 @@
 """Friends' boards in their homes, set up with the commands of `docs/start/friends.md`.
 
 Each board is a network namespace behind a home router of `internet.py`, which lets no connection in. It runs what the
-package runs: the node, and `hypernode watch` with the shipped `systemd/tell`. A test gets a `Network` from the fixture:
+package runs: the node, and `hypernode watch`, which sends its alerts. A test gets a `Network` from the fixture:
 
     def test_friend_joins(network):
         anna, ben = network.add_home("anna"), network.add_home("ben")
@@ -85,6 +85,7 @@ class Network:
         self.ntfy = Ntfy(self.name_server, directory, self.log)
         # Nothing else is passed on, so that no proxy or setting of the caller reaches a board.
         self.environment = {"PATH": os.environ["PATH"], "TZ": "UTC", "CURL_CA_BUNDLE": str(self.ntfy.certificate)}
+        self.environment["HN_PROGRAM"] = str(program)
 
     def add_home(self, name, *, random_ports=False, program=None):
         """A router and a board that is not set up yet. With `random_ports`, no hole can be punched into the router."""
@@ -258,7 +259,8 @@ class Board:
         wait(f"the node of {self} to answer", 60, lambda: self.ask("status"))
 
     def start_watch(self):
-        options = ["--on-change", REPOSITORY / "systemd/tell", "--check-program"]
+        through_tell = ["--on-change", REPOSITORY / "systemd/tell", "--check-program"]
+        options = ["--send"] if self.program == self.network.program else through_tell
         options += ["--remember", self.directory / "watch.json", "--config", self.directory]
         self.watch = self.network.spawn(self.machine, f"{self.name}-watch", self.program, "watch", *options)
 

@@ -105,7 +105,7 @@ class Targets:
                 stream = self.tls.wrap_socket(stream, server_side=True)
             with stream:
                 request = stream.recv(65536).decode("latin-1")
-                if not request.startswith("GET "):
+                if not request.startswith(("GET ", "POST ")):
                     stream.sendall(answer(400).encode())
                     return
                 self.requests.append(request)
@@ -137,6 +137,10 @@ class Targets:
                 yield "HTTP/1.1 103 Early Hints\r\n\r\n" + answer()
             case "/cut":
                 yield answer()[:-3]
+            case "/no-length":
+                yield f"HTTP/1.1 200 OK\r\n\r\n{KEYWORD}"
+            case "/cut-chunks":
+                yield "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n"
             case "/stall":
                 yield answer()[:-3]
                 stream.recv(1)
@@ -262,6 +266,12 @@ class ScriptedNode:
                     self.wfile.write(answer(body=json.dumps(work)).encode())
 
         serve(socketserver.ThreadingUnixStreamServer, str(path), Route)
+
+    def alert(self, contact, is_own=True):
+        """Hands out an alert, and returns what has become of it."""
+        alert = {"ticket": 1, "event": "monitor_down", "member": "ben", "at": 0, "subject": "down", "text": "Down."}
+        self.work.put({"alerts": [alert | {"contact": contact, "own": is_own}]})
+        return wait("the delivery", 70, lambda: self.deliveries.pop(1, None), pause=0.05)
 
     def probe(self, checks, scope="public", headers=(), seconds=4):
         """Hands out probes all at once, and returns their outcomes."""

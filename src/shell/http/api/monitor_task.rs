@@ -127,8 +127,7 @@ impl MonitorTask {
             return None;
         }
         let frames = host.step(now, node, self.options.probes_for_others);
-        // An owner who sets a contact on the page cannot start a program that writes there.
-        let has_work = host.machine.needs_worker() || service.settings.gives_contact();
+        let has_work = host.machine.needs_worker() || engine.contact().is_some();
         self.keep_fallback(has_work && host.worker.needs_fallback(now.mono));
         Some(frames)
     }

@@ -62,11 +62,6 @@ impl OwnerSettings {
         }
     }
 
-    /// Whether the contact that is in force was set through the API.
-    pub(crate) fn gives_contact(&self) -> bool {
-        !self.is_contact_configured && self.saved().contact.is_some()
-    }
-
     /// Saves a change, and then puts it in force. The engine must not be borrowed.
     pub(crate) fn change(
         &self,

@@ -1,0 +1,152 @@
+//! A message, and where it goes.
+
+use std::fmt;
+
+use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::contact::Contact;
+use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::text::plain;
+use hypernode_core::types::watch::Occasion;
+use hypernode_monitors::probe::{Alert, AlertEvent};
+use serde::{Deserialize, Serialize};
+
+use crate::base::text::date;
+use crate::shell::http::document::NoticeDocument;
+
+/// What a message is about. Programs find the name in `HN_EVENT`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Event {
+    MemberAway,
+    MemberBack,
+    /// This node reaches at most half of the others.
+    CutOff,
+    /// A problem that was reported earlier has ended.
+    Over,
+    SlotMissed,
+    SealLate,
+    DecisionOpen,
+    Disk,
+    Clock,
+    Update,
+    /// Anything else for which the node does not do its work.
+    Trouble,
+    Test,
+    MonitorDown,
+    MonitorUp,
+    /// The certificate of a monitor's target ends soon.
+    Certificate,
+}
+
+/// A message for an owner.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Message {
+    pub event: Event,
+    /// The member that the message is about, if any.
+    pub member: Option<String>,
+    /// When the event happened, in Unix seconds.
+    pub at: u64,
+    pub text: String,
+}
+
+/// A message with its recipient.
+#[derive(Clone)]
+pub(crate) struct Envelope {
+    pub message: Message,
+    pub subject: String,
+    /// The member whose owner gets the message, or `None` for our own owner.
+    pub recipient: Option<String>,
+    /// Only our own owner can be without a contact.
+    pub contact: Option<Contact>,
+    pub source: Source,
+}
+
+/// Who wants a message sent, and must learn what has become of it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Source {
+    Outbox,
+    /// The node, as a watcher of this member.
+    Notice(PublicKey, Occasion),
+    /// The node's monitors, with the alert's ticket.
+    Monitors(u64),
+}
+
+impl Envelope {
+    /// Addresses a message of the outbox to our own owner.
+    pub(crate) fn new(message: Message, contact: Option<Contact>) -> Envelope {
+        let member = message.member.as_deref().unwrap_or_default();
+        let subject = default_subject(&message.event.to_string(), member);
+        Envelope { message, subject, recipient: None, contact, source: Source::Outbox }
+    }
+
+    /// The message for another member's owner. `is_isolated` means that no other member could
+    /// confirm the outage.
+    pub(crate) fn from_notice(notice: &NoticeDocument, is_isolated: bool) -> Envelope {
+        let NoticeDocument { member, at, .. } = notice;
+        let (event, text) = match notice.event {
+            Occasion::Away if notice.switched_off => {
+                let at = date::format_in_words(*at);
+                (Event::MemberAway, format!("Your board {member} was switched off on {at}."))
+            }
+            Occasion::Away => {
+                let since = date::format_in_words(*at);
+                let whom = if is_isolated { "" } else { " anybody" };
+                let text = format!(
+                    "Your board {member} has not answered{whom} since {since}. It may have lost its power or its line."
+                );
+                (Event::MemberAway, text)
+            }
+            Occasion::Back => (Event::MemberBack, format!("Your board {member} is back.")),
+            Occasion::Test => (
+                Event::Test,
+                format!("This is a test that was asked for on {member}. All is well."),
+            ),
+        };
+        let message = Message { event, member: Some(member.clone()), at: at.0 / 1000, text };
+        Envelope {
+            recipient: (!notice.own).then(|| member.clone()),
+            source: Source::Notice(notice.public_key, notice.event),
+            ..Envelope::new(message, Some(notice.contact.clone()))
+        }
+    }
+
+    /// The message of an alert about monitors.
+    pub(crate) fn from_alert(alert: Alert) -> Envelope {
+        let Alert { ticket, event, member, contact, own, at, subject, text } = alert;
+        let event = match event {
+            AlertEvent::MonitorDown => Event::MonitorDown,
+            AlertEvent::MonitorUp => Event::MonitorUp,
+            AlertEvent::Certificate => Event::Certificate,
+        };
+        let recipient = (!own).then(|| member.clone());
+        let message = Message { event, member: Some(member), at: at.0 / 1000, text };
+        Envelope { message, subject, recipient, contact, source: Source::Monitors(ticket) }
+    }
+}
+
+impl Message {
+    /// Formats the message as a line with its time.
+    pub(crate) fn line(&self) -> String {
+        format!("{}  {}", date::format_to_second(Timestamp::from_secs(self.at)), plain(&self.text))
+    }
+
+    pub(crate) fn json(&self) -> String {
+        serde_json::to_string(self).expect("plain data")
+    }
+}
+
+impl fmt::Display for Event {
+    /// Writes the name that the event has in JSON.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
+
+/// The subject of a message that brings none. `tell` takes any text as the name of an event.
+pub(super) fn default_subject(event: &str, member: &str) -> String {
+    match event {
+        "member_away" => format!("{member} is away"),
+        "member_back" => format!("{member} is back"),
+        _ => event.to_owned(),
+    }
+}

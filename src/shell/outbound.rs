@@ -1,0 +1,40 @@
+//! Calls to servers outside the network: which addresses we may call, curl, time limits, and the
+//! services that take alerts.
+//!
+//! May import: `net`.
+
+use std::fs::File;
+use std::io::{self, Seek, Write};
+use std::time::Instant;
+
+use rustix::fs::{MemfdFlags, memfd_create};
+use smol::Timer;
+use smol::future::FutureExt;
+
+pub(crate) mod curl;
+pub(crate) mod guard;
+pub(crate) mod providers;
+
+/// The present moment on the monotonic clock.
+#[allow(clippy::disallowed_methods, reason = "calls have time limits")]
+pub(crate) fn instant() -> Instant {
+    Instant::now()
+}
+
+/// Waits for `work`. Returns `None` if the deadline comes first.
+pub(crate) async fn until<T>(deadline: Instant, work: impl Future<Output = T>) -> Option<T> {
+    let expiry = async {
+        Timer::at(deadline).await;
+        None
+    };
+    // The timer is asked first, so that a target that never stops sending cannot outlast it.
+    expiry.or(async { Some(work.await) }).await
+}
+
+/// A file for the input or output of a child. It never blocks like a pipe, and needs no disk.
+pub(crate) fn memory_file(content: &str) -> io::Result<File> {
+    let mut file = File::from(memfd_create("outbound", MemfdFlags::CLOEXEC)?);
+    file.write_all(content.as_bytes())?;
+    file.rewind()?;
+    Ok(file)
+}
