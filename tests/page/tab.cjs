@@ -9,7 +9,7 @@ const axe = require("axe-core");
 const puppeteer = require("puppeteer-core");
 const { until } = require("./devnet.cjs");
 
-const PAGE = path.join(__dirname, "../../src/shell/http/page");
+const PAGE = path.join(__dirname, "../../src/page");
 const POLICY = "default-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 /** @type {Record<string, string>} */
 const TYPES = { ".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml" };

@@ -42,11 +42,11 @@ const CONNECTION_TIMEOUT: Duration = Duration::from_secs(60);
 const TICK_INTERVAL: Duration = Duration::from_secs(1);
 /// The path, media type and text of each file. The last two are those of the node's page.
 const FILES: [(&str, &str, &str); 5] = [
-    ("/", "text/html; charset=utf-8", include_str!("index.html")),
-    ("/page/setup.css", "text/css; charset=utf-8", include_str!("setup.css")),
-    ("/page/setup.js", "text/javascript; charset=utf-8", include_str!("setup.js")),
-    ("/page/base.css", "text/css; charset=utf-8", include_str!("../../shell/http/page/base.css")),
-    ("/page/icon.svg", "image/svg+xml", include_str!("../../shell/http/page/icon.svg")),
+    ("/", "text/html; charset=utf-8", include_str!("../../page/setup.html")),
+    ("/page/setup.css", "text/css; charset=utf-8", include_str!("../../page/setup.css")),
+    ("/page/setup.js", "text/javascript; charset=utf-8", include_str!("../../page/setup.js")),
+    ("/page/base.css", "text/css; charset=utf-8", include_str!("../../page/base.css")),
+    ("/page/icon.svg", "image/svg+xml", include_str!("../../page/icon.svg")),
 ];
 
 /// The HTTP server of the setup page.
