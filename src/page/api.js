@@ -1,8 +1,11 @@
-// Requests to the node, and the token that they carry.
+// Requests to the node or to the setup server, and the token that they carry.
 
 const STORED = "hypernode.token";
 const READ_TIMEOUT_MS = 5000;
 const WRITE_TIMEOUT_MS = 15000;
+/** These routes hash a password or read a network file, which takes long on a slow board. */
+const SLOW_ROUTES = ["claim", "login", "setup", "setup/preview", "v1/cold-key", "v1/password"];
+const SLOW_TIMEOUT_MS = 60000;
 
 /** A request that has failed. `status` is 0 if the node did not answer. */
 export class Failure extends Error {
@@ -75,7 +78,8 @@ addEventListener("storage", () => {
 export async function ask(path, body, headers = {}) {
   const { token } = session;
   const timeout = new AbortController();
-  const timer = setTimeout(() => timeout.abort(), body ? WRITE_TIMEOUT_MS : READ_TIMEOUT_MS);
+  const writeTimeoutMs = SLOW_ROUTES.includes(path) ? SLOW_TIMEOUT_MS : WRITE_TIMEOUT_MS;
+  const timer = setTimeout(() => timeout.abort(), body ? writeTimeoutMs : READ_TIMEOUT_MS);
   let response, answer;
   try {
     response = await fetch(path, {

@@ -3,7 +3,7 @@
 import { ask } from "./api.js";
 import { count, number, shorten } from "./format.js";
 import { every, useAction, useAnswer, withChain } from "./live.js";
-import { Confirm, Outcome } from "./tools.js";
+import { Confirm, Outcome, submitting, typed } from "./tools.js";
 import { Card, Problem, html, sentence, useState } from "./ui.js";
 
 /** @import { Key, Overview, Space } from "./types.js" */
@@ -12,11 +12,6 @@ const SHOWN = 50;
 /** Characters of a value that are shown. */
 const VALUE_SHOWN = 500;
 const PHASES = { starting: "is starting", running: "runs", stopped: "has stopped" };
-
-/** @param {(text: string) => void} set */
-function typed(set) {
-  return (/** @type {{target: HTMLInputElement}} */ event) => set(event.target.value);
-}
 
 /** @param {Key} key */
 function nameOf({ key, key_base64 }) {
@@ -30,20 +25,17 @@ function valueOf({ value, value_base64 }) {
 }
 
 function Put() {
-  const [key, setKey] = useState("");
-  const [value, setValue] = useState("");
   const [revision, setRevision] = useState(0);
   const { isBusy, error, run } = useAction();
-  /** @param {Event} event */
-  function submit(event) {
-    event.preventDefault();
+  /** @param {object} entry */
+  async function put(entry) {
     setRevision(0);
-    run(async () => setRevision((await ask("v1/kv/put", { key, value })).revision));
+    setRevision((await ask("v1/kv/put", entry)).revision);
   }
-  return html`<form onSubmit=${submit}>
+  return html`<form onSubmit=${submitting(run, put)}>
     <div class="fields">
-      <input name="key" required aria-label="Key" placeholder="Key" autocapitalize="none" value=${key} onInput=${typed(setKey)} />
-      <input name="value" aria-label="Value" placeholder="Value" autocapitalize="none" value=${value} onInput=${typed(setValue)} />
+      <input name="key" required aria-label="Key" placeholder="Key" autocapitalize="none" />
+      <input name="value" aria-label="Value" placeholder="Value" autocapitalize="none" />
       <button class="primary" aria-disabled=${isBusy}>Put</button>
     </div>
     <p class="soft small" role="status">

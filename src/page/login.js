@@ -3,7 +3,8 @@
 import { ask, setToken } from "./api.js";
 import { duration } from "./format.js";
 import { every, useAction, useAnswer } from "./live.js";
-import { Card, Problem, html, useState } from "./ui.js";
+import { Field, submitting } from "./tools.js";
+import { Card, Problem, html, useRef, useState } from "./ui.js";
 
 /** @import { Login, Overview } from "./types.js" */
 
@@ -11,10 +12,9 @@ import { Card, Problem, html, useState } from "./ui.js";
 function PasswordField({ name, label, isNew = false }) {
   const [isShown, setShown] = useState(false);
   return html`<div class="fields password">
-    <label>${label}
-      <input name=${name} type=${isShown ? "text" : "password"} required minlength=${isNew ? 8 : null}
-        placeholder=${isNew ? "At least 8 characters" : null} autocapitalize="none" spellcheck=${false} autocomplete=${isNew ? "new-password" : "current-password"} />
-    </label>
+    <${Field} label=${label} name=${name} type=${isShown ? "text" : "password"} required autocorrect=${false}
+      minlength=${isNew ? 8 : null} placeholder=${isNew ? "At least 8 characters" : null}
+      autocomplete=${isNew ? "new-password" : "current-password"} />
     <button type="button" onClick=${() => setShown(!isShown)}>${isShown ? "Hide" : "Show"}</button>
   </div>`;
 }
@@ -25,17 +25,13 @@ function PasswordField({ name, label, isNew = false }) {
  */
 function PasswordForm({ path, button, onDone, children }) {
   const { isBusy, error, run } = useAction();
-  /** @param {Event & {target: HTMLFormElement}} event */
-  function submit(event) {
-    event.preventDefault();
-    const form = event.target;
-    run(async () => {
-      setToken((await ask(path, Object.fromEntries(new FormData(form)))).token);
-      form.reset();
-      onDone?.();
-    });
-  }
-  return html`<form class="stack" onSubmit=${submit}>
+  const form = useRef(/** @type {HTMLFormElement | null} */ (null));
+  const submit = submitting(run, async (values) => {
+    setToken((await ask(path, values)).token);
+    form.current?.reset();
+    onDone?.();
+  });
+  return html`<form class="stack" ref=${form} onSubmit=${submit}>
     <input hidden autocomplete="username" value="hypernode" />
     ${children}
     <${Problem} error=${error} />
@@ -48,22 +44,43 @@ function useLogin(overview) {
   return useAnswer("login", every(overview, 5)).answer;
 }
 
-/** @param {{seconds: number}} props */
-function Claim({ seconds }) {
-  return html`<${PasswordForm} path="claim" button="Set the password">
-    <p class="soft">For the next ${duration(seconds * 1000)}, the first visitor from your home network may choose this board's password.</p>
-    <${PasswordField} name="password" label="New password" isNew />
-  <//>`;
-}
-
 function HowToClaim() {
   return html`<p class="soft">
-      Switch the board off, and put its card into a computer. In the file <code>rpi-preseed.toml</code> on it, write the lines
-      ${" "}<code>[hypernode]</code> and <code>reset_password = true</code>. Start the board, and choose a password here within an hour.
+      Switch the board off, and put its card into a computer. Write this into the file <code>rpi-preseed.toml</code> on
+      the card, and create that file if it is not there:
     </p>
+    <pre class="note idle">${"[hypernode]\nreset_password = true"}</pre>
+    <p class="soft">Start the board, and choose a password here within an hour.</p>
     <p class="soft">
-      In a terminal, <code>sudo hypernode page --reset-password</code> does the same, and <code>hypernode page</code> prints a link that logs you in.
+      In a terminal, <code>sudo hypernode page --reset-password</code> does the same,
+      and <code>hypernode page</code> prints a link that logs you in.
     </p>`;
+}
+
+/**
+ * Claims the board or logs in. One form does both, so that its error stays if somebody else has claimed the board first.
+ * @param {{login: Login}} props
+ */
+function LoginForm({ login: { has_password, claim_seconds_left: seconds } }) {
+  const isClaim = seconds !== null;
+  if (!isClaim && !has_password) {
+    return html`<p>
+        This board has no password yet. One can be set only in the first hour, and only from the board's own wifi or router.
+      </p>
+      <${HowToClaim} />`;
+  }
+  return html`<${PasswordForm} path=${isClaim ? "claim" : "login"} button=${isClaim ? "Set the password" : "Log in"}>
+      ${isClaim && html`<p class="soft">Whoever sets the password first owns this board. You have ${duration(seconds * 1000)} for that.</p>`}
+      <${PasswordField} name="password" label=${isClaim ? "New password" : "Password of this board"} isNew=${isClaim} />
+    <//>
+    ${!isClaim && html`<details class="small"><summary class="opens">Forgot the password?</summary><${HowToClaim} /></details>`}`;
+}
+
+/** @param {{login: Login | null}} props */
+export function LoginCard({ login }) {
+  if (!login) return null;
+  const title = login.claim_seconds_left === null ? "Log in" : "Choose a password";
+  return html`<${Card} id="login" title=${title}><${LoginForm} login=${login} /><//>`;
 }
 
 /**
@@ -71,17 +88,7 @@ function HowToClaim() {
  * @param {{overview: Overview}} props
  */
 export function LogIn({ overview }) {
-  const login = useLogin(overview);
-  if (!login) return null;
-  if (login.claim_seconds_left !== null) {
-    return html`<${Card} id="login" title="Choose a password"><${Claim} seconds=${login.claim_seconds_left} /><//>`;
-  }
-  return html`<${Card} id="login" title="Log in">
-    ${login.has_password
-      ? html`<${PasswordForm} path="login" button="Log in"><${PasswordField} name="password" label="Password of this board" /><//>
-          <details class="small"><summary class="opens">Forgot the password?</summary><${HowToClaim} /></details>`
-      : html`<p>This board has no password yet.</p><${HowToClaim} />`}
-  <//>`;
+  return html`<${LoginCard} login=${useLogin(overview)} />`;
 }
 
 /** @param {{overview: Overview}} props */
@@ -90,8 +97,7 @@ export function Password({ overview }) {
   const [isChanged, setChanged] = useState(false);
   function content() {
     if (!login) return null;
-    if (login.claim_seconds_left !== null) return html`<${Claim} seconds=${login.claim_seconds_left} />`;
-    if (!login.has_password) return html`<p>This board has no password yet.</p><${HowToClaim} />`;
+    if (login.claim_seconds_left !== null || !login.has_password) return html`<${LoginForm} login=${login} />`;
     if (overview.access !== "write") return html`<p class="soft">This login can only look.</p>`;
     return html`<${PasswordForm} path="v1/password" button="Change the password" onDone=${() => setChanged(true)}>
       <p class="soft">A new password logs out all other browsers that have used the old one. Login links and tokens of programs stay valid.</p>

@@ -15,7 +15,7 @@ import { Records } from "./records.js";
 import { RoundCard } from "./round.js";
 import { Settings } from "./settings.js";
 import { Stamp } from "./stamp.js";
-import { Icon, html, render, useEffect, useLayoutEffect, useRef } from "./ui.js";
+import { Header, Icon, Main, html, renderPage, useEffect } from "./ui.js";
 
 /** @import { Overview } from "./types.js" */
 /** @typedef {{title: string, icon: string, views: Record<string, string>}} Tab `views` has the title for each address */
@@ -68,35 +68,21 @@ function Page({ route, token }) {
     document.title = title;
   }, [title]);
 
-  // A link or a login form that was used is gone with its view, so the keyboard goes on from the new view.
-  const main = useRef(/** @type {HTMLElement | null} */ (null));
-  const place = `${route} ${token !== null}`;
-  const shown = useRef(place);
-  useLayoutEffect(() => {
-    if (shown.current === place) return;
-    shown.current = place;
-    main.current?.focus({ preventScroll: true });
-    scrollTo(0, 0);
-  }, [place]);
-
+  const network = overview && html`<span class="soft">on ${overview.network}</span>`;
   return html`
-    <header class="top">
-      <h1>
-        <img src="page/icon.svg" alt="" width="28" height="28" />
-        <span class="clipped">${name} ${overview && html`<span class="soft">on ${overview.network}</span>`}</span>
-      </h1>
+    <${Header} title=${html`<span class="clipped">${name} ${network}</span>`}>
       ${overview &&
       html`<nav class="tabs" aria-label="Views">
         ${tabs.map((it) => html`<a href="#/${firstView(it)}" aria-current=${it === tab ? "page" : null}><${Icon} path=${it.icon} />${it.title}</a>`)}
       </nav>`}
-    </header>
-    <main class=${["home", "monitors", "node", "settings"].includes(view) ? "" : "narrow"} tabindex="-1" ref=${main}>
+    <//>
+    <${Main} view="${route} ${token !== null}" isNarrow=${!["home", "monitors", "node", "settings"].includes(view)}>
       ${session.isRevoked && html`<p class="note warn" id="revoked" role="alert">Your login has ended. Please log in again.</p>`}
       ${overview && view === "home"
         ? html`<${overview.public ? MasternodeHome : Home} live=${live} overview=${overview} />`
         : html`<${Health} live=${live} onlyTrouble=${view !== "round" || overview?.public} />
             ${overview && html`<${View} tab=${tab} view=${view} route=${rest} live=${live} overview=${overview} />`}`}
-    </main>
+    <//>
     ${overview && html`<footer>hypernode ${overview.version}${overview.access === "read" && " · this login can only look"}</footer>`}
   `;
 }
@@ -116,8 +102,7 @@ function View({ tab, view, route, live, overview }) {
 }
 
 function draw() {
-  const root = /** @type {HTMLElement} */ (document.getElementById("page"));
-  render(html`<${Page} route=${location.hash.slice("#/".length)} token=${session.token} />`, root);
+  renderPage(html`<${Page} route=${location.hash.slice("#/".length)} token=${session.token} />`);
 }
 
 function followAddress() {

@@ -5,6 +5,7 @@ import { ask } from "./api.js";
 import { interval } from "./format.js";
 import { useAction } from "./live.js";
 import { linkTo } from "./monitor-list.js";
+import { Switch, submitting } from "./tools.js";
 import { Card, Problem, html, useState } from "./ui.js";
 
 /** @import { Monitor } from "./types.js" */
@@ -107,23 +108,18 @@ export function MonitorForm({ monitor }) {
   // The options of one kind would be refused for another.
   const choose = (/** @type {string} */ kind) => kind === values.kind ||
     setEdits({ kind, name: edits.name, public: edits.public, ...(kind === "job" ? { every_seconds: DAY } : { target: edits.target }) });
-  /** @param {Event} event */
-  function submit(event) {
-    event.preventDefault();
+  async function save() {
     const { headers = "", drops_headers, ...request } = edits;
     const lines = headers.match(/\S.*/g);
     if (lines || drops_headers) request.headers = lines ?? [];
     if (request.target) request.kind = values.kind;
     if (!monitor && !request.home) delete request.home;
     Object.assign(request, { action: monitor ? "change" : "add", name: values.name.trim() });
-    run(async () => location.replace(linkTo(await ask("v1/monitors", request))));
+    location.replace(linkTo(await ask("v1/monitors", request)));
   }
-  const kinds = Object.entries(KINDS).map(
-    ([kind, { title }]) => html`<button value=${kind} aria-pressed=${kind === values.kind} onClick=${() => choose(kind)}>${title}</button>`,
-  );
   return html`<${Card} id="monitor-form" title=${monitor ? `Change ${monitor.name}` : "Add a monitor"}>
-    ${!monitor && html`<div class="switch" role="group" aria-label="What to watch">${kinds}</div>`}
-    <form class="stack" onSubmit=${submit}>
+    ${!monitor && html`<${Switch} label="What to watch" options=${KINDS} chosen=${values.kind} onChoose=${choose} />`}
+    <form class="stack" onSubmit=${submitting(run, save)}>
       <${Fields} key=${values.kind} values=${values} set=${set} isNew=${!monitor} />
       <p class="soft small">
         Every member can read this monitor, even after you remove it. If the network is not private, so can anybody with its network file.

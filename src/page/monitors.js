@@ -6,6 +6,7 @@ import { every, useAction, useAnswer } from "./live.js";
 import { MonitorForm } from "./monitor-form.js";
 import { Bar, Incidents, MonitorList, countStates, inOwnWords, linkTo } from "./monitor-list.js";
 import { Plot } from "./plot.js";
+import { typed } from "./tools.js";
 import { Card, Copyable, Problem, html, sentence, useState } from "./ui.js";
 
 /** @import { Monitor, Overview } from "./types.js" */
@@ -57,7 +58,7 @@ function MonitorCards({ overview }) {
         html`<p class="note warn">Nobody tells you when a monitor fails. <a href="#/settings/alerts">Set up alerts</a></p>`}
         ${(all.length > FEW_MONITORS || wanted) &&
         html`<input type="search" name="find" aria-label="Find a monitor" placeholder="Find a monitor…" value=${wanted}
-          onInput=${(/** @type {{target: HTMLInputElement}} */ event) => setWanted(event.target.value)} />`}
+          onInput=${typed(setWanted)} />`}
         ${listed(own)}
       <//>
       ${others.length > 0 &&

@@ -3,7 +3,7 @@
 import { ask } from "./api.js";
 import { count, number, shorten, when } from "./format.js";
 import { useAction, useAnswer, withChain } from "./live.js";
-import { Field, submitting } from "./tools.js";
+import { Field, submitting, typed } from "./tools.js";
 import { Card, Problem, html, useRef, useState } from "./ui.js";
 
 /** @import { Overview, Written } from "./types.js" */
@@ -50,17 +50,12 @@ function Write({ overview }) {
     attempt.current = { text: "", key: "" };
     setContent((now) => (now === content ? "" : now));
   }
-  /** @param {Event} event */
-  function submit(event) {
-    event.preventDefault();
-    run(write);
-  }
-  return html`<form onSubmit=${submit}>
+  return html`<form onSubmit=${submitting(run, write)}>
     <textarea name="content" rows="2" required aria-label="Text of a new record" placeholder="Write a record…" value=${content}
-      onInput=${(/** @type {{target: HTMLTextAreaElement}} */ event) => setContent(event.target.value)} />
+      onInput=${typed(setContent)} />
     <div class="fields">
       <input name="topic" aria-label="Topic, optional" placeholder="Topic (optional)" autocapitalize="none" value=${topic}
-        onInput=${(/** @type {{target: HTMLInputElement}} */ event) => setTopic(event.target.value)} />
+        onInput=${typed(setTopic)} />
       <button class="primary" aria-disabled=${isBusy}>Write</button>
     </div>
     <p class="spread soft small">

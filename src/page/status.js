@@ -4,7 +4,7 @@ import { ask } from "./api.js";
 import { count, when } from "./format.js";
 import { Banner } from "./health.js";
 import { MonitorList, countStates } from "./monitor-list.js";
-import { Card, html, render } from "./ui.js";
+import { Card, Header, html, renderPage } from "./ui.js";
 
 const POLL_MS = 10000;
 
@@ -29,7 +29,7 @@ function draw() {
   const isOld = hasFailed || Date.now() - receivedAt > 2 * POLL_MS;
   const monitors = answer?.monitors.map((it) => (isOld ? { ...it, state: /** @type {const} */ ("unknown") } : it)) ?? [];
   document.title = answer ? `Status of ${answer.network}` : "Status";
-  const page = html`<header class="top"><h1><img src="page/icon.svg" alt="" width="28" height="28" />${document.title}</h1></header>
+  const page = html`<${Header} title=${document.title} />
     <main>
       <${Banner} ...${summary(isOld)} />
       ${monitors.length > 0 &&
@@ -40,7 +40,7 @@ function draw() {
       </div>`}
     </main>
     <footer>${monitors.length > 0 && "Each column is a day in UTC. Green is up, red is down, and grey was not watched."}</footer>`;
-  render(page, /** @type {HTMLElement} */ (document.getElementById("page")));
+  renderPage(page);
 }
 
 async function poll() {

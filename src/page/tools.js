@@ -1,4 +1,4 @@
-// The parts that the cards for a member's tasks share.
+// The parts that all forms share.
 
 import { html, useRef, useState } from "./ui.js";
 
@@ -7,6 +7,22 @@ import { html, useRef, useState } from "./ui.js";
 /** @param {{label: string}} props the others are attributes of the input */
 export function Field({ label, ...attributes }) {
   return html`<label>${label}<input autocapitalize="none" autocomplete="off" spellcheck=${false} ...${attributes} /></label>`;
+}
+
+/**
+ * A row of buttons, of which one is chosen.
+ * @param {{label: string, options: Record<string, {title: string}>, chosen: string, onChoose: (key: string) => void}} props
+ */
+export function Switch({ label, options, chosen, onChoose }) {
+  const buttons = Object.entries(options).map(
+    ([key, { title }]) => html`<button value=${key} aria-pressed=${key === chosen} onClick=${() => onChoose(key)}>${title}</button>`,
+  );
+  return html`<div class="switch" role="group" aria-label=${label}>${buttons}</div>`;
+}
+
+/** An `onInput` that passes on the field's text. @param {(text: string) => void} set */
+export function typed(set) {
+  return (/** @type {{target: HTMLInputElement}} */ event) => set(event.target.value);
 }
 
 /**

@@ -1,8 +1,37 @@
 // Preact with htm, and the small components that all cards share. Preact sets every value as text, never as HTML.
 
-import { html, useRef, useState } from "./vendor/standalone.module.js";
+import { html, render, useLayoutEffect, useRef, useState } from "./vendor/standalone.module.js";
 
-export { html, render, useEffect, useLayoutEffect, useRef, useState } from "./vendor/standalone.module.js";
+export { html, useEffect, useLayoutEffect, useRef, useState } from "./vendor/standalone.module.js";
+
+/** Draws the whole page, or updates it. @param {object} tree */
+export function renderPage(tree) {
+  render(tree, /** @type {HTMLElement} */ (document.getElementById("page")));
+}
+
+/** The top of a page. @param {{title: unknown, children?: unknown}} props */
+export function Header({ title, children }) {
+  return html`<header class="top">
+    <h1><img src="page/icon.svg" alt="" width="28" height="28" />${title}</h1>
+    ${children}
+  </header>`;
+}
+
+/**
+ * The main part of a page. It takes the focus when `view` changes, since the link or form that had it is gone.
+ * @param {{view: string, isNarrow?: boolean, children: unknown}} props
+ */
+export function Main({ view, isNarrow, children }) {
+  const main = useRef(/** @type {HTMLElement | null} */ (null));
+  const shown = useRef(view);
+  useLayoutEffect(() => {
+    if (shown.current === view) return;
+    shown.current = view;
+    main.current?.focus({ preventScroll: true });
+    scrollTo(0, 0);
+  }, [view]);
+  return html`<main class=${isNarrow ? "narrow" : ""} tabindex="-1" ref=${main}>${children}</main>`;
+}
 
 /**
  * A section of the page. `aside` stands to the right of its title.
@@ -55,6 +84,8 @@ export function Copyable({ label, rows, text }) {
   const field = useRef(/** @type {HTMLTextAreaElement | null} */ (null));
   const [copied, setCopied] = useState("");
   function copy() {
+    // Safari copies only from a field that has the focus, and `select` does not give it.
+    field.current?.focus({ preventScroll: true });
     field.current?.select();
     // `navigator.clipboard` exists only with TLS.
     setCopied(document.execCommand("copy") ? "Copied." : "It is selected: copy it yourself.");

@@ -8,7 +8,7 @@ pub mod client;
 pub(crate) mod contact;
 pub mod document;
 pub(crate) mod join_line;
-mod page;
+pub(crate) mod page;
 pub(crate) mod pow_address;
 
 pub(crate) use api::login;

@@ -118,6 +118,9 @@ function crowded() {
 
 const guest = (/** @type {object} */ login) => changed("overview", { access: "none" }, changed("login", login));
 
+/** A board without a node, which serves the setup page. @param {object | null} progress */
+const emptyBoard = (progress) => ({ setup: { progress }, login: { has_password: false, claim_seconds_left: 3000 } });
+
 /**
  * Each state has the node's answers, the address, and what the page must say there.
  * @type {Record<string, [any, string, ...string[]]>}
@@ -138,13 +141,17 @@ const STATES = {
   "cut-off": [troubled("degraded", "no_peers"), "", "reaches no other home"],
   halted: [troubled("halted", "halted"), "#/monitors", "This board has halted"],
   left: [changed("overview", { leaving: "left" }), "", "has left the network", "You can switch it off"],
+  "setup-claim": [emptyBoard(null), "", "Choose a password", "50 min"],
+  "setup-waiting": [emptyBoard({ state: "waiting", code: "unreachable" }), "", "Nobody answers yet"],
+  "setup-failed": [emptyBoard({ state: "failed", code: "expired" }), "", "This invitation has expired"],
 };
 
 inBrowser(async (tab) => {
   let node = village();
   const server = http.createServer((request, response) => {
     const { pathname } = new URL(request.url ?? "", "http://node");
-    const { contentType = "application/json", body = JSON.stringify({ ...node[pathname.slice(1)], time: Date.now() }) } = pageFile(pathname) ?? {};
+    const file = pageFile(node.setup && pathname === "/" ? "/page/setup.html" : pathname);
+    const { contentType = "application/json", body = JSON.stringify({ ...node[pathname.slice(1)], time: Date.now() }) } = file ?? {};
     response.setHeader("Content-Type", contentType).end(body);
   });
   await once(server.listen(0, "127.0.0.1").unref(), "listening");
@@ -163,7 +170,7 @@ inBrowser(async (tab) => {
     }
     await tab.look(name);
     if (name === "crowded" || name === "guest") await tab.checkKeyboard();
-    if (node.overview.public) await checkPublicState(tab, name);
+    if (node.overview?.public) await checkPublicState(tab, name);
     tab.checkConsole();
     console.log(`${process.uptime().toFixed(0).padStart(3)} s  ${name}`);
   }

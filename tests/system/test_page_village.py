@@ -25,7 +25,7 @@ def finish_setup(phone):
 
 def found(phone):
     claim(phone)
-    phone.tap("#choose-found")
+    phone.tap("[value=found]")
     phone.type("#network", "village")
     finish_setup(phone)
     phone.sees("#steps", "0 of 4 done")

@@ -160,12 +160,12 @@ def test_page_shows_whom_a_public_network_trusts_and_then_joins_it(network, pyte
     token, phone = claim(anna).token, Phone(anna, pytestconfig.getoption("pictures"))
     phone.order("open", f"http://{anna.ip}:{HTTP_PORT}/#token={token}")
     phone.type("#invitation", JOIN_LINE[:300])
-    phone.sees("#problem", "The join line is cut off: it has 300 of")
+    phone.sees("[role=alert]", "The join line is cut off: it has 300 of")
     phone.look("cut-line")
     phone.type("#invitation", f"Welcome! {JOIN_LINE}")
     phone.sees("#send", "Join coin")
-    for words in ["3 readers", "@reader.example.org", "3 restart keys", "1000 coins"]:
-        phone.sees("#preview:not([hidden])", words)
+    for words in ["3 readers", "@reader.example.org", "3 restart keys", "1,000 coins"]:
+        phone.sees("#preview", words)
     phone.tap("#preview summary")
     phone.look("preview")
 
@@ -175,12 +175,12 @@ def test_page_shows_whom_a_public_network_trusts_and_then_joins_it(network, pyte
         phone.order("choose", "#choose-file", str(file))
 
     choose("<!doctype html><title>network.toml</title>")
-    phone.sees("#problem", "This is a web page")
-    phone.sees("#preview[hidden]")
+    phone.sees("[role=alert]", "This is a web page")
+    assert not phone.order("read", "#preview")
     choose(NETWORK_FILE.replace('"coin"', '"other"'))
     phone.sees("#send", "Join other")
     phone.tap("#send")
-    phone.sees("#page", "other")
+    phone.sees("h1", "on other")
     assert anna.ask("status")["network"] == "other"
 
 

@@ -31,6 +31,7 @@ use crate::shell::disk::tokens::TokenFile;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::api::{self, ApiError, exchange};
 use crate::shell::http::login::{self, Login, PasswordOrder, Visitor};
+use crate::shell::http::page;
 
 /// A few browsers need no more, and each connection may hold a head and a body.
 const CONNECTIONS_MAX: usize = 32;
@@ -40,14 +41,6 @@ const BODY_BYTES_MAX: usize = 64 * 1024;
 /// How long a connection may stay open. A slow board needs seconds to hash a password.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(60);
 const TICK_INTERVAL: Duration = Duration::from_secs(1);
-/// The path, media type and text of each file. The last two are those of the node's page.
-const FILES: [(&str, &str, &str); 5] = [
-    ("/", "text/html; charset=utf-8", include_str!("../../page/setup.html")),
-    ("/page/setup.css", "text/css; charset=utf-8", include_str!("../../page/setup.css")),
-    ("/page/setup.js", "text/javascript; charset=utf-8", include_str!("../../page/setup.js")),
-    ("/page/base.css", "text/css; charset=utf-8", include_str!("../../page/base.css")),
-    ("/page/icon.svg", "image/svg+xml", include_str!("../../page/icon.svg")),
-];
 
 /// The HTTP server of the setup page.
 pub(super) struct Server<'a> {
@@ -141,9 +134,12 @@ impl<'a> Server<'a> {
         self.page.port.check_sender(&head, client, own)?;
         let visitor = Visitor::new(&head, client, own);
         let is_get = [Method::GET, Method::HEAD].contains(&head.method);
-        if let Some(&(_, media_type, text)) =
-            FILES.iter().find(|it| is_get && it.0 == head.uri.path())
-        {
+        let file = match head.uri.path() {
+            "/" => page::file("/page/setup.html"),
+            path if path.starts_with("/page/") => page::file(path),
+            _ => None,
+        };
+        if let Some((media_type, text)) = file.filter(|_| is_get) {
             return Ok(exchange::response(StatusCode::OK, media_type, text.into()));
         }
         match (head.uri.path(), head.method == Method::POST) {

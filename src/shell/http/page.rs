@@ -1,6 +1,63 @@
-//! The files of the page, which are inside the program.
+//! The files of the front end in `src/page`, which are compiled into the program.
 
-mod files;
+macro_rules! include_files {
+    ($($name:literal,)*) => {
+        &[$(($name, include_str!(concat!("../../page/", $name)))),*]
+    };
+}
+
+/// The name and the content of each file that is served.
+static FILES: &[(&str, &str)] = include_files![
+    "advice.js",
+    "alerts.js",
+    "api.js",
+    "base.css",
+    "blake2b.js",
+    "cards.css",
+    "chain.js",
+    "cold-key.js",
+    "decisions.js",
+    "directory.js",
+    "format.js",
+    "health.js",
+    "history.js",
+    "home.js",
+    "icon.svg",
+    "index.html",
+    "invite.js",
+    "keys.js",
+    "leave.js",
+    "live.js",
+    "login.js",
+    "main.js",
+    "masternode.css",
+    "masternode.js",
+    "members.js",
+    "monitor-form.js",
+    "monitor-list.js",
+    "monitors.js",
+    "needs.js",
+    "picture.js",
+    "plot.js",
+    "qr.js",
+    "records.js",
+    "registration.js",
+    "round.js",
+    "settings.js",
+    "setup-form.js",
+    "setup.css",
+    "setup.html",
+    "setup.js",
+    "stamp.js",
+    "status.html",
+    "status.js",
+    "steps.js",
+    "tools.css",
+    "tools.js",
+    "ui.js",
+    "update.js",
+    "vendor/standalone.module.js",
+];
 
 /// The media type and the text of the file at a path.
 pub(crate) fn file(path: &str) -> Option<(&'static str, &'static str)> {
@@ -9,7 +66,7 @@ pub(crate) fn file(path: &str) -> Option<(&'static str, &'static str)> {
         "/status" => "status.html",
         _ => path.strip_prefix("/page/")?,
     };
-    let (_, text) = files::FILES.iter().find(|(it, _)| *it == name)?;
+    let (_, text) = FILES.iter().find(|(it, _)| *it == name)?;
     let kind = match name.rsplit_once('.').map(|(_, ending)| ending) {
         Some("html") => "text/html; charset=utf-8",
         Some("css") => "text/css; charset=utf-8",

@@ -58,5 +58,5 @@ class Phone:
 
 def claim(phone):
     phone.order("open", f"http://{phone.name}.fritz.box:{HTTP_PORT}/")
-    phone.type("#password", f"the password of {phone.name}")
-    phone.tap("#enter")
+    phone.type("#login [name=password]", f"the password of {phone.name}")
+    phone.tap("#login .primary")

@@ -1,0 +1,167 @@
+// The form of the setup page, in which the owner joins a network or starts a new one.
+
+import { ask } from "./api.js";
+import { count } from "./format.js";
+import { useAction } from "./live.js";
+import { Field, Switch, submitting, typed } from "./tools.js";
+import { Card, Problem, html, useEffect, useRef, useState } from "./ui.js";
+
+/** @typedef {{code?: string, message?: string, action?: string}} Refusal */
+/** @typedef {{join?: string, network?: string, name?: string, local_clock?: boolean}} Wish */
+/** @typedef {{network: string, id: string, collateral: number, trust: {who: string, power: string, keys: string[]}[], warnings: string[]}} PublicNetwork */
+/** @typedef {{public?: PublicNetwork | null, error?: Refusal}} Preview `public` is null for an invitation */
+
+/** How long the visitor has to stop typing before the board looks at the text. */
+const TYPING_PAUSE_MS = 300;
+const FILE_BYTES_MAX = 2 * 1024 * 1024;
+const MODES = { join: { title: "Join one" }, found: { title: "Start a new one" } };
+/** A name that the board has given itself says nothing about its owner. */
+const DEFAULT_HOST = /^(hypernode|raspberrypi|localhost)/;
+
+const ASK_AGAIN = "Ask your friend for a new invitation.";
+/** Our words for the codes of errors. For any other code the board's own message is shown. @type {Record<string, string>} */
+const PROBLEMS = {
+  bad_network: "A network's name is short, and has only the letters a to z, digits and dashes.",
+  too_large: "This text is too long. Paste only the part with the invitation or the join line.",
+  used: `Somebody has used this invitation already, or it was withdrawn. ${ASK_AGAIN}`,
+  expired: `This invitation has expired. ${ASK_AGAIN}`,
+  not_invited: "Whoever made this invitation is not a member. Ask a member for a new one.",
+  other_history: `This invitation no longer fits its network. ${ASK_AGAIN}`,
+  other_network: `Another network answers at the address in this invitation. ${ASK_AGAIN}`,
+};
+
+/** Rewords a refusal for somebody who has no terminal. @param {Refusal} refusal */
+function explain({ code = "", message = "", action = "" }) {
+  const say = (/** @type {string} */ message, action = "") => ({ message, action });
+  if (code === "bad_invitation") {
+    const [what, ...advice] = message.split("; ");
+    if (!message.startsWith("this is no invitation:")) return say(what, advice.join("; "));
+    if (message.includes("several")) return say("This text holds several invitations. Paste only yours.");
+    if (message.includes("character")) return say("A part of the invitation is missing or wrong. Copy all of it again.");
+    return say("This board cannot read that invitation.", ASK_AGAIN);
+  }
+  if (code === "bad_name") {
+    if (!message.includes("cannot have")) return say(message);
+    const spelt = /write (\S+)$/.exec(message)?.[1];
+    return say("A name can have only the letters a to z, digits and dashes.", spelt && `Try ${spelt}.`);
+  }
+  return code in PROBLEMS ? say(PROBLEMS[code]) : say(message, action);
+}
+
+/** The pasted text, and the board's preview of it. A preview always belongs to the present text. */
+function useJoinText() {
+  const [{ text, preview }, setState] = useState(/** @type {{text: string, preview?: Preview}} */ ({ text: "" }));
+  /** @returns {Promise<Preview>} */
+  async function loadPreview() {
+    const preview = await ask("setup/preview", { join: text }).catch((error) => ({ error }));
+    setState((now) => (now.text === text ? { text, preview } : now));
+    return preview;
+  }
+  useEffect(() => {
+    if (!text || preview) return;
+    const timer = setTimeout(loadPreview, TYPING_PAUSE_MS);
+    return () => clearTimeout(timer);
+  }, [text, preview]);
+  /** @param {string} text @param {Refusal} [error] why a file has given no text */
+  const setText = (text, error) => setState({ text, preview: error && { error } });
+  return { text, preview, setText, loadPreview };
+}
+
+/** A chosen file's text goes into the field, as if it was pasted. @param {{text: string, onChange: (text: string, error?: Refusal) => void}} props */
+function JoinField({ text, onChange }) {
+  const chooser = useRef(/** @type {HTMLInputElement | null} */ (null));
+  /** @param {{target: HTMLInputElement}} event */
+  function readFile({ target }) {
+    const file = target.files?.[0];
+    if (!file) return;
+    // Otherwise the same file could not be chosen again.
+    target.value = "";
+    if (file.size > FILE_BYTES_MAX) return onChange("", { message: "This file is too large to be a network file." });
+    // Unlike file.text(), a FileReader understands the UTF-16 that Windows may save.
+    const reader = new FileReader();
+    reader.onloadend = () => {
+      if (reader.result) onChange(String(reader.result).replace(/\r\n?/g, "\n"));
+      else onChange("", { message: "This file cannot be read. Download it again." });
+    };
+    reader.readAsText(file);
+  }
+  return html`<label>Invitation or join line
+      <textarea id="invitation" rows="4" required placeholder="hn1… or hnet1…" autocapitalize="none"
+        spellcheck=${false} aria-describedby="invitation-hint" value=${text} onInput=${typed(onChange)} />
+    </label>
+    <p id="invitation-hint" class="soft small">Paste your friend's whole message, or the line that a coin has published.</p>
+    <button id="choose-file" type="button" onClick=${() => chooser.current?.click()}>Choose a network file instead</button>
+    <input type="file" hidden ref=${chooser} onChange=${readFile} />`;
+}
+
+/** @param {{id: string, children: unknown}} props the children are a hint, and the others go to `Field` */
+function NameField({ id, children, ...field }) {
+  return html`<${Field} id=${id} required aria-describedby="${id}-hint" ...${field} />
+    <p id="${id}-hint" class="soft small">${children}</p>`;
+}
+
+/** @param {PublicNetwork} props */
+function NetworkPreview({ network, id, collateral, trust, warnings }) {
+  return html`<section id="preview" class="stack" aria-live="polite">
+    <h3>Public network: ${network}</h3>
+    <p class="soft small">Its id is <code>${id}</code></p>
+    <p>This decides whom your board trusts, so take the line or the file only from the coin's own site.</p>
+    ${trust.map(
+      ({ who, power, keys }) => html`<details>
+        <summary><b>${who}.</b> <span class="soft">${power}</span></summary>
+        ${keys.map((key) => html`<code>${key}</code>`)}
+      </details>`,
+    )}
+    ${warnings.length > 0 && html`<p class="note warn">${warnings.join(" ")}</p>`}
+    <p class="soft small">
+      A node needs a collateral of ${count(collateral, "coin")}. Joining moves no coins. The next page shows how to register.
+    </p>
+  </section>`;
+}
+
+/**
+ * `failure` says why the board has given up on the last wish.
+ * @param {{host: string | null, failure: Refusal | null, onSend: (wish: Wish) => Promise<void>}} props
+ */
+export function SetupForm({ host, failure, onSend }) {
+  const [mode, setMode] = useState("join");
+  const [name, setName] = useState(host && !DEFAULT_HOST.test(host) ? host : "");
+  const [network, setNetwork] = useState("");
+  const { text, preview, setText, loadPreview } = useJoinText();
+  const { isBusy, error, run } = useAction();
+  // A failure is shown only until the owner pastes another text or chooses the other mode.
+  const [sent, setSent] = useState({ mode, text });
+  const lastFailure = !isBusy && sent.mode === mode && sent.text === text ? (error ?? failure) : null;
+  const isJoining = mode === "join";
+  const publicNetwork = isJoining && preview?.public;
+  const problem = (isJoining && preview?.error) || lastFailure;
+
+  async function send() {
+    if (isJoining && (!preview || preview.error)) {
+      // Nobody joins a public network without having seen whom it trusts.
+      const loaded = await loadPreview();
+      if (loaded.error || loaded.public) return;
+    }
+    setSent({ mode, text });
+    if (isJoining) await onSend(publicNetwork ? { join: text } : { join: text, name });
+    else await onSend({ network: network.trim(), name });
+  }
+  const networkField = html`
+    <${NameField} key="network" id="network" label="Name of the network" placeholder="village"
+      value=${network} onInput=${typed(setNetwork)}>You are its first member, and can invite friends afterwards.<//>`;
+  const nameField = html`
+    <${NameField} key="name" id="name" label="Your name" placeholder="anna"
+      value=${name} onInput=${typed(setName)}>What the other members call you.<//>`;
+  // The problem stands above the button, where a phone's keyboard does not hide it.
+  return html`<${Card} id="choice" title="Choose a network">
+    <${Switch} label="Network" options=${MODES} chosen=${mode} onChoose=${setMode} />
+    <form class="stack" onSubmit=${submitting(run, send)}>
+      ${isJoining ? html`<${JoinField} text=${text} onChange=${setText} />` : networkField}
+      ${publicNetwork ? html`<${NetworkPreview} ...${publicNetwork} />` : nameField}
+      <${Problem} error=${problem && explain(problem)} />
+      <button id="send" class="primary" aria-disabled=${isBusy}>
+        ${publicNetwork ? `Join ${publicNetwork.network}` : isJoining ? "Ask to join" : "Start the network"}
+      </button>
+    </form>
+  <//>`;
+}
