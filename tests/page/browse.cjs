@@ -344,8 +344,7 @@ inBrowser(async (tab, directory) => {
   const net = new Devnet(directory);
   for (const [name, step] of Object.entries(STEPS)) {
     await step(tab, net);
-    tab.checkConsole();
-    console.log(`${process.uptime().toFixed(0).padStart(3)} s  ${name}`);
+    tab.finishStep(name);
   }
   await net.stop();
 });

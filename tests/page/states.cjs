@@ -171,7 +171,6 @@ inBrowser(async (tab) => {
     await tab.look(name);
     if (name === "crowded" || name === "guest") await tab.checkKeyboard();
     if (node.overview?.public) await checkPublicState(tab, name);
-    tab.checkConsole();
-    console.log(`${process.uptime().toFixed(0).padStart(3)} s  ${name}`);
+    tab.finishStep(name);
   }
 });

@@ -13,6 +13,10 @@ const PAGE = path.join(__dirname, "../../src/page");
 const POLICY = "default-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 /** @type {Record<string, string>} */
 const TYPES = { ".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml" };
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: { "from-disk": { type: "boolean" }, pictures: { type: "string" } },
+});
 
 /** The file of the checkout that a node would serve at this path, if any. @param {string} pathname */
 function pageFile(pathname) {
@@ -84,6 +88,12 @@ class Tab {
     assert.deepEqual(this.errors.splice(0).filter((error) => !expected?.test(error)), []);
   }
 
+  /** Checks the console, and prints that a step has passed. @param {string} name */
+  finishStep(name) {
+    this.checkConsole();
+    console.log(`${process.uptime().toFixed(0).padStart(3)} s  ${name}`);
+  }
+
   /** Checks that axe finds nothing. @param {string} name of the view */
   async checkAccessibility(name) {
     if (!(await this.page.evaluate("'axe' in window"))) await this.page.evaluate(axe.source);
@@ -137,16 +147,17 @@ class Tab {
 /**
  * Runs a test in a new Chromium, with the options `--from-disk` and `--pictures DIRECTORY` of the command line.
  * @param {(tab: Tab, directory: string) => Promise<void>} test gets a directory that is kept only if it fails
+ * @param {import("puppeteer-core").LaunchOptions} [launchOptions]
  */
-async function inBrowser(test) {
-  const { values } = parseArgs({ options: { "from-disk": { type: "boolean" }, pictures: { type: "string" } } });
+async function inBrowser(test, launchOptions) {
   if (values.pictures) fs.mkdirSync(values.pictures, { recursive: true });
   const directory = fs.mkdtempSync(`${os.tmpdir()}/page-`);
   const browser = await puppeteer.launch({
     executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
-    // Chromium has no sandbox for root.
-    args: ["--no-sandbox", "--disable-gpu"],
+    // Chromium has no sandbox for root. It takes a page from the disk for one from the internet, which may not ask a home.
+    args: ["--no-sandbox", "--disable-gpu", ...(values["from-disk"] ? ["--disable-features=LocalNetworkAccessChecks"] : [])],
     userDataDir: `${directory}/chromium`,
+    ...launchOptions,
   });
   const tab = new Tab(await browser.newPage(), values.pictures);
   try {
@@ -162,4 +173,4 @@ async function inBrowser(test) {
   fs.rmSync(directory, { recursive: true });
 }
 
-module.exports = { Tab, inBrowser, pageFile };
+module.exports = { Tab, inBrowser, pageFile, positionals };

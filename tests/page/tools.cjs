@@ -4,20 +4,16 @@ const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");
 const { randomBytes } = require("node:crypto");
 const fs = require("node:fs");
-const { parseArgs } = require("node:util");
-const puppeteer = require("puppeteer-core");
 const { until } = require("./devnet.cjs");
-const { Tab } = require("./tab.cjs");
+const { inBrowser, positionals } = require("./tab.cjs");
 
-const { values: options, positionals: [owner, address, directory] } = parseArgs({
-  allowPositionals: true,
-  options: { "from-disk": { type: "boolean" }, pictures: { type: "string" } },
-});
+const [owner, address, directory] = positionals;
 const PASSWORD = "correct horse battery";
 const LONG = `Mietvertrag_<b>Müller</b>_${"endgültig".repeat(8)}`;
 const FILE = `${directory}/${LONG.replaceAll(/[<>/]/g, "")}.pdf`;
 const MIB = 2 ** 20;
 
+/** @import { Tab } from "./tab.cjs" */
 /** @typedef {Record<string, (tab: Tab) => Promise<void>>} Steps */
 
 /** @param {string[]} words */
@@ -371,30 +367,16 @@ const BEN = {
   },
 };
 
-async function main() {
-  if (options.pictures) fs.mkdirSync(options.pictures, { recursive: true });
-  const browser = await puppeteer.launch({
-    executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
-    // Chromium has no sandbox for root. It takes a page from the disk for one from the internet, which may not ask a home.
-    args: ["--no-sandbox", "--disable-gpu", ...(options["from-disk"] ? ["--disable-features=LocalNetworkAccessChecks"] : [])],
-    defaultViewport: { width: 390, height: 844 },
-    downloadBehavior: { policy: "allow", downloadPath: `${directory}/downloads` },
-  });
-  const tab = new Tab(await browser.newPage(), options.pictures);
-  try {
-    if (options["from-disk"]) await tab.serveFromDisk();
-    for (const [name, step] of Object.entries(owner === "anna" ? ANNA : BEN)) {
-      await step(tab);
-      tab.checkConsole();
-      console.log(`${process.uptime().toFixed(0).padStart(3)} s  ${name}`);
-    }
-    assert.deepEqual(tab.requests.filter((url) => !url.replace(/^blob:/, "").startsWith(address)), []);
-  } catch (error) {
-    console.error("--- the page", await tab.page.evaluate(() => document.body.innerText), "--- its console", tab.errors);
-    throw error;
-  } finally {
-    await browser.close();
+/** @param {Tab} tab */
+async function runSteps(tab) {
+  for (const [name, step] of Object.entries(owner === "anna" ? ANNA : BEN)) {
+    await step(tab);
+    tab.finishStep(name);
   }
+  assert.deepEqual(tab.requests.filter((url) => !url.replace(/^blob:/, "").startsWith(address)), []);
 }
 
-main();
+inBrowser(runSteps, {
+  defaultViewport: { width: 390, height: 844 },
+  downloadBehavior: { policy: "allow", downloadPath: `${directory}/downloads` },
+});
