@@ -46,8 +46,8 @@ function useLogin(overview) {
 
 function HowToClaim() {
   return html`<p class="soft">
-      Switch the board off, and put its card into a computer. Write this into the file <code>rpi-preseed.toml</code> on
-      the card, and create that file if it is not there:
+      To set a new one, switch the board off, and put its card into a computer. Write this into the
+      file <code>rpi-preseed.toml</code> on the card, and create that file if it is not there:
     </p>
     <pre class="note idle">${"[hypernode]\nreset_password = true"}</pre>
     <p class="soft">Start the board, and choose a password here within an hour.</p>
@@ -65,7 +65,7 @@ function LoginForm({ login: { has_password, claim_seconds_left: seconds } }) {
   const isClaim = seconds !== null;
   if (!isClaim && !has_password) {
     return html`<p>
-        This board has no password yet. One can be set only in the first hour, and only from the board's own wifi or router.
+        This board has no password yet. It accepts one only for an hour, and only from its own wifi or router.
       </p>
       <${HowToClaim} />`;
   }
