@@ -16,14 +16,19 @@ const TEST_WAIT_MS = 200_000;
 
 /** The name is the topic's only secret, so it has 100 random bits. */
 function newTopic() {
-  const letters = Array.from(crypto.getRandomValues(new Uint8Array(20)), (byte) => "abcdefghijkmnpqrstuvwxyz23456789"[byte % 32]);
+  const letters = Array.from(
+    crypto.getRandomValues(new Uint8Array(20)),
+    (byte) => "abcdefghijkmnpqrstuvwxyz23456789"[byte % 32],
+  );
   return `https://ntfy.sh/hypernode-${letters.join("")}`;
 }
 
 /** @param {{contact: string, isNew: boolean}} props */
 function Subscribe({ contact, isNew }) {
   const [, server, topic] = contact.match(NTFY) ?? [];
-  return topic && html`<details id="subscribe" open=${isNew}>
+  return (
+    topic &&
+    html`<details id="subscribe" open=${isNew}>
     <summary class="opens">Set up a phone</summary>
     <ol class="todo">
       <li>Install the free app <b>ntfy</b> from your phone's app store.</li>
@@ -38,13 +43,21 @@ function Subscribe({ contact, isNew }) {
     </ol>
     <p class="soft small">For another phone, scan this:</p>
     <${QrCode} text=${contact} label="QR code of your topic" />
-  </details>`;
+  </details>`
+  );
 }
 
 /** @param {{senders: Senders, overview: Overview}} props */
-function WhoTells({ senders: { watchers, cannot_send, is_sending, error }, overview: { public: isPublic, member_count } }) {
-  const nobody = member_count < 2 && !isPublic ? "Nobody, until a friend has joined."
-    : cannot_send.length > 0 ? `Nobody: ${list(cannot_send.map(shortName))} cannot send there.` : "No other board yet.";
+function WhoTells({
+  senders: { watchers, cannot_send, is_sending, error },
+  overview: { public: isPublic, member_count },
+}) {
+  const nobody =
+    member_count < 2 && !isPublic
+      ? "Nobody, until a friend has joined."
+      : cannot_send.length > 0
+        ? `Nobody: ${list(cannot_send.map(shortName))} cannot send there.`
+        : "No other board yet.";
   return html`
     <dt>${isPublic ? "If your registration ends, or this board misses its turns" : "If a monitor or a friend is down"}</dt><dd>${is_sending ? "This board tells you." : "Nobody tells you: this board's sender is not running."}</dd>
     <dt>If this board vanishes</dt><dd>${watchers.length > 0 ? `You hear from ${list(watchers.map(shortName))}.` : nobody}</dd>
@@ -58,10 +71,15 @@ function TestAndMute({ overview }) {
   const [test, setTest] = useState(/** @type {{before: number, at: number} | null} */ (null));
   const { answer } = useAnswer("v1/watch", `${every(overview, 2)} ${isBusy}`);
   const isSent = test && answer?.last_test?.at > test.before;
-  const [tone, text] = !test ? [] : isSent ? ["good", `The test was sent by ${answer.last_test.by}. Look whether it has arrived.`]
-    : overview.time < test.at + TEST_WAIT_MS ? ["idle", "Sending a test. If a board cannot, the next one tries a minute later."]
-    : ["bad", "No board could send the test. Check the address, and try again."];
-  const send = () => run(async () => setTest({ before: (await ask("v1/watch", { test: true })).last_test?.at ?? 0, at: overview.time }));
+  const [tone, text] = !test
+    ? []
+    : isSent
+      ? ["good", `The test was sent by ${answer.last_test.by}. Look whether it has arrived.`]
+      : overview.time < test.at + TEST_WAIT_MS
+        ? ["idle", "Sending a test. If a board cannot, the next one tries a minute later."]
+        : ["bad", "No board could send the test. Check the address, and try again."];
+  const send = () =>
+    run(async () => setTest({ before: (await ask("v1/watch", { test: true })).last_test?.at ?? 0, at: overview.time }));
   const mute = (/** @type {number} */ mute_until) => ask("v1/watch", { mute_until });
   const until = answer?.muted_until;
   return html`
@@ -70,9 +88,12 @@ function TestAndMute({ overview }) {
       <${Outcome} tone=${tone} text=${text} />
       <form id="mute" class="fields" onSubmit=${submitting(run, ({ hours }) => mute(until ? 0 : overview.time + hours * 3600_000))}>
         <button aria-disabled=${isBusy}>${until ? "Unmute" : "Mute for"}</button>
-        ${!until && html`<select name="hours" aria-label="How long to mute">
+        ${
+          !until &&
+          html`<select name="hours" aria-label="How long to mute">
           ${[1, 4, 24, 168].map((hours) => html`<option value=${hours}>${interval(hours * 3600)}</option>`)}
-        </select>`}
+        </select>`
+        }
       </form>
     <//>
     <${Outcome} tone="warn" text=${until && `Muted until ${moment(until)}. What is still wrong then is sent to you.`} />
@@ -117,19 +138,33 @@ export function Alerts({ overview }) {
   return html`<${Card} id="alerts" title="Alerts">
     <${Problem} error=${error} />
     <div role="status" tabindex="-1" ref=${status}>
-      ${settings && (contact && overview.access !== "write" ? "Alerts are set up. This login may not see where they go."
-        : contact ? html`Alerts go to <b>${contact.replace(/^mailto:|^https?:\/\/([^/]+).*/, "$1")}</b>.`
-        : overview.public ? "Nobody tells you yet when this board is down, or its registration ends."
-        : "Nobody tells you yet when a monitor, a friend's board or this one is down.")}
+      ${
+        settings &&
+        (contact && overview.access !== "write"
+          ? "Alerts are set up. This login may not see where they go."
+          : contact
+            ? html`Alerts go to <b>${contact.replace(/^mailto:|^https?:\/\/([^/]+).*/, "$1")}</b>.`
+            : overview.public
+              ? "Nobody tells you yet when this board is down, or its registration ends."
+              : "Nobody tells you yet when a monitor, a friend's board or this one is down.")
+      }
     </div>
-    ${contact && html`<div class="stack" key=${contact}>
+    ${
+      contact &&
+      html`<div class="stack" key=${contact}>
       ${settings.contact_note && html`<p class="note warn">${sentence(settings.contact_note)}</p>`}
       ${overview.access === "write" && html`<${Subscribe} contact=${contact} isNew=${saves > 0} />`}
       <${TestAndMute} overview=${overview} />
       ${senders && html`<dl class="cases"><${WhoTells} senders=${senders} overview=${overview} /></dl>`}
-    </div>`}
-    ${settings?.configured.includes("contact") ? html`<p class="soft small">This is fixed in the board's configuration, so the page cannot change it.</p>`
-      : contact ? overview.access === "write" && html`<details id="change" key="change ${contact}"><summary class="opens">Change where alerts go</summary><div class="stack">${choose}</div></details>`
-      : settings && choose}
+    </div>`
+    }
+    ${
+      settings?.configured.includes("contact")
+        ? html`<p class="soft small">This is fixed in the board's configuration, so the page cannot change it.</p>`
+        : contact
+          ? overview.access === "write" &&
+            html`<details id="change" key="change ${contact}"><summary class="opens">Change where alerts go</summary><div class="stack">${choose}</div></details>`
+          : settings && choose
+    }
   <//>`;
 }

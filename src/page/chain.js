@@ -21,7 +21,9 @@ function sealLink(index) {
 
 /** @param {number} height @param {Overview} overview */
 function finality(height, overview) {
-  return height <= (overview.seal?.height ?? 0) ? html`<span class="final">sealed</span>` : html`<span class="soft">not sealed</span>`;
+  return height <= (overview.seal?.height ?? 0)
+    ? html`<span class="final">sealed</span>`
+    : html`<span class="soft">not sealed</span>`;
 }
 
 /**
@@ -30,7 +32,8 @@ function finality(height, overview) {
  */
 function steps(older, newer) {
   /** @param {string | false} route @param {string} text */
-  const step = (route, text) => (route === false ? html`<span>${text}</span>` : html`<a href="#/chain${route}">${text}</a>`);
+  const step = (route, text) =>
+    route === false ? html`<span>${text}</span>` : html`<a href="#/chain${route}">${text}</a>`;
   return html`<span class="steps">${step(older, "← Older")}${step(newer, "Newer →")}</span>`;
 }
 
@@ -49,7 +52,8 @@ function table(titles, rows) {
 
 /** @param {{overview: Overview, top: number | null}} props */
 function Blocks({ overview, top }) {
-  const range = top === null ? `count=${LISTED}` : `start=${Math.max(1, top - LISTED + 1)}&count=${Math.min(top, LISTED)}`;
+  const range =
+    top === null ? `count=${LISTED}` : `start=${Math.max(1, top - LISTED + 1)}&count=${Math.min(top, LISTED)}`;
   const { answer, error } = useAnswer(`v1/headers?${range}`, withChain(overview));
   /** @type {Header[]} */
   const all = answer?.headers ?? [];
@@ -62,11 +66,18 @@ function Blocks({ overview, top }) {
     ${seal && html`<p class="soft">${sealLink(seal.index)} is the newest, and covers all blocks up to ${number(seal.height)}.</p>`}
     <${Problem} error=${error} />
     ${answer && headers.length === 0 && html`<p class="soft">There are no blocks here yet.</p>`}
-    ${headers.length > 0 &&
-    table(
-      ["Block", "Forged by", "Time", "State"],
-      headers.map((it) => [blockLink(it.height), it.forger_name ?? shorten(it.forger_address, 12), when(it.timestamp), finality(it.height, overview)]),
-    )}
+    ${
+      headers.length > 0 &&
+      table(
+        ["Block", "Forged by", "Time", "State"],
+        headers.map((it) => [
+          blockLink(it.height),
+          it.forger_name ?? shorten(it.forger_address, 12),
+          when(it.timestamp),
+          finality(it.height, overview),
+        ]),
+      )
+    }
   <//>`;
 }
 
@@ -78,25 +89,27 @@ function Block({ overview, height }) {
   const aside = steps(height > 1 && `/block/${height - 1}`, height < overview.height && `/block/${height + 1}`);
   return html`<${Card} id="block" title="Block ${number(height)}" aside=${aside}>
     <${Problem} error=${error} />
-    ${block && [
-      facts({
-        State: finality(height, overview),
-        "Forged by": block.forger_name ?? block.forger_address,
-        Time: `${when(block.timestamp)}, in slot ${block.slot} of round ${number(block.round)}`,
-        "Builds on": [blockLink(height - 1), " and ", sealLink(block.seal.index)],
-        Hash: html`<code>${block.hash}</code>`,
-      }),
-      html`<h3>${count(block.messages.length, "message")}</h3>`,
-      block.messages.length > 0 &&
-        table(
-          ["Message", "Kind", "From"],
-          block.messages.map((it) => [
-            html`<a href="#/chain/message/${height}/${it.id}"><code>${it.id.slice(0, 8)}</code></a>`,
-            it.kind,
-            it.sender_name ?? shorten(it.sender_address, 12),
-          ]),
-        ),
-    ]}
+    ${
+      block && [
+        facts({
+          State: finality(height, overview),
+          "Forged by": block.forger_name ?? block.forger_address,
+          Time: `${when(block.timestamp)}, in slot ${block.slot} of round ${number(block.round)}`,
+          "Builds on": [blockLink(height - 1), " and ", sealLink(block.seal.index)],
+          Hash: html`<code>${block.hash}</code>`,
+        }),
+        html`<h3>${count(block.messages.length, "message")}</h3>`,
+        block.messages.length > 0 &&
+          table(
+            ["Message", "Kind", "From"],
+            block.messages.map((it) => [
+              html`<a href="#/chain/message/${height}/${it.id}"><code>${it.id.slice(0, 8)}</code></a>`,
+              it.kind,
+              it.sender_name ?? shorten(it.sender_address, 12),
+            ]),
+          ),
+      ]
+    }
   <//>`;
 }
 
@@ -108,20 +121,28 @@ function OneSeal({ overview, index }) {
   const aside = steps(index > 0 && `/seal/${index - 1}`, index < (overview.seal?.index ?? 0) && `/seal/${index + 1}`);
   return html`<${Card} id="seal" title="Seal ${number(index)}" aside=${aside}>
     <${Problem} error=${error} />
-    ${seal && [
-      facts({
-        Round: number(seal.round),
-        "Seals up to": blockLink(seal.height),
-        Kind: seal.quick ? "quick: it makes a block final" : "round: it also settles members, votes and figures",
-        "Signed by": seal.certificate ? `${seal.certificate.percent} % of the voters, by weight` : "nobody: it comes from the network file",
-        Id: html`<code>${seal.id}</code>`,
-      }),
-      seal.voters.length > 0 &&
-        table(
-          ["Voter", "Weight", "Signature"],
-          seal.voters.map((it) => [it.name ?? shorten(it.address, 12), it.weight, it.signed ? "in the seal" : html`<span class="soft">not in the seal</span>`]),
-        ),
-    ]}
+    ${
+      seal && [
+        facts({
+          Round: number(seal.round),
+          "Seals up to": blockLink(seal.height),
+          Kind: seal.quick ? "quick: it makes a block final" : "round: it also settles members, votes and figures",
+          "Signed by": seal.certificate
+            ? `${seal.certificate.percent} % of the voters, by weight`
+            : "nobody: it comes from the network file",
+          Id: html`<code>${seal.id}</code>`,
+        }),
+        seal.voters.length > 0 &&
+          table(
+            ["Voter", "Weight", "Signature"],
+            seal.voters.map((it) => [
+              it.name ?? shorten(it.address, 12),
+              it.weight,
+              it.signed ? "in the seal" : html`<span class="soft">not in the seal</span>`,
+            ]),
+          ),
+      ]
+    }
   <//>`;
 }
 
@@ -134,17 +155,23 @@ function OneMessage({ overview, height, id }) {
   return html`<${Card} id="message" title="Message">
     <${Problem} error=${error} />
     ${answer && !message && html`<p class="soft">No block has this message. Its block may have been replaced before it was sealed.</p>`}
-    ${message &&
-    facts({
-      Kind: message.kind,
-      From: message.sender_name ?? message.sender_address,
-      In: [blockLink(message.height), ", ", finality(message.height, overview)],
-      ...(record
-        ? { Number: record.number, Topic: record.topic || "none", Text: html`<p class="content" dir="auto">${record.content}</p>` }
-        : { Body: html`<pre>${JSON.stringify(message.body[message.kind] ?? message.body, null, 2)}</pre>` }),
-      Id: html`<code>${message.id}</code>`,
-      Signature: html`<code>${message.signature}</code>`,
-    })}
+    ${
+      message &&
+      facts({
+        Kind: message.kind,
+        From: message.sender_name ?? message.sender_address,
+        In: [blockLink(message.height), ", ", finality(message.height, overview)],
+        ...(record
+          ? {
+              Number: record.number,
+              Topic: record.topic || "none",
+              Text: html`<p class="content" dir="auto">${record.content}</p>`,
+            }
+          : { Body: html`<pre>${JSON.stringify(message.body[message.kind] ?? message.body, null, 2)}</pre>` }),
+        Id: html`<code>${message.id}</code>`,
+        Signature: html`<code>${message.signature}</code>`,
+      })
+    }
   <//>`;
 }
 

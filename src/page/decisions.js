@@ -66,11 +66,13 @@ function Request({ request: { name, public_key, invited_by, voted }, decision, i
     <details class="soft small"><summary>Invited by ${invited_by} · <span class="opens">Show the key</span></summary><code>${public_key}</code></details>
     ${decision && html`<${Tally} decision=${decision} />`}
     ${warnings}
-    ${send &&
-    html`<div class="fields">
+    ${
+      send &&
+      html`<div class="fields">
       <${Vote} text="Admit" decision=${{ admit: { name, public_key, weight: 1 } }} voted=${voted} hasWarning=${warnings.length > 0} send=${send} />
       ${!voted && html`<button onClick=${() => send("v1/invitations", { action: "decline", public_key })}>Decline</button>`}
-    </div>`}
+    </div>`
+    }
   </li>`;
 }
 
@@ -82,21 +84,32 @@ function Open({ decision, send }) {
     ${decision.kind === "admit" && html`<p class="soft small">Address <code>${decision.subject}</code></p>`}
     <${Tally} decision=${decision} />
     ${warnings}
-    ${send && decision.decision &&
-    html`<div class="fields">
+    ${
+      send &&
+      decision.decision &&
+      html`<div class="fields">
       <${Vote} text=${isLeaving(decision) ? `Let ${decision.subject} go` : "Vote for it"} decision=${decision.decision} voted=${decision.voted} hasWarning=${warnings.length > 0} send=${send} />
-    </div>`}
+    </div>`
+    }
   </li>`;
 }
 
 /** @param {Decision} decision @param {JoinRequest} request */
 function admits(decision, request) {
-  return decision.decision?.admit?.public_key === request.public_key && decision.name === request.name && decision.weight === 1;
+  return (
+    decision.decision?.admit?.public_key === request.public_key &&
+    decision.name === request.name &&
+    decision.weight === 1
+  );
 }
 
 /** Those without a request, and without the new rules and parameters that a founder has just won alone. @param {Membership} membership */
 function otherDecisions({ requests, decisions }) {
-  return decisions.filter((it) => !requests.some((request) => admits(it, request)) && !(["upgrade", "parameter"].includes(it.kind) && it.percent === 100));
+  return decisions.filter(
+    (it) =>
+      !requests.some((request) => admits(it, request)) &&
+      !(["upgrade", "parameter"].includes(it.kind) && it.percent === 100),
+  );
 }
 
 /** @param {Membership} membership */

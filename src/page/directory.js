@@ -24,7 +24,12 @@ const ORDERS = {
   Blocks: (a, b) => b.blocks - a.blocks,
 };
 /** @type {Record<string, (row: Row) => boolean>} */
-const FILTERS = { All: () => true, Followed: (it) => it.followed, Voters: (it) => it.votes, "Not up": (it) => it.state !== "up" };
+const FILTERS = {
+  All: () => true,
+  Followed: (it) => it.followed,
+  Voters: (it) => it.votes,
+  "Not up": (it) => it.state !== "up",
+};
 
 /** @param {{members: Listed[], leaving: Listed[], own: string, reach?: {unknown: string[]}}} answer @returns {Row[]} */
 function toRows({ members, leaving, own, reach }) {
@@ -32,22 +37,42 @@ function toRows({ members, leaving, own, reach }) {
   return [...members, ...leaving].map((member, index) => {
     const title = member.name ?? member.address;
     const state = member.state === "away" && unknown.has(title) ? "unknown" : member.state;
-    return { ...member, state, name: shortName(title), isOwn: member.address === own, isLeaving: index >= members.length };
+    return {
+      ...member,
+      state,
+      name: shortName(title),
+      isOwn: member.address === own,
+      isLeaving: index >= members.length,
+    };
   });
 }
 
 /** @param {Row} row @param {string} search */
 function matches({ name, address, owner, reward, registered_ip }, search) {
   const text = [name, address, owner, reward, registered_ip].join(" ").toLowerCase();
-  return search.toLowerCase().split(/\s+/).every((word) => text.includes(word));
+  return search
+    .toLowerCase()
+    .split(/\s+/)
+    .every((word) => text.includes(word));
 }
 
 /** @param {{row: Row, now: number, onFollow: (() => void) | false}} props */
 function Member({ row, now, onFollow }) {
   const { name, state, since, present } = row;
-  const record = state === "new" || typeof present !== "number" ? [] : [`${percent(present)} present`, count(row.blocks, "block")];
-  const tags = [row.isOwn && "yours", row.isLeaving && "not registered", !row.votes && state !== "new" && "no vote", row.followed && !onFollow && "followed"];
-  const facts = Object.entries({ Address: row.address, Owner: row.owner, "Rewards to": row.reward, IP: row.registered_ip });
+  const record =
+    state === "new" || typeof present !== "number" ? [] : [`${percent(present)} present`, count(row.blocks, "block")];
+  const tags = [
+    row.isOwn && "yours",
+    row.isLeaving && "not registered",
+    !row.votes && state !== "new" && "no vote",
+    row.followed && !onFollow && "followed",
+  ];
+  const facts = Object.entries({
+    Address: row.address,
+    Owner: row.owner,
+    "Rewards to": row.reward,
+    IP: row.registered_ip,
+  });
   return html`<li class="item" data-address=${row.address}>
     <details>
       <summary>
@@ -71,8 +96,13 @@ function useFollowing(overview) {
   function change(removed, added) {
     queue.current = queue.current
       .then(() => ask("v1/settings"))
-      .then((/** @type {{follow: string[]}} */ { follow }) => ask("v1/settings", { follow: [...follow.filter((it) => !removed.includes(it)), ...added] }))
-      .then(() => null, (failure) => failure)
+      .then((/** @type {{follow: string[]}} */ { follow }) =>
+        ask("v1/settings", { follow: [...follow.filter((it) => !removed.includes(it)), ...added] }),
+      )
+      .then(
+        () => null,
+        (failure) => failure,
+      )
       .then((error) => setState((old) => ({ changes: old.changes + 1, error })));
   }
   const canChange = overview.access === "write" && settings?.configured.includes("follow") === false;
@@ -85,15 +115,25 @@ export function Directory({ overview }) {
   const { settings, canChange, change, changes, error: unsaved } = useFollowing(overview);
   const { answer, error } = useAnswer("v1/members", `${every(overview, 20)} ${overview.member_count} ${changes}`);
   const all = answer ? toRows(answer) : [];
-  const found = all.filter((it) => FILTERS[view.filter](it) && matches(it, view.search)).sort((a, b) => ORDERS[view.order](a, b) || byName(a, b));
+  const found = all
+    .filter((it) => FILTERS[view.filter](it) && matches(it, view.search))
+    .sort((a, b) => ORDERS[view.order](a, b) || byName(a, b));
   /** @type {string[]} */
-  const gone = (answer && settings?.follow.filter((/** @type {string} */ it) => !all.some((row) => row.name === it || row.address === it))) ?? [];
-  const choose = (/** @type {{target: HTMLInputElement}} */ { target }) => setView((old) => ({ ...old, [target.name]: target.value, limit: PAGE_ROWS }));
+  const gone =
+    (answer &&
+      settings?.follow.filter(
+        (/** @type {string} */ it) => !all.some((row) => row.name === it || row.address === it),
+      )) ??
+    [];
+  const choose = (/** @type {{target: HTMLInputElement}} */ { target }) =>
+    setView((old) => ({ ...old, [target.name]: target.value, limit: PAGE_ROWS }));
   /** @param {string} label @param {string} name @param {object} choices */
   const select = (label, name, choices) =>
     html`<label>${label}<select name=${name} onChange=${choose}>${Object.keys(choices).map((it) => html`<option value=${it}>${it}</option>`)}</select></label>`;
   const toggle = (/** @type {Row} */ row) => () => change([row.name, row.address], row.followed ? [] : [row.address]);
-  const aside = answer && html`<span class="soft small">${number(all.filter((it) => it.state === "up").length)} of ${number(all.length)} up</span>`;
+  const aside =
+    answer &&
+    html`<span class="soft small">${number(all.filter((it) => it.state === "up").length)} of ${number(all.length)} up</span>`;
   return html`<${Card} id="directory" title="Members" aside=${aside}>
     <p class="soft small">
       You get alerts only about your own board, and about the members that you follow.

@@ -15,11 +15,25 @@ import { Icon, html, sentence } from "./ui.js";
 const TONES = { starting: "idle", syncing: "idle", halted: "bad", storage_failed: "bad" };
 /** @type {Record<string, Summary>} */
 const LEAVING = {
-  asked: { tone: "idle", title: "You have asked to leave", lines: ["Keep this board running until the others have agreed."], link: ["See who has", "#/settings/leave"] },
-  still_needed: { tone: "idle", title: "You have almost left", lines: ["The others still need this board's vote. Keep it running a little longer."] },
+  asked: {
+    tone: "idle",
+    title: "You have asked to leave",
+    lines: ["Keep this board running until the others have agreed."],
+    link: ["See who has", "#/settings/leave"],
+  },
+  still_needed: {
+    tone: "idle",
+    title: "You have almost left",
+    lines: ["The others still need this board's vote. Keep it running a little longer."],
+  },
   left: { tone: "idle", title: "This board has left the network", lines: ["You can switch it off."] },
 };
-const SIGNS = { good: "M7 12.5l3.5 3.5L17 9", warn: "M12 7v6M12 17v.01", bad: "M8 8l8 8M16 8l-8 8", idle: "M7 12h.01M12 12h.01M17 12h.01" };
+const SIGNS = {
+  good: "M7 12.5l3.5 3.5L17 9",
+  warn: "M12 7v6M12 17v.01",
+  bad: "M8 8l8 8M16 8l-8 8",
+  idle: "M7 12h.01M12 12h.01M17 12h.01",
+};
 
 /** @param {Overview} overview */
 export function joinCode(overview) {
@@ -31,10 +45,18 @@ const are = (names) => `${list(names)} ${names.length === 1 ? "is" : "are"}`;
 
 /** @param {Live} live @returns {Summary | null} */
 function connection({ overview, receivedAt, isFresh, error }) {
-  if (!error) return overview && isFresh ? null : { tone: "idle", title: "Asking the board…", lines: ["Waiting for its answer."] };
+  if (!error)
+    return overview && isFresh
+      ? null
+      : { tone: "idle", title: "Asking the board…", lines: ["Waiting for its answer."] };
   const old = overview ? [`What you see below is from ${when(receivedAt)}. The page keeps trying.`] : [];
-  if (error.status !== 0) return { tone: "bad", title: "The board refuses to answer", lines: [error.message, error.action, ...old] };
-  return { tone: "bad", title: "The board does not answer", lines: ["Check that it has power, and that this device is in the same network.", ...old] };
+  if (error.status !== 0)
+    return { tone: "bad", title: "The board refuses to answer", lines: [error.message, error.action, ...old] };
+  return {
+    tone: "bad",
+    title: "The board does not answer",
+    lines: ["Check that it has power, and that this device is in the same network.", ...old],
+  };
 }
 
 /** @param {Overview} overview @returns {Summary | null} */
@@ -53,7 +75,13 @@ function ownTrouble(overview) {
     return { tone, title: stage.title, lines: [stage.text, ...clock], details: reasons.map((it) => it.text) };
   }
   const [{ title = "This board needs attention", link = undefined } = {}] = faults;
-  return { tone: TONES[health] ?? "warn", title, link, lines: faults.map((it) => it.text), details: faults.flatMap((it) => it.detail ?? []) };
+  return {
+    tone: TONES[health] ?? "warn",
+    title,
+    link,
+    lines: faults.map((it) => it.text),
+    details: faults.flatMap((it) => it.detail ?? []),
+  };
 }
 
 /** @param {Overview} overview @param {Monitor[] | undefined} monitors @returns {Summary} */
@@ -63,20 +91,30 @@ function surroundings(overview, monitors) {
   const members = overview.public ? [] : overview.members;
   const hints = reasons.map(advise);
   const lines = hints.filter((it) => it.kind === "progress" || it.kind === "cause").map((it) => it.text);
-  const own = (/** @type {string} */ state) => monitors?.filter((it) => it.own && it.state === state).map((it) => it.name) ?? [];
+  const own = (/** @type {string} */ state) =>
+    monitors?.filter((it) => it.own && it.state === state).map((it) => it.name) ?? [];
   const [down, unwatched, up] = [own("down"), own("unknown"), own("up")];
   const unknown = members.filter((it) => it.unknown).map((it) => it.name);
   const away = members.filter((it) => it.state === "away" && !it.unknown).map((it) => it.name);
   if (down.length > 0) {
     const title = down.length === 1 ? `${down[0]} is down` : `${down.length} of your monitors are down`;
-    return { tone: "bad", title, lines: [away.length > 0 ? `Also, ${are(away)} away.` : "This board itself is well.", ...lines] };
+    return {
+      tone: "bad",
+      title,
+      lines: [away.length > 0 ? `Also, ${are(away)} away.` : "This board itself is well.", ...lines],
+    };
   }
   const warning = hints.find((it) => it.kind === "warning");
   if (warning) return { tone: "warn", title: warning.title, lines: [warning.text, ...lines] };
   const broken = tasks.filter((task) => task.down !== null);
   if (broken.length > 0) {
     const details = broken.map((task) => `The task ${task.name} is down: ${task.down}`);
-    return { tone: "warn", title: "A part of this board is down", lines: ["If this lasts, restart the board.", ...lines], details };
+    return {
+      tone: "warn",
+      title: "A part of this board is down",
+      lines: ["If this lasts, restart the board.", ...lines],
+      details,
+    };
   }
   if (unknown.length > 0) return { tone: "warn", title: `This board gets no answer from ${list(unknown)}`, lines };
   if (away.length > 0) {
@@ -86,14 +124,28 @@ function surroundings(overview, monitors) {
   if (overview.public) {
     const running = `Nodes that are up: ${overview.members_up} of ${overview.member_count}.`;
     const isMember = overview.members.some((it) => it.own);
-    return { tone: isMember ? "good" : "idle", title: isMember ? "All is well" : "This board is not a member", lines: [running, ...lines] };
+    return {
+      tone: isMember ? "good" : "idle",
+      title: isMember ? "All is well" : "This board is not a member",
+      lines: [running, ...lines],
+    };
   }
   const homes = members.filter((it) => it.state === "up").length;
-  if (!monitors) return { tone: "good", title: "The network is well", lines: [`${count(homes, "home")} ${homes === 1 ? "is" : "are"} up.`, ...lines] };
-  if (members.length === 1 && up.length === 0) return { tone: "good", title: "All is well", lines: ["Your board runs, and is the only home so far.", ...lines] };
+  if (!monitors)
+    return {
+      tone: "good",
+      title: "The network is well",
+      lines: [`${count(homes, "home")} ${homes === 1 ? "is" : "are"} up.`, ...lines],
+    };
+  if (members.length === 1 && up.length === 0)
+    return { tone: "good", title: "All is well", lines: ["Your board runs, and is the only home so far.", ...lines] };
   const counts = [count(homes, "home"), ...(up.length > 0 ? [count(up.length, "monitor")] : [])];
   const unsure = unwatched.length > 0 ? ` Nothing is known yet of ${list(unwatched)}.` : "";
-  return { tone: "good", title: "All is well", lines: [`${list(counts)} ${homes + up.length === 1 ? "is" : "are"} up.${unsure}`, ...lines] };
+  return {
+    tone: "good",
+    title: "All is well",
+    lines: [`${list(counts)} ${homes + up.length === 1 ? "is" : "are"} up.${unsure}`, ...lines],
+  };
 }
 
 /**
@@ -109,8 +161,10 @@ export function Health({ live, monitors, onlyTrouble, children }) {
 
 /** @param {{texts: string[]}} props */
 export function Details({ texts }) {
-  return texts.length > 0 &&
-    html`<details class="soft small"><summary class="opens">Technical details</summary>${texts.map((it) => html`<p>${sentence(it)}</p>`)}</details>`;
+  return (
+    texts.length > 0 &&
+    html`<details class="soft small"><summary class="opens">Technical details</summary>${texts.map((it) => html`<p>${sentence(it)}</p>`)}</details>`
+  );
 }
 
 /** @param {Summary & {children?: unknown}} props */

@@ -48,8 +48,20 @@ const PLOTS = [
   { id: "cpu", title: "CPU", format: load, base: 1000, lines: { "of one core": perSecond("cpu_ms") } },
   { id: "memory", title: "Memory", format: bytes, base: 1024, lines: { "in use": newest("memory_bytes") } },
   { id: "delay", title: "Seal delay", format: delay, base: 1000, lines: { "after the last slot": sealDelay } },
-  { id: "traffic", title: "Traffic", format: rate, base: 1024, lines: { in: perSecond("received_bytes"), out: perSecond("sent_bytes") } },
-  { id: "written", title: "Bytes written", format: rate, base: 1024, lines: { "to the disk": perSecond("written_bytes") } },
+  {
+    id: "traffic",
+    title: "Traffic",
+    format: rate,
+    base: 1024,
+    lines: { in: perSecond("received_bytes"), out: perSecond("sent_bytes") },
+  },
+  {
+    id: "written",
+    title: "Bytes written",
+    format: rate,
+    base: 1024,
+    lines: { "to the disk": perSecond("written_bytes") },
+  },
   { id: "database", title: "Database", format: bytes, base: 1024, lines: { "in use": newest("database_bytes") } },
   { id: "disk", title: "Disk", format: bytes, base: 1024, lines: { free: newest("disk_free_bytes") } },
 ];
@@ -116,14 +128,19 @@ export function History({ overview }) {
     </div>
     <${Problem} error=${error} />
     ${answer && rows.length === 0 && html`<p class="card soft">The board has no figures for this time yet.</p>`}
-    ${rows.length > 0 &&
-    html`<div class="plots">
+    ${
+      rows.length > 0 &&
+      html`<div class="plots">
       ${PLOTS.map(({ lines, ...plot }) => {
-        const samples = groups.map((group) => ({ at: group[0].at, values: Object.values(lines).map((measure) => measure(group)) }));
+        const samples = groups.map((group) => ({
+          at: group[0].at,
+          values: Object.values(lines).map((measure) => measure(group)),
+        }));
         return html`<${Plot} ...${plot} lines=${Object.keys(lines)} samples=${samples} step=${step} />`;
       })}
       <${Totals} rows=${rows} />
       <${Database} overview=${overview} />
-    </div>`}
+    </div>`
+    }
   `;
 }

@@ -22,7 +22,8 @@ const STEPS_HIDDEN = "hypernode.steps-hidden";
  */
 export function useFacts(overview, votes) {
   /** @param {string} path @param {number} seconds */
-  const usePolled = (path, seconds) => useAnswer(overview.access === "none" ? null : path, `${every(overview, seconds)} ${votes}`).answer ?? undefined;
+  const usePolled = (path, seconds) =>
+    useAnswer(overview.access === "none" ? null : path, `${every(overview, seconds)} ${votes}`).answer ?? undefined;
   return {
     status: usePolled("v1/status", 3),
     // With hundreds of members this answer is large, and nobody there waits for a vote to get in.
@@ -40,9 +41,11 @@ function OwnMonitors({ monitors, overview }) {
     ${own.length === 0 && html`<p class="soft">None yet. The homes can watch a website, a device or a nightly job for you.</p>`}
     <${MonitorList} monitors=${own} now=${overview.time} limit=${MONITORS_SHOWN} />
     <p class="spread">
-      ${own.length > MONITORS_SHOWN
-        ? html`<a href="#/monitors">All ${own.length} monitors</a>`
-        : overview.access === "write" && html`<a href="#/monitors/add">Add a monitor</a>`}
+      ${
+        own.length > MONITORS_SHOWN
+          ? html`<a href="#/monitors">All ${own.length} monitors</a>`
+          : overview.access === "write" && html`<a href="#/monitors/add">Add a monitor</a>`
+      }
       ${others.length > 0 && html`<a class="small" href="#/monitors">Others: ${countStates(others)}</a>`}
     </p>
   <//>`;
@@ -52,7 +55,9 @@ function OwnMonitors({ monitors, overview }) {
 function jumpTo(id) {
   const card = document.getElementById(id);
   card?.scrollIntoView();
-  /** @type {HTMLElement | null | undefined} */ (card?.querySelector("input, button, a"))?.focus({ preventScroll: true });
+  /** @type {HTMLElement | null | undefined} */ (card?.querySelector("input, button, a"))?.focus({
+    preventScroll: true,
+  });
 }
 
 /** @param {{live: import("./live.js").Live, overview: Overview}} props */
@@ -68,19 +73,33 @@ export function Home({ live, overview }) {
     remember(STEPS_HIDDEN, "yes");
     setStepsHidden(true);
   }
-  const stepsCard = steps.length > 0 && html`<${NextSteps} key="steps" steps=${steps} onHide=${isAlone ? null : hideSteps} />`;
-  const jump = isGuest ? ["login", "Log in"] : needs.total > 0 && ["needs", `${count(needs.total, "thing")} ${needs.total === 1 ? "needs" : "need"} you`];
+  const stepsCard =
+    steps.length > 0 && html`<${NextSteps} key="steps" steps=${steps} onHide=${isAlone ? null : hideSteps} />`;
+  const jump = isGuest
+    ? ["login", "Log in"]
+    : needs.total > 0 && ["needs", `${count(needs.total, "thing")} ${needs.total === 1 ? "needs" : "need"} you`];
   const logIn = isGuest && html`<${LogIn} key="login" overview=${overview} />`;
   const homes = html`<${Members} key="homes" overview=${overview} />`;
-  const monitors = facts.monitors && html`<${OwnMonitors} key="monitors" monitors=${facts.monitors} overview=${overview} />`;
-  const needsCard = !isGuest && !needs.isEmpty &&
+  const monitors =
+    facts.monitors && html`<${OwnMonitors} key="monitors" monitors=${facts.monitors} overview=${overview} />`;
+  const needsCard =
+    !isGuest &&
+    !needs.isEmpty &&
     html`<${Needs} key="needs" overview=${overview} needs=${needs} membership=${facts.membership} onVote=${() => setVotes((it) => it + 1)} />`;
   /** A phone shows the second column below the first. */
   function columns() {
-    const joining = code && code !== "join_expired" && html`<${Joining} code=${code} admission=${facts.status?.admission} now=${overview.time} />`;
+    const joining =
+      code &&
+      code !== "join_expired" &&
+      html`<${Joining} code=${code} admission=${facts.status?.admission} now=${overview.time} />`;
     if (isOutside) return [[joining], [logIn]];
     if (isAlone && stepsCard) return [[stepsCard], [needsCard, homes, monitors]];
-    return logIn || needsCard || stepsCard ? [[homes, monitors], [logIn, needsCard, stepsCard]] : [[homes], [monitors]];
+    return logIn || needsCard || stepsCard
+      ? [
+          [homes, monitors],
+          [logIn, needsCard, stepsCard],
+        ]
+      : [[homes], [monitors]];
   }
   return html`
     <${Health} live=${live} monitors=${facts.monitors}>

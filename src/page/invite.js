@@ -15,13 +15,18 @@ import { Card, Copyable, Problem, html, useState } from "./ui.js";
 function Line({ made: { invitation: text, key, until, is_private, endpoints } }) {
   const body = encodeURIComponent(text);
   // Browsers offer `share` only with TLS. It fails when the user cancels.
-  const share = "share" in navigator ? html`<button onClick=${() => navigator.share({ text }).catch(() => {})}>Share</button>`
-    : html`<a class="button" href="mailto:?subject=Invitation&body=${body}">Mail</a><a class="button" href="sms:?&body=${body}">Text message</a>`;
+  const share =
+    "share" in navigator
+      ? html`<button onClick=${() => navigator.share({ text }).catch(() => {})}>Share</button>`
+      : html`<a class="button" href="mailto:?subject=Invitation&body=${body}">Mail</a><a class="button" href="sms:?&body=${body}">Text message</a>`;
   return html`
     <p>Send this to one friend, who pastes it into the page of a new board. It is no. ${key.slice(0, 4)}, and works once, until ${moment(until * 1000)}.</p>
-    ${is_private && html`<p class="note warn">
+    ${
+      is_private &&
+      html`<p class="note warn">
       It leads to ${list(endpoints)}, so it works only in your home. For a friend elsewhere, open the port, enter your public address below, and invite again.
-    </p>`}
+    </p>`
+    }
     <${Copyable} label="The invitation" rows=${4} text=${text} />
     <div class="fields">${share}</div>
     <details id="line-code"><summary class="opens">Show it as a QR code</summary><${QrCode} text=${text} label="QR code of the invitation" /></details>
@@ -31,10 +36,19 @@ function Line({ made: { invitation: text, key, until, is_private, endpoints } })
 /** @param {{port: Port, isPublic?: boolean}} props */
 function Router({ port: { state, number, local_ip, router_ip, is_mapped }, isPublic }) {
   const others = isPublic ? "other nodes" : "friends";
-  if (state === "open") return html`<p>${isPublic ? "Other nodes" : "Friends"} can reach this board: its port is open.</p>`;
-  const why = state === "other_node" ? `Your router leads port ${number} to another board.` : state ? "Your router lets nobody through to this board."
-    : is_mapped ? `Your router has agreed to let ${others} in, but nobody has tried it yet.` : `Your router may keep ${others} from reaching this board.`;
-  const need = isPublic ? "It earns its share with a closed port too, but each open one makes the network harder to break." : "One member with an open port is enough.";
+  if (state === "open")
+    return html`<p>${isPublic ? "Other nodes" : "Friends"} can reach this board: its port is open.</p>`;
+  const why =
+    state === "other_node"
+      ? `Your router leads port ${number} to another board.`
+      : state
+        ? "Your router lets nobody through to this board."
+        : is_mapped
+          ? `Your router has agreed to let ${others} in, but nobody has tried it yet.`
+          : `Your router may keep ${others} from reaching this board.`;
+  const need = isPublic
+    ? "It earns its share with a closed port too, but each open one makes the network harder to break."
+    : "One member with an open port is enough.";
   return html`<p class=${state ? "note warn" : ""}>${why} ${need}</p>
     <details id="router" open=${!!state}>
       <summary class="opens">How to open the port</summary>
@@ -72,7 +86,10 @@ export function Invite({ overview }) {
   const [isRevoked, setRevoked] = useState(false);
   const { isBusy, error, run } = useAction();
   const revoking = useAction();
-  const listed = useAnswer(overview.access === "write" ? "v1/invitations" : null, `${every(overview, 3)} ${isBusy} ${revoking.isBusy}`);
+  const listed = useAnswer(
+    overview.access === "write" ? "v1/invitations" : null,
+    `${every(overview, 3)} ${isBusy} ${revoking.isBusy}`,
+  );
   /** @type {{invitations: Open[], port?: Port}} */
   const { invitations, port } = listed.answer ?? { invitations: [] };
   /** @param {Record<string, string>} values */
@@ -82,12 +99,13 @@ export function Invite({ overview }) {
     setRevoked(false);
     setMade(await ask("v1/invitations", { action: "line", ...(address && { address }) }));
   }
-  const revoke = (/** @type {Open} */ { key, until_hour }) => revoking.run(async () => {
-    setRevoked(false);
-    await ask("v1/invitations", { action: "revoke", key, until_hour });
-    setRevoked(true);
-    if (made?.key === key) setMade(null);
-  });
+  const revoke = (/** @type {Open} */ { key, until_hour }) =>
+    revoking.run(async () => {
+      setRevoked(false);
+      await ask("v1/invitations", { action: "revoke", key, until_hour });
+      setRevoked(true);
+      if (made?.key === key) setMade(null);
+    });
   return html`<${Card} id="invite" title="Invite a friend">
     <div class="stack" aria-live="polite">
       ${made ? html`<${Line} key=${made.invitation} made=${made} />` : html`<p>With an invitation, a friend's board can ask to join. The members then decide.</p>`}
@@ -104,9 +122,12 @@ export function Invite({ overview }) {
     <//>
   <//>
   ${port && html`<${Card} id="port" title="Your router"><${Router} port=${port} /><//>`}
-  ${(invitations.length > 0 || isRevoked) && html`<${Card} id="invitations" title="Open invitations">
+  ${
+    (invitations.length > 0 || isRevoked) &&
+    html`<${Card} id="invitations" title="Open invitations">
     <ul class="rows">${invitations.map((it) => html`<${Row} key=${it.key} open=${it} revoke=${revoke} />`)}</ul>
     <${Outcome} tone="good" text=${isRevoked && "The invitation is revoked."} />
-  <//>`}
+  <//>`
+  }
   <${Problem} error=${revoking.error ?? listed.error} />`;
 }

@@ -51,16 +51,21 @@ function Keys({ overview }) {
   const [deleted, setDeleted] = useState("");
   const action = useAction();
   const query = new URLSearchParams({ prefix, limit: `${SHOWN}`, stale: "1" });
-  const { answer, error } = useAnswer(`v1/kv?${query}`, `${withChain(overview)} ${every(overview, 3)} ${action.isBusy}`);
+  const { answer, error } = useAnswer(
+    `v1/kv?${query}`,
+    `${withChain(overview)} ${every(overview, 3)} ${action.isBusy}`,
+  );
   // With `if_revision`, a value that somebody has written meanwhile is not deleted unseen.
-  const remove = (/** @type {Key} */ it) => action.run(async () => {
-    setDeleted("");
-    await ask("v1/kv/delete", { key: it.key, key_base64: it.key_base64, if_revision: it.revision });
-    setDeleted(nameOf(it));
-  });
+  const remove = (/** @type {Key} */ it) =>
+    action.run(async () => {
+      setDeleted("");
+      await ask("v1/kv/delete", { key: it.key, key_base64: it.key_base64, if_revision: it.revision });
+      setDeleted(nameOf(it));
+    });
   /** @type {Key[]} */
   const keys = answer?.keys ?? [];
-  const aside = answer && html`<span class="soft small">${count(answer.count, "key")}, revision ${number(answer.revision)}</span>`;
+  const aside =
+    answer && html`<span class="soft small">${count(answer.count, "key")}, revision ${number(answer.revision)}</span>`;
   return html`<${Card} id="keys" title="Keys" aside=${aside}>
     ${overview.access === "write" && html`<${Put} />`}
     <div class="fields">
@@ -77,8 +82,10 @@ function Keys({ overview }) {
             <p class="content small" dir="auto"><b>${nameOf(key)}</b> <span class="soft">revision\u00a0${number(key.revision)}</span></p>
             <p class="content" dir="auto">${valueOf(key)}</p>
           </div>
-          ${overview.access === "write" &&
-          html`<${Confirm} text="Delete" label="Delete ${nameOf(key)}" yes="Delete it" onYes=${() => remove(key)}><p>Delete this key for all members?</p><//>`}
+          ${
+            overview.access === "write" &&
+            html`<${Confirm} text="Delete" label="Delete ${nameOf(key)}" yes="Delete it" onYes=${() => remove(key)}><p>Delete this key for all members?</p><//>`
+          }
         </li>`,
       )}
     </ul>

@@ -9,7 +9,10 @@ import { Card, Problem, html, sentence } from "./ui.js";
 
 /** @type {Record<string, string[]>} */
 const STAGES = {
-  asked: ["idle", "You have asked to leave. Ask the others to agree on their pages, and keep this board running until then."],
+  asked: [
+    "idle",
+    "You have asked to leave. Ask the others to agree on their pages, and keep this board running until then.",
+  ],
   still_needed: ["warn", "The others have agreed, but cannot seal without this board yet. Keep it running."],
   left: ["good", "This board has left the network. You can switch it off."],
 };
@@ -21,21 +24,31 @@ export function Leave({ overview }) {
   const { leaving, network } = overview;
   /** @type {{address: string, votes: boolean}[]} */
   const members = answer?.members ?? [];
-  const obstacle = !members.some((it) => it.address === answer.own) ? "This board is not a member."
-    : !members.some((it) => it.votes && it.address !== answer.own) && "You cannot leave while only you have a vote. If you switch this board off, the network stops.";
+  const obstacle = !members.some((it) => it.address === answer.own)
+    ? "This board is not a member."
+    : !members.some((it) => it.votes && it.address !== answer.own) &&
+      "You cannot leave while only you have a vote. If you switch this board off, the network stops.";
   const [tone, text] = leaving ? STAGES[leaving] : ["idle", answer && obstacle];
-  const vote = (/** @type {boolean} */ isFor) => run(() => ask("v1/votes", { decision: { drop: { member: answer.own } }, for: isFor }));
+  const vote = (/** @type {boolean} */ isFor) =>
+    run(() => ask("v1/votes", { decision: { drop: { member: answer.own } }, for: isFor }));
   const warning = answer?.leave_warning && html`<p class="note warn">${sentence(answer.leave_warning)}</p>`;
   return html`<${Card} id="leave" title="Leave the network">
     <p>Your monitors and alerts end, and what you have written stays with the others. To come back, you need a new invitation.</p>
     <${Outcome} tone=${tone} text=${text} />
     ${leaving === "asked" && warning}
-    ${(!obstacle || leaving === "asked") && html`<${IfWriting} overview=${overview}>
-      ${leaving === "asked" ? html`<button id="stay" aria-disabled=${isBusy} onClick=${() => vote(false)}>Stay after all</button>`
-        : !leaving && html`<${Confirm} text="Leave…" yes="Yes, leave for good" onYes=${() => vote(true)}>
+    ${
+      (!obstacle || leaving === "asked") &&
+      html`<${IfWriting} overview=${overview}>
+      ${
+        leaving === "asked"
+          ? html`<button id="stay" aria-disabled=${isBusy} onClick=${() => vote(false)}>Stay after all</button>`
+          : !leaving &&
+            html`<${Confirm} text="Leave…" yes="Yes, leave for good" onYes=${() => vote(true)}>
           <p><b>Leave ${network}?</b> Once the others have agreed, you cannot undo it.</p>${warning}
-        <//>`}
-    <//>`}
+        <//>`
+      }
+    <//>`
+    }
     <${Problem} error=${error ?? unread} />
   <//>`;
 }

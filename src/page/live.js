@@ -23,7 +23,9 @@ const OLD_MS = 4000;
 
 /** @param {string | null} token @returns {Live} */
 export function useOverview(token) {
-  const [live, setLive] = useState(/** @type {Live} */ ({ overview: null, receivedAt: 0, isFresh: false, error: null }));
+  const [live, setLive] = useState(
+    /** @type {Live} */ ({ overview: null, receivedAt: 0, isFresh: false, error: null }),
+  );
   useEffect(() => {
     /** @type {number | null} */
     let after = null;

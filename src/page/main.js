@@ -24,8 +24,16 @@ import { Header, Icon, Main, html, renderPage, useEffect } from "./ui.js";
 const TABS = [
   { title: "Home", icon: "M3 11l9-8 9 8M5 9.5V20h5v-6h4v6h5V9.5", views: { home: "Home" } },
   { title: "Monitors", icon: "M2 12h4l3-8 6 16 3-8h4", views: { monitors: "Monitors" } },
-  { title: "Data", icon: "M6 3h8l5 5v13H6zM14 3v5h5M9 13h7M9 17h7", views: { records: "Records", stamp: "Files", keys: "Keys" } },
-  { title: "Network", icon: "M12 7v6l-6 4M12 13l6 4M10 3h4v4h-4zM2 17h4v4H2zM18 17h4v4h-4z", views: { round: "Round", chain: "Chain", node: "This board" } },
+  {
+    title: "Data",
+    icon: "M6 3h8l5 5v13H6zM14 3v5h5M9 13h7M9 17h7",
+    views: { records: "Records", stamp: "Files", keys: "Keys" },
+  },
+  {
+    title: "Network",
+    icon: "M12 7v6l-6 4M12 13l6 4M10 3h4v4h-4zM2 17h4v4H2zM18 17h4v4h-4z",
+    views: { round: "Round", chain: "Chain", node: "This board" },
+  },
   { title: "Settings", icon: "M3 6h18M3 12h18M3 18h18M8 3.5v5M16 9.5v5M10 15.5v5", views: { settings: "Settings" } },
 ];
 const [HOME, MONITORS, DATA, NETWORK, SETTINGS] = TABS;
@@ -46,7 +54,16 @@ function chooseTabs(overview) {
 }
 
 /** The views that need a login. @type {Record<string, Function>} */
-const PRIVATE_VIEWS = { members: Directory, monitors: Monitors, records: Records, stamp: Stamp, keys: Store, chain: Chain, node: History, settings: Settings };
+const PRIVATE_VIEWS = {
+  members: Directory,
+  monitors: Monitors,
+  records: Records,
+  stamp: Stamp,
+  keys: Store,
+  chain: Chain,
+  node: History,
+  settings: Settings,
+};
 
 /** @param {Tab} tab */
 const firstView = (tab) => Object.keys(tab.views)[0];
@@ -71,17 +88,21 @@ function Page({ route, token }) {
   const network = overview && html`<span class="soft">on ${overview.network}</span>`;
   return html`
     <${Header} title=${html`<span class="clipped">${name} ${network}</span>`}>
-      ${overview &&
-      html`<nav class="tabs" aria-label="Views">
+      ${
+        overview &&
+        html`<nav class="tabs" aria-label="Views">
         ${tabs.map((it) => html`<a href="#/${firstView(it)}" aria-current=${it === tab ? "page" : null}><${Icon} path=${it.icon} />${it.title}</a>`)}
-      </nav>`}
+      </nav>`
+      }
     <//>
     <${Main} view="${route} ${token !== null}" isNarrow=${!["home", "monitors", "node", "settings"].includes(view)}>
       ${session.isRevoked && html`<p class="note warn" id="revoked" role="alert">Your login has ended. Please log in again.</p>`}
-      ${overview && view === "home"
-        ? html`<${overview.public ? MasternodeHome : Home} live=${live} overview=${overview} />`
-        : html`<${Health} live=${live} onlyTrouble=${view !== "round" || overview?.public} />
-            ${overview && html`<${View} tab=${tab} view=${view} route=${rest} live=${live} overview=${overview} />`}`}
+      ${
+        overview && view === "home"
+          ? html`<${overview.public ? MasternodeHome : Home} live=${live} overview=${overview} />`
+          : html`<${Health} live=${live} onlyTrouble=${view !== "round" || overview?.public} />
+            ${overview && html`<${View} tab=${tab} view=${view} route=${rest} live=${live} overview=${overview} />`}`
+      }
     <//>
     ${overview && html`<footer>hypernode ${overview.version}${overview.access === "read" && " · this login can only look"}</footer>`}
   `;
@@ -92,10 +113,12 @@ function View({ tab, view, route, live, overview }) {
   const views = Object.entries(tab.views);
   const Shown = view === "round" ? RoundCard : overview.access === "none" ? LogIn : PRIVATE_VIEWS[view];
   return html`<div class="view ${live.error ? "old" : ""}">
-    ${views.length > 1 &&
-    html`<nav class="switch" aria-label=${tab.title}>
+    ${
+      views.length > 1 &&
+      html`<nav class="switch" aria-label=${tab.title}>
       ${views.map(([id, text]) => html`<a href="#/${id}" aria-current=${id === view ? "page" : null}>${text}</a>`)}
-    </nav>`}
+    </nav>`
+    }
     <${Shown} overview=${overview} route=${route} isFresh=${live.isFresh} />
     ${view === "monitors" && Shown === LogIn && html`<p class="soft centred">The <a href="status">status page</a> shows the public monitors.</p>`}
   </div>`;

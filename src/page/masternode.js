@@ -15,7 +15,12 @@ import { Card, Problem, html, useState } from "./ui.js";
 
 /** @type {Record<string, Summary["tone"]>} */
 const STAGE_TONES = { refused: "bad", ending: "warn", ended: "warn", founder: "warn" };
-const QUORUM_STATES = { safe: ["good", "safe"], thin: ["warn", "near a standstill"], stalled: ["bad", "standing still"], unknown: ["idle", "unknown"] };
+const QUORUM_STATES = {
+  safe: ["good", "safe"],
+  thin: ["warn", "near a standstill"],
+  stalled: ["bad", "standing still"],
+  unknown: ["idle", "unknown"],
+};
 const READER_STATES = {
   agrees: ["good", "agrees"],
   differs: ["bad", "differs"],
@@ -25,7 +30,14 @@ const READER_STATES = {
 };
 
 /** The health reasons that `/v1/masternode` tells in more detail. */
-const REGISTRATION_REASONS = ["registration_refused", "registration_ended", "registration_differs", "observer", "still_needed", "dropped"];
+const REGISTRATION_REASONS = [
+  "registration_refused",
+  "registration_ended",
+  "registration_differs",
+  "observer",
+  "still_needed",
+  "dropped",
+];
 const isAboutRegistration = (/** @type {Reason} */ reason) => REGISTRATION_REASONS.includes(reason.code);
 
 /** @param {Overview} overview @param {Masternode} masternode @param {Monitor[]} monitors @returns {Summary} */
@@ -40,13 +52,23 @@ function summarize(overview, { registration, warnings, turn, quorum, ledger }, m
   }
   if (cautions.length > 0) return { tone: "warn", title: "Check your registration", lines: cautions };
   const warning = overview.reasons.map(advise).find((it) => it.kind === "warning");
-  if (warning) return { tone: "warn", title: warning.title, lines: [warning.text.replace(`${warning.title}: `, "")], details: warning.detail ? [warning.detail] : [], link: warning.link };
+  if (warning)
+    return {
+      tone: "warn",
+      title: warning.title,
+      lines: [warning.text.replace(`${warning.title}: `, "")],
+      details: warning.detail ? [warning.detail] : [],
+      link: warning.link,
+    };
   const down = monitors.find((it) => it.own && it.state === "down");
   if (down) return { tone: "bad", title: `${down.name} is down`, lines: [], link: ["See your monitors", "#/monitors"] };
-  if (overview.tasks.some((it) => it.down !== null)) return { tone: "warn", title: "A part of this board is down", lines: ["If this lasts, restart the board."] };
+  if (overview.tasks.some((it) => it.down !== null))
+    return { tone: "warn", title: "A part of this board is down", lines: ["If this lasts, restart the board."] };
   const doubts = [...(quorum.state === "safe" ? [] : [quorum.message]), ...(ledger.fresh ? [] : [ledger.message])];
   if (turn.blocks === 0) return { tone: "idle", title: "Waiting for your first block", lines: [message, ...doubts] };
-  return doubts.length > 0 ? { tone: "idle", title, lines: [message, ...doubts] } : { tone: "good", title: "All is well", lines: [message, ...(next ? [next] : [])] };
+  return doubts.length > 0
+    ? { tone: "idle", title, lines: [message, ...doubts] }
+    : { tone: "good", title: "All is well", lines: [message, ...(next ? [next] : [])] };
 }
 
 /** What can be said without the owner's facts. @param {Overview} overview @returns {Summary} */
@@ -54,7 +76,11 @@ function summarizeForGuest({ reasons, members, access }) {
   const lines = access === "none" ? ["Log in to see its registration and its share."] : [];
   const reason = reasons.find(isAboutRegistration) ?? reasons.find((it) => advise(it).kind === "warning");
   if (reason) return { tone: "warn", title: advise(reason).title, lines };
-  return { tone: "idle", title: members.some((it) => it.own) ? "This board is a member" : "This board is not a member", lines };
+  return {
+    tone: "idle",
+    title: members.some((it) => it.own) ? "This board is a member" : "This board is not a member",
+    lines,
+  };
 }
 
 /** @param {{state: string[]}} props a tone and its words */
@@ -66,7 +92,10 @@ function Badge({ state: [tone, text] }) {
 function Period({ id, title, shares }) {
   if (!shares) return html`<div id=${id}><dt>${title}</dt><dd class="soft">Not known yet.</dd></div>`;
   const { percent, rounds, blocks, missed_rounds, missed_slots } = shares;
-  const missed = [missed_rounds > 0 && count(missed_rounds, "round"), missed_slots > 0 && count(missed_slots, "turn")].filter(Boolean);
+  const missed = [
+    missed_rounds > 0 && count(missed_rounds, "round"),
+    missed_slots > 0 && count(missed_slots, "turn"),
+  ].filter(Boolean);
   return html`<div id=${id}>
     <dt>${title}</dt>
     <dd class="figure">${number(Number(percent.toPrecision(3)))} %</dd>
@@ -108,32 +137,48 @@ function Turn({ turn: { at, last_block_at, blocks, message }, now }) {
 function Quorum({ masternode: { quorum, registry } }) {
   const { state, weight, heard_weight, message } = quorum;
   return html`<${Card} id="quorum" title="The network" aside=${html`<${Badge} state=${QUORUM_STATES[state]} />`}>
-    ${heard_weight !== null && html`<div>
+    ${
+      heard_weight !== null &&
+      html`<div>
       <div class="tally ${QUORUM_STATES[state][0]}" aria-hidden="true"><span style=${{ width: `${(100 * heard_weight) / weight}%` }} /><i /></div>
       <p class="spread soft small"><span>Weight ${number(heard_weight)} of ${number(weight)} heard</span><span>Seals need ${number(Math.floor((2 * weight) / 3) + 1)}</span></p>
-    </div>`}
+    </div>`
+    }
     <p>${message}</p>
-    ${registry.restart_keys > 0 &&
-    html`<p class="soft small">After a standstill, the holders of its restart keys can start the network again. They could also take it over.</p>`}
+    ${
+      registry.restart_keys > 0 &&
+      html`<p class="soft small">After a standstill, the holders of its restart keys can start the network again. They could also take it over.</p>`
+    }
   <//>`;
 }
 
 /** @param {{masternode: Masternode}} props */
 function Ledger({ masternode: { ledger, registry } }) {
-  const state = registry.stuck ? ["bad", "list of members stuck"] : ledger.fresh ? ["good", "up to date"] : ledger.fresh === null ? ["idle", "unknown"] : ["warn", "old"];
+  const state = registry.stuck
+    ? ["bad", "list of members stuck"]
+    : ledger.fresh
+      ? ["good", "up to date"]
+      : ledger.fresh === null
+        ? ["idle", "unknown"]
+        : ["warn", "old"];
   const readers = registry.source === "ledger" ? [] : registry.readers;
   return html`<${Card} id="ledger" title="PoW ledger" aside=${html`<${Badge} state=${state} />`}>
     <p>${ledger.message}</p>
-    ${readers.length > 0 && html`
+    ${
+      readers.length > 0 &&
+      html`
       <ul class="rows" aria-label="Readers">
-        ${readers.map(({ host, state }) => html`<li data-state=${state}><p class="spread">
+        ${readers.map(
+          ({ host, state }) => html`<li data-state=${state}><p class="spread">
           <span>${host}</span><${Badge} state=${READER_STATES[state]} />
-        </p></li>`)}
+        </p></li>`,
+        )}
       </ul>
       <p class="soft small" id="trust">
         These readers tell this board who is registered, and it believes what ${registry.readers_needed} of the ${readers.length} say.
         If most voters are boards like this one, that many readers could replace all voters.
-      </p>`}
+      </p>`
+    }
   <//>`;
 }
 
@@ -145,14 +190,20 @@ export function MasternodeHome({ live, overview }) {
   const reasons = overview.reasons.filter((it) => !isAboutRegistration(it));
   const hasTrouble = !live.isFresh || reasons.some((it) => it.health !== "healthy");
   // An answer that could not be renewed says nothing about the present.
-  const summary = masternode && !error ? summarize(overview, masternode, facts.monitors ?? []) : summarizeForGuest(overview);
+  const summary =
+    masternode && !error ? summarize(overview, masternode, facts.monitors ?? []) : summarizeForGuest(overview);
   /** A phone shows the second column below the first. @param {Masternode} masternode */
   function columns(masternode) {
-    const { registration: { stage, cause }, turn, shares } = masternode;
+    const {
+      registration: { stage, cause },
+      turn,
+      shares,
+    } = masternode;
     const props = { overview, masternode, onSaved: refresh };
     const hasTurns = stage === "ending" || stage === "founder" || (stage === "active" && turn.blocks > 0);
     // The first line and the network's card say these already.
-    const isShown = (/** @type {Reason} */ it) => (it.title === summary.title && !hasTrouble) || it.code === "quorum_thin";
+    const isShown = (/** @type {Reason} */ it) =>
+      (it.title === summary.title && !hasTrouble) || it.code === "quorum_thin";
     const needs = findNeeds({ ...overview, reasons: reasons.filter((it) => !isShown(it)) }, facts, true);
     return [
       html`

@@ -12,7 +12,8 @@ const SLOW = 65535;
 /** @param {Member} member @param {number} now */
 function state(member, now) {
   if (member.unknown) return member.since === null ? "unknown" : `unknown for ${duration(now - member.since * 1000)}`;
-  if (member.state === "away") return member.since === null ? "away" : `away for ${duration(now - member.since * 1000)}`;
+  if (member.state === "away")
+    return member.since === null ? "away" : `away for ${duration(now - member.since * 1000)}`;
   if (member.state !== "up") return member.state === "new" ? "not heard yet" : member.state;
   if (member.own) return "up";
   if (!member.connected) return "up, not connected";
@@ -45,17 +46,20 @@ function Month({ past, days, isAway }) {
   return html`
     <div class="days" role="img" aria-label="Last ${days.length} days: ${present}">
       ${past.present.map(
-        (part, index) => html`<span class=${tone(part)} title="${day(days[index], "UTC")}: ${part === null ? "unknown" : percent(part)}" />`,
+        (part, index) =>
+          html`<span class=${tone(part)} title="${day(days[index], "UTC")}: ${part === null ? "unknown" : percent(part)}" />`,
       )}
     </div>
-    ${outages === 0
-      ? html`<p class="spread soft small"><span>${present}${ping}</span><span>${isKnown && !isAway && "no outages"}</span></p>`
-      : html`<details class="soft small">
+    ${
+      outages === 0
+        ? html`<p class="spread soft small"><span>${present}${ping}</span><span>${isKnown && !isAway && "no outages"}</span></p>`
+        : html`<details class="soft small">
           <summary class="spread"><span>${present}${ping}</span><span class="opens">${outages < 10 ? count(outages, "outage") : "last 10 outages"}</span></summary>
           <ul>
             ${past.outages.map((outage) => html`<${Outage} outage=${outage} />`)}
           </ul>
-        </details>`}
+        </details>`
+    }
   `;
 }
 
@@ -64,8 +68,12 @@ export function Members({ overview }) {
   const { members, member_count: total } = overview;
   const up = members.filter((member) => member.state === "up").length;
   /** @type {Days | null} */
-  const month = useAnswer("overview/days", `${every(overview, 30)} ${total} ${up} ${overview.seal?.index ? 1 : 0}`).answer;
-  const aside = members.length > 0 && html`<span class="soft small">${up} of ${members.length} up · last 30 days</span>`;
+  const month = useAnswer(
+    "overview/days",
+    `${every(overview, 30)} ${total} ${up} ${overview.seal?.index ? 1 : 0}`,
+  ).answer;
+  const aside =
+    members.length > 0 && html`<span class="soft small">${up} of ${members.length} up · last 30 days</span>`;
   return html`<${Card} id="members" title="Homes" aside=${aside}>
     <ul class="rows">
       ${[...members].sort(byName).map((member) => {
@@ -84,8 +92,11 @@ export function Members({ overview }) {
       })}
     </ul>
     ${members.length === 0 && html`<p class="soft">The board cannot list any members at present.</p>`}
-    ${members.length > 0 && total > members.length &&
-    html`<p class="soft small">These are ${members.length} of ${total}.</p>`}
+    ${
+      members.length > 0 &&
+      total > members.length &&
+      html`<p class="soft small">These are ${members.length} of ${total}.</p>`
+    }
     ${overview.access === "write" && total > 1 && html`<p><a href="#/settings/invite">Invite a friend</a></p>`}
   <//>`;
 }

@@ -73,23 +73,34 @@ function Fields({ values, set, isNew }) {
   return html`${name}
     ${text("target", KINDS[kind].label, { required: true, inputmode: "url", placeholder: KINDS[kind].example })}
     ${kind === "http" && text("keyword", "Text that the page must contain (optional)")}
-    ${kind === "dns" && [
-      choice("record", "Record", ["A", "AAAA", "CNAME", "MX", "NS", "TXT"], String),
-      text("expect", "Expected answer (optional)"),
-    ]}
+    ${
+      kind === "dns" && [
+        choice("record", "Record", ["A", "AAAA", "CNAME", "MX", "NS", "TXT"], String),
+        text("expect", "Expected answer (optional)"),
+      ]
+    }
     ${choice("every_seconds", "Probe every", SECONDS)}
     ${isPublic}
     <details>
       <summary class="opens">More options</summary>
       ${choice("timeout_seconds", "Wait for an answer for", [2, 5, 10, 25])}
       ${kind === "dns" && text("server", "Name server (optional)")}
-      ${kind === "http" && [
-        text("status", "Accepted statuses"),
-        choice("certificate_days", "Warn before the certificate ends", [0, 3, 7, 14, 30], (days) => (days ? interval(days * DAY) : "never")),
-        text("headers", "Headers, one a line. They stay on this board, so only it probes.", { placeholder: "Name: value" }, "textarea"),
-        values.has_headers && flag("drops_headers", "Remove the stored headers, which are not shown here"),
-        flag("insecure", "Accept any certificate"),
-      ]}
+      ${
+        kind === "http" && [
+          text("status", "Accepted statuses"),
+          choice("certificate_days", "Warn before the certificate ends", [0, 3, 7, 14, 30], (days) =>
+            days ? interval(days * DAY) : "never",
+          ),
+          text(
+            "headers",
+            "Headers, one a line. They stay on this board, so only it probes.",
+            { placeholder: "Name: value" },
+            "textarea",
+          ),
+          values.has_headers && flag("drops_headers", "Remove the stored headers, which are not shown here"),
+          flag("insecure", "Accept any certificate"),
+        ]
+      }
       ${flag("home", "Probe only from this board (automatic for private addresses)")}
     </details>`;
 }
@@ -106,8 +117,14 @@ export function MonitorForm({ monitor }) {
   /** @param {string} key @param {unknown} value */
   const set = (key, value) => setEdits((old) => ({ ...old, [key]: value }));
   // The options of one kind would be refused for another.
-  const choose = (/** @type {string} */ kind) => kind === values.kind ||
-    setEdits({ kind, name: edits.name, public: edits.public, ...(kind === "job" ? { every_seconds: DAY } : { target: edits.target }) });
+  const choose = (/** @type {string} */ kind) =>
+    kind === values.kind ||
+    setEdits({
+      kind,
+      name: edits.name,
+      public: edits.public,
+      ...(kind === "job" ? { every_seconds: DAY } : { target: edits.target }),
+    });
   async function save() {
     const { headers = "", drops_headers, ...request } = edits;
     const lines = headers.match(/\S.*/g);

@@ -50,7 +50,8 @@ export function Bar({ periods, unit, now }) {
     const elapsed = Math.min((now - from) / 1000, unit === "day" ? 86400 : 3600);
     /** @param {string} tone @param {number} seconds */
     const part = (tone, seconds) =>
-      seconds > 0 && html`<i class=${tone} style=${{ height: `${(100 * seconds) / Math.max(elapsed, up + down)}%` }} />`;
+      seconds > 0 &&
+      html`<i class=${tone} style=${{ height: `${(100 * seconds) / Math.max(elapsed, up + down)}%` }} />`;
     return html`<span title="${unit === "day" ? day(from, "UTC") : moment(from)}: ${uptime([period], from + elapsed * 1000)}">
       ${part("bad", down)}${part("good", up)}
     </span>`;
@@ -109,8 +110,11 @@ function Row({ monitor, now }) {
     </div>
     <${Bar} periods=${days} unit="day" now=${now} />
     ${full && full.times.length > 0 && html`<${Sparkline} monitor=${full} />`}
-    ${!full && incidents.length > 0 &&
-    html`<details class="small"><summary class="opens">Latest incidents</summary><${Incidents} incidents=${incidents} now=${now} /></details>`}
+    ${
+      !full &&
+      incidents.length > 0 &&
+      html`<details class="small"><summary class="opens">Latest incidents</summary><${Incidents} incidents=${incidents} now=${now} /></details>`
+    }
   </li>`;
 }
 

@@ -22,7 +22,9 @@ export function Monitors({ overview, route }) {
     const path = `v1/monitors/${name}?member=${member}`;
     return html`<${Details} key=${route.join()} overview=${overview} path=${path} isChanging=${action === "change"} />`;
   }
-  return member === "add" && overview.access === "write" ? html`<${MonitorForm} />` : html`<${MonitorCards} overview=${overview} />`;
+  return member === "add" && overview.access === "write"
+    ? html`<${MonitorForm} />`
+    : html`<${MonitorCards} overview=${overview} />`;
 }
 
 /**
@@ -37,33 +39,50 @@ function MonitorCards({ overview }) {
   const [wanted, setWanted] = useState("");
   /** @param {Monitor[]} some */
   function listed(some) {
-    const found = some.filter((it) => `${it.name} ${it.member} ${it.target}`.toLowerCase().includes(wanted.trim().toLowerCase()));
-    if (some.length > 0 && found.length === 0) return html`<p class="soft">None of these has that name, owner or target.</p>`;
+    const found = some.filter((it) =>
+      `${it.name} ${it.member} ${it.target}`.toLowerCase().includes(wanted.trim().toLowerCase()),
+    );
+    if (some.length > 0 && found.length === 0)
+      return html`<p class="soft">None of these has that name, owner or target.</p>`;
     return html`<${MonitorList} monitors=${found} now=${overview.time} />`;
   }
   const aside = (/** @type {Monitor[]} */ some) => html`<span class="soft small">${countStates(some)}</span>`;
   return html`<${Problem} error=${error} />
-    ${answer &&
-    html`<div class="view ${error ? "old" : ""}">
+    ${
+      answer &&
+      html`<div class="view ${error ? "old" : ""}">
       <${Card} id="monitors" title="Your monitors" aside=${aside(own)}>
-        ${own.length === 0 &&
-        html`<p class="soft">None yet. The ${overview.public ? "members" : "homes"} can watch a website, a device or a nightly job for you, and tell you when it fails.</p>`}
+        ${
+          own.length === 0 &&
+          html`<p class="soft">None yet. The ${overview.public ? "members" : "homes"} can watch a website, a device or a nightly job for you, and tell you when it fails.</p>`
+        }
         <p class="spread">
           ${overview.access === "write" && html`<a class="button primary" href="#/monitors/add">Add a monitor</a>`}
           ${all.some((it) => it.definition.public) && html`<a href="status">Status page</a>`}
         </p>
-        ${own.length > 0 && !answer.is_probing &&
-        html`<p class="note warn">This board makes no probes, because its alert service does not run. If this lasts, restart the board.</p>`}
-        ${own.length > 0 && !answer.has_contact &&
-        html`<p class="note warn">Nobody tells you when a monitor fails. <a href="#/settings/alerts">Set up alerts</a></p>`}
-        ${(all.length > FEW_MONITORS || wanted) &&
-        html`<input type="search" name="find" aria-label="Find a monitor" placeholder="Find a monitor…" value=${wanted}
-          onInput=${typed(setWanted)} />`}
+        ${
+          own.length > 0 &&
+          !answer.is_probing &&
+          html`<p class="note warn">This board makes no probes, because its alert service does not run. If this lasts, restart the board.</p>`
+        }
+        ${
+          own.length > 0 &&
+          !answer.has_contact &&
+          html`<p class="note warn">Nobody tells you when a monitor fails. <a href="#/settings/alerts">Set up alerts</a></p>`
+        }
+        ${
+          (all.length > FEW_MONITORS || wanted) &&
+          html`<input type="search" name="find" aria-label="Find a monitor" placeholder="Find a monitor…" value=${wanted}
+          onInput=${typed(setWanted)} />`
+        }
         ${listed(own)}
       <//>
-      ${others.length > 0 &&
-      html`<${Card} id="others" title="Other members' monitors" aside=${aside(others)}>${listed(others)}<//>`}
-    </div>`}`;
+      ${
+        others.length > 0 &&
+        html`<${Card} id="others" title="Other members' monitors" aside=${aside(others)}>${listed(others)}<//>`
+      }
+    </div>`
+    }`;
 }
 
 /** @param {{monitor: Monitor, onChange: () => void}} props */
@@ -104,16 +123,19 @@ function Facts({ monitor }) {
     "Late after": deadline && when(deadline),
     Public: definition.public && html`on the <a href="status">status page</a>`,
   };
-  const verdict = monitor.is_checking && state === "unknown"
-    ? html`<b>Checking…</b>`
-    : html`<b>${state[0].toUpperCase()}${state.slice(1)}${down_since && ` since ${when(down_since)}`}</b>${reason && `: ${inOwnWords(reason)}.`}`;
+  const verdict =
+    monitor.is_checking && state === "unknown"
+      ? html`<b>Checking…</b>`
+      : html`<b>${state[0].toUpperCase()}${state.slice(1)}${down_since && ` since ${when(down_since)}`}</b>${reason && `: ${inOwnWords(reason)}.`}`;
   return html`<p class="verdict content note ${TONES[state]}" role="status">${verdict}</p>
     <dl class="facts">${Object.entries(facts).map(([term, fact]) => fact && html`<dt>${term}</dt><dd class="content">${fact}</dd>`)}</dl>
-    ${ping_path &&
-    html`<p class="soft small">
+    ${
+      ping_path &&
+      html`<p class="soft small">
         Let the job call this secret URL when it ends, for example with <code>curl -fsS</code>. Append <code>/fail</code> to report a failure.
       </p>
-      <${Copyable} label="The ping URL" rows=${2} text=${new URL(`.${ping_path}`, location.href).href} />`}`;
+      <${Copyable} label="The ping URL" rows=${2} text=${new URL(`.${ping_path}`, location.href).href} />`
+    }`;
 }
 
 /** @param {{homes: Monitor["homes"], now: number, isPublic: boolean}} props */
@@ -151,9 +173,11 @@ function Details({ overview, path, isChanging }) {
         <${Bar} periods=${monitor.days} unit="day" now=${now} />
         ${canChange && html`<${Buttons} monitor=${monitor} onChange=${() => setChanges(changes + 1)} />`}
       <//>
-      ${samples.length > 1 &&
-      html`<${Plot} id="times" title="Time of successful probes" lines=${[""]} samples=${samples}
-        step=${monitor.definition.every_seconds * 1000} base=${1000} format=${delay} />`}
+      ${
+        samples.length > 1 &&
+        html`<${Plot} id="times" title="Time of successful probes" lines=${[""]} samples=${samples}
+        step=${monitor.definition.every_seconds * 1000} base=${1000} format=${delay} />`
+      }
     </div>
     <div>
       ${homes.length > 0 && html`<${Homes} homes=${homes} now=${now} isPublic=${overview.public} />`}

@@ -15,11 +15,24 @@ function alertNeeds(status, asksForContact) {
   if (!status) return [];
   const { contact, muted_until, watchers, is_sending, error } = status.alerts;
   /** @type {(title: string, text: string, button: string, more?: Partial<Need>) => Need[]} */
-  const need = (title, text, button, more) => [{ code: "alerts", title, text, link: [button, "#/settings/alerts"], ...more }];
-  if (!contact) return asksForContact ? need("You get no alerts", "Nobody can tell you when something fails.", "Set up alerts") : [];
-  if (error) return need("An alert could not be sent", "Check the address, and send a test.", "See alerts", { detail: error });
-  if (!is_sending && watchers.length === 0) return need("No board sends your alerts", "The program that sends them runs neither here nor on another member's board.", "See alerts");
-  return muted_until ? need("Alerts are muted", `You get none until ${moment(muted_until)}.`, "See alerts", { kind: "tip" }) : [];
+  const need = (title, text, button, more) => [
+    { code: "alerts", title, text, link: [button, "#/settings/alerts"], ...more },
+  ];
+  if (!contact)
+    return asksForContact
+      ? need("You get no alerts", "Nobody can tell you when something fails.", "Set up alerts")
+      : [];
+  if (error)
+    return need("An alert could not be sent", "Check the address, and send a test.", "See alerts", { detail: error });
+  if (!is_sending && watchers.length === 0)
+    return need(
+      "No board sends your alerts",
+      "The program that sends them runs neither here nor on another member's board.",
+      "See alerts",
+    );
+  return muted_until
+    ? need("Alerts are muted", `You get none until ${moment(muted_until)}.`, "See alerts", { kind: "tip" })
+    : [];
 }
 
 /** @param {Facts["update"]} update @returns {Need[]} */
@@ -27,8 +40,19 @@ function updateNeeds(update) {
   const version = update?.waiting?.can_allow && update.waiting.version;
   /** @type {[string, string]} */
   const link = ["See the update", "#/settings/update"];
-  if (version && version !== update.allowed) return [{ code: "update", title: `Version ${version} is ready`, text: "It is installed when you allow it.", link }];
-  return update?.problem ? [{ code: "update", title: "The last search for updates failed", text: "The board tries again by itself.", link, kind: "tip" }] : [];
+  if (version && version !== update.allowed)
+    return [{ code: "update", title: `Version ${version} is ready`, text: "It is installed when you allow it.", link }];
+  return update?.problem
+    ? [
+        {
+          code: "update",
+          title: "The last search for updates failed",
+          text: "The board tries again by itself.",
+          link,
+          kind: "tip",
+        },
+      ]
+    : [];
 }
 
 /**
@@ -37,10 +61,19 @@ function updateNeeds(update) {
  */
 export function findNeeds(overview, { status, update, membership }, asksForContact) {
   const hints = overview.reasons.filter((it) => it.health === "healthy").map(advise);
-  const all = [...updateNeeds(update), ...alertNeeds(status, asksForContact), ...hints.filter((it) => it.kind !== "progress" && it.kind !== "cause" && it.kind !== "silent")];
+  const all = [
+    ...updateNeeds(update),
+    ...alertNeeds(status, asksForContact),
+    ...hints.filter((it) => it.kind !== "progress" && it.kind !== "cause" && it.kind !== "silent"),
+  ];
   const [tasks, tips] = [all.filter((it) => it.kind !== "tip"), all.filter((it) => it.kind === "tip")];
   const votes = membership ? openVotes(membership) : [];
-  return { tasks, tips, isEmpty: all.length + votes.length === 0, total: tasks.length + votes.filter((it) => !it.voted).length };
+  return {
+    tasks,
+    tips,
+    isEmpty: all.length + votes.length === 0,
+    total: tasks.length + votes.filter((it) => !it.voted).length,
+  };
 }
 
 /** @param {{need: Need, send: import("./decisions.js").Send}} props */
@@ -59,8 +92,19 @@ export function Needs({ overview, needs: { tasks, tips, total }, membership, onV
   // Not `useAction`, which would ignore a quick second vote.
   const [error, setError] = useState(null);
   /** @type {import("./decisions.js").Send} */
-  const send = overview.access === "write" ? (path, body) => ask(path, body).then(() => null, (it) => it).then(setError).then(onVote) : null;
-  const rows = (/** @type {Need[]} */ some) => html`<ul class="rows">${some.map((it) => html`<${Row} need=${it} send=${send} />`)}</ul>`;
+  const send =
+    overview.access === "write"
+      ? (path, body) =>
+          ask(path, body)
+            .then(
+              () => null,
+              (it) => it,
+            )
+            .then(setError)
+            .then(onVote)
+      : null;
+  const rows = (/** @type {Need[]} */ some) =>
+    html`<ul class="rows">${some.map((it) => html`<${Row} need=${it} send=${send} />`)}</ul>`;
   const aside = html`<span role="status">${total > 0 && html`<span class="tag urgent">${total} open</span>`}</span>`;
   return html`<${Card} id="needs" title="Needs you" aside=${aside}>
     ${total === 0 && html`<p class="soft">Nothing to do at the moment.</p>`}

@@ -54,10 +54,12 @@ function Disc({ name, at, radius, marks, isNamed, hasSigned }) {
     <title>${name}</title>
     <circle class="halo" r=${radius * 1.4} />
     <circle class="body" r=${radius} />
-    ${isNamed &&
-    html`<text class="initials" dy="0.35em">${initials}</text>
+    ${
+      isNamed &&
+      html`<text class="initials" dy="0.35em">${initials}</text>
       <text class="name" y=${at.y < -1 ? -radius - 10 : radius + 19}>${shorten(name, 14)}</text>
-      ${hasSigned && html`<path class="seal" d=${SHAPES.seal} transform="translate(${radius * 0.75} ${radius * -0.75}) scale(0.85)" />`}`}
+      ${hasSigned && html`<path class="seal" d=${SHAPES.seal} transform="translate(${radius * 0.75} ${radius * -0.75}) scale(0.85)" />`}`
+    }
   </g>`;
 }
 
@@ -91,7 +93,8 @@ export function Picture({ overview }) {
     </svg>
     <figcaption>
       ${Object.entries(SHAPES).map(
-        ([kind, shape]) => html`<span><svg viewBox="-7 -7 14 14" aria-hidden="true"><path class=${kind} d=${shape} /></svg>${kind}</span>`,
+        ([kind, shape]) =>
+          html`<span><svg viewBox="-7 -7 14 14" aria-hidden="true"><path class=${kind} d=${shape} /></svg>${kind}</span>`,
       )}
       <button class="quiet" onClick=${() => setStill(!isStill)}>${isStill ? "Show traffic" : "Pause traffic"}</button>
     </figcaption>

@@ -140,7 +140,11 @@ export function Records({ overview }) {
   const { answer, error } = useAnswer(`v1/records?last=${shown}&${which}`, withChain(overview));
   /** @type {string[]} */
   const hidden = answer?.hidden_topics ?? [];
-  const none = answer?.older ? "There are only older records." : hidden.length > 0 ? "There are no other records yet." : "Nobody has written a record yet.";
+  const none = answer?.older
+    ? "There are only older records."
+    : hidden.length > 0
+      ? "There are no other records yet."
+      : "Nobody has written a record yet.";
   /** @type {Written[]} */
   const records = [...(answer?.records ?? [])].reverse();
   const more = html`<button class="quiet" onClick=${() => setShown(shown === FEW ? MANY : FEW)}>
@@ -150,14 +154,20 @@ export function Records({ overview }) {
     ${overview.access === "write" && html`<${Write} overview=${overview} />`}
     <${Search} overview=${overview} found=${found} setFound=${setFound} />
     <${Problem} error=${error} />
-    ${!found && hidden.length > 0 &&
-    html`<p class="soft small" id="hidden">
+    ${
+      !found &&
+      hidden.length > 0 &&
+      html`<p class="soft small" id="hidden">
       Records of programs are hidden. Show: ${hidden.map((it) => html`<button class="quiet" onClick=${() => setTopic(it)}>${it}</button>`)}
-    </p>`}
-    ${!found && topic !== null &&
-    html`<p class="soft small" id="hidden">
+    </p>`
+    }
+    ${
+      !found &&
+      topic !== null &&
+      html`<p class="soft small" id="hidden">
       Only records of ${topic}. <button class="quiet" onClick=${() => setTopic(null)}>Back to what members wrote</button>
-    </p>`}
+    </p>`
+    }
     ${!found && answer && records.length === 0 && html`<p class="soft">${none}</p>`}
     ${!found && html`<${Rows} records=${records} />`}
   <//>`;

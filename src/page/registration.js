@@ -22,17 +22,23 @@ const UNJUDGED = ["unchecked", "no_owner"];
  */
 export function useMasternode(overview) {
   const [saves, setSaves] = useState(0);
-  const { answer, error } = useAnswer(overview.access === "none" ? null : "v1/masternode", `${every(overview, 3)} ${saves}`);
+  const { answer, error } = useAnswer(
+    overview.access === "none" ? null : "v1/masternode",
+    `${every(overview, 3)} ${saves}`,
+  );
   return { masternode: answer, error, refresh: () => setSaves((it) => it + 1) };
 }
 
 /** @param {Props} props */
 function AddressForm({ overview, masternode: { given, transaction, register_with }, onSaved }) {
   const { isBusy, error, run } = useAction();
-  if (given.configured) return html`<p class="soft small">This is fixed in the board's configuration, so the page cannot change it.</p>`;
+  if (given.configured)
+    return html`<p class="soft small">This is fixed in the board's configuration, so the page cannot change it.</p>`;
   const save = (/** @type {object} */ values) => ask("v1/masternode", values).then(onSaved);
   const ownerLabel = register_with ? "Owner, as the command has printed it" : "PoW address that holds your coins";
-  const rewardLabel = register_with ? "Reward address, as the command has printed it" : "PoW address for rewards, if it is another one";
+  const rewardLabel = register_with
+    ? "Reward address, as the command has printed it"
+    : "PoW address for rewards, if it is another one";
   return html`<${IfWriting} overview=${overview}>
     <form id="addresses" class="stack" onSubmit=${submitting(run, save)}>
       <${Field} name="owner" required=${!register_with} defaultValue=${given.owner ?? ""} label=${ownerLabel} />
@@ -61,11 +67,15 @@ function Addresses({ isNeeded, ...props }) {
   }
   const form = html`<${AddressForm} ...${props} onSaved=${onSaved} />`;
   return html`<div tabindex="-1" ref=${frame}>
-    ${isNeeded && !given.owner ? form : html`<details id="change" key=${JSON.stringify(given)}>
+    ${
+      isNeeded && !given.owner
+        ? form
+        : html`<details id="change" key=${JSON.stringify(given)}>
       <summary class="opens small">${given.owner ? "Change your addresses" : "Enter your addresses"}</summary>
       <p class="soft small">This changes nothing on the ledger. The board warns you if what is registered differs from them.</p>
       ${form}
-    </details>`}
+    </details>`
+    }
   </div>`;
 }
 
@@ -104,9 +114,13 @@ function Send({ transaction, ...props }) {
     : html`<p>With your wallet, send 0 coins from that address to itself, with these two fields:</p><${WalletFields} ...${transaction} />`;
   return html`<div id="transaction" class="stack" data-verdict=${verdict}>
     <${Outcome} tone=${tone} text=${!(command && verdict === "ok") && message} />
-    ${data === null ? html`<${IpForm} ...${props} />`
-      : tone === "warn" ? html`<details id="anyway"><summary class="opens small">Show the transaction anyway</summary><div class="stack">${fields}</div></details>`
-      : fields}
+    ${
+      data === null
+        ? html`<${IpForm} ...${props} />`
+        : tone === "warn"
+          ? html`<details id="anyway"><summary class="opens small">Show the transaction anyway</summary><div class="stack">${fields}</div></details>`
+          : fields
+    }
     <p class="soft small">
       Each ${coins(collateral)} coins give a weight of 1, up to 3. They stay in your wallet. If you spend them, the registration ends.
     </p>
@@ -117,21 +131,35 @@ function Send({ transaction, ...props }) {
 export function Registering(props) {
   const { registration, given, transaction, turn, register_with } = props.masternode;
   const { stage, height, next_at, cause, data } = registration;
-  const [now, isSent, isCounted] = [props.overview.time, transaction === null, stage === "counted" || stage === "active"];
+  const [now, isSent, isCounted] = [
+    props.overview.time,
+    transaction === null,
+    stage === "counted" || stage === "active",
+  ];
   const hasOwner = isSent || Boolean(given.owner || register_with);
   const address = {
-    id: "owner", title: "Say where your coins are", isDone: hasOwner,
-    about: hasOwner ? !isSent && html`<code>${given.owner}</code>` : `You need ${coins(transaction?.collateral ?? "")} coins and a small fee. Never enter a private key here.`,
+    id: "owner",
+    title: "Say where your coins are",
+    isDone: hasOwner,
+    about: hasOwner
+      ? !isSent && html`<code>${given.owner}</code>`
+      : `You need ${coins(transaction?.collateral ?? "")} coins and a small fee. Never enter a private key here.`,
     body: !isSent && html`<${Addresses} ...${props} isNeeded />`,
   };
-  const due = (/** @type {string} */ during, /** @type {number | null} */ at) => stage === during && at !== null && `Expected ${expected(at, now)}.`;
+  const due = (/** @type {string} */ during, /** @type {number | null} */ at) =>
+    stage === during && at !== null && `Expected ${expected(at, now)}.`;
   const refused = cause?.startsWith("bad_") && data && html`The refused one had this data: <code>${data}</code>`;
   const steps = [
     ...(register_with ? [] : [address]),
     {
-      id: "send", title: stage === "refused" || stage === "ended" ? "Send a new registration" : "Send the registration", isDone: isSent,
+      id: "send",
+      title: stage === "refused" || stage === "ended" ? "Send a new registration" : "Send the registration",
+      isDone: isSent,
       about: isSent ? height !== null && `It is in block ${height} of the ledger.` : refused,
-      body: hasOwner && transaction && html`<${Send} ...${props} transaction=${transaction} />${register_with && html`<${Addresses} ...${props} />`}`,
+      body:
+        hasOwner &&
+        transaction &&
+        html`<${Send} ...${props} transaction=${transaction} />${register_with && html`<${Addresses} ...${props} />`}`,
     },
     { id: "counted", title: "The network counts it", isDone: isCounted, about: due("seen", next_at) },
     { id: "active", title: "This board gets its turns", isDone: stage === "active", about: due("counted", next_at) },
@@ -143,8 +171,14 @@ export function Registering(props) {
 
 /** What the ledger has. Somebody can copy a pending registration and be first, so this is never hidden. @param {Props} props */
 export function Registered(props) {
-  const { address, registration: { entry, stage, voting }, transaction } = props.masternode;
-  return entry && html`<${Card} id="registered" title=${stage === "ended" || stage === "ending" ? "What was registered" : "Registration"}>
+  const {
+    address,
+    registration: { entry, stage, voting },
+    transaction,
+  } = props.masternode;
+  return (
+    entry &&
+    html`<${Card} id="registered" title=${stage === "ended" || stage === "ending" ? "What was registered" : "Registration"}>
     <dl class="facts">
       <dt>Owner</dt><dd><code>${entry.owner}</code></dd>
       <dt>Rewards to</dt><dd>${entry.reward === entry.owner ? "the owner" : html`<code>${entry.reward}</code>`}</dd>
@@ -152,7 +186,8 @@ export function Registered(props) {
       <dt>This board</dt><dd><code>${address}</code><br /><span class="soft">at ${entry.ip}:${entry.port}</span></dd>
     </dl>
     ${!transaction && html`<${Addresses} ...${props} />`}
-  <//>`;
+  <//>`
+  );
 }
 
 /** @param {{overview: Overview}} props */
@@ -160,12 +195,15 @@ export function Unregister({ overview }) {
   const { masternode, error } = useMasternode(overview);
   /** @param {Masternode} it */
   function steps({ registration, leave, register_with }) {
-    if (!["seen", "counted", "active"].includes(registration.stage)) return html`<p>${registration.message} ${registration.next}</p>`;
+    if (!["seen", "counted", "active"].includes(registration.stage))
+      return html`<p>${registration.message} ${registration.next}</p>`;
     return html`
-      ${leave && !register_with
-        ? html`<p>With your wallet, send 0 coins from <code>${leave.from}</code> to itself, with these two fields. Spending the collateral has the same effect.</p>
+      ${
+        leave && !register_with
+          ? html`<p>With your wallet, send 0 coins from <code>${leave.from}</code> to itself, with these two fields. Spending the collateral has the same effect.</p>
           <${WalletFields} ...${leave} />`
-        : html`<p>Spend the collateral with your wallet. That ends the registration.</p>`}
+          : html`<p>Spend the collateral with your wallet. That ends the registration.</p>`
+      }
       <p class="note warn">Keep this board running until its registration has ended. Until then, the network counts on its vote.</p>
     `;
   }

@@ -13,7 +13,10 @@ import { Card, html, useLayoutEffect, useRef } from "./ui.js";
 function Progress({ from, to, now, isMoving }) {
   const bar = useRef(/** @type {HTMLElement | null} */ (null));
   useLayoutEffect(() => {
-    const motion = bar.current?.animate({ transform: ["scaleX(0)", "scaleX(1)"] }, { duration: to - from, delay: from - now, fill: "both" });
+    const motion = bar.current?.animate(
+      { transform: ["scaleX(0)", "scaleX(1)"] },
+      { duration: to - from, delay: from - now, fill: "both" },
+    );
     if (!isMoving || matchMedia("(prefers-reduced-motion: reduce)").matches) motion?.pause();
     return () => motion?.cancel();
   }, [from, to, now, isMoving]);
@@ -67,8 +70,10 @@ function Round({ overview, round, isFresh }) {
         ${progress(round.forged_until, round.ends_at)}<b>Seal</b><span>${sealText}</span>
       </li>
     </ol>
-    ${idle_ms !== null &&
-    html`<p class="soft small" id="idle">The network is idle. Blocks come when somebody writes, or else in ${duration(idle_ms)}.</p>`}
+    ${
+      idle_ms !== null &&
+      html`<p class="soft small" id="idle">The network is idle. Blocks come when somebody writes, or else in ${duration(idle_ms)}.</p>`
+    }
     <p class="soft small">${seal ? html`<${LastSeal} overview=${overview} seal=${seal} />` : "No round is sealed yet."}</p>
   `;
 }

@@ -37,7 +37,8 @@ function explain({ code = "", message = "", action = "" }) {
     const [what, ...advice] = message.split("; ");
     if (!message.startsWith("this is no invitation:")) return say(what, advice.join("; "));
     if (message.includes("several")) return say("This text holds several invitations. Paste only yours.");
-    if (message.includes("character")) return say("A part of the invitation is missing or wrong. Copy all of it again.");
+    if (message.includes("character"))
+      return say("A part of the invitation is missing or wrong. Copy all of it again.");
     return say("This board cannot read that invitation.", ASK_AGAIN);
   }
   if (code === "bad_name") {

@@ -26,7 +26,10 @@ const WAITS = {
     "Ask your friend whether their board is on, its port is open, and the invitation was made for another home. " +
       "This board keeps trying, also if you close this page.",
   ],
-  clock: ["Waiting for the time", "The board's clock is not set yet. It needs the internet for that, and then goes on by itself."],
+  clock: [
+    "Waiting for the time",
+    "The board's clock is not set yet. It needs the internet for that, and then goes on by itself.",
+  ],
   full: ["Too many want to join", "Ask your friend to answer the other requests. This board keeps trying."],
 };
 
@@ -112,14 +115,21 @@ function SetupPage({ host, login, progress, error, answeredAt }) {
   // While the board works, the form is only hidden, so that it keeps what was typed.
   return html`<${Header} title="Set up ${host ?? "this board"}" />
     <${Main} view=${step}>
-      ${isSilent && !isHandover && html`<p class="note warn" role="status">
+      ${
+        isSilent &&
+        !isHandover &&
+        html`<p class="note warn" role="status">
         The board does not answer. If it is starting, this page goes on by itself.
-      </p>`}
+      </p>`
+      }
       <${Problem} error=${isSilent ? null : error} />
       <${LoginCard} login=${login} />
-      ${progress && html`<div id="wish" hidden=${step !== "form"}>
+      ${
+        progress &&
+        html`<div id="wish" hidden=${step !== "form"}>
         <${SetupForm} host=${host} failure=${progress.state === "failed" ? progress : null} onSend=${onSend} />
-      </div>`}
+      </div>`
+      }
       ${step === "progress" && html`<${ProgressCard} progress=${progress} isHandover=${isHandover} onChange=${() => setChanging(true)} />`}
     <//>`;
 }

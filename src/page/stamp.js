@@ -16,7 +16,9 @@ const CANCELLED = new Failure(0, "", "");
 
 /** @param {File} file @param {unknown} error @returns {never} */
 function unreadable(file, error) {
-  throw error === CANCELLED ? error : new Failure(0, `the browser cannot read ${file.name}`, "choose it again, or a copy on this device");
+  throw error === CANCELLED
+    ? error
+    : new Failure(0, `the browser cannot read ${file.name}`, "choose it again, or a copy on this device");
 }
 
 /**
@@ -32,7 +34,9 @@ function FileForm({ button, work, children }) {
   /** @param {string} text @param {number} [part] */
   function report(text, part) {
     if (isCancelled.current) throw CANCELLED;
-    show(html`<p class="note idle">${text}</p>${part !== undefined && html`<progress aria-label=${text} value=${part} />`}`);
+    show(
+      html`<p class="note idle">${text}</p>${part !== undefined && html`<progress aria-label=${text} value=${part} />`}`,
+    );
   }
   /** @type {Steps} */
   const steps = {
@@ -83,7 +87,8 @@ async function stamp({ file }, steps) {
 /** @param {File} file */
 async function readProof(file) {
   if (!file.name) throw new Failure(0, "the proof is missing", "choose it, or paste its text");
-  if (file.size > PROOF_BYTES_MAX) throw new Failure(0, `the proof ${file.name} is too large`, "check that the two files are not swapped");
+  if (file.size > PROOF_BYTES_MAX)
+    throw new Failure(0, `the proof ${file.name} is too large`, "check that the two files are not swapped");
   const bytes = new Uint8Array(await file.arrayBuffer().catch((why) => unreadable(file, why)));
   // Windows may have saved it in UTF-16.
   return new TextDecoder({ 0xff: "utf-16le", 0xfe: "utf-16be" }[bytes[0]] ?? "utf-8").decode(bytes);
@@ -91,7 +96,10 @@ async function readProof(file) {
 
 /** @param {{file: File, proof: File, pasted: string}} values @param {Steps} steps */
 async function verify({ file, proof, pasted }, steps) {
-  const it = await ask("v1/verify", { proof: pasted.trim() || (await readProof(proof)), digest: await steps.hash(file) });
+  const it = await ask("v1/verify", {
+    proof: pasted.trim() || (await readProof(proof)),
+    digest: await steps.hash(file),
+  });
   return html`<p class="note good">The proof is good: <b>${file.name}</b> existed on ${moment(it.timestamp)}.</p>
     <p class="small">
       Stamped by ${it.writer_name ?? it.writer_address}${it.signed && `, and sealed by ${it.signed} of ${it.voters} members`}.

@@ -26,7 +26,9 @@ export function Checklist({ steps }) {
 function answers({ yes, no, waits_for, needed }) {
   const some = needed < waits_for.length ? `${needed} of ` : "";
   const parts = [yes.length > 0 && `Yes from ${list(yes)}.`, no.length > 0 && `No from ${list(no)}.`];
-  return [...parts, needed > 0 && waits_for.length > 0 && `Waiting for ${some}${list(waits_for)}.`].filter(Boolean).join(" ");
+  return [...parts, needed > 0 && waits_for.length > 0 && `Waiting for ${some}${list(waits_for)}.`]
+    .filter(Boolean)
+    .join(" ");
 }
 
 /**
@@ -36,14 +38,31 @@ function answers({ yes, no, waits_for, needed }) {
 export function Joining({ code, admission, now }) {
   const isAccepted = code === "join_accepted" || code === "join_admitted";
   const at = admission?.expected_at;
-  const wait = at && at > now + 1000 ? `In about ${duration(at - now)}.` : at ? "Any moment now." : "This waits until enough homes are up.";
+  const wait =
+    at && at > now + 1000
+      ? `In about ${duration(at - now)}.`
+      : at
+        ? "Any moment now."
+        : "This waits until enough homes are up.";
   const steps = [
-    { id: "asked", title: "Your request reaches the members", isDone: code !== "join_unknown" && code !== "join_not_asked" },
+    {
+      id: "asked",
+      title: "Your request reaches the members",
+      isDone: code !== "join_unknown" && code !== "join_not_asked",
+    },
     { id: "answers", title: "They answer", about: admission ? answers(admission) : "", isDone: isAccepted },
-    { id: "in", title: "You become a member", about: admission && code === "join_accepted" ? wait : "", isDone: code === "join_admitted" },
+    {
+      id: "in",
+      title: "You become a member",
+      about: admission && code === "join_accepted" ? wait : "",
+      isDone: code === "join_admitted",
+    },
   ];
   if (code === "join_declined") {
-    return admission && html`<${Card} id="joining" title="The members' answers"><p>${answers({ ...admission, needed: 0 })}</p><//>`;
+    return (
+      admission &&
+      html`<${Card} id="joining" title="The members' answers"><p>${answers({ ...admission, needed: 0 })}</p><//>`
+    );
   }
   return html`<${Card} id="joining" title="Your request to join"><${Checklist} steps=${steps} /><//>`;
 }
@@ -58,10 +77,34 @@ export function nextSteps(overview, { status, membership, monitors }) {
   /** @type {(id: string, href: string, isDone: boolean, title: string, about: string) => Step} */
   const step = (id, href, isDone, title, about) => ({ id, href, isDone, title, about: isDone ? "" : about });
   const steps = [
-    step("alerts", "#/settings/alerts", status.alerts.contact !== null, "Get alerts on your phone", "Until then, nobody tells you when something fails."),
-    step("monitor", "#/monitors/add", monitors.some((it) => it.own), "Add a monitor", "Watch a website, a device or a nightly backup."),
-    step("friend", "#/settings/invite", overview.member_count > 1, "Invite a friend", "Only another home can tell you that yours is offline."),
-    step("cold-key", "#/settings/cold-key", own.cold_key !== null, "Download a cold key", "It gives you your place back if the card dies."),
+    step(
+      "alerts",
+      "#/settings/alerts",
+      status.alerts.contact !== null,
+      "Get alerts on your phone",
+      "Until then, nobody tells you when something fails.",
+    ),
+    step(
+      "monitor",
+      "#/monitors/add",
+      monitors.some((it) => it.own),
+      "Add a monitor",
+      "Watch a website, a device or a nightly backup.",
+    ),
+    step(
+      "friend",
+      "#/settings/invite",
+      overview.member_count > 1,
+      "Invite a friend",
+      "Only another home can tell you that yours is offline.",
+    ),
+    step(
+      "cold-key",
+      "#/settings/cold-key",
+      own.cold_key !== null,
+      "Download a cold key",
+      "It gives you your place back if the card dies.",
+    ),
   ];
   return steps.every((it) => it.isDone) ? [] : steps;
 }

@@ -15,7 +15,8 @@ export function Field({ label, ...attributes }) {
  */
 export function Switch({ label, options, chosen, onChoose }) {
   const buttons = Object.entries(options).map(
-    ([key, { title }]) => html`<button value=${key} aria-pressed=${key === chosen} onClick=${() => onChoose(key)}>${title}</button>`,
+    ([key, { title }]) =>
+      html`<button value=${key} aria-pressed=${key === chosen} onClick=${() => onChoose(key)}>${title}</button>`,
   );
   return html`<div class="switch" role="group" aria-label=${label}>${buttons}</div>`;
 }
@@ -47,7 +48,9 @@ export function Outcome({ tone = "idle", text }) {
 
 /** @param {{overview: Overview, children: unknown}} props */
 export function IfWriting({ overview, children }) {
-  return overview.access === "write" ? children : html`<p class="soft small">Your login can only look, and cannot do this.</p>`;
+  return overview.access === "write"
+    ? children
+    : html`<p class="soft small">Your login can only look, and cannot do this.</p>`;
 }
 
 /**

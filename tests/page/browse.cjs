@@ -82,7 +82,10 @@ const STEPS = {
     await tab.sees("#members .days");
     await tab.sees("#login", "no password yet");
     await tab.look("public");
-    assert.deepEqual(tab.requests.filter((url) => url.includes("/v1/") || !url.startsWith(address)), []);
+    assert.deepEqual(
+      tab.requests.filter((url) => url.includes("/v1/") || !url.startsWith(address)),
+      [],
+    );
   },
 
   async "a link logs in, and the login survives a reload"(tab, net) {
@@ -136,7 +139,12 @@ const STEPS = {
   },
 
   async "links lead from the record to its message, its block and a seal"(tab) {
-    await tab.page.$$eval("#records li", (all) => all.find((it) => it.textContent?.includes("test/html"))?.querySelector("a")?.click());
+    await tab.page.$$eval("#records li", (all) =>
+      all
+        .find((it) => it.textContent?.includes("test/html"))
+        ?.querySelector("a")
+        ?.click(),
+    );
     await tab.sees("#message", HOSTILE);
     await checkNoMarkup(tab);
     await tab.look("message");
@@ -158,7 +166,8 @@ const STEPS = {
     await tab.sees("#decisions [data-name=ben]", "Take my vote back");
     await tab.look("request");
     // Four of five must agree, so these three do not suffice without the button.
-    for (const node of [2, 3, 4]) await until(`the vote of node ${node}`, () => net.ask(node, "members", "admit", "ben"));
+    for (const node of [2, 3, 4])
+      await until(`the vote of node ${node}`, () => net.ask(node, "members", "admit", "ben"));
     await tab.sees("#members [data-name=ben]");
   },
 
@@ -170,7 +179,10 @@ const STEPS = {
     await tab.sees("#decisions .vote", "despite the warning");
     await tab.press("#decisions [data-name=node-2] button:not(.vote)");
     await until("the end of the request", async () => (await tab.texts("#decisions [data-name=node-2]")).length === 0);
-    assert.deepEqual(tab.requests.slice(first).filter((url) => url.endsWith("/votes")), []);
+    assert.deepEqual(
+      tab.requests.slice(first).filter((url) => url.endsWith("/votes")),
+      [],
+    );
   },
 
   async "a vote for an open decision is cast and taken back"(tab, net) {
@@ -183,7 +195,10 @@ const STEPS = {
   },
 
   async "a website is added, shows its first result, and goes down with a keyword full of HTML"(tab) {
-    http.createServer((_, response) => response.end("Welcome")).listen(7020, "127.0.0.1").unref();
+    http
+      .createServer((_, response) => response.end("Welcome"))
+      .listen(7020, "127.0.0.1")
+      .unref();
     await tab.press("nav a[href='#/monitors']");
     await tab.press("a[href='#/monitors/add']");
     await tab.sees("#monitor-form", "Every member can read");
@@ -250,7 +265,8 @@ const STEPS = {
 
   async "the plots have figures"(tab) {
     await open(tab, "round", "node");
-    for (const plot of ["cpu", "memory", "delay", "traffic", "written", "database", "disk"]) await tab.sees(`#${plot} .curve`);
+    for (const plot of ["cpu", "memory", "delay", "traffic", "written", "database", "disk"])
+      await tab.sees(`#${plot} .curve`);
     await tab.look("plots");
     await tab.press(".ranges button:last-child");
     await tab.sees(".ranges [aria-pressed=true]", "Year");
@@ -325,7 +341,8 @@ const STEPS = {
 
   async "an idle network for friends shows idle slots, and no missed ones"(tab, net) {
     const dir = `${net.directory}/friends`;
-    const words = "network new --for friends --name quiet --as anna --slot 1s --slots 3 --start 1s --clock local --listen 127.0.0.1:7010";
+    const words =
+      "network new --for friends --name quiet --as anna --slot 1s --slots 3 --start 1s --clock local --listen 127.0.0.1:7010";
     process.env.HYPERNODE_HTTP = "127.0.0.1:7011";
     net.start("friends", ...words.split(" "), "--dir", dir);
     delete process.env.HYPERNODE_HTTP;

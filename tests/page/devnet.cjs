@@ -41,7 +41,9 @@ class Devnet {
 
   async stop() {
     for (const child of this.children) child.kill("SIGINT");
-    await until("the end of all nodes", () => this.children.every((child) => child.exitCode !== null || child.signalCode));
+    await until("the end of all nodes", () =>
+      this.children.every((child) => child.exitCode !== null || child.signalCode),
+    );
   }
 
   /** @param {string} name */
@@ -55,7 +57,10 @@ class Devnet {
    */
   async ask(node, ...words) {
     const command = [...words, "--json", "--api", `${this.directory}/net/node-${node}/api.sock`];
-    return promisify(execFile)(PROGRAM, command).then(({ stdout }) => JSON.parse(stdout), () => null);
+    return promisify(execFile)(PROGRAM, command).then(
+      ({ stdout }) => JSON.parse(stdout),
+      () => null,
+    );
   }
 
   /** @param {number} node @param {NodeJS.Signals} signal */

@@ -7,14 +7,24 @@ const MARKUP = "/^(innerHTML|outerHTML|insertAdjacentHTML|dangerouslySetInnerHTM
 module.exports = [
   { ignores: ["**/vendor/"] },
   require("@eslint/js").configs.recommended,
-  { rules: { eqeqeq: "error", "max-lines": ["error", 500], "no-var": "error", "prefer-const": ["error", { destructuring: "all" }] } },
+  {
+    rules: {
+      eqeqeq: "error",
+      "max-lines": ["error", 500],
+      "no-var": "error",
+      "prefer-const": ["error", { destructuring: "all" }],
+    },
+  },
   {
     files: ["src/**/*.js"],
     languageOptions: { globals: globals.browser },
     rules: {
       "no-restricted-syntax": [
         "error",
-        { selector: `Identifier[name=${MARKUP}], TemplateElement[value.raw=/innerHTML/i]`, message: "What users write must stay text." },
+        {
+          selector: `Identifier[name=${MARKUP}], TemplateElement[value.raw=/innerHTML/i]`,
+          message: "What users write must stay text.",
+        },
       ],
     },
   },

@@ -16,7 +16,9 @@ inBrowser(async (tab) => {
   async function tap(selector) {
     const { x, y } = await until(`${selector} to be in reach`, () =>
       page.evaluate((selector) => {
-        const control = [...document.querySelectorAll(selector)].find((it) => it.checkVisibility() && it.ariaDisabled !== "true");
+        const control = [...document.querySelectorAll(selector)].find(
+          (it) => it.checkVisibility() && it.ariaDisabled !== "true",
+        );
         control?.scrollIntoView({ block: "center" });
         const box = control?.getClientRects()[0];
         const point = box && { x: box.x + box.width / 2, y: box.y + box.height / 2 };
@@ -40,7 +42,9 @@ inBrowser(async (tab) => {
     },
     // While the browser goes from one page to the next, it shows nothing.
     read: (selector) =>
-      page.$$eval(selector, (all) => all.map((it) => (it instanceof HTMLTextAreaElement ? it.value : it.textContent))).catch(() => []),
+      page
+        .$$eval(selector, (all) => all.map((it) => (it instanceof HTMLTextAreaElement ? it.value : it.textContent)))
+        .catch(() => []),
     async look(name) {
       if (!tab.pictures) return tab.checkAccessibility(name);
       await tab.look(name);

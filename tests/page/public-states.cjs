@@ -11,10 +11,21 @@ function member(index) {
   const hash = createHash("sha224").update(String(index)).digest();
   const state = index % 50 === 7 ? "new" : index % 20 === 3 ? "away" : "up";
   return {
-    name: null, address: `B${hash.toString("base64").replace(/[^1-9a-km-zA-HJ-NP-Z]/g, "x").slice(0, 33)}`, state, votes: state !== "new",
-    since: state === "away" ? NOW / 1000 - 600 * index : null, weight: 1 + (index % 3), followed: false,
-    owner: hash.toString("hex"), reward: hash.toString("hex"), registered_ip: `${index < 250 ? "203.0.113" : "198.51.100"}.${1 + (index % 250)}`,
-    present: state === "new" ? null : 1 - (index % 9) / 200, blocks: state === "new" ? 0 : index === 321 ? 99 : 12 + (index % 30),
+    name: null,
+    address: `B${hash
+      .toString("base64")
+      .replace(/[^1-9a-km-zA-HJ-NP-Z]/g, "x")
+      .slice(0, 33)}`,
+    state,
+    votes: state !== "new",
+    since: state === "away" ? NOW / 1000 - 600 * index : null,
+    weight: 1 + (index % 3),
+    followed: false,
+    owner: hash.toString("hex"),
+    reward: hash.toString("hex"),
+    registered_ip: `${index < 250 ? "203.0.113" : "198.51.100"}.${1 + (index % 250)}`,
+    present: state === "new" ? null : 1 - (index % 9) / 200,
+    blocks: state === "new" ? 0 : index === 321 ? 99 : 12 + (index % 30),
   };
 }
 
@@ -25,25 +36,76 @@ const DATA = `203.0.113.1:6969:${address}`;
 function earning(node) {
   Object.assign(node.overview, { network: "coin", public: true, member_count: 500 });
   node.overview.members[0].name = address.slice(0, 8);
-  node["v1/members"] = { own: address, members: Array.from({ length: 500 }, (_, it) => member(it)), leaving: [], requests: [], decisions: [] };
+  node["v1/members"] = {
+    own: address,
+    members: Array.from({ length: 500 }, (_, it) => member(it)),
+    leaving: [],
+    requests: [],
+    decisions: [],
+  };
   node["v1/settings"] = { contact: "https://ntfy.sh/x", follow: [], configured: [] };
-  node["v1/invitations"] = { port: { state: "closed", number: 6969, local_ip: "192.168.1.11", router_ip: "192.168.1.1" } };
+  node["v1/invitations"] = {
+    port: { state: "closed", number: 6969, local_ip: "192.168.1.11", router_ip: "192.168.1.1" },
+  };
   node["v1/masternode"] = {
-    address, register_with: null, transaction: null, warnings: [], given: { owner, reward: null, ip: null, configured: false },
+    address,
+    register_with: null,
+    transaction: null,
+    warnings: [],
+    given: { owner, reward: null, ip: null, configured: false },
     registration: {
-      stage: "active", title: "Registered", message: "This node is registered with weight 1, and forges and votes.", next: null, next_at: null,
-      height: 812, voting: true, entry: { owner, reward: owner, ip: "203.0.113.1", port: 6969, weight: 1 },
+      stage: "active",
+      title: "Registered",
+      message: "This node is registered with weight 1, and forges and votes.",
+      next: null,
+      next_at: null,
+      height: 812,
+      voting: true,
+      entry: { owner, reward: owner, ip: "203.0.113.1", port: 6969, weight: 1 },
     },
     leave: { from: owner, operation: "hypernode:unregister", data: DATA },
-    turn: { at: NOW + 42 * MINUTE, last_block_at: NOW - 310 * MINUTE, blocks: 12, message: "On average it has one every 2 days." },
+    turn: {
+      at: NOW + 42 * MINUTE,
+      last_block_at: NOW - 310 * MINUTE,
+      blocks: 12,
+      message: "On average it has one every 2 days.",
+    },
     shares: {
-      today: { from: 720, to: 730, shares: 11, all_shares: 10219, percent: 0.11, rounds: 11, missed_rounds: 0, blocks: 1, missed_slots: 0 },
-      week: { from: 576, to: 730, shares: 152, all_shares: 143995, percent: 0.11, rounds: 152, missed_rounds: 3, blocks: 3, missed_slots: 1 },
+      today: {
+        from: 720,
+        to: 730,
+        shares: 11,
+        all_shares: 10219,
+        percent: 0.11,
+        rounds: 11,
+        missed_rounds: 0,
+        blocks: 1,
+        missed_slots: 0,
+      },
+      week: {
+        from: 576,
+        to: 730,
+        shares: 152,
+        all_shares: 143995,
+        percent: 0.11,
+        rounds: 152,
+        missed_rounds: 3,
+        blocks: 3,
+        missed_slots: 1,
+      },
     },
     ledger: { fresh: true, message: "The readers' newest block is 44120, mined a minute ago." },
-    quorum: { state: "safe", weight: 979, heard_weight: 929, message: "Seals go on even if another 276 of the weight fails." },
+    quorum: {
+      state: "safe",
+      weight: 979,
+      heard_weight: 929,
+      message: "Seals go on even if another 276 of the weight fails.",
+    },
     registry: {
-      source: "readers", stuck: null, readers_needed: 2, restart_keys: 3,
+      source: "readers",
+      stuck: null,
+      readers_needed: 2,
+      restart_keys: 3,
       readers: [1, 2, 3].map((it) => ({ host: `reader${it}.example.org:6969`, state: "agrees" })),
     },
   };
@@ -56,32 +118,96 @@ function publicStates(village) {
   function holder(...changes) {
     const node = earning(village());
     const answer = node["v1/masternode"];
-    for (const [key, value] of changes.flatMap(Object.entries)) answer[key] = value?.constructor === Object ? { ...answer[key], ...value } : value;
+    for (const [key, value] of changes.flatMap(Object.entries))
+      answer[key] = value?.constructor === Object ? { ...answer[key], ...value } : value;
     return node;
   }
   const outside = {
-    registration: { stage: "not_sent", title: "Not registered", message: "The ledger has no registration of this node.", entry: null },
-    transaction: { operation: "hypernode:register", data: DATA, collateral: "10000", verdict: "ok", message: "It would be accepted, with weight 1." },
-    turn: { at: null, blocks: 0 }, shares: { today: null, week: null },
+    registration: {
+      stage: "not_sent",
+      title: "Not registered",
+      message: "The ledger has no registration of this node.",
+      entry: null,
+    },
+    transaction: {
+      operation: "hypernode:register",
+      data: DATA,
+      collateral: "10000",
+      verdict: "ok",
+      message: "It would be accepted, with weight 1.",
+    },
+    turn: { at: null, blocks: 0 },
+    shares: { today: null, week: null },
   };
   const refused = {
-    registration: { stage: "refused", title: "Registration refused", message: "Its port is mistyped.", cause: "bad_port", data: "<b>no port</b>" },
+    registration: {
+      stage: "refused",
+      title: "Registration refused",
+      message: "Its port is mistyped.",
+      cause: "bad_port",
+      data: "<b>no port</b>",
+    },
     transaction: { verdict: "no_collateral", message: "0.011 coins are missing." },
   };
-  const seen = { registration: { stage: "seen", title: "Registration seen", message: "It is in block 812.", next_at: NOW + 50 * MINUTE }, transaction: null };
-  const byCommand = { register_with: "register", given: { owner: null }, transaction: { command: `python3 bitcoin_ledger.py register ${DATA}` } };
+  const seen = {
+    registration: {
+      stage: "seen",
+      title: "Registration seen",
+      message: "It is in block 812.",
+      next_at: NOW + 50 * MINUTE,
+    },
+    transaction: null,
+  };
+  const byCommand = {
+    register_with: "register",
+    given: { owner: null },
+    transaction: { command: `python3 bitcoin_ledger.py register ${DATA}` },
+  };
   const guest = holder();
   guest.overview.access = "none";
   return {
-    "holder-well": [holder(), "", "All is well", "0.11 %", "3 rounds missed", "1 turn missed", "what 2 of the 3 say", "Seals need 653"],
-    "holder-new": [holder(outside, { given: { owner: null } }), "", "Not registered", "You need 10,000 coins", "0 of 5 done"],
+    "holder-well": [
+      holder(),
+      "",
+      "All is well",
+      "0.11 %",
+      "3 rounds missed",
+      "1 turn missed",
+      "what 2 of the 3 say",
+      "Seals need 653",
+    ],
+    "holder-new": [
+      holder(outside, { given: { owner: null } }),
+      "",
+      "Not registered",
+      "You need 10,000 coins",
+      "0 of 5 done",
+    ],
     "holder-send": [holder(outside), "", "It would be accepted", "1 of 5 done"],
-    "holder-no-ip": [holder(outside, { transaction: { data: null, verdict: "no_ip", message: "No IP address is known." } }), "", "as your router shows it"],
+    "holder-no-ip": [
+      holder(outside, { transaction: { data: null, verdict: "no_ip", message: "No IP address is known." } }),
+      "",
+      "as your router shows it",
+    ],
     "holder-command": [holder(outside, byCommand), "", "Run this where your wallet is", "0 of 4 done"],
-    "holder-refused": [holder(outside, refused), "", "<b>no port</b>", "Send a new registration", "0.011 coins are missing"],
+    "holder-refused": [
+      holder(outside, refused),
+      "",
+      "<b>no port</b>",
+      "Send a new registration",
+      "0.011 coins are missing",
+    ],
     "holder-seen": [holder(outside, seen), "", "2 of 5 done", "Expected in about"],
-    "holder-copied": [holder({ warnings: [{ message: "Another owner has registered this node.", action: "" }] }), "", "Check your registration"],
-    "holder-unsure": [holder({ quorum: { state: "unknown", message: "No voter was heard yet." } }), "", "No voter was heard yet"],
+    "holder-copied": [
+      holder({ warnings: [{ message: "Another owner has registered this node.", action: "" }] }),
+      "",
+      "Check your registration",
+    ],
+    "holder-unsure": [
+      holder({ quorum: { state: "unknown", message: "No voter was heard yet." } }),
+      "",
+      "No voter was heard yet",
+    ],
     "holder-guest": [guest, "", "Log in to see its registration"],
     "holder-router": [holder(), "#/settings/invite", "How to open the port"],
     "holder-leave": [holder(), "#/settings/leave", "Spending the collateral"],

@@ -14,20 +14,32 @@ const LONG_NAME = "grandmother-in-the-black-forest";
 /** @param {number} index */
 function monitor(index) {
   const state = { 3: "down", 11: "down", 5: "paused", 7: "unknown" }[index] ?? "up";
-  const name = index % 4 === 3 ? `Nextcloud-of-the-whole-family-upstairs${index}` : `${["Router", "Photos", "Blog"][index % 4]} ${index}`;
-  const reason = { down: "it refuses the connection", unknown: "no board probes it: `hypernode watch` is not running" }[state] ?? null;
+  const name =
+    index % 4 === 3
+      ? `Nextcloud-of-the-whole-family-upstairs${index}`
+      : `${["Router", "Photos", "Blog"][index % 4]} ${index}`;
+  const reason =
+    { down: "it refuses the connection", unknown: "no board probes it: `hypernode watch` is not running" }[state] ??
+    null;
   const period = (/** @type {number} */ from, /** @type {number} */ seconds) => {
     const down = (from / HOUR + index) % 17 === 0 ? 900 : 0;
     return { from, up_seconds: seconds - down, down_seconds: down };
   };
   return {
-    name, state, reason, member: index < 40 ? "anna" : LONG_NAME, own: index < 40, is_checking: false,
+    name,
+    state,
+    reason,
+    member: index < 40 ? "anna" : LONG_NAME,
+    own: index < 40,
+    is_checking: false,
     target: `https://${name.toLowerCase().replace(" ", "-")}.home.example.org/status.php`,
     definition: { name, check: { kind: "http" }, every_seconds: 60, timeout_seconds: 10, public: index % 5 === 0 },
     down_since: state === "down" ? NOW - HOUR / 4 : null,
     days: DAYS.map((from) => period(from, 86400)),
     hours: Array.from({ length: 24 }, (_, hour) => period((Math.floor(NOW / HOUR) - 23 + hour) * HOUR, 3600)),
-    incidents: [{ from: NOW - DAY, to: NOW - DAY + HOUR / 4, reason: "it does not answer in time", sealed_by: ["ben"] }],
+    incidents: [
+      { from: NOW - DAY, to: NOW - DAY + HOUR / 4, reason: "it does not answer in time", sealed_by: ["ben"] },
+    ],
     homes: ["anna", LONG_NAME].map((member) => ({ member, state, at: NOW - 9000, time_ms: 41, reason })),
     times: Array.from({ length: 30 }, (_, at) => [NOW - (30 - at) * 60_000, 40 + ((at * 7 + index) % 13)]),
   };
@@ -43,20 +55,52 @@ function village(names = ["anna", "ben", "cleo", "dora"]) {
   const outage = { from: NOW - 6 * DAY, to: NOW - 6 * DAY + HOUR, cause: "cut_off", is_exact: true, confirmed: true };
   return {
     overview: {
-      network: "village", name: "anna", version: "0.3.0", access: "write", health: "healthy", reasons: [], tasks: [], leaving: null,
-      height: 9, seal: null, round: null, signers: [], traffic: [], last_id: 0, member_count: names.length,
-      members: names.map((name) => ({ name, state: "up", since: null, votes: true, own: name === "anna", connected: true, round_trip_ms: 23 })),
+      network: "village",
+      name: "anna",
+      version: "0.3.0",
+      access: "write",
+      health: "healthy",
+      reasons: [],
+      tasks: [],
+      leaving: null,
+      height: 9,
+      seal: null,
+      round: null,
+      signers: [],
+      traffic: [],
+      last_id: 0,
+      member_count: names.length,
+      members: names.map((name) => ({
+        name,
+        state: "up",
+        since: null,
+        votes: true,
+        own: name === "anna",
+        connected: true,
+        round_trip_ms: 23,
+      })),
     },
     "overview/days": {
       days: DAYS,
       members: names.map((name, index) => ({
-        name, present: DAYS.map((_, day) => (index % 2 && day === 23 ? 0.95 : 1)), present_month: index % 2 ? 0.998 : 1,
-        outages: index % 2 ? [outage] : [], median_latency_ms: 50,
+        name,
+        present: DAYS.map((_, day) => (index % 2 && day === 23 ? 0.95 : 1)),
+        present_month: index % 2 ? 0.998 : 1,
+        outages: index % 2 ? [outage] : [],
+        median_latency_ms: 50,
       })),
     },
     login: { has_password: true, claim_seconds_left: null },
-    "v1/status": { admission: null, alerts: { contact: "https://ntfy.sh/x", muted_until: null, watchers: ["ben"], is_sending: true, error: null } },
-    "v1/members": { own: "anna", members: names.map((name) => ({ name, address: name, cold_key: {} })), requests: [], decisions: [] },
+    "v1/status": {
+      admission: null,
+      alerts: { contact: "https://ntfy.sh/x", muted_until: null, watchers: ["ben"], is_sending: true, error: null },
+    },
+    "v1/members": {
+      own: "anna",
+      members: names.map((name) => ({ name, address: name, cold_key: {} })),
+      requests: [],
+      decisions: [],
+    },
     "v1/monitors": { monitors: [0, 1, 2].map(monitor), is_probing: true, has_contact: true },
     "v1/update": { allowed: null, waiting: null, problem: null },
   };
@@ -79,14 +123,29 @@ const WORDS = {
 /** @param {string} health @param {string} code */
 function reason(health, code) {
   const [kind, title] = WORDS[code];
-  return { health, code, kind, title, advice: "The advice for the owner.", link: null, text: "the node's own words; see `hypernode status`" };
+  return {
+    health,
+    code,
+    kind,
+    title,
+    advice: "The advice for the owner.",
+    link: null,
+    text: "the node's own words; see `hypernode status`",
+  };
 }
 
 /** @param {string} health @param {string} code @param {object} [admission] */
 function troubled(health, code, admission) {
   const node = village();
   Object.assign(node.overview, { health, reasons: [reason(health, code)] });
-  node["v1/status"].admission = admission && { yes: ["ben"], no: [], waits_for: [], needed: 0, expected_at: null, ...admission };
+  node["v1/status"].admission = admission && {
+    yes: ["ben"],
+    no: [],
+    waits_for: [],
+    needed: 0,
+    expected_at: null,
+    ...admission,
+  };
   return node;
 }
 
@@ -103,14 +162,22 @@ function alone() {
 }
 
 function crowded() {
-  const node = changed("v1/monitors", { monitors: Array.from({ length: 43 }, (_, it) => monitor(it)) }, village(["anna", "ben", "dora", LONG_NAME]));
+  const node = changed(
+    "v1/monitors",
+    { monitors: Array.from({ length: 43 }, (_, it) => monitor(it)) },
+    village(["anna", "ben", "dora", LONG_NAME]),
+  );
   Object.assign(node.overview.members[3], { state: "away", since: (NOW - HOUR) / 1000 });
   node.overview.network = "the-friends-of-the-old-school-yard";
   node.overview.reasons = ["port_closed", "disk_fills"].map((code) => reason("healthy", code));
   node["v1/status"].alerts.contact = null;
   node["v1/update"].waiting = { version: "0.3.1", can_allow: true };
-  node["v1/members"].requests = [{ name: `${LONG_NAME}2`, public_key: "c9".repeat(32), invited_by: "ben", voted: false }];
-  node["v1/members"].decisions = [{ kind: "drop", subject: "dora", yes: ["dora"], percent: 25, needed: 67, voted: false, decision: {} }];
+  node["v1/members"].requests = [
+    { name: `${LONG_NAME}2`, public_key: "c9".repeat(32), invited_by: "ben", voted: false },
+  ];
+  node["v1/members"].decisions = [
+    { kind: "drop", subject: "dora", yes: ["dora"], percent: 25, needed: 67, voted: false, decision: {} },
+  ];
   node["v1/monitors/x"] = monitor(3);
   node["overview/monitors"] = { network: node.overview.network, monitors: [0, 3, 5].map(monitor).map(withoutTarget) };
   return node;
@@ -129,15 +196,37 @@ const STATES = {
   ...publicStates(village),
   well: [village(), "", "All is well", "4 homes and 3 monitors are up"],
   alone: [alone(), "", "Next steps", "1 of 4 done"],
-  crowded: [crowded(), "", "2 of your monitors are down", "4 open", "dora wants to leave", "Version 0.3.1", "All 40 monitors"],
+  crowded: [
+    crowded(),
+    "",
+    "2 of your monitors are down",
+    "4 open",
+    "dora wants to leave",
+    "Version 0.3.1",
+    "All 40 monitors",
+  ],
   "crowded-list": [crowded(), "#/monitors", "2 down · 1 unknown · 36 up · 1 paused"],
   "crowded-monitor": [crowded(), "#/monitors/anna/x", "Down since"],
   "crowded-status": [crowded(), "status", "1 service is down"],
   guest: [guest({}), "", "The network is well", "Forgot the password?"],
   claim: [guest({ claim_seconds_left: 3000 }), "#/settings", "Choose a password", "50 min"],
-  waiting: [troubled("starting", "join_waiting", { waits_for: ["cleo", "dora", "eve"], needed: 2 }), "", "Yes from ben. Waiting for 2 of cleo, dora and eve."],
-  accepted: [troubled("starting", "join_accepted", { expected_at: NOW + HOUR / 4 }), "", "The members said yes", "In about"],
-  declined: [troubled("degraded", "join_declined", { no: ["cleo", "dora"] }), "", "was declined", "No from cleo and dora."],
+  waiting: [
+    troubled("starting", "join_waiting", { waits_for: ["cleo", "dora", "eve"], needed: 2 }),
+    "",
+    "Yes from ben. Waiting for 2 of cleo, dora and eve.",
+  ],
+  accepted: [
+    troubled("starting", "join_accepted", { expected_at: NOW + HOUR / 4 }),
+    "",
+    "The members said yes",
+    "In about",
+  ],
+  declined: [
+    troubled("degraded", "join_declined", { no: ["cleo", "dora"] }),
+    "",
+    "was declined",
+    "No from cleo and dora.",
+  ],
   "cut-off": [troubled("degraded", "no_peers"), "", "reaches no other home"],
   halted: [troubled("halted", "halted"), "#/monitors", "This board has halted"],
   left: [changed("overview", { leaving: "left" }), "", "has left the network", "You can switch it off"],
@@ -151,7 +240,10 @@ inBrowser(async (tab) => {
   const server = http.createServer((request, response) => {
     const { pathname } = new URL(request.url ?? "", "http://node");
     const file = pageFile(node.setup && pathname === "/" ? "/page/setup.html" : pathname);
-    const { contentType = "application/json", body = JSON.stringify({ ...node[pathname.slice(1)], time: Date.now() }) } = file ?? {};
+    const {
+      contentType = "application/json",
+      body = JSON.stringify({ ...node[pathname.slice(1)], time: Date.now() }),
+    } = file ?? {};
     response.setHeader("Content-Type", contentType).end(body);
   });
   await once(server.listen(0, "127.0.0.1").unref(), "listening");

@@ -21,7 +21,9 @@ const { values, positionals } = parseArgs({
 /** The file of the checkout that a node would serve at this path, if any. @param {string} pathname */
 function pageFile(pathname) {
   const name = { "/": "index.html", "/status": "status.html" }[pathname] ?? pathname.match(/^\/page\/(.+)/)?.[1];
-  return name && fs.existsSync(path.join(PAGE, name)) ? { contentType: TYPES[path.extname(name)], body: fs.readFileSync(path.join(PAGE, name)) } : null;
+  return name && fs.existsSync(path.join(PAGE, name))
+    ? { contentType: TYPES[path.extname(name)], body: fs.readFileSync(path.join(PAGE, name)) }
+    : null;
 }
 
 class Tab {
@@ -85,7 +87,10 @@ class Tab {
    * @param {RegExp} [expected]
    */
   checkConsole(expected) {
-    assert.deepEqual(this.errors.splice(0).filter((error) => !expected?.test(error)), []);
+    assert.deepEqual(
+      this.errors.splice(0).filter((error) => !expected?.test(error)),
+      [],
+    );
   }
 
   /** Checks the console, and prints that a step has passed. @param {string} name */
@@ -97,15 +102,22 @@ class Tab {
   /** Checks that axe finds nothing. @param {string} name of the view */
   async checkAccessibility(name) {
     if (!(await this.page.evaluate("'axe' in window"))) await this.page.evaluate(axe.source);
-    const { violations } = /** @type {axe.AxeResults} */ (await this.page.evaluate("axe.run({ resultTypes: ['violations'], preload: false })"));
-    assert.deepEqual(violations.flatMap(({ id, nodes }) => nodes.map((it) => `${name}: ${id}: ${it.html}: ${it.failureSummary}`)), []);
+    const { violations } = /** @type {axe.AxeResults} */ (
+      await this.page.evaluate("axe.run({ resultTypes: ['violations'], preload: false })")
+    );
+    assert.deepEqual(
+      violations.flatMap(({ id, nodes }) => nodes.map((it) => `${name}: ${id}: ${it.html}: ${it.failureSummary}`)),
+      [],
+    );
   }
 
   /** Checks on a phone that the Tab key reaches each control in turn, that it gets a ring, and that nothing covers it. */
   async checkKeyboard() {
     await this.page.setViewport({ width: 390, height: 844 });
     const controls = await this.page.evaluateHandle(() => {
-      const all = /** @type {NodeListOf<HTMLElement>} */ (document.querySelectorAll("a, button, input, select, textarea, summary, [role=slider]"));
+      const all = /** @type {NodeListOf<HTMLElement>} */ (
+        document.querySelectorAll("a, button, input, select, textarea, summary, [role=slider]")
+      );
       return [...all].filter((it) => it.checkVisibility());
     });
     const count = await controls.evaluate((all) => (all[0].focus(), all.length));
@@ -129,9 +141,15 @@ class Tab {
    * @param {string} name
    */
   async look(name) {
-    for (const [width, checked] of /** @type {const} */ ([[390, "light"], [1280, "dark"]])) {
+    for (const [width, checked] of /** @type {const} */ ([
+      [390, "light"],
+      [1280, "dark"],
+    ])) {
       await this.page.setViewport({ ...this.page.viewport(), width, height: 844 });
-      const { scrollWidth, scrollHeight } = await this.page.$eval("html", ({ scrollWidth, scrollHeight }) => ({ scrollWidth, scrollHeight }));
+      const { scrollWidth, scrollHeight } = await this.page.$eval("html", ({ scrollWidth, scrollHeight }) => ({
+        scrollWidth,
+        scrollHeight,
+      }));
       assert.ok(scrollWidth <= width, `${name} needs ${scrollWidth} of ${width} pixels`);
       // In a window as high as the page, the tabs are at the bottom of the picture.
       if (this.pictures) await this.page.setViewport({ ...this.page.viewport(), width, height: scrollHeight });
@@ -155,7 +173,11 @@ async function inBrowser(test, launchOptions) {
   const browser = await puppeteer.launch({
     executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
     // Chromium has no sandbox for root. It takes a page from the disk for one from the internet, which may not ask a home.
-    args: ["--no-sandbox", "--disable-gpu", ...(values["from-disk"] ? ["--disable-features=LocalNetworkAccessChecks"] : [])],
+    args: [
+      "--no-sandbox",
+      "--disable-gpu",
+      ...(values["from-disk"] ? ["--disable-features=LocalNetworkAccessChecks"] : []),
+    ],
     userDataDir: `${directory}/chromium`,
     ...launchOptions,
   });
@@ -164,7 +186,12 @@ async function inBrowser(test, launchOptions) {
     if (values["from-disk"]) await tab.serveFromDisk();
     await test(tab, directory);
   } catch (error) {
-    console.error("--- the page", await tab.page.evaluate(() => document.body.innerText), "--- its console", tab.errors);
+    console.error(
+      "--- the page",
+      await tab.page.evaluate(() => document.body.innerText),
+      "--- its console",
+      tab.errors,
+    );
     console.error(`--- the logs are in ${directory}`);
     throw error;
   } finally {

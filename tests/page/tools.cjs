@@ -18,7 +18,9 @@ const MIB = 2 ** 20;
 
 /** @param {string[]} words */
 function hypernode(...words) {
-  return JSON.parse(execFileSync(process.env.HYPERNODE ?? "hypernode", [...words, "--json"], { encoding: "utf8", stdio: "pipe" }));
+  return JSON.parse(
+    execFileSync(process.env.HYPERNODE ?? "hypernode", [...words, "--json"], { encoding: "utf8", stdio: "pipe" }),
+  );
 }
 
 /** @param {string} name of a board @param {string[]} words */
@@ -26,14 +28,21 @@ const on = (name, ...words) => hypernode(...words, "--config", `${directory}/${n
 
 /** @param {string} name of a file of the board */
 function fileOfBoard(name) {
-  const found = fs.readdirSync(`${directory}/${owner}`, { recursive: true, encoding: "utf8" }).find((it) => it.split("/").pop() === name);
+  const found = fs
+    .readdirSync(`${directory}/${owner}`, { recursive: true, encoding: "utf8" })
+    .find((it) => it.split("/").pop() === name);
   return `${directory}/${owner}/${found}`;
 }
 
 /** Asks the node as another program would. @param {string} path @param {object} [body] */
 function api(path, body) {
   const words = ["-sS", "--fail-with-body", "--unix-socket", fileOfBoard("api.sock"), `http://node/${path}`];
-  return JSON.parse(execFileSync("curl", body ? [...words, "--data-binary", "@-"] : words, { encoding: "utf8", input: JSON.stringify(body) }));
+  return JSON.parse(
+    execFileSync("curl", body ? [...words, "--data-binary", "@-"] : words, {
+      encoding: "utf8",
+      input: JSON.stringify(body),
+    }),
+  );
 }
 
 /** Checks the layout, axe and the Tab key, and ends on the phone's screen again. @param {Tab} tab @param {string} name */
@@ -96,8 +105,17 @@ function reportAsUpdater(status) {
 const ANNA = {
   async "anna claims her board, whose page is no secure context"(tab) {
     fs.writeFileSync(`${directory}/anna/data/login.json`, JSON.stringify({ claim_ms_left: 600_000 }));
-    await until("a healthy node", () => fetch(`${address}health`).then((it) => it.status === 200, () => false));
-    const claim = { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify({ password: PASSWORD }) };
+    await until("a healthy node", () =>
+      fetch(`${address}health`).then(
+        (it) => it.status === 200,
+        () => false,
+      ),
+    );
+    const claim = {
+      method: "POST",
+      headers: { "Content-Type": "application/json" },
+      body: JSON.stringify({ password: PASSWORD }),
+    };
     const { token } = await (await fetch(`${address}claim`, claim)).json();
     assert.ok(token);
     await tab.page.goto(`${address}#token=${token}`);
@@ -169,8 +187,14 @@ const ANNA = {
   },
 
   async "records are found by words, topic and sender, however many are newer"(tab) {
-    api("v1/records?wait=sealed", [{ topic: "home/rent", content: `The ${LONG} is paid` }, { topic: "garden", content: "Paid the gardener" }]);
-    api("v1/records?wait=sealed", Array.from({ length: 510 }, (_, at) => ({ topic: "weather", content: `rain ${at}` })));
+    api("v1/records?wait=sealed", [
+      { topic: "home/rent", content: `The ${LONG} is paid` },
+      { topic: "garden", content: "Paid the gardener" },
+    ]);
+    api(
+      "v1/records?wait=sealed",
+      Array.from({ length: 510 }, (_, at) => ({ topic: "weather", content: `rain ${at}` })),
+    );
     await open(tab, "records");
     await tab.press("#search summary");
     await search(tab, { words: "PAID" }, "2 records found.");
@@ -180,7 +204,10 @@ const ANNA = {
     await search(tab, { prefix: "weather" }, "50 records found so far.");
     await tab.press("#older");
     await tab.sees("#search", "100 records found so far.");
-    assert.deepEqual(await tab.texts("#records li .content"), Array.from({ length: 100 }, (_, at) => `rain ${509 - at}`));
+    assert.deepEqual(
+      await tab.texts("#records li .content"),
+      Array.from({ length: 100 }, (_, at) => `rain ${509 - at}`),
+    );
     await search(tab, { prefix: "gar", sender: "anna" }, "1 record found.");
     await search(tab, { words: "snow" }, "0 records found.");
     await search(tab, { sender: "nobody" }, "no member's name");
@@ -188,7 +215,8 @@ const ANNA = {
   },
 
   async "a key is deleted only after the question, also one that is no text"(tab) {
-    for (const key of [{ key: LONG }, { key: `${LONG}/2` }, { key_base64: "/w==" }]) api("v1/kv/put", { ...key, value: "open" });
+    for (const key of [{ key: LONG }, { key: `${LONG}/2` }, { key_base64: "/w==" }])
+      api("v1/kv/put", { ...key, value: "open" });
     await open(tab, "keys");
     await tab.sees("#keys header", "3 keys");
     await tab.press("#keys .asks");
@@ -208,7 +236,10 @@ const ANNA = {
     for (const size of [0, 1, 127, 128, 129, MIB, MIB + 1]) {
       const data = randomBytes(size);
       const script = `import("./page/blake2b.js").then((it) => it.hashFile(new Blob([Uint8Array.from(atob("${data.toString("base64")}"), (c) => c.charCodeAt(0))]), () => {}))`;
-      assert.equal(await tab.page.evaluate(script), execFileSync("b2sum", ["-l", "256"], { input: data, encoding: "utf8" }).slice(0, 64));
+      assert.equal(
+        await tab.page.evaluate(script),
+        execFileSync("b2sum", ["-l", "256"], { input: data, encoding: "utf8" }).slice(0, 64),
+      );
     }
   },
 
@@ -373,7 +404,10 @@ async function runSteps(tab) {
     await step(tab);
     tab.finishStep(name);
   }
-  assert.deepEqual(tab.requests.filter((url) => !url.replace(/^blob:/, "").startsWith(address)), []);
+  assert.deepEqual(
+    tab.requests.filter((url) => !url.replace(/^blob:/, "").startsWith(address)),
+    [],
+  );
 }
 
 inBrowser(runSteps, {
