@@ -29,21 +29,21 @@ function Subscribe({ contact, isNew }) {
   return (
     topic &&
     html`<details id="subscribe" open=${isNew}>
-    <summary class="opens">Set up a phone</summary>
-    <ol class="todo">
-      <li>Install the free app <b>ntfy</b> from your phone's app store.</li>
-      <li>
-        Copy this topic. Keep it secret: whoever knows it can read your alerts.
-        <${Copyable} label="Your topic" rows=${1} text=${topic} />
-      </li>
-      <li>
-        In the app, press <b>+</b>, paste it${server !== "ntfy.sh" && `, choose the server ${server}`} and subscribe.
-        On Android, <a href="ntfy://${server}/${topic}">this link</a> does that.
-      </li>
-    </ol>
-    <p class="soft small">For another phone, scan this:</p>
-    <${QrCode} text=${contact} label="QR code of your topic" />
-  </details>`
+      <summary class="opens">Set up a phone</summary>
+      <ol class="todo">
+        <li>Install the free app <b>ntfy</b> from your phone's app store.</li>
+        <li>
+          Copy this topic. Keep it secret: whoever knows it can read your alerts.
+          <${Copyable} label="Your topic" rows=${1} text=${topic} />
+        </li>
+        <li>
+          In the app, press <b>+</b>, paste it${server !== "ntfy.sh" && `, choose the server ${server}`} and subscribe.
+          On Android, <a href="ntfy://${server}/${topic}">this link</a> does that.
+        </li>
+      </ol>
+      <p class="soft small">For another phone, scan this:</p>
+      <${QrCode} text=${contact} label="QR code of your topic" />
+    </details>`
   );
 }
 
@@ -91,8 +91,8 @@ function TestAndMute({ overview }) {
         ${
           !until &&
           html`<select name="hours" aria-label="How long to mute">
-          ${[1, 4, 24, 168].map((hours) => html`<option value=${hours}>${interval(hours * 3600)}</option>`)}
-        </select>`
+            ${[1, 4, 24, 168].map((hours) => html`<option value=${hours}>${interval(hours * 3600)}</option>`)}
+          </select>`
         }
       </form>
     <//>
@@ -152,11 +152,11 @@ export function Alerts({ overview }) {
     ${
       contact &&
       html`<div class="stack" key=${contact}>
-      ${settings.contact_note && html`<p class="note warn">${sentence(settings.contact_note)}</p>`}
-      ${overview.access === "write" && html`<${Subscribe} contact=${contact} isNew=${saves > 0} />`}
-      <${TestAndMute} overview=${overview} />
-      ${senders && html`<dl class="cases"><${WhoTells} senders=${senders} overview=${overview} /></dl>`}
-    </div>`
+        ${settings.contact_note && html`<p class="note warn">${sentence(settings.contact_note)}</p>`}
+        ${overview.access === "write" && html`<${Subscribe} contact=${contact} isNew=${saves > 0} />`}
+        <${TestAndMute} overview=${overview} />
+        ${senders && html`<dl class="cases"><${WhoTells} senders=${senders} overview=${overview} /></dl>`}
+      </div>`
     }
     ${
       settings?.configured.includes("contact")

@@ -36,7 +36,7 @@ export function ColdKey({ overview }) {
       ${
         stage === "saved" &&
         html`<p>Check that <b>${file_name}</b> is among your downloads. You cannot get it again later.</p>
-        <button id="use-key" class="primary" aria-disabled=${isBusy} onClick=${() => run(use)}>I have the file: use this key</button>`
+          <button id="use-key" class="primary" aria-disabled=${isBusy} onClick=${() => run(use)}>I have the file: use this key</button>`
       }
     `;
   }
@@ -49,16 +49,16 @@ export function ColdKey({ overview }) {
       own &&
       !key &&
       html`<${IfWriting} overview=${overview}>
-      ${
-        made
-          ? steps(made)
-          : html`<form class="stack" onSubmit=${submitting(run, async (values) => setMade(await ask("v1/cold-key", values)))}>
-        <input hidden autocomplete="username" value="hypernode" />
-        <${Field} type="password" name="password" autocomplete="current-password" required label="The password of this page" />
-        <button class="primary" aria-disabled=${isBusy}>Make a cold key</button>
-      </form>`
-      }
-    <//>`
+        ${
+          made
+            ? steps(made)
+            : html`<form class="stack" onSubmit=${submitting(run, async (values) => setMade(await ask("v1/cold-key", values)))}>
+                <input hidden autocomplete="username" value="hypernode" />
+                <${Field} type="password" name="password" autocomplete="current-password" required label="The password of this page" />
+                <button class="primary" aria-disabled=${isBusy}>Make a cold key</button>
+              </form>`
+        }
+      <//>`
     }
     <${Outcome} tone=${tone} text=${text} />
     <${Problem} error=${error ?? unread} />

@@ -69,9 +69,9 @@ function Request({ request: { name, public_key, invited_by, voted }, decision, i
     ${
       send &&
       html`<div class="fields">
-      <${Vote} text="Admit" decision=${{ admit: { name, public_key, weight: 1 } }} voted=${voted} hasWarning=${warnings.length > 0} send=${send} />
-      ${!voted && html`<button onClick=${() => send("v1/invitations", { action: "decline", public_key })}>Decline</button>`}
-    </div>`
+        <${Vote} text="Admit" decision=${{ admit: { name, public_key, weight: 1 } }} voted=${voted} hasWarning=${warnings.length > 0} send=${send} />
+        ${!voted && html`<button onClick=${() => send("v1/invitations", { action: "decline", public_key })}>Decline</button>`}
+      </div>`
     }
   </li>`;
 }
@@ -88,8 +88,8 @@ function Open({ decision, send }) {
       send &&
       decision.decision &&
       html`<div class="fields">
-      <${Vote} text=${isLeaving(decision) ? `Let ${decision.subject} go` : "Vote for it"} decision=${decision.decision} voted=${decision.voted} hasWarning=${warnings.length > 0} send=${send} />
-    </div>`
+        <${Vote} text=${isLeaving(decision) ? `Let ${decision.subject} go` : "Vote for it"} decision=${decision.decision} voted=${decision.voted} hasWarning=${warnings.length > 0} send=${send} />
+      </div>`
     }
   </li>`;
 }

@@ -131,16 +131,16 @@ export function History({ overview }) {
     ${
       rows.length > 0 &&
       html`<div class="plots">
-      ${PLOTS.map(({ lines, ...plot }) => {
-        const samples = groups.map((group) => ({
-          at: group[0].at,
-          values: Object.values(lines).map((measure) => measure(group)),
-        }));
-        return html`<${Plot} ...${plot} lines=${Object.keys(lines)} samples=${samples} step=${step} />`;
-      })}
-      <${Totals} rows=${rows} />
-      <${Database} overview=${overview} />
-    </div>`
+        ${PLOTS.map(({ lines, ...plot }) => {
+          const samples = groups.map((group) => ({
+            at: group[0].at,
+            values: Object.values(lines).map((measure) => measure(group)),
+          }));
+          return html`<${Plot} ...${plot} lines=${Object.keys(lines)} samples=${samples} step=${step} />`;
+        })}
+        <${Totals} rows=${rows} />
+        <${Database} overview=${overview} />
+      </div>`
     }
   `;
 }

@@ -24,8 +24,8 @@ function Line({ made: { invitation: text, key, until, is_private, endpoints } })
     ${
       is_private &&
       html`<p class="note warn">
-      It leads to ${list(endpoints)}, so it works only in your home. For a friend elsewhere, open the port, enter your public address below, and invite again.
-    </p>`
+        It leads to ${list(endpoints)}, so it works only in your home. For a friend elsewhere, open the port, enter your public address below, and invite again.
+      </p>`
     }
     <${Copyable} label="The invitation" rows=${4} text=${text} />
     <div class="fields">${share}</div>
@@ -107,27 +107,27 @@ export function Invite({ overview }) {
       if (made?.key === key) setMade(null);
     });
   return html`<${Card} id="invite" title="Invite a friend">
-    <div class="stack" aria-live="polite">
-      ${made ? html`<${Line} key=${made.invitation} made=${made} />` : html`<p>With an invitation, a friend's board can ask to join. The members then decide.</p>`}
-    </div>
-    <${IfWriting} overview=${overview}>
-      <form class="stack" onSubmit=${submitting(run, invite)}>
-        <button class=${made ? "" : "primary"} aria-disabled=${isBusy}>${made ? "Make another invitation" : "Make an invitation"}</button>
-        <${Problem} error=${error} />
-        <details open=${made?.is_private || !!error}>
-          <summary class="opens">Name your public address</summary>
-          <${Field} name="address" inputmode="url" placeholder="anna.example.org" label="Your home's name or IP address on the internet, as your router shows it" />
-        </details>
-      </form>
+      <div class="stack" aria-live="polite">
+        ${made ? html`<${Line} key=${made.invitation} made=${made} />` : html`<p>With an invitation, a friend's board can ask to join. The members then decide.</p>`}
+      </div>
+      <${IfWriting} overview=${overview}>
+        <form class="stack" onSubmit=${submitting(run, invite)}>
+          <button class=${made ? "" : "primary"} aria-disabled=${isBusy}>${made ? "Make another invitation" : "Make an invitation"}</button>
+          <${Problem} error=${error} />
+          <details open=${made?.is_private || !!error}>
+            <summary class="opens">Name your public address</summary>
+            <${Field} name="address" inputmode="url" placeholder="anna.example.org" label="Your home's name or IP address on the internet, as your router shows it" />
+          </details>
+        </form>
+      <//>
     <//>
-  <//>
-  ${port && html`<${Card} id="port" title="Your router"><${Router} port=${port} /><//>`}
-  ${
-    (invitations.length > 0 || isRevoked) &&
-    html`<${Card} id="invitations" title="Open invitations">
-    <ul class="rows">${invitations.map((it) => html`<${Row} key=${it.key} open=${it} revoke=${revoke} />`)}</ul>
-    <${Outcome} tone="good" text=${isRevoked && "The invitation is revoked."} />
-  <//>`
-  }
-  <${Problem} error=${revoking.error ?? listed.error} />`;
+    ${port && html`<${Card} id="port" title="Your router"><${Router} port=${port} /><//>`}
+    ${
+      (invitations.length > 0 || isRevoked) &&
+      html`<${Card} id="invitations" title="Open invitations">
+        <ul class="rows">${invitations.map((it) => html`<${Row} key=${it.key} open=${it} revoke=${revoke} />`)}</ul>
+        <${Outcome} tone="good" text=${isRevoked && "The invitation is revoked."} />
+      <//>`
+    }
+    <${Problem} error=${revoking.error ?? listed.error} />`;
 }

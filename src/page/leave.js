@@ -39,15 +39,15 @@ export function Leave({ overview }) {
     ${
       (!obstacle || leaving === "asked") &&
       html`<${IfWriting} overview=${overview}>
-      ${
-        leaving === "asked"
-          ? html`<button id="stay" aria-disabled=${isBusy} onClick=${() => vote(false)}>Stay after all</button>`
-          : !leaving &&
-            html`<${Confirm} text="Leave…" yes="Yes, leave for good" onYes=${() => vote(true)}>
-          <p><b>Leave ${network}?</b> Once the others have agreed, you cannot undo it.</p>${warning}
-        <//>`
-      }
-    <//>`
+        ${
+          leaving === "asked"
+            ? html`<button id="stay" aria-disabled=${isBusy} onClick=${() => vote(false)}>Stay after all</button>`
+            : !leaving &&
+              html`<${Confirm} text="Leave…" yes="Yes, leave for good" onYes=${() => vote(true)}>
+                <p><b>Leave ${network}?</b> Once the others have agreed, you cannot undo it.</p>${warning}
+              <//>`
+        }
+      <//>`
     }
     <${Problem} error=${error ?? unread} />
   <//>`;

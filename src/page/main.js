@@ -91,8 +91,8 @@ function Page({ route, token }) {
       ${
         overview &&
         html`<nav class="tabs" aria-label="Views">
-        ${tabs.map((it) => html`<a href="#/${firstView(it)}" aria-current=${it === tab ? "page" : null}><${Icon} path=${it.icon} />${it.title}</a>`)}
-      </nav>`
+          ${tabs.map((it) => html`<a href="#/${firstView(it)}" aria-current=${it === tab ? "page" : null}><${Icon} path=${it.icon} />${it.title}</a>`)}
+        </nav>`
       }
     <//>
     <${Main} view="${route} ${token !== null}" isNarrow=${!["home", "monitors", "node", "settings"].includes(view)}>
@@ -101,7 +101,7 @@ function Page({ route, token }) {
         overview && view === "home"
           ? html`<${overview.public ? MasternodeHome : Home} live=${live} overview=${overview} />`
           : html`<${Health} live=${live} onlyTrouble=${view !== "round" || overview?.public} />
-            ${overview && html`<${View} tab=${tab} view=${view} route=${rest} live=${live} overview=${overview} />`}`
+              ${overview && html`<${View} tab=${tab} view=${view} route=${rest} live=${live} overview=${overview} />`}`
       }
     <//>
     ${overview && html`<footer>hypernode ${overview.version}${overview.access === "read" && " · this login can only look"}</footer>`}
@@ -116,8 +116,8 @@ function View({ tab, view, route, live, overview }) {
     ${
       views.length > 1 &&
       html`<nav class="switch" aria-label=${tab.title}>
-      ${views.map(([id, text]) => html`<a href="#/${id}" aria-current=${id === view ? "page" : null}>${text}</a>`)}
-    </nav>`
+        ${views.map(([id, text]) => html`<a href="#/${id}" aria-current=${id === view ? "page" : null}>${text}</a>`)}
+      </nav>`
     }
     <${Shown} overview=${overview} route=${route} isFresh=${live.isFresh} />
     ${view === "monitors" && Shown === LogIn && html`<p class="soft centred">The <a href="status">status page</a> shows the public monitors.</p>`}

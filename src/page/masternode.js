@@ -140,9 +140,9 @@ function Quorum({ masternode: { quorum, registry } }) {
     ${
       heard_weight !== null &&
       html`<div>
-      <div class="tally ${QUORUM_STATES[state][0]}" aria-hidden="true"><span style=${{ width: `${(100 * heard_weight) / weight}%` }} /><i /></div>
-      <p class="spread soft small"><span>Weight ${number(heard_weight)} of ${number(weight)} heard</span><span>Seals need ${number(Math.floor((2 * weight) / 3) + 1)}</span></p>
-    </div>`
+        <div class="tally ${QUORUM_STATES[state][0]}" aria-hidden="true"><span style=${{ width: `${(100 * heard_weight) / weight}%` }} /><i /></div>
+        <p class="spread soft small"><span>Weight ${number(heard_weight)} of ${number(weight)} heard</span><span>Seals need ${number(Math.floor((2 * weight) / 3) + 1)}</span></p>
+      </div>`
     }
     <p>${message}</p>
     ${
@@ -167,17 +167,17 @@ function Ledger({ masternode: { ledger, registry } }) {
     ${
       readers.length > 0 &&
       html`
-      <ul class="rows" aria-label="Readers">
-        ${readers.map(
-          ({ host, state }) => html`<li data-state=${state}><p class="spread">
-          <span>${host}</span><${Badge} state=${READER_STATES[state]} />
-        </p></li>`,
-        )}
-      </ul>
-      <p class="soft small" id="trust">
-        These readers tell this board who is registered, and it believes what ${registry.readers_needed} of the ${readers.length} say.
-        If most voters are boards like this one, that many readers could replace all voters.
-      </p>`
+        <ul class="rows" aria-label="Readers">
+          ${readers.map(
+            ({ host, state }) => html`<li data-state=${state}><p class="spread">
+              <span>${host}</span><${Badge} state=${READER_STATES[state]} />
+            </p></li>`,
+          )}
+        </ul>
+        <p class="soft small" id="trust">
+          These readers tell this board who is registered, and it believes what ${registry.readers_needed} of the ${readers.length} say.
+          If most voters are boards like this one, that many readers could replace all voters.
+        </p>`
     }
   <//>`;
 }

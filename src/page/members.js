@@ -54,11 +54,11 @@ function Month({ past, days, isAway }) {
       outages === 0
         ? html`<p class="spread soft small"><span>${present}${ping}</span><span>${isKnown && !isAway && "no outages"}</span></p>`
         : html`<details class="soft small">
-          <summary class="spread"><span>${present}${ping}</span><span class="opens">${outages < 10 ? count(outages, "outage") : "last 10 outages"}</span></summary>
-          <ul>
-            ${past.outages.map((outage) => html`<${Outage} outage=${outage} />`)}
-          </ul>
-        </details>`
+            <summary class="spread"><span>${present}${ping}</span><span class="opens">${outages < 10 ? count(outages, "outage") : "last 10 outages"}</span></summary>
+            <ul>
+              ${past.outages.map((outage) => html`<${Outage} outage=${outage} />`)}
+            </ul>
+          </details>`
     }
   `;
 }

@@ -51,37 +51,37 @@ function MonitorCards({ overview }) {
     ${
       answer &&
       html`<div class="view ${error ? "old" : ""}">
-      <${Card} id="monitors" title="Your monitors" aside=${aside(own)}>
+        <${Card} id="monitors" title="Your monitors" aside=${aside(own)}>
+          ${
+            own.length === 0 &&
+            html`<p class="soft">None yet. The ${overview.public ? "members" : "homes"} can watch a website, a device or a nightly job for you, and tell you when it fails.</p>`
+          }
+          <p class="spread">
+            ${overview.access === "write" && html`<a class="button primary" href="#/monitors/add">Add a monitor</a>`}
+            ${all.some((it) => it.definition.public) && html`<a href="status">Status page</a>`}
+          </p>
+          ${
+            own.length > 0 &&
+            !answer.is_probing &&
+            html`<p class="note warn">This board makes no probes, because its alert service does not run. If this lasts, restart the board.</p>`
+          }
+          ${
+            own.length > 0 &&
+            !answer.has_contact &&
+            html`<p class="note warn">Nobody tells you when a monitor fails. <a href="#/settings/alerts">Set up alerts</a></p>`
+          }
+          ${
+            (all.length > FEW_MONITORS || wanted) &&
+            html`<input type="search" name="find" aria-label="Find a monitor" placeholder="Find a monitor…" value=${wanted}
+              onInput=${typed(setWanted)} />`
+          }
+          ${listed(own)}
+        <//>
         ${
-          own.length === 0 &&
-          html`<p class="soft">None yet. The ${overview.public ? "members" : "homes"} can watch a website, a device or a nightly job for you, and tell you when it fails.</p>`
+          others.length > 0 &&
+          html`<${Card} id="others" title="Other members' monitors" aside=${aside(others)}>${listed(others)}<//>`
         }
-        <p class="spread">
-          ${overview.access === "write" && html`<a class="button primary" href="#/monitors/add">Add a monitor</a>`}
-          ${all.some((it) => it.definition.public) && html`<a href="status">Status page</a>`}
-        </p>
-        ${
-          own.length > 0 &&
-          !answer.is_probing &&
-          html`<p class="note warn">This board makes no probes, because its alert service does not run. If this lasts, restart the board.</p>`
-        }
-        ${
-          own.length > 0 &&
-          !answer.has_contact &&
-          html`<p class="note warn">Nobody tells you when a monitor fails. <a href="#/settings/alerts">Set up alerts</a></p>`
-        }
-        ${
-          (all.length > FEW_MONITORS || wanted) &&
-          html`<input type="search" name="find" aria-label="Find a monitor" placeholder="Find a monitor…" value=${wanted}
-          onInput=${typed(setWanted)} />`
-        }
-        ${listed(own)}
-      <//>
-      ${
-        others.length > 0 &&
-        html`<${Card} id="others" title="Other members' monitors" aside=${aside(others)}>${listed(others)}<//>`
-      }
-    </div>`
+      </div>`
     }`;
 }
 
@@ -132,9 +132,9 @@ function Facts({ monitor }) {
     ${
       ping_path &&
       html`<p class="soft small">
-        Let the job call this secret URL when it ends, for example with <code>curl -fsS</code>. Append <code>/fail</code> to report a failure.
-      </p>
-      <${Copyable} label="The ping URL" rows=${2} text=${new URL(`.${ping_path}`, location.href).href} />`
+          Let the job call this secret URL when it ends, for example with <code>curl -fsS</code>. Append <code>/fail</code> to report a failure.
+        </p>
+        <${Copyable} label="The ping URL" rows=${2} text=${new URL(`.${ping_path}`, location.href).href} />`
     }`;
 }
 
@@ -176,7 +176,7 @@ function Details({ overview, path, isChanging }) {
       ${
         samples.length > 1 &&
         html`<${Plot} id="times" title="Time of successful probes" lines=${[""]} samples=${samples}
-        step=${monitor.definition.every_seconds * 1000} base=${1000} format=${delay} />`
+          step=${monitor.definition.every_seconds * 1000} base=${1000} format=${delay} />`
       }
     </div>
     <div>

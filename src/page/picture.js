@@ -57,8 +57,8 @@ function Disc({ name, at, radius, marks, isNamed, hasSigned }) {
     ${
       isNamed &&
       html`<text class="initials" dy="0.35em">${initials}</text>
-      <text class="name" y=${at.y < -1 ? -radius - 10 : radius + 19}>${shorten(name, 14)}</text>
-      ${hasSigned && html`<path class="seal" d=${SHAPES.seal} transform="translate(${radius * 0.75} ${radius * -0.75}) scale(0.85)" />`}`
+        <text class="name" y=${at.y < -1 ? -radius - 10 : radius + 19}>${shorten(name, 14)}</text>
+        ${hasSigned && html`<path class="seal" d=${SHAPES.seal} transform="translate(${radius * 0.75} ${radius * -0.75}) scale(0.85)" />`}`
     }
   </g>`;
 }

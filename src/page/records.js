@@ -158,15 +158,15 @@ export function Records({ overview }) {
       !found &&
       hidden.length > 0 &&
       html`<p class="soft small" id="hidden">
-      Records of programs are hidden. Show: ${hidden.map((it) => html`<button class="quiet" onClick=${() => setTopic(it)}>${it}</button>`)}
-    </p>`
+        Records of programs are hidden. Show: ${hidden.map((it) => html`<button class="quiet" onClick=${() => setTopic(it)}>${it}</button>`)}
+      </p>`
     }
     ${
       !found &&
       topic !== null &&
       html`<p class="soft small" id="hidden">
-      Only records of ${topic}. <button class="quiet" onClick=${() => setTopic(null)}>Back to what members wrote</button>
-    </p>`
+        Only records of ${topic}. <button class="quiet" onClick=${() => setTopic(null)}>Back to what members wrote</button>
+      </p>`
     }
     ${!found && answer && records.length === 0 && html`<p class="soft">${none}</p>`}
     ${!found && html`<${Rows} records=${records} />`}

@@ -71,10 +71,10 @@ function Addresses({ isNeeded, ...props }) {
       isNeeded && !given.owner
         ? form
         : html`<details id="change" key=${JSON.stringify(given)}>
-      <summary class="opens small">${given.owner ? "Change your addresses" : "Enter your addresses"}</summary>
-      <p class="soft small">This changes nothing on the ledger. The board warns you if what is registered differs from them.</p>
-      ${form}
-    </details>`
+            <summary class="opens small">${given.owner ? "Change your addresses" : "Enter your addresses"}</summary>
+            <p class="soft small">This changes nothing on the ledger. The board warns you if what is registered differs from them.</p>
+            ${form}
+          </details>`
     }
   </div>`;
 }
@@ -179,14 +179,14 @@ export function Registered(props) {
   return (
     entry &&
     html`<${Card} id="registered" title=${stage === "ended" || stage === "ending" ? "What was registered" : "Registration"}>
-    <dl class="facts">
-      <dt>Owner</dt><dd><code>${entry.owner}</code></dd>
-      <dt>Rewards to</dt><dd>${entry.reward === entry.owner ? "the owner" : html`<code>${entry.reward}</code>`}</dd>
-      <dt>Weight</dt><dd>${entry.weight}${voting && ", with a vote on seals"}</dd>
-      <dt>This board</dt><dd><code>${address}</code><br /><span class="soft">at ${entry.ip}:${entry.port}</span></dd>
-    </dl>
-    ${!transaction && html`<${Addresses} ...${props} />`}
-  <//>`
+      <dl class="facts">
+        <dt>Owner</dt><dd><code>${entry.owner}</code></dd>
+        <dt>Rewards to</dt><dd>${entry.reward === entry.owner ? "the owner" : html`<code>${entry.reward}</code>`}</dd>
+        <dt>Weight</dt><dd>${entry.weight}${voting && ", with a vote on seals"}</dd>
+        <dt>This board</dt><dd><code>${address}</code><br /><span class="soft">at ${entry.ip}:${entry.port}</span></dd>
+      </dl>
+      ${!transaction && html`<${Addresses} ...${props} />`}
+    <//>`
   );
 }
 
@@ -201,7 +201,7 @@ export function Unregister({ overview }) {
       ${
         leave && !register_with
           ? html`<p>With your wallet, send 0 coins from <code>${leave.from}</code> to itself, with these two fields. Spending the collateral has the same effect.</p>
-          <${WalletFields} ...${leave} />`
+              <${WalletFields} ...${leave} />`
           : html`<p>Spend the collateral with your wallet. That ends the registration.</p>`
       }
       <p class="note warn">Keep this board running until its registration has ended. Until then, the network counts on its vote.</p>

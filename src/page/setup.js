@@ -119,16 +119,16 @@ function SetupPage({ host, login, progress, error, answeredAt }) {
         isSilent &&
         !isHandover &&
         html`<p class="note warn" role="status">
-        The board does not answer. If it is starting, this page goes on by itself.
-      </p>`
+          The board does not answer. If it is starting, this page goes on by itself.
+        </p>`
       }
       <${Problem} error=${isSilent ? null : error} />
       <${LoginCard} login=${login} />
       ${
         progress &&
         html`<div id="wish" hidden=${step !== "form"}>
-        <${SetupForm} host=${host} failure=${progress.state === "failed" ? progress : null} onSend=${onSend} />
-      </div>`
+          <${SetupForm} host=${host} failure=${progress.state === "failed" ? progress : null} onSend=${onSend} />
+        </div>`
       }
       ${step === "progress" && html`<${ProgressCard} progress=${progress} isHandover=${isHandover} onChange=${() => setChanging(true)} />`}
     <//>`;

@@ -48,10 +48,10 @@ function draw() {
       ${
         monitors.length > 0 &&
         html`<div class="view ${isOld ? "old" : ""}">
-        <${Card} id="monitors" title="Services" aside=${html`<span class="soft small">${countStates(monitors)}</span>`}>
-          <${MonitorList} monitors=${monitors} now=${receivedAt} />
-        <//>
-      </div>`
+          <${Card} id="monitors" title="Services" aside=${html`<span class="soft small">${countStates(monitors)}</span>`}>
+            <${MonitorList} monitors=${monitors} now=${receivedAt} />
+          <//>
+        </div>`
       }
     </main>
     <footer>${monitors.length > 0 && "Each column is a day in UTC. Green is up, red is down, and grey was not watched."}</footer>`;

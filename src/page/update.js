@@ -44,8 +44,8 @@ export function Update({ overview }) {
       (waiting?.can_allow || isAllowed) &&
       !installing &&
       html`<${IfWriting} overview=${overview}>
-      <button class=${isAllowed ? "" : "primary"} aria-disabled=${isBusy} onClick=${toggle}>${isAllowed ? "Take that back" : "Allow the update"}</button>
-    <//>`
+        <button class=${isAllowed ? "" : "primary"} aria-disabled=${isBusy} onClick=${toggle}>${isAllowed ? "Take that back" : "Allow the update"}</button>
+      <//>`
     }
     ${waiting && problem && html`<p class="note bad">${sentence(problem)}</p>`}
     ${rejected && html`<p class="note warn">Version ${rejected.version} did not work here. ${sentence(rejected.why)}</p>`}
