@@ -1,4 +1,4 @@
-//! Pruning and archives beside other programs: MinIO, and release 0.1.0. `tests/system/interop`
+//! Pruning and archives beside other programs: MinIO, and release 0.1.0. `tests/interop/run`
 //! provides them, and runs this.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "what fails here fails the test")]
@@ -24,7 +24,7 @@ const PATIENCE: Duration = Duration::from_secs(180);
 
 fn program(variable: &str) -> String {
     std::env::var(variable)
-        .unwrap_or_else(|_| panic!("{variable} is not set: run tests/system/interop"))
+        .unwrap_or_else(|_| panic!("{variable} is not set: run tests/interop/run"))
 }
 
 fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
