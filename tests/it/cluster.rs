@@ -165,6 +165,25 @@ fn devnet(dir: &Path, arguments: &[&str]) -> Child {
         .expect("the binary starts")
 }
 
+/// A node that a test has started by itself. It is killed when it is dropped.
+struct NodeProcess(Child);
+
+impl NodeProcess {
+    fn start(arguments: &[&str], variables: &[(&str, &str)]) -> NodeProcess {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_hypernode"));
+        command.args(arguments).envs(variables.iter().copied());
+        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+        NodeProcess(command.spawn().expect("the binary starts"))
+    }
+}
+
+impl Drop for NodeProcess {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
 fn hypernode(arguments: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_hypernode"));
     command.args(arguments).stdin(Stdio::null()).output().expect("the binary starts")
@@ -239,12 +258,7 @@ fn devnet_goes_on_without_a_killed_node_and_takes_it_back() {
     send(killed, Signal::KILL);
     // The killed process holds its database until it has exited.
     wait_for("its end", || processes().iter().all(|(pid, _)| *pid != killed).then_some(()));
-    let mut restarted = Command::new(env!("CARGO_BIN_EXE_hypernode"))
-        .args(["run", "--config", &net.config(2)])
-        .stdin(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()
-        .expect("the binary starts");
+    let mut restarted = NodeProcess::start(&["run", "--config", &net.config(2)], &[]);
     net.wait_until_answering(2);
 
     let output = net.finish();
@@ -263,7 +277,7 @@ fn devnet_goes_on_without_a_killed_node_and_takes_it_back() {
     for node in ["node-2", "node-3"] {
         assert_eq!(tips[node], tips["node-1"], "{summary}");
     }
-    assert!(restarted.wait().expect("it ends with the devnet").success());
+    assert!(restarted.0.wait().expect("it ends with the devnet").success());
     assert_eq!(net.left(), Vec::<String>::new());
 }
 

@@ -4,7 +4,7 @@ use super::*;
 
 /// A node that `network new` or `join` has started, in a directory of its own.
 struct Member {
-    process: Child,
+    _process: NodeProcess,
     dir: PathBuf,
 }
 
@@ -13,15 +13,9 @@ impl Member {
     /// which it listens.
     fn start(folder: &Path, name: &str, number: u8, command: &[&str]) -> Member {
         let dir = folder.join(name);
-        let process = Command::new(env!("CARGO_BIN_EXE_hypernode"))
-            .args(command)
-            .args(["--dir", &dir.display().to_string(), "--listen", &listen(number)])
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .expect("the binary starts");
-        Member { process, dir }
+        let options = ["--dir", &dir.display().to_string(), "--listen", &listen(number)];
+        let process = NodeProcess::start(&[command, &options].concat(), &[]);
+        Member { _process: process, dir }
     }
 
     /// The JSON answer of a command to this node.
@@ -51,13 +45,6 @@ impl Member {
         wait_for("an invitation", || {
             self.ask("invite", &[])["invitation"].as_str().map(str::to_owned)
         })
-    }
-}
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 

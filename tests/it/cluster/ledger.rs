@@ -123,7 +123,7 @@ impl Devnet {
 
 /// One more HN, which is no founder.
 struct Newcomer {
-    process: Child,
+    _process: NodeProcess,
     number: usize,
     owner: String,
     address: String,
@@ -148,16 +148,11 @@ impl Newcomer {
             config.lines().find_map(|line| line.strip_prefix("listen = \"")).expect("a line");
         let net_of = listen.rsplit_once('.').expect("an address").0;
         let endpoint = format!("{net_of}.{number}:6969");
-        let process = Command::new(env!("CARGO_BIN_EXE_hypernode"))
-            .args(["run", "--config", &net.config(number)])
-            .env("HYPERNODE_LISTEN", &endpoint)
-            .env("HYPERNODE_LEDGER", net.ledger())
-            .stdin(Stdio::null())
-            .stderr(fs::File::create(dir.join("node.log")).expect("a log"))
-            .spawn()
-            .expect("the binary starts");
+        let ledger = net.ledger().display().to_string();
+        let variables = [("HYPERNODE_LISTEN", &*endpoint), ("HYPERNODE_LEDGER", &*ledger)];
+        let process = NodeProcess::start(&["run", "--config", &net.config(number)], &variables);
         let owner = OWNER.to_owned();
-        Newcomer { process, number, owner, address, endpoint }
+        Newcomer { _process: process, number, owner, address, endpoint }
     }
 
     fn data(&self) -> String {
@@ -168,13 +163,6 @@ impl Newcomer {
     fn register(&self, ledger: &Path) {
         pow(ledger, "pay", &["--to", &self.owner, "--amount", "10001"]);
         pow(ledger, "register", &["--owner", &self.owner, "--data", &self.data()]);
-    }
-}
-
-impl Drop for Newcomer {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 

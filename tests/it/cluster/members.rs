@@ -7,7 +7,7 @@ const KEY: &str = "d77767c4a336c1f60da29a1b6ea8c3307b0ec37b2c2c47a27663470c72497
 
 /// A node that is no founder, with everything in a directory of its own.
 struct Newcomer {
-    process: Child,
+    _process: NodeProcess,
     config: String,
     public_key: String,
     _folder: tempfile::TempDir,
@@ -22,28 +22,16 @@ impl Newcomer {
         let config = format!("{dir}/hypernode.toml");
         // Derive the address from the process id, so that concurrent test runs do not collide.
         let [_, high, middle, low] = std::process::id().to_be_bytes();
-        let process = Command::new(env!("CARGO_BIN_EXE_hypernode"))
-            .args(["run", "--config", &config])
-            .env("HYPERNODE_LISTEN", format!("127.{}.{middle}.{low}:6980", 200 + high % 50))
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .expect("the binary starts");
+        let listen = format!("127.{}.{middle}.{low}:6980", 200 + high % 50);
+        let process =
+            NodeProcess::start(&["run", "--config", &config], &[("HYPERNODE_LISTEN", &listen)]);
         let public_key = made["public_key"].as_str().expect("a key").to_owned();
-        Newcomer { process, config, public_key, _folder: folder }
+        Newcomer { _process: process, config, public_key, _folder: folder }
     }
 
     fn status(&self) -> Option<Value> {
         let output = hypernode(&["status", "--json", "--config", &self.config]);
         matches!(output.status.code(), Some(0 | 1)).then(|| json(&output))
-    }
-}
-
-impl Drop for Newcomer {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 

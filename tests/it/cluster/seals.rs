@@ -1,5 +1,4 @@
-//! Round seals of a devnet: with all nodes, without one, without two, and again with all. How fast
-//! they come is measured by `tests/system/cluster-faults`.
+//! Round seals of a devnet: with all nodes, without one, without two, and again with all.
 
 use super::*;
 
@@ -85,12 +84,7 @@ fn sealing_goes_on_without_one_node_of_five_and_waits_for_two() {
     assert_eq!(blocks["seal"]["index"], status["seal"]["index"], "blocks go on, sealing does not");
 
     send(stopped, Signal::CONT);
-    let mut restarted = Command::new(env!("CARGO_BIN_EXE_hypernode"))
-        .args(["run", "--config", &net.config(4)])
-        .stdin(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()
-        .expect("the binary starts");
+    let mut restarted = NodeProcess::start(&["run", "--config", &net.config(4)], &[]);
     let round = number(&net.wait_until_answering(1)["round"]);
     for node in 1..=5 {
         net.wait_for_seal(node, round);
@@ -107,7 +101,7 @@ fn sealing_goes_on_without_one_node_of_five_and_waits_for_two() {
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(said.contains("missing: node-4, node-5;"), "{said}");
     assert!(said.lines().any(|line| line.starts_with("seal 1 ")), "{said}");
-    assert!(restarted.wait().expect("it ends with the devnet").success());
+    assert!(restarted.0.wait().expect("it ends with the devnet").success());
     assert_eq!(net.left(), Vec::<String>::new());
 }
 
