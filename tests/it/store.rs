@@ -292,7 +292,7 @@ fn store_goes_on_after_a_refused_write() {
     assert!(output.status.success(), "{}", disk::words(&output));
 }
 
-/// `tests/system/disks` runs this on a small disk of its own.
+/// `tests/system/test_disks.py` runs this on a small disk of its own.
 #[test]
 fn store_goes_on_after_a_full_disk() {
     let Some(dir) = disk::variable("HYPERNODE_TEST_SMALL_DISK") else { return };

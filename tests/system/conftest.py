@@ -1,4 +1,4 @@
-"""The fixture of all system tests that are written for pytest. `tests/system/run` starts them."""
+"""The fixture of all system tests. `tests/system/run` starts them."""
 
 import os
 import shutil

@@ -116,8 +116,7 @@ def test_refusals_are_true_while_a_node_listens_and_without_a_quorum(network):
 def test_key_from_key_new_writes_soon_after_its_start_with_one_member_off(network):
     net = network.start_cluster(4, "programs")
     emil = Node(net, 5)
-    emil.directory.mkdir()
-    key = json.loads(run(emil.program, "key", "new", emil.directory / "key.pem", "--json"))["public_key"]
+    key = emil.make_key()
     run(emil.program, "init", "--network", net.file, "--dir", emil.directory)
     for node in net:
         node.run("members", "admit", "emil", key)

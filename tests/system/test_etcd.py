@@ -152,10 +152,9 @@ def check_recovery(node, hosts):
 
 
 def test_random_requests_get_the_same_answers_as_from_etcd(network, size):
-    count, directory = size or 10_000, network.directory / "node"
-    new = ["network", "new", "--for", "programs", "--name", "one", "--as", "anna", "--clock", "local", "--no-start"]
-    run(network.program, *new, "--dir", directory, "--listen", "127.0.0.1:6969")
-    network.spawn_here("node", "env", "HYPERNODE_ETCD=2479", network.program, "run", "--config", directory)
+    count, net = size or 10_000, Cluster(network, 1, etcd=2479)
+    net.found_with_defaults("programs")
+    net.start()
     network.spawn_here("etcd", ETCD, "--data-dir", network.directory / "etcd")
     both = [Gateway("127.0.0.1", port) for port in (2479, 2379)]
     wait("both to answer", 180, lambda: all(it.answers() for it in both))

@@ -10,6 +10,7 @@ import socket
 from contextlib import contextmanager
 from typing import NamedTuple
 
+from lib.cluster import Cluster
 from lib.commands import CACHE, run
 from lib.gateway import Gateway, coded
 from lib.waiting import wait
@@ -161,10 +162,9 @@ def comparable(answer):
 
 
 def test_json_api_answers_with_the_bytes_of_etcd(network):
-    directory = network.directory / "node"
-    new = ["network", "new", "--for", "programs", "--name", "one", "--as", "anna", "--clock", "local", "--no-start"]
-    run(network.program, *new, "--start", "1s", "--dir", directory, "--listen", "127.0.0.1:6969")
-    network.spawn_here("node", "env", f"HYPERNODE_ETCD={OUR_PORT}", network.program, "run", "--config", directory)
+    net = Cluster(network, 1, etcd=OUR_PORT)
+    net.found_with_defaults("programs")
+    net.start()
     network.spawn_here("etcd", CACHE / "etcd-3.5/etcd", "--data-dir", network.directory / "etcd")
     wait("both to answer", 180, lambda: all(Gateway("127.0.0.1", it).answers() for it in (OUR_PORT, ETCD_PORT)))
     for request in SAME_ANSWER:

@@ -5,7 +5,7 @@ import time
 
 from lib import records
 from lib.cluster import Cluster
-from lib.waiting import wait
+from lib.waiting import wait, wait_until
 
 EXPIRY_SECONDS = 30
 
@@ -49,8 +49,7 @@ def test_failed_put_does_not_come_back_with_its_member(network):
     assert "number" in post(net[1], "lasting") and "number" in post(net[1], "expiring", "?expires=1")
     assert net[1].attempt("kv", "put", "door", "old").returncode != 0
     net[1].kill()
-    end = time.time() + EXPIRY_SECONDS + 2 * net.round_seconds
-    wait("the end of the failed put", 60, lambda: time.time() > end)
+    wait_until(time.time() + EXPIRY_SECONDS + 2 * net.round_seconds)
     wait("a newer put", 60, lambda: net[2].attempt("kv", "put", "door", "new").returncode == 0)
 
     net[1].restore_line()

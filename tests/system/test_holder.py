@@ -68,8 +68,7 @@ class Coin(Cluster):
     def write_network_file(self):
         readers = founders = ""
         for node in self.founders:
-            node.directory.mkdir(parents=True)
-            key = json.loads(run(node.program, "key", "new", node.directory / "key.pem", "--json"))["public_key"]
+            key = node.make_key()
             founders += f'[[founders]]\npublic_key = "{key}"\nendpoint = "{node.ip}:{PORT}"\n'
             readers += f"# Ledger reader: {key}@{node.ip}:{PORT}\n" if node.number <= 3 else ""
         self.file.write_text(readers + NETWORK.format(origin=int(time.time()) + 12, controller=CONTROLLER) + founders)

@@ -39,8 +39,8 @@ def start(network, count, **settings):
     for node in net:
         net.settings = settings | {"etcd": f"{host_of(node)}:2379"}
         node.start()
+    net.wait_for_switch()
     for node in net:
-        wait("the switch", 180, lambda it=node: (it.status()["switch"] or {}).get("height") is not None)
         wait("the store", 60, Gateway(host_of(node)).answers)
     return net
 

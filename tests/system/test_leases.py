@@ -22,7 +22,7 @@ def node(network):
     [node] = net = Cluster(network, 1, etcd="127.0.0.1:2379")
     net.found("friends", slots=4)
     net.start()
-    wait("the switch", 180, lambda: (node.status()["switch"] or {}).get("height"))
+    net.wait_for_switch()
     wait("a lease", 60, lambda: ask("lease/grant", {"TTL": 60, "ID": 7})[0] == 200)
     return node
 

@@ -11,7 +11,7 @@ import urllib.parse
 from types import SimpleNamespace
 
 from jsonschema import Draft202012Validator
-from lib.commands import REPOSITORY
+from lib.commands import CACHE, REPOSITORY, run
 from lib.waiting import wait
 from openapi_spec_validator import OpenAPIV31SpecValidator
 
@@ -292,3 +292,10 @@ def test_node_answers_as_the_file_says(network):
         if operation.name not in FILES | PINGS:
             check_unknown_option(operation)
     print(f"{len(found)} operations with {sum(len(it.parameters) for it in found)} parameters are as the file says")
+
+
+def test_client_is_generated_without_a_warning(tmp_path):
+    # With a warning, the generator leaves an operation or a schema out.
+    words = ["generate", "--fail-on-warning", "--overwrite", "--path", REPOSITORY / "docs/reference/openapi.json"]
+    run("env", f"PATH={CACHE}/openapi-client/bin", "openapi-python-client", *words, "--output-path", tmp_path)
+    assert (tmp_path / "hypernode_client/api/chain/submit_message.py").is_file()

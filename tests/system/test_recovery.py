@@ -21,7 +21,8 @@ from typing import NamedTuple
 import pytest
 from lib.boards import entered
 from lib.cluster import Cluster, Node
-from lib.etcd import ETCD, needs_etcd
+from lib.etcd import needs_etcd
+from lib.etcd_cluster import EtcdCluster
 from lib.gateway import Gateway, coded
 from lib.waiting import wait
 
@@ -53,21 +54,11 @@ SHORT_FAULTS = [
 ]
 
 
-class EtcdNode(Node):
-    def start(self):
-        peers = ",".join(f"{it}=http://{it.ip}:2380" for it in self.cluster)
-        peer, client = f"http://{self.ip}:2380", "http://127.0.0.1:2379"
-        options = [f"--name={self}", f"--data-dir={self.directory}/etcd", f"--initial-cluster={peers}"]
-        options += [f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}"]
-        options += [f"--listen-client-urls={client}", f"--advertise-client-urls={client}"]
-        self.pid = self.spawn("etcd", ETCD, *options).pid
-
-
 def test_members_recover_and_ban_nobody(network, size):
     net = Cluster(network, MEMBERS, etcd="127.0.0.1:2379")
     net.found("programs", slots=5, own_machines=True)
     net.start()
-    wait("the switch", 180, lambda: all(node.status()["switch"]["height"] for node in net))
+    net.wait_for_switch()
     times = run_faults(net, draw_faults(size) if size else SHORT_FAULTS)
     assert not [line for node in net for line in node.log.read_text().splitlines() if "banned for" in line]
     assert not size or max(times) <= RECOVERY_SECONDS
@@ -77,12 +68,7 @@ def test_members_recover_and_ban_nobody(network, size):
 def test_etcd_recovers_from_the_same_faults(network, size):
     if not size:
         pytest.skip("this comparison needs --size")
-    net = Cluster(network, MEMBERS)
-    net.nodes = [EtcdNode(net, node.number) for node in net]
-    net.found(None, own_machines=True)
-    for node in net:
-        node.start()
-    run_faults(net, draw_faults(size))
+    run_faults(EtcdCluster(network, MEMBERS, own_machines=True), draw_faults(size))
 
 
 def draw_faults(count):

@@ -21,13 +21,11 @@ def codes(board):
     return {reason["code"] for reason in board.ask("status")["reasons"]}
 
 
-def test_member_that_writes_without_pause_fills_no_disk(network, request):
+def test_member_that_writes_without_pause_fills_no_disk(network):
     anna, ben, cleo, hog = boards = [network.add_home(name) for name in ("anna", "ben", "cleo", "hog")]
     small = [anna, ben]
     for board in small:
-        board.directory.mkdir()
-        internet.sh(f"mount -t tmpfs -o size={DISK_MIB}m,mode=700 small {board.directory}")
-        request.addfinalizer(lambda path=board.directory: internet.sh(f"umount --lazy {path}"))
+        network.mount_tmpfs(board.directory, DISK_MIB)
     anna.forward_port()
     anna.found()
     for board in boards[1:]:
@@ -56,13 +54,11 @@ def test_member_that_writes_without_pause_fills_no_disk(network, request):
     wait("a message", 180, lambda: any(it.owner == "anna" and "reserve" in it.text for it in network.ntfy.messages))
 
 
-def test_one_small_disk_evicts_old_records_and_keeps_working(network, request):
+def test_one_small_disk_evicts_old_records_and_keeps_working(network):
     net = Cluster(network, 4)
     net.found("programs")
     small, disk = net[4], net[4].directory / "data/chain"
-    disk.mkdir(parents=True)
-    internet.sh(f"mount -t tmpfs -o size=32m,mode=700 small {disk}")
-    request.addfinalizer(lambda: internet.sh(f"umount --lazy {disk}"))
+    network.mount_tmpfs(disk, 32)
     net.start()
     wait("the store", 120, lambda: small.run("kv", "put", "door", "open") is not None)
     batch, count = [{"topic": "bulk", "content": "x" * 60_000}] * 5, 120

@@ -23,7 +23,8 @@ from subprocess import PIPE
 
 from lib.cluster import Cluster
 from lib.commands import run
-from lib.etcd import ETCD, etcdctl, needs_etcd
+from lib.etcd import etcdctl, needs_etcd
+from lib.etcd_cluster import EtcdCluster
 from lib.gateway import Gateway, coded
 from lib.waiting import wait
 
@@ -228,24 +229,18 @@ def test_gateways_write_each_record_once_under_faults(network, size):
 @needs_etcd
 def test_coordinator_keeps_the_order_while_its_leader_is_paused(network, size):
     count = size or 10_000
-    net, hosts = network.start_cluster(4, "programs"), [f"127.0.1.{it}" for it in (1, 2, 3)]
-    peers, etcds = ",".join(f"{it}=http://{it}:2380" for it in hosts), {}
-    for host in hosts:
-        urls = [f"--{name}=http://{host}:{port}" for name, port in [
-            ("listen-peer-urls", 2380), ("initial-advertise-peer-urls", 2380),
-            ("listen-client-urls", 2379), ("advertise-client-urls", 2379)]]
-        options = [f"--name={host}", f"--data-dir={net.directory}/etcd-{host}", f"--initial-cluster={peers}"]
-        etcds[host] = network.spawn_here(f"etcd-{host}", ETCD, *options, *urls)
+    net, etcds = network.start_cluster(4, "programs"), EtcdCluster(network, 3)
+    hosts = [it.ip for it in etcds]
     wait("etcd to answer", 180, lambda: all(Gateway(it).answers() for it in hosts))
     events = Gateway(hosts[0]).watch({"key": coded("hypernode/default/epoch")})
 
     def pause_leader():
-        for host in hosts:
-            status = Gateway(host).ask("maintenance/status", {})[1]
+        for member in etcds:
+            status = Gateway(member.ip).ask("maintenance/status", {})[1]
             if status.get("leader") == status["header"]["member_id"]:
-                etcds[host].send_signal(signal.SIGSTOP)
+                member.send_signal(signal.SIGSTOP)
                 time.sleep(2.5)
-                return etcds[host].send_signal(signal.SIGCONT)
+                return member.send_signal(signal.SIGCONT)
 
     def epochs():
         return [json.loads(base64.b64decode(it["kv"]["value"])) for it in events]

@@ -8,7 +8,8 @@ from contextlib import closing
 
 from lib.cluster import Cluster
 from lib.commands import run
-from lib.namespaces import PORT, Links, spawn, stop
+from lib.lines import slow_lines
+from lib.namespaces import PORT
 from lib.waiting import wait
 
 BASE58 = "123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz"
@@ -29,9 +30,9 @@ def made_up_address(like, number):
 class Strangers(Cluster):
     """Founders that are registered on a ledger, which grows by a block a second."""
 
-    def __init__(self, network, count):
+    def __init__(self, network, count, own_machines=False):
         super().__init__(network, count, port_mapping="off", local_discovery="off")
-        self.found(None, slot_seconds=2)
+        self.found(None, slot_seconds=2, own_machines=own_machines)
         text = self.file.read_text().replace('source = "members"', 'source = "ledger"')
         text = text.replace("activity_rounds = 1", "activity_rounds = 20")
         text += f'[ledger]\ndepth = 0\nstep = 1\nfirst_height = 1\ncontroller = "{owner(0)}"\n'
@@ -144,15 +145,10 @@ def test_list_of_500_is_searched_and_sorted_and_credits_nobody_who_was_never_see
 
 
 def test_registry_changes_although_the_voters_are_too_slow_for_the_first_view(network):
-    net = Strangers(network, 4)
+    net = Strangers(network, 4, own_machines=True)
     net.register_absent([5])
     # A proposal may take 166 ms in view 0, and twice as long in view 1.
-    links = Links(delay=0.2)
-    try:
+    with slow_lines(net, 0.2):
         for node in net:
-            settings = {f"HYPERNODE_{key.upper()}": str(value) for key, value in net.settings.items()}
-            node.pid = spawn(node.command("run"), node.ip, links, node.log, settings)
+            node.start()
         wait("the registration", 20 * net.round_seconds, lambda: len(net.members()) == 5)
-    finally:
-        for node in net:
-            stop(node.pid, node.ip, links)

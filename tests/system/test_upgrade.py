@@ -65,12 +65,6 @@ def version_of(program):
     return json.loads(run(program, "version", "--json"))["version"]
 
 
-def blocks_from(node, height):
-    while blocks := node.ask("blocks", str(height), "--count", "64")["blocks"]:
-        yield from blocks
-        height += len(blocks)
-
-
 def read(node):
     return records.read(node.cluster, node.name)
 
@@ -87,7 +81,7 @@ def replace(node, program):
 
     def has_forged():
         sealed = node.status()["seal"]["height"]
-        blocks = blocks_from(node, checked["height"] + 1)
+        blocks = node.blocks_from(checked["height"] + 1)
         return any(it["forger"] == status["public_key"] and it["height"] <= sealed for it in blocks)
 
     wait(f"a sealed block of {node}", 20 * node.cluster.round_seconds, has_forged)
@@ -201,7 +195,7 @@ def check_mixed(net, value):
 
 def has_proposers_block(node, above):
     """Whether a block above this height has the mark, and does not continue the slot of its own forger."""
-    blocks = list(blocks_from(node, above))
+    blocks = list(node.blocks_from(above))
     place = operator.itemgetter("round", "slot", "forger")
     return any(it["reveal"] == "00" * 32 and place(it) != place(parent) for parent, it in itertools.pairwise(blocks))
 

@@ -1,23 +1,23 @@
 """Gives a benchmark what `tests/system/run` and the fixture give a test."""
 
+import contextlib
 import os
 import subprocess
 import sys
 import tempfile
+import time
 from pathlib import Path
 
 from .boards import Network, print_ends_of_logs
+from .cluster import Cluster
 from .commands import REPOSITORY
 
 
-def main(usage, *parts, tools=()):
-    """Runs the part that the first argument names, with a `Network` and the other arguments as numbers.
-
-    `tools` are names for `tests/system/install`.
-    """
-    parts = {it.__name__: it for it in parts}
-    if not sys.argv[1:] or sys.argv[1] not in parts or os.geteuid() != 0:
-        raise SystemExit(usage)
+@contextlib.contextmanager
+def open_network(*tools):
+    """Starts the calling script again in namespaces, and gives it a `Network`. `tools` go to `tests/system/install`."""
+    if os.geteuid() != 0:
+        raise SystemExit("this benchmark makes network namespaces: run it as root")
     if os.getpid() != 1:
         if tools:
             subprocess.run([REPOSITORY / "tests/system/install", *tools], check=True, stdout=subprocess.DEVNULL)
@@ -30,9 +30,34 @@ def main(usage, *parts, tools=()):
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as directory:
         network = Network(os.environ["HYPERNODE"], Path(directory), has_defaults=True)
         try:
-            parts[sys.argv[1]](network, *map(int, sys.argv[2:]))
+            yield network
         except Exception:
             print_ends_of_logs(network.directory)
             raise
         finally:
             network.close()
+
+
+def main(usage, *parts, tools=()):
+    """Runs the part that the first argument names, with a `Network` and the other arguments as numbers."""
+    parts = {it.__name__: it for it in parts}
+    if not sys.argv[1:] or sys.argv[1] not in parts:
+        raise SystemExit(usage)
+    with open_network(*tools) as network:
+        parts[sys.argv[1]](network, *map(int, sys.argv[2:]))
+
+
+def start_members(network, count, profile, *, with_card=False):
+    """Starts a network with the defaults, and returns when it has its pace and has made the switch.
+
+    `with_card` puts the first node's files and log on a disk of their own.
+    """
+    net = Cluster(network, count, http="off")
+    if with_card:
+        network.mount_ext4(net[1].directory, 1024)
+    net.found_with_defaults(profile)
+    net.start()
+    net.wait_for_switch()
+    # Both count from the round after the next.
+    time.sleep(2 * net[1].status()["round_ms"] / 1000)
+    return net

@@ -22,16 +22,16 @@ import http.client
 import json
 import os
 import signal
-import socket
 import subprocess
 import time
 from pathlib import Path
 
 from . import internet
 from .cluster import Cluster
-from .commands import REPOSITORY
+from .commands import REPOSITORY, attempt, run
 from .namespaces import CLONE_NEWNET, LIBC, PORT
 from .ntfy import Ntfy
+from .records import Api
 from .waiting import wait
 
 CLONE_NEWNS = 0x00020000
@@ -78,7 +78,7 @@ class Network:
         self.program, self.directory, self.has_defaults = program, directory, has_defaults
         self.round_seconds = DEFAULT_ROUND_SECONDS if has_defaults else SHORT_SLOT_SECONDS * (SHORT_SLOTS + 1)
         self.began = time.time()
-        self.boards, self.processes = {}, []
+        self.boards, self.processes, self.mounts = {}, [], []
         check_call(LIBC.unshare(CLONE_NEWNET | CLONE_NEWNS), "unshare")
         internet.sh("mount --make-rprivate /")
         self.name_server = internet.begin()
@@ -107,6 +107,22 @@ class Network:
         cluster = Cluster(self, count)
         cluster.start_as_devnet(*options)
         return cluster
+
+    def mount(self, source, path, *options):
+        """Mounts a disk until the test ends, at the latest."""
+        path.mkdir(parents=True, exist_ok=True)
+        run("mount", *options, source, path)
+        self.mounts.append(path)
+
+    def mount_tmpfs(self, path, mib):
+        self.mount("small", path, "-t", "tmpfs", "-o", f"size={mib}m,mode=700")
+
+    def mount_ext4(self, path, mib, *mkfs_options):
+        """Mounts a new disk whose writes `written_bytes` can count, and returns its image."""
+        image = self.directory / f"{path.name}.img"
+        run("mkfs.ext4", "-q", "-E", "lazy_itable_init=0,lazy_journal_init=0", *mkfs_options, image, f"{mib}M")
+        self.mount(image, path, "-o", "loop,noatime")
+        return image
 
     def rounds(self, count):
         """A time limit in seconds for something that takes so many rounds, with room for a busy machine."""
@@ -138,9 +154,14 @@ class Network:
         for process in self.processes:
             kill(process)
         self.ntfy.close()
-        for board in self.boards.values():
-            if board.card:
-                internet.sh(f"umount --lazy {board.directory}")
+        for path in self.mounts:
+            attempt("umount", "--lazy", path)
+
+
+def written_bytes(path):
+    """What the disk that holds this path has written, with its journal."""
+    device = path.stat().st_dev
+    return 512 * int(Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat").read_text().split()[6])
 
 
 def print_ends_of_logs(directory):
@@ -162,7 +183,7 @@ class Board:
         self.network, self.name, self.router, self.ip, self.program = network, name, router, ip, program
         self.directory, self.settings = network.directory / name, dict(SETTINGS)
         self.public_address = f"{router.ip}:{PORT}"
-        self.node = self.watch = self.card = None
+        self.node = self.watch = None
         self._plug_in()
 
     def __repr__(self):
@@ -175,12 +196,7 @@ class Board:
 
     def insert_card(self):
         """Puts the board's files on a disk of their own, so that `costs` can count what is written there."""
-        image = f"{self.directory}.img"
-        self.directory.mkdir()
-        internet.sh(f"truncate -s 4G {image}; mkfs.ext4 -q -E lazy_itable_init=0,lazy_journal_init=0 {image}")
-        internet.sh(f"mount -o loop,noatime {image} {self.directory}")
-        device = self.directory.stat().st_dev
-        self.card = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}")
+        self.network.mount_ext4(self.directory, 4096)
 
     def found(self, *options):
         short = ["--slot", f"{SHORT_SLOT_SECONDS}s", "--slots", str(SHORT_SLOTS), "--start", "10s"]
@@ -299,11 +315,9 @@ class Board:
 
     def get(self, path):
         """The JSON with which the node's socket answers. This starts no process, so it suits many questions."""
-        with contextlib.closing(http.client.HTTPConnection("node")) as api:
-            api.sock = socket.socket(socket.AF_UNIX)
-            api.sock.settimeout(60)
+        with contextlib.closing(Api(self.network, self.name)) as api:
+            api.timeout = 60
             try:
-                api.sock.connect(str(self.directory / "api.sock"))
                 api.request("GET", path)
                 answer = api.getresponse()
                 text = answer.read()
@@ -322,7 +336,7 @@ class Board:
         return int(counters[0]) + int(counters[8]), self.card_bytes()
 
     def card_bytes(self):
-        return 512 * int((self.card / "stat").read_text().split()[6])
+        return written_bytes(self.directory)
 
     def fetch(self, path):
         """The status code and the text with which the board's HTTP port answers."""

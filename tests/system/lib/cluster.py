@@ -32,6 +32,11 @@ table inet {name} {{
 """
 
 
+def has_switched(status):
+    """Whether a node has made the switch. That counts as done for release 0.2.0, which has none."""
+    return "switch" not in status or (status["switch"] or {}).get("height") is not None
+
+
 class Node:
     """A node with its directory. It runs on `machine`, or in the test's own namespace if that is None."""
 
@@ -41,7 +46,7 @@ class Node:
         self.directory = cluster.directory / self.name
         self.config, self.socket = self.directory / "hypernode.toml", self.directory / "api.sock"
         self.log = self.directory / "node.log"
-        self.machine = self.pid = None
+        self.machine = self.pid = self.process = None
 
     def __repr__(self):
         return self.name
@@ -50,6 +55,15 @@ class Node:
     def http(self):
         return f"{self.ip}:{HTTP_PORT}"
 
+    def add_machine(self):
+        self.machine = internet.Machine(f"node{self.number}")
+        self.machine.set_addresses(self.ip)
+
+    def make_key(self):
+        """Makes the node's directory and key, and returns the public key."""
+        self.directory.mkdir(parents=True, exist_ok=True)
+        return json.loads(run(self.program, "key", "new", self.directory / "key.pem", "--json"))["public_key"]
+
     # What happens to a node
 
     def start(self, *options, **streams):
@@ -57,7 +71,8 @@ class Node:
         settings = {"listen": f"{self.ip}:{PORT}"} | ({} if self.machine else {"http": self.http})
         variables = [f"HYPERNODE_{key.upper()}={value}" for key, value in (settings | self.cluster.settings).items()]
         words = ["env", *variables, self.program, "run", "--config", self.config, *options]
-        self.pid = self.spawn("node", *words, **streams).pid
+        self.process = self.spawn("node", *words, **streams)
+        self.pid = self.process.pid
 
     def spawn(self, log_name, *command, **options):
         """Starts a program beside the node, with a log in the node's directory."""
@@ -124,6 +139,11 @@ class Node:
         words = ["--unix-socket", self.socket, "-d", json.dumps({"content": text})]
         return json.loads(run("curl", "-sf", *words, "http://node/v1/records?wait=sealed"))
 
+    def blocks_from(self, height):
+        while blocks := self.ask("blocks", str(height), "--count", "64")["blocks"]:
+            yield from blocks
+            height += len(blocks)
+
     def is_healthy(self):
         return self.request("/health").get("health") == "healthy"
 
@@ -134,6 +154,8 @@ class Cluster:
     def __init__(self, network, count, **settings):
         self.network, self.directory, self.settings = network, network.directory / "net", settings
         self.file, self.round_seconds = self.directory / "network.toml", None
+        # The seconds that a change of the rules may take.
+        self.patience = 900 if network.has_defaults else 180
         self.nodes = [Node(self, number) for number in range(1, count + 1)]
 
     def __getitem__(self, number):
@@ -149,11 +171,8 @@ class Cluster:
         founders = ""
         for node in self:
             if own_machines:
-                node.machine = internet.Machine(f"node{node.number}")
-                node.machine.set_addresses(node.ip)
-            node.directory.mkdir(parents=True)
-            key = json.loads(run(node.program, "key", "new", node.directory / "key.pem", "--json"))["public_key"]
-            founders += f'[[founders]]\npublic_key = "{key}"\nendpoint = "{node.ip}:{PORT}"\n'
+                node.add_machine()
+            founders += f'[[founders]]\npublic_key = "{node.make_key()}"\nendpoint = "{node.ip}:{PORT}"\n'
         text = f"# Rules 2 for: {profile}\n" if profile else ""
         text += f'name = "local"\norigin = {int(time.time()) + START_SECONDS}\nsource = "members"\n'
         text += f"slot_seconds = {slot_seconds}\nslots = {slots}\nseal_slots = 1\n"
@@ -162,12 +181,27 @@ class Cluster:
         for node in self:
             run(node.program, "init", "--network", self.file, "--dir", node.directory)
 
+    def found_with_defaults(self, profile):
+        """Like `found`, but on loopback and by `hypernode network new`, with the slots and limits that users get."""
+        for node in self:
+            node.ip = f"127.0.0.{node.number}"
+        first, *others = self
+        words = ["network", "new", "--for", profile, "--name", "local", "--as", first.name, "--clock", "local"]
+        words += ["--start", "5s", "--no-start", "--dir", first.directory, "--listen", f"{first.ip}:{PORT}"]
+        run(first.program, *words, *(f"--member={node}={node.make_key()}" for node in others))
+        self.file = first.directory / "network.toml"
+        for node in others:
+            run(node.program, "init", "--network", self.file, "--dir", node.directory)
+
     def start(self, count=None):
         """Starts all nodes, or the first `count`, and returns when they have rules 2."""
         for node in self.nodes[:count]:
             node.start()
         # Members switch once nearly all are known to run a version with rules 2.
-        wait("rules 2", 180, lambda: all(node.status()["rules"]["pace_ms"] for node in self.nodes[:count]))
+        wait("rules 2", self.patience, lambda: all(node.status()["rules"]["pace_ms"] for node in self.nodes[:count]))
+
+    def wait_for_switch(self):
+        wait("the switch", self.patience, lambda: all(has_switched(node.status()) for node in self))
 
     def start_as_devnet(self, *options):
         """Lets `hypernode devnet` make the files and start the nodes, and returns when all answer."""

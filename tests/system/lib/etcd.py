@@ -1,16 +1,13 @@
 """etcd's own server and client, and a devnet that answers that client."""
 
-import os
 import re
-import shutil
 
 import pytest
 
-from .commands import CACHE
+from .etcd_cluster import ETCD, ETCDCTL
 from .gateway import Gateway
 from .waiting import wait
 
-ETCD, ETCDCTL = (shutil.which(it, path=f"{os.environ['PATH']}:{CACHE}/etcd/bin") for it in ("etcd", "etcdctl"))
 needs_etcd = pytest.mark.skipif(not ETCD, reason="there is neither etcd nor micromamba here")
 
 

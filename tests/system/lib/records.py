@@ -1,4 +1,4 @@
-"""The API of a node in a `Net`, and the records that tests have written through it."""
+"""The API of a node in a `Cluster`, and the records that tests have written through it."""
 
 import http.client
 import json

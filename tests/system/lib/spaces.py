@@ -8,6 +8,7 @@ import socket
 from pathlib import Path
 
 from .boards import SHORT_SLOT_SECONDS, SHORT_SLOTS, entered
+from .cluster import has_switched
 from .commands import children
 from .gateway import coded
 from .waiting import wait
@@ -26,12 +27,10 @@ def found_together(network, profile, *boards):
     options = ["--for", profile, "--name", "village", "--as", first.name, "--clock", "local", "--start", "10s"]
     if profile == "friends" and not network.has_defaults:
         options += ["--slot", f"{SHORT_SLOT_SECONDS}s", "--slots", str(SHORT_SLOTS)]
-    for board in boards:
-        (board.directory / "conf.d").mkdir(parents=True)
-        settings = board.settings | ({} if board is first else {"peers": [first.public_address]})
-        lines = [f"{key} = {json.dumps(value)}\n" for key, value in settings.items()]
-        (board.directory / "conf.d/test.toml").write_text("".join(lines))
+    first.write_settings()
     for board in others:
+        board.settings = board.settings | {"peers": [first.public_address]}
+        board.write_settings()
         key = board.ask("key", "new", board.directory / "key.pem")["public_key"]
         options += ["--member", f"{board.name}={key}"]
     first.ask("network", "new", *options, "--no-start", "--dir", first.directory)
@@ -42,9 +41,7 @@ def found_together(network, profile, *boards):
 
     def is_ready(board):
         status = board.ask("status")
-        if not status["rules"]["pace_ms"] or "switch" in status and status["switch"]["height"] is None:
-            return False
-        return Etcd(board).count("") == 0
+        return status["rules"]["pace_ms"] and has_switched(status) and Etcd(board).count("") == 0
 
     for board in boards:
         wait(f"the store of {board}", network.rounds(12), lambda it=board: is_ready(it))
