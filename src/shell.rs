@@ -3,10 +3,12 @@
 //! May import: nothing else of the program. A node runs without its commands, and without the
 //! simulator.
 
+mod apps;
 pub(crate) mod archive;
 pub mod disk;
 pub mod driver;
 pub mod engine;
+mod health;
 pub mod host;
 pub mod http;
 pub mod memory;

@@ -12,7 +12,6 @@ pub mod key_file;
 pub(crate) mod last_record_file;
 pub mod ledger;
 pub(crate) mod login_file;
-pub(crate) mod monitor_files;
 pub mod mount;
 pub(super) mod path;
 pub(crate) mod settings;

@@ -4,7 +4,7 @@
 //! wake-ups, and what connections bring, in this order: no peer can keep an operator or the clock
 //! waiting.
 //!
-//! May import: `host`, `telemetry`, `disk`, `net`, `http`, `engine`, `memory`.
+//! May import: `host`, `telemetry`, `disk`, `net`, `http`, `engine`, `health`, `memory`, `apps`.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -29,6 +29,7 @@ use smol::LocalExecutor;
 use smol::channel::{Receiver, Sender};
 use smol::future::{FutureExt, yield_now};
 
+use super::apps::{AppFrame, Apps};
 use super::disk::key_file;
 use super::disk::ledger::Watch;
 use super::disk::mount;
@@ -40,9 +41,7 @@ use super::host::clock::SystemClock;
 use super::host::process::{Control, ControlSignals, Tie};
 use super::host::service_manager::ServiceManager;
 use super::host::tasks::JobSupervisor;
-use super::http::api::{
-    self, Api, ApiContext, HttpPortConfig, MonitorFrame, MonitorOptions, Submission,
-};
+use super::http::api::{self, Api, ApiContext, ApiState, HttpPortConfig, Submission};
 use super::memory::Bounds;
 use super::net::discovery::{Discoverer, DiscoveryOptions};
 use super::net::tcp::{self, Tcp};
@@ -54,6 +53,7 @@ mod reload;
 mod report;
 mod watching;
 
+pub(crate) use super::apps::MonitorOptions;
 pub use error::RunError;
 pub use reload::{Fresh, Reload};
 
@@ -62,8 +62,6 @@ use report::HealthReporter;
 
 /// The most client submissions that may queue before the core sees them.
 const QUEUED_SUBMISSIONS_MAX: usize = 32;
-/// The most frames of the monitors that may queue. Their task waits while there are more.
-const QUEUED_MONITOR_FRAMES_MAX: usize = 16;
 /// The most client requests that may wait for the core's reply. The core replies within the same
 /// event, so only a bug can reach this limit.
 const PENDING_REPLIES_MAX: usize = 256;
@@ -183,10 +181,9 @@ async fn drive_with(
     driver.engine.borrow_mut().registration_mut().configured = registration;
     driver.engine.borrow_mut().set_readers(readers);
     port.map_or(Ok(()), |port| driver.open_http_port(port))?;
-    driver.api.configure_follow(follow);
+    driver.api.service.settings.configure_follow(follow);
     driver.service_manager.ready();
-    store.into_iter().for_each(|(command, is_needed)| driver.api.run_kv_store(command, is_needed));
-    driver.api.run_monitors(monitors, driver.monitor_frames.0.clone());
+    driver.apps.start(&executor, &driver.api.service, store, monitors);
     let why = driver.run_until_stopped().await;
     match &why {
         Ok(what) => log::info!("stopping: {what}"),
@@ -205,11 +202,11 @@ struct Driver {
     tcp: Tcp,
     discoverer: Discoverer,
     api: Api,
+    apps: Apps,
     service_manager: ServiceManager,
     tasks: JobSupervisor,
     reporter: HealthReporter,
     submissions: Receiver<Submission>,
-    monitor_frames: (Sender<MonitorFrame>, Receiver<MonitorFrame>),
     ledger_poller: Option<Watch>,
     pending_replies: BTreeMap<RequestId, Sender<Answer>>,
     last_request_id: u64,
@@ -229,8 +226,8 @@ struct Driver {
 enum LoopEvent {
     Asked(Control),
     Submitted(Submission),
-    /// The monitors have a frame for a peer.
-    MonitorFrame(MonitorFrame),
+    /// An application has a frame for a peer.
+    AppFrame(AppFrame),
     /// It is time to poll the PoW ledger.
     Ledger,
     Input(Input),
@@ -285,8 +282,9 @@ impl Driver {
             refused: tcp.refused(),
             submissions: sender,
         };
-        let (path, data_dir) = (&options.api_socket, Some(options.data_dir.as_path()));
-        let api = Api::start_supervised(executor, socket, path, view, data_dir, &tasks);
+        let (apps, mut service) = (Apps::new(), ApiState::new(view, Some(&options.data_dir)));
+        (service.apps, service.tasks) = (apps.routes(), tasks.clone());
+        let api = Api::start_with(executor, socket, &options.api_socket, Rc::new(service));
         let ledger = options.ledger.filter(|_| network.source == Source::Ledger);
         let ledger = ledger.inspect(|path| log::info!("the PoW ledger is {}", path.display()));
         let ledger = ledger.map(|path| Watch::new(&path, &options.data_dir, network.clock.slot_ms));
@@ -299,11 +297,11 @@ impl Driver {
             tcp,
             discoverer,
             api,
+            apps,
             service_manager,
             tasks,
             reporter: HealthReporter::default(),
             submissions,
-            monitor_frames: smol::channel::bounded(QUEUED_MONITOR_FRAMES_MAX),
             ledger_poller: ledger,
             pending_replies: BTreeMap::new(),
             last_request_id: 0,
@@ -342,9 +340,7 @@ impl Driver {
                 LoopEvent::Asked(Control::Reload) => self.reload(),
                 LoopEvent::Asked(Control::Report) => self.log_status(),
                 LoopEvent::Submitted(submission) => self.submit(submission),
-                LoopEvent::MonitorFrame((peer, frame)) => {
-                    self.tcp.send_extension(&[peer], &ExtensionMessage::Monitor(frame));
-                }
+                LoopEvent::AppFrame((peer, frame)) => self.tcp.send_extension(&[peer], &frame),
                 LoopEvent::Ledger => self.poll_ledger(),
                 LoopEvent::Input(input) => {
                     self.last_input_was_timer = matches!(input, Input::Event(Event::Wake));
@@ -378,7 +374,7 @@ impl Driver {
         let may_be_next = self.last_input_was_timer || !wait.is_zero();
         let is_asked = !self.control.is_empty()
             || !self.submissions.is_empty()
-            || !self.monitor_frames.1.is_empty();
+            || !self.apps.outbox.is_empty();
         if may_be_next && !is_asked && !self.discoverer.has_result() {
             // Fast path: an input that is already queued needs no timer.
             if let Some(input) = self.tcp.try_next_input() {
@@ -400,9 +396,9 @@ impl Driver {
                 Err(_) => smol::future::pending().await,
             }
         };
-        let monitor_frame = async {
-            let frame = self.monitor_frames.1.recv().await;
-            LoopEvent::MonitorFrame(frame.expect("the driver holds a sender"))
+        let app_frame = async {
+            let frame = self.apps.outbox.recv().await;
+            LoopEvent::AppFrame(frame.expect("the applications hold a sender"))
         };
         let wake = async {
             self.alarm.wait(now, wait.min(SLEEP_MAX)).await;
@@ -418,7 +414,7 @@ impl Driver {
         let event = async { LoopEvent::Input(self.tcp.next_input().await) };
         let discovery =
             async { LoopEvent::Input(Event::Discovery(self.discoverer.next().await).into()) };
-        let asked = control.or(submitted).or(monitor_frame).or(discovery);
+        let asked = control.or(submitted).or(app_frame).or(discovery);
         match self.last_input_was_timer {
             true => asked.or(event).or(wake).or(ledger).await,
             false => asked.or(wake).or(event).or(ledger).await,
@@ -460,17 +456,15 @@ impl Driver {
             Input::Received { peer, message, .. } => Some((*peer, Rc::clone(message))),
             _ => None,
         };
-        let sealed_before = self.sealed_height();
-        let outcome = self.engine.borrow_mut().step(self.clock.now(), input, requests);
+        let (now, sealed_before) = (self.clock.now(), self.sealed_height());
+        let outcome = self.engine.borrow_mut().step(now, input, requests);
         if self.sealed_height() != sealed_before {
             // Writers and streams wait for this seal.
             self.yield_before_next_input();
         }
         // The core goes first, since it closes the connection of a peer that sends too much.
-        if let Some((peer, ExtensionMessage::Monitor(frame))) =
-            extension.as_ref().map(|(peer, message)| (*peer, &**message))
-        {
-            self.api.on_monitor_frame(peer, frame);
+        if let (Some((peer, frame)), Ok(node)) = (extension, self.engine.borrow().node()) {
+            self.apps.on_frame(node, now, peer, &frame);
         }
         let StepOutcome { outward, is_lost, stop } = outcome;
         self.stop_reason = self.stop_reason.or(stop);
@@ -545,10 +539,11 @@ impl Driver {
     async fn stop(mut self) {
         self.service_manager.stopping();
         self.handle_input(Input::Stopping);
-        let Driver { clock, engine, mut tcp, api, ledger_poller, .. } = self;
+        let Driver { clock, engine, mut tcp, api, apps, ledger_poller, .. } = self;
         if let (Some(watch), Ok(node)) = (&ledger_poller, engine.borrow().node()) {
             watch.keep_summary(node.ledger());
         }
+        apps.stop(clock.now()).await;
         api.stop().await;
         let farewell = engine.borrow().node().ok().and_then(|node| node.farewell(clock.now()));
         if let Some(farewell) = farewell {

@@ -1,55 +1,63 @@
-//! Finds what is wrong beside the core: with key spaces, the journal and pushes to an archive. The
-//! findings become reasons of the node's health, so that `/health`, `status`, `check`, `watch`, the
-//! page, the metrics and the log all show the same.
+//! The health of the whole node: the core's verdict, and what the core cannot see of key spaces,
+//! the journal and the archive. `/health`, `status`, `check`, `watch`, the page, the metrics and
+//! the log all show the result of [`judge_health`].
+//!
+//! May import: `host`, `engine`, `archive`.
 
 use std::path::Path;
 
-use hypernode_core::monitor::health::{self, Health, Reason};
+use hypernode_core::contract::status::Status;
+use hypernode_core::monitor::health::{self, Reason, Verdict};
 use hypernode_core::types::clock::{Now, Timestamp, words};
 use hypernode_core::types::text::plain;
 
-use super::service::ApiState;
-use super::service::space_watch::NodeCondition;
 use crate::shell::archive::state::ArchiveState;
+use crate::shell::engine::{Engine, Failure};
+pub(crate) use key_spaces::{KeySpaces, REPORT_TIMEOUT_MS};
+pub(crate) use leaving::Leaving;
 
-/// This link exists if the owner has enabled the EVM's service.
-const EVM_SERVICE_ENABLED_LINK: &str =
-    "/etc/systemd/system/multi-user.target.wants/hypernode-evm.service";
-/// How long after the node's start the EVM's service may take to send its first report.
-const EVM_START_GRACE_MS: u64 = 180_000;
+mod key_spaces;
+mod leaving;
 
-/// Checks the key spaces, the journal and the archive, and passes the problems to the engine.
-pub(crate) fn update_health_problems(service: &ApiState) {
-    let now = service.context.clock.now();
-    let mut reasons = check_spaces(service);
-    let has_evm = service.key_space_reports.borrow().keys().any(|topic| topic.starts_with("evm1:"));
-    if !has_evm && now.mono.0 > EVM_START_GRACE_MS && Path::new(EVM_SERVICE_ENABLED_LINK).exists() {
-        let text = "the EVM's service is enabled, but runs no key space; see `journalctl -u hypernode-evm`";
-        reasons.push(Reason::new("space_down", text.to_owned()));
+/// The health of a node with this status, or with this failure of its storage. Its document is
+/// `hypernode.health/1`.
+pub fn verdict(status: Result<&Status, &Failure>) -> Verdict {
+    match status {
+        Ok(status) => health::judge(status),
+        Err(failure) => Verdict::storage_failed(&failure.cause, failure.action),
     }
-    reasons.extend(service.context.engine.borrow().journal_problem());
-    reasons.extend(archive_state(service).and_then(|state| archive_push_problem(&state, now)));
-    service.context.engine.borrow_mut().set_shell_health_problems(reasons);
 }
 
-/// Judges the key spaces. This also runs at each report, since a program can restart between two
-/// periodic checks.
-pub(crate) fn check_spaces(service: &ApiState) -> Vec<Reason> {
-    let (engine, now) = (service.context.engine.borrow(), service.context.clock.now());
-    let reports = service.key_space_reports.borrow();
-    let can_run_key_spaces = !reports.is_empty()
-        && engine.node().is_ok_and(|node| {
-            node.sealed_state().has_rules_2()
-                && health::judge(&node.status(now)).health == Health::Healthy
-        });
-    let store = service.tasks.reports().into_iter().find(|task| task.name == "store");
-    let at = NodeCondition { now: now.mono, store, can_run_key_spaces };
-    service.key_space_monitor.borrow_mut().check(&reports, &at)
+/// Like [`verdict`], but also judges what [`Status`] has no field for: a newcomer's admission, open
+/// ports, the disk's reserve, and the tasks that run beside the core.
+pub(crate) fn judge_health(engine: &Engine, status: &Result<Status, &Failure>) -> Verdict {
+    match (status, engine.node()) {
+        (Ok(status), Ok(node)) => {
+            let mut verdict =
+                health::judge(status).with_admission(status, node.own_admission().as_ref());
+            node.explain_missing_quorum(status, &mut verdict);
+            if let Some(holder) = node.holder_status(status) {
+                holder.explain_health(&mut verdict);
+            }
+            node.add_open_port_hints(&mut verdict);
+            node.explain_low_disk_space(&mut verdict);
+            verdict.reasons.extend_from_slice(engine.shell_health_problems());
+            if let Some(leaving) = Leaving::of(engine, status) {
+                leaving.reword(&mut verdict);
+            }
+            verdict.reasons.sort_by_key(|reason| std::cmp::Reverse(reason.health));
+            verdict.health =
+                verdict.reasons.iter().map(|it| it.health).fold(verdict.health, Ord::max);
+            verdict
+        }
+        _ => verdict(status.as_ref().map_err(|failure| *failure)),
+    }
 }
 
-/// The outcome of the last push to an archive, if this node has ever pushed.
-pub(crate) fn archive_state(service: &ApiState) -> Option<ArchiveState> {
-    ArchiveState::read(service.data_dir.as_deref()?)
+/// What is wrong with the journal, and with the last push to an archive.
+pub(crate) fn find_storage_problems(engine: &Engine, dir: Option<&Path>, now: Now) -> Vec<Reason> {
+    let push = dir.and_then(ArchiveState::read).and_then(|it| archive_push_problem(&it, now));
+    engine.journal_problem().into_iter().chain(push).collect()
 }
 
 fn archive_push_problem(state: &ArchiveState, now: Now) -> Option<Reason> {

@@ -54,6 +54,9 @@ const NONE: &str = "no good text";
 fn samples(long: &str) -> Vec<(&str, &str, &str, &str)> {
     vec![
         ("layers", "src/extra.rs", "//! More.", "//! May import: `shell`."),
+        ("layers", "src/shell/http/x.rs", "use crate::shell::apps;", "use crate::shell::engine;"),
+        ("layers", "src/shell/disk/x.rs", "use hypernode_monitors::X;", "use hypernode_runner::X;"),
+        ("layers", "src/shell/http/x.rs", "use std::process::Command;", "use std::process::id;"),
         ("core_words", "core/src/rules/x.rs", "use std::x::{BTreeMap, HashMap};", "// HashMap"),
         (
             "core_words",

@@ -18,9 +18,9 @@ use crate::base::input::parent;
 use crate::base::text::number::parse_byte_size;
 use crate::base::text::output::{escape_path, start_log};
 use crate::shell::disk::file_permissions;
+use crate::shell::driver::MonitorOptions;
 use crate::shell::driver::{self, ExtraOptions, Fresh, Reload, RunOptions};
 use crate::shell::engine::recording::Recorder;
-use crate::shell::http::api::MonitorOptions;
 
 /// The default size limit of a recording. A replay holds the database in memory, so a board could
 /// not replay more.

@@ -8,7 +8,7 @@ use log::Level;
 
 use super::Driver;
 use crate::shell::engine::Engine;
-use crate::shell::http::document::judge_health;
+use crate::shell::health::judge_health;
 use crate::shell::telemetry::log_throttle::LogThrottle;
 use crate::shell::telemetry::parts::STATUS_REPORT_TARGET;
 

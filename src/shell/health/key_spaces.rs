@@ -6,16 +6,18 @@
 //! that is installed separately.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::path::Path;
 
-use hypernode_core::monitor::health::{Health, Reason};
-use hypernode_core::types::clock::{Monotonic, words};
+use hypernode_core::monitor::health::{self, Health, Reason};
+use hypernode_core::types::clock::{Monotonic, Now, words};
 use hypernode_core::types::text::plain;
 use hypernode_runner::{Phase, Report};
 
-use crate::shell::host::tasks::TaskReport;
+use crate::shell::engine::Engine;
+use crate::shell::host::tasks::{JobSupervisor, TaskReport};
 
 /// The topic of the key space that the node runs itself.
-pub(crate) const BUILT_IN_STORE_TOPIC: &str = "kv1:default";
+const BUILT_IN_STORE_TOPIC: &str = "kv1:default";
 /// The reason that a key space reports when its program shuts down cleanly.
 const CLEAN_SHUTDOWN_REASON: &str = "it was closed";
 /// A program counts as stopped after this time without a report. It normally reports every five
@@ -39,24 +41,31 @@ const KEY_SPACE_BYTES_MAX: u64 = 256 << 20;
 const EVM_HISTORY_BYTES: u64 = 128 << 20;
 /// The most characters of a program's reason that are shown.
 const REASON_CHARS_MAX: usize = 300;
+/// The most key spaces whose reports are kept. Beyond that, the oldest report is evicted.
+const TRACKED_KEY_SPACES_MAX: usize = 64;
+/// This link exists if the owner has enabled the EVM's service.
+const EVM_SERVICE_LINK: &str = "/etc/systemd/system/multi-user.target.wants/hypernode-evm.service";
+/// How long after the node's start the EVM's service may take to send its first report.
+const EVM_START_GRACE_MS: u64 = 180_000;
 
-/// The last report of each key space, and when it came.
-pub(crate) type KeySpaceReports = BTreeMap<String, (Report, Monotonic)>;
-
-/// The state of the node that matters for judging its key spaces.
-pub(crate) struct NodeCondition {
-    pub now: Monotonic,
-    /// The task that runs the node's own store, once that is needed.
-    pub store: Option<TaskReport>,
-    /// Whether key spaces can be expected to run. False before rules 2, and while the node itself
-    /// is not healthy.
-    pub can_run_key_spaces: bool,
+/// What the programs beside the node have reported about their key spaces.
+#[derive(Default)]
+pub(crate) struct KeySpaces {
+    /// The last report of each key space by its topic, and when it came.
+    pub reports: BTreeMap<String, (Report, Monotonic)>,
+    /// Invariant: each entry has a report, or is for the node's own store.
+    histories: BTreeMap<String, KeySpaceHistory>,
 }
 
-/// The recent past of each key space. It has no more entries than there are reports, and one for
-/// the node's own store.
-#[derive(Default)]
-pub(crate) struct KeySpaceMonitor(BTreeMap<String, KeySpaceHistory>);
+/// The state of the node that matters for judging its key spaces.
+struct NodeCondition {
+    now: Monotonic,
+    /// The task that runs the node's own store, once that is needed.
+    store: Option<TaskReport>,
+    /// Whether key spaces can be expected to run. False before rules 2, and while the node itself
+    /// is not healthy.
+    can_run_key_spaces: bool,
+}
 
 #[derive(Default)]
 struct KeySpaceHistory {
@@ -71,16 +80,56 @@ struct KeySpaceHistory {
     restarts: u64,
 }
 
-impl KeySpaceMonitor {
-    /// Records the current reports, and returns what is wrong with the key spaces.
-    pub(crate) fn check(&mut self, reports: &KeySpaceReports, at: &NodeCondition) -> Vec<Reason> {
+impl KeySpaces {
+    /// Keeps a program's report.
+    pub(crate) fn on_report(
+        &mut self,
+        new: Report,
+        engine: &Engine,
+        tasks: &JobSupervisor,
+        now: Now,
+    ) {
+        self.reports.insert(new.topic.clone(), (new, now.mono));
+        if self.reports.len() > TRACKED_KEY_SPACES_MAX {
+            let oldest = self.reports.iter().min_by_key(|(_, (_, at))| *at).map(|it| it.0.clone());
+            self.reports.remove(&oldest.expect("there are reports"));
+        }
+        // The history must see each report, since a program can restart between two checks.
+        self.find_problems(engine, tasks, now);
+    }
+
+    /// Adds the current reports to the history, and returns what is wrong with the key spaces.
+    pub(crate) fn find_problems(
+        &mut self,
+        engine: &Engine,
+        tasks: &JobSupervisor,
+        now: Now,
+    ) -> Vec<Reason> {
+        let can_run_key_spaces = !self.reports.is_empty()
+            && engine.node().is_ok_and(|node| {
+                node.sealed_state().has_rules_2()
+                    && health::judge(&node.status(now)).health == Health::Healthy
+            });
+        let store = tasks.reports().into_iter().find(|task| task.name == "store");
+        let mut reasons = self.check(&NodeCondition { now: now.mono, store, can_run_key_spaces });
+        let has_evm = self.reports.keys().any(|topic| topic.starts_with("evm1:"));
+        if !has_evm && now.mono.0 > EVM_START_GRACE_MS && Path::new(EVM_SERVICE_LINK).exists() {
+            let text = "the EVM's service is enabled, but runs no key space; see `journalctl -u hypernode-evm`";
+            reasons.push(Reason::new("space_down", text.to_owned()));
+        }
+        reasons
+    }
+
+    fn check(&mut self, at: &NodeCondition) -> Vec<Reason> {
+        let KeySpaces { reports, histories } = self;
         let own = at.store.as_ref().map(|_| BUILT_IN_STORE_TOPIC);
-        self.0.retain(|topic, _| reports.contains_key(topic) || own == Some(topic));
+        histories.retain(|topic, _| reports.contains_key(topic) || own == Some(topic));
         let others = reports.keys().map(String::as_str).filter(|topic| own != Some(topic));
         let mut reasons = Vec::new();
         for topic in own.into_iter().chain(others) {
             let task = at.store.as_ref().filter(|_| topic == BUILT_IN_STORE_TOPIC);
-            let (past, heard) = (self.0.entry(topic.to_owned()).or_default(), reports.get(topic));
+            let (past, heard) =
+                (histories.entry(topic.to_owned()).or_default(), reports.get(topic));
             past.record_report(heard.map(|it| &it.0), task, at);
             let is_silent = heard.is_none_or(|it| at.now.since(it.1) > REPORT_TIMEOUT_MS);
             match (past.describe_outage(topic, is_silent, task, at.now), heard) {
@@ -262,8 +311,7 @@ mod tests {
     /// A node whose time passes in steps of a second.
     #[derive(Default)]
     struct Scene {
-        watch: KeySpaceMonitor,
-        reports: KeySpaceReports,
+        spaces: KeySpaces,
         now: Monotonic,
         store: Option<TaskReport>,
         has_rules_1: bool,
@@ -276,12 +324,10 @@ mod tests {
             let mut found = Vec::new();
             for _ in 0..seconds {
                 self.now = self.now.plus(1_000);
-                self.reports.extend(report.clone().map(|it| (it.topic.clone(), (it, self.now))));
-                let (now, store, can_run_key_spaces) =
-                    (self.now, self.store.clone(), !self.has_rules_1);
-                found = self
-                    .watch
-                    .check(&self.reports, &NodeCondition { now, store, can_run_key_spaces });
+                let (now, store) = (self.now, self.store.clone());
+                self.spaces.reports.extend(report.clone().map(|it| (it.topic.clone(), (it, now))));
+                let can_run_key_spaces = !self.has_rules_1;
+                found = self.spaces.check(&NodeCondition { now, store, can_run_key_spaces });
             }
             let mark = |it: &Reason| if it.health == Health::Degraded { "!" } else { "" };
             found.iter().map(|it| format!("{}{}", it.code, mark(it))).collect::<Vec<_>>().join(" ")

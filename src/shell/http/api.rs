@@ -5,20 +5,19 @@
 //! driver. Each connection carries one request. The number of connections, their time, and the
 //! bytes of requests and of unread answers are bounded.
 //!
-//! Read `route.rs` first, which lists all routes. `exchange.rs` takes a request from its connection
-//! through `access.rs` to its handler.
+//! Read `route.rs` first, which lists the masternode's routes. `exchange.rs` takes a request from
+//! its connection through `access.rs` to its handler. Applications add their own [`AppRoutes`].
 
+use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::rc::Rc;
 
 use async_net::TcpListener;
 use async_net::unix::UnixListener;
 use hypernode_core::contract::event::{Answer, PeerId, Request};
-use hypernode_core::node::Node;
 use hypernode_core::types::clock::Monotonic;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::message::Message;
@@ -31,7 +30,7 @@ use smol::{LocalExecutor, Task};
 
 use crate::shell::engine::Engine;
 use crate::shell::host::clock::SystemClock;
-use crate::shell::host::tasks::{Job, JobSupervisor};
+use crate::shell::host::tasks::Job;
 use crate::shell::net::connection_limits::Refused;
 use crate::shell::net::tcp;
 
@@ -45,41 +44,39 @@ mod figures;
 mod history;
 mod invitations;
 pub(crate) mod login;
-mod logins;
 mod masternode;
 mod members;
-mod metrics;
-mod monitor_task;
-mod monitors;
+pub(crate) mod metrics;
 mod overview;
 mod past;
 mod port;
 mod records;
 mod request;
 mod restart;
-mod route;
+pub(crate) mod route;
 mod service;
+mod session;
 mod settings;
 mod socket;
-mod spaces;
+pub(crate) mod spaces;
 mod stamps;
-mod store;
 mod stream;
 mod tokens;
-mod troubles;
 mod updates;
-mod writing;
+pub(crate) mod writing;
 
+pub(crate) use access::Access;
 use access::Listener;
+pub(crate) use answer::{ApiResult, RawResult, ok};
 pub use error::ApiError;
+pub(crate) use exchange::HttpExchange;
 use exchange::{BODY_BYTES_MAX, HEAD_BYTES_MAX};
 pub(crate) use history::HistoryDocument;
-use monitor_task::MonitorTask;
-pub(crate) use monitor_task::{MonitorFrame, MonitorOptions};
 pub(crate) use port::{DEFAULT_PORT as HTTP_PORT, HttpPortConfig};
-use service::ApiState;
+pub(crate) use request::{ApiRequest, text_option};
+pub(crate) use service::ApiState;
 pub use socket::{SOCKET_PATH_MAX, SocketError, bind};
-pub(crate) use store::DEFAULT_KEY_SPACE;
+pub(crate) use spaces::DEFAULT_KEY_SPACE;
 pub(crate) use tokens::{NewToken, TokenOrder, TokensDocument};
 pub(crate) use writing::QUOTA_WAIT_MS_MAX;
 
@@ -90,15 +87,16 @@ pub const MEMORY_BYTES: usize = 2
     * (CONNECTIONS_MAX * (HEAD_BYTES_MAX + BODY_BYTES_MAX) + UNREAD_BYTES_MAX)
     + 3 * service::CONCURRENT_LONG_BODIES_MAX * exchange::LONG_BODY_BYTES_MAX
     + stream::ALL_STREAMS_MEMORY_BYTES
-    + store::BUFFER_MEMORY_BYTES_MAX
-    + service::monitor_host::MEMORY_BYTES
+    + APPS_MEMORY_BYTES
     + login::MEMORY_BYTES;
+/// The part of [`MEMORY_BYTES`] that all applications share.
+pub(crate) const APPS_MEMORY_BYTES: usize = 14 << 20;
 /// The most connections of one listener, not counting long-lived ones. An answer takes
 /// milliseconds, so a connection that is evicted is one whose client does not send or read.
 const CONNECTIONS_MAX: usize = 32;
 /// The most bytes in all answers of one listener that clients have not read yet.
 const UNREAD_BYTES_MAX: usize = super::client::ANSWER_BYTES_MAX;
-/// How often the API checks its socket file, the key spaces and the archive.
+/// How often the API checks its socket file, and refreshes the problems in its health reports.
 const CHECK_INTERVAL_MS: u64 = 2_000;
 /// The size of the kernel's send buffer for each client of the port.
 const SEND_BUFFER_BYTES: usize = 64 * 1024;
@@ -119,16 +117,22 @@ pub struct ApiContext {
     pub submissions: Sender<Submission>,
 }
 
+/// What an application adds to the API. Its routes get the same checks and limits as all others.
+pub(crate) struct AppRoutes {
+    pub routes: Vec<route::Route>,
+    /// The application's state, which its handlers get back from [`ApiState::app`].
+    pub state: Rc<dyn Any>,
+    /// Adds the application's series to `/metrics`.
+    pub write_metrics: Option<fn(&ApiRequest<'_>, &mut metrics::MetricsWriter)>,
+}
+
 /// The running API. Dropping this value stops the API and deletes its socket.
 pub struct Api {
     path: PathBuf,
     executor: Rc<LocalExecutor<'static>>,
-    service: Rc<ApiState>,
+    pub(crate) service: Rc<ApiState>,
     socket: ListenerTasks,
     port: ListenerTasks,
-    /// Runs the key-value store.
-    kv_store_task: Option<Task<()>>,
-    monitor_task: Option<Task<()>>,
     /// When the API last checked that its socket file exists.
     last_socket_check: Monotonic,
     socket_exists: bool,
@@ -148,30 +152,23 @@ impl Api {
         path: &Path,
         context: ApiContext,
     ) -> Api {
-        Api::start_supervised(executor, listener, path, context, None, &JobSupervisor::default())
+        Api::start_with(executor, listener, path, Rc::new(ApiState::new(context, None)))
     }
 
-    /// Like [`Api::start`], with a data directory for tokens and history, and a supervisor that
-    /// restarts the API's tasks.
-    pub(crate) fn start_supervised(
+    /// Like [`Api::start`], for a state that may have a data directory and applications.
+    pub(crate) fn start_with(
         executor: &Rc<LocalExecutor<'static>>,
         listener: UnixListener,
         path: &Path,
-        context: ApiContext,
-        data_dir: Option<&Path>,
-        tasks: &JobSupervisor,
+        service: Rc<ApiState>,
     ) -> Api {
-        let mut service = ApiState::new(context.clone(), data_dir);
-        service.tasks = tasks.clone();
         let mut api = Api {
             path: path.to_owned(),
             executor: Rc::clone(executor),
-            last_socket_check: context.clock.now().mono,
-            service: Rc::new(service),
+            last_socket_check: service.context.clock.now().mono,
+            service,
             socket: ListenerTasks::default(),
             port: ListenerTasks::default(),
-            kv_store_task: None,
-            monitor_task: None,
             socket_exists: true,
         };
         api.serve_socket(listener);
@@ -210,39 +207,6 @@ impl Api {
             Ok(((stream, via), client_id(client.ip())))
         };
         self.port.accepting = Some(self.accept(Job::Page, &self.port.connections, next));
-    }
-
-    /// Runs the key-value store with this command: at once if `is_needed`, otherwise from its first
-    /// use.
-    pub(crate) fn run_kv_store(&mut self, command: Command, is_needed: bool) {
-        let service = Rc::clone(&self.service);
-        if is_needed {
-            service.start_kv_store();
-        }
-        self.kv_store_task =
-            Some(self.executor.spawn(async move { store::run(&service, command).await }));
-    }
-
-    /// Runs the monitors, which send their frames for other members into `frames`.
-    pub(crate) fn run_monitors(&mut self, options: MonitorOptions, frames: Sender<MonitorFrame>) {
-        let service = Rc::clone(&self.service);
-        self.monitor_task = Some(MonitorTask::spawn(&self.executor, service, options, frames));
-    }
-
-    /// Sets the members that the configuration follows.
-    pub(crate) fn configure_follow(&self, members: Vec<String>) {
-        self.service.settings.configure_follow(members);
-    }
-
-    /// Passes a frame on to the monitors, if it is from a member that is still connected.
-    pub(crate) fn on_monitor_frame(&self, peer: PeerId, frame: &[u8]) {
-        let ApiContext { engine, clock, .. } = &self.service.context;
-        let find = |node: &Node| node.connected_members().find(|(id, _)| *id == peer);
-        let sender = engine.borrow().node().ok().and_then(find);
-        if let (Some(sender), Ok(mut host)) = (sender, self.service.monitor_host()) {
-            host.machine.on_frame(clock.now().wall, sender, frame);
-            self.service.wake_monitors();
-        }
     }
 
     fn accept<S: AsyncRead + AsyncWrite + Unpin + 'static>(
@@ -290,9 +254,8 @@ impl Api {
             return;
         }
         self.last_socket_check = now;
-        store::start_if_used(&self.service);
         members::forget_old_wish_to_leave(&self.service);
-        troubles::update_health_problems(&self.service);
+        self.service.refresh_health_problems();
         let existed = std::mem::replace(&mut self.socket_exists, self.path.exists());
         if self.socket_exists {
             return;
@@ -311,16 +274,12 @@ impl Api {
 
     /// Stops the API. When this returns, no task holds a reference to the [`ApiContext`].
     pub async fn stop(mut self) {
-        for task in [self.kv_store_task.take(), self.monitor_task.take()].into_iter().flatten() {
-            task.cancel().await;
-        }
         for listening in [&mut self.socket, &mut self.port] {
             if let Some(accepting) = listening.accepting.take() {
                 accepting.cancel().await;
             }
             listening.connections.close().await;
         }
-        self.service.close_monitors();
         self.service.history.borrow_mut().save_on_shutdown(&self.service.context);
     }
 }
@@ -350,14 +309,8 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let service = ApiState::new(context.clone(), None);
-    exchange::serve_connection(
-        stream,
-        &service,
-        &Listener::Socket,
-        &Connection::default(),
-        may_send,
-    )
-    .await;
+    let connection = Connection::default();
+    exchange::serve_connection(stream, &service, &Listener::Socket, &connection, may_send).await;
 }
 
 #[cfg(test)]

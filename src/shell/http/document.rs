@@ -7,7 +7,7 @@ use hypernode_core::contract::status::{
     BannedPeer, EndedPeer, PeerStatus, PoolEntry, Status, UnreachedMember,
 };
 use hypernode_core::contract::tables::{self, Reader, StoredHeader};
-use hypernode_core::monitor::health::{self, Verdict};
+use hypernode_core::monitor::health::Verdict;
 use hypernode_core::node::MemberConnectivity;
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::block::genesis;
@@ -19,14 +19,14 @@ use hypernode_core::types::point::{Point, SealRef};
 use hypernode_core::types::tx::{Body, Tx};
 use serde::{Deserialize, Serialize};
 
-use crate::shell::engine::{Engine, Failure, RecentBlock};
+use crate::shell::engine::{Failure, RecentBlock};
+pub use crate::shell::health::verdict;
 use crate::shell::host::process;
 
 mod figures;
 mod followed;
 mod halt;
 mod invitation;
-mod leaving;
 mod listing;
 mod masternode;
 mod member_list;
@@ -53,7 +53,6 @@ pub use halt::{Evidence, HaltDocument};
 pub use invitation::InvitationDocument;
 pub use invitation::{ENDPOINTS_MAX, Invitation, one_time_key};
 pub(crate) use invitation::{EndedInvitations, InvitationChange, InvitationLine};
-pub(crate) use leaving::Leaving;
 pub use listing::ListingDocument;
 pub(crate) use listing::{RecoveryOrder, RestartDocument, RestartOrder};
 pub(crate) use masternode::{GivenChange, GivenDocument, MasternodeDocument, SharesDocument};
@@ -220,41 +219,6 @@ impl<T: Serialize> Document<T> {
         let mut json = serde_json::to_vec(self).expect("documents are plain data with text keys");
         json.push(b'\n');
         json
-    }
-}
-
-/// The health of a node with this status, or with this failure of its storage. Its document is
-/// `hypernode.health/1`.
-pub fn verdict(status: Result<&Status, &Failure>) -> Verdict {
-    match status {
-        Ok(status) => health::judge(status),
-        Err(failure) => Verdict::storage_failed(&failure.cause, failure.action),
-    }
-}
-
-/// Like [`verdict`], but also judges what [`Status`] has no field for: a newcomer's admission, open
-/// ports, the disk's reserve, and the tasks that run beside the core.
-pub(crate) fn judge_health(engine: &Engine, status: &Result<Status, &Failure>) -> Verdict {
-    match (status, engine.node()) {
-        (Ok(status), Ok(node)) => {
-            let mut verdict =
-                health::judge(status).with_admission(status, node.own_admission().as_ref());
-            node.explain_missing_quorum(status, &mut verdict);
-            if let Some(holder) = node.holder_status(status) {
-                holder.explain_health(&mut verdict);
-            }
-            node.add_open_port_hints(&mut verdict);
-            node.explain_low_disk_space(&mut verdict);
-            verdict.reasons.extend_from_slice(engine.shell_health_problems());
-            if let Some(leaving) = Leaving::of(engine, status) {
-                leaving.reword(&mut verdict);
-            }
-            verdict.reasons.sort_by_key(|reason| std::cmp::Reverse(reason.health));
-            verdict.health =
-                verdict.reasons.iter().map(|it| it.health).fold(verdict.health, Ord::max);
-            verdict
-        }
-        _ => verdict(status.as_ref().map_err(|failure| *failure)),
     }
 }
 

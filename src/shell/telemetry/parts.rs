@@ -23,7 +23,7 @@ const LOG_TARGETS_BY_PART: [(&str, &[&str]); 11] = [
     ("peers", &["hypernode/peers", "hypernode::shell::net"]),
     ("ledger", &["hypernode/ledger", "hypernode::shell::disk::ledger"]),
     ("disk", &["hypernode/disk", "hypernode::shell::disk", "hypernode::shell::engine"]),
-    ("api", &["hypernode::shell::http"]),
+    ("api", &["hypernode::shell::http", "hypernode::shell::apps"]),
 ];
 
 /// The general log level, and the overrides for single parts of the node.

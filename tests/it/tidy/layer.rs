@@ -9,11 +9,12 @@ use super::import::{imports, is_in, module, paths};
 use super::source::{Source, has_word};
 
 /// The modules whose children are layers.
-const LAYERED: [&str; 7] = [
+const LAYERED: [&str; 8] = [
     "hypernode_core",
     "hypernode_sim::scenario",
     "hypernode",
     "hypernode::shell",
+    "hypernode::shell::apps",
     "hypernode::base",
     "hypernode::services",
     "hypernode::cli",
@@ -55,6 +56,7 @@ pub fn layers(files: &[Source]) -> Vec<String> {
         }
     }
     complaints.extend(files.iter().filter_map(work_of_commands));
+    complaints.extend(files.iter().filter_map(work_of_applications));
     let circle = in_circles(layers);
     if !circle.is_empty() {
         complaints.push(format!("layers allow each other in a circle: {}", circle.join(", ")));
@@ -69,6 +71,19 @@ fn work_of_commands(file: &Source) -> Option<String> {
         && imports(file).iter().any(|it| is_in(&it.path, "hypernode::base::text::output::Output"));
     (prints || has_word(&file.code, "argh"))
         .then(|| format!("{}: arguments and their output belong in src/cli", file.path))
+}
+
+/// The masternode knows neither the applications nor their packages, and its API starts no process.
+fn work_of_applications(file: &Source) -> Option<String> {
+    let name = module(file)?;
+    let folder = name.strip_prefix("hypernode::shell::")?.split("::").next()?;
+    let names = |word| has_word(&file.code, word);
+    let imports_apps =
+        imports(file).iter().any(|it| !it.is_of_tests && is_in(&it.path, "hypernode::shell::apps"));
+    let does_it = ["hypernode_kv", "hypernode_etcd", "hypernode_monitors"].into_iter().any(names)
+        || imports_apps && folder != "driver"
+        || names("Command") && folder == "http";
+    (does_it && folder != "apps").then(|| format!("{}: this belongs in src/shell/apps", file.path))
 }
 
 fn parent_of_layer(module: &str) -> Option<&str> {

@@ -13,7 +13,7 @@ use hypernode_monitors::{SavedHistory, SavedState};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::{directory, draft, json_file};
+use crate::shell::disk::{directory, draft, json_file};
 
 const FOLDER: &str = "monitors";
 const STATE_FILE: &str = "state";

@@ -16,13 +16,11 @@ use hypernode_core::types::watch::Entrusted;
 use hypernode_monitors::definition::{MonitorId, Secrets};
 use hypernode_monitors::{Monitors, SavedState, Surroundings};
 
+use super::files::{MonitorFiles, SavedSecrets};
 use super::worker_link::WorkerLink;
-use crate::shell::disk::monitor_files::{MonitorFiles, SavedSecrets};
 use crate::shell::engine::Engine;
 use crate::shell::http::document::RecordSearch;
 
-/// The most memory of the machine: 900 monitors with their past, and 6,000 accounts of incidents.
-pub(crate) const MEMORY_BYTES: usize = 8 << 20;
 /// The most blocks that are read before other work gets its turn.
 const BLOCKS_PER_SLICE: usize = 16;
 /// How often the hourly sums are written. A power cut loses at most this much of a monitor's bar.

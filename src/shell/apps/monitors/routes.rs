@@ -1,8 +1,11 @@
-//! The part of the API that manages monitors, takes the reports of jobs, and hands out probes.
+//! The routes that manage monitors, take the reports of jobs, and hand out probes.
 
+use std::rc::Rc;
 use std::time::Duration;
 
 use hyper::StatusCode;
+use hyper::body::Incoming;
+use hyper::http::request::Parts;
 use hypernode_core::contract::event::WriteOrder;
 use hypernode_core::node::Node;
 use hypernode_core::types::endpoint::is_public;
@@ -10,44 +13,73 @@ use hypernode_core::types::hex;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::is_called;
 use hypernode_core::types::record::MONITORS_TOPIC;
+use hypernode_http::timeout;
 use hypernode_monitors::definition::{Definition, MONITORS_PER_MEMBER_MAX, MonitorId, Secrets};
-use hypernode_monitors::document::{MonitorDocument, MonitorsDocument, PublicMonitorsDocument};
+use hypernode_monitors::document::{
+    MonitorDocument, MonitorState, MonitorsDocument, PublicMonitorsDocument,
+};
 use hypernode_monitors::probe::{Work, WorkRequest};
 use hypernode_monitors::request::{MonitorAction, MonitorRequest, RequestError};
 use hypernode_monitors::{HistoryDepth, JobSignal, MonitorRecord};
-use smol::Timer;
-use smol::future::FutureExt;
 
-use super::answer::{ApiResult, ok};
-use super::request::ApiRequest;
-use super::service::ApiState;
-use super::service::monitor_host::member_name;
-use super::service::worker_link::POLL_MS;
-use super::{ApiContext, ApiError, writing};
-use crate::shell::disk::monitor_files::SavedSecrets;
+use super::MonitorsApp;
+use super::files::SavedSecrets;
+use super::host::member_name;
+use super::worker_link::POLL_MS;
 use crate::shell::host::random;
+use crate::shell::http::api::Access::{self, Owner, Read, Write};
+use crate::shell::http::api::metrics::{MetricsWriter, label, seconds};
+use crate::shell::http::api::route::Handler::{Async, Raw, Sync};
+use crate::shell::http::api::route::{get, post};
+use crate::shell::http::api::{
+    ApiContext, ApiError, ApiRequest, ApiResult, ApiState, AppRoutes, HttpExchange, RawResult,
+    exchange, ok, writing,
+};
 use crate::shell::http::document::find_member;
 
 /// How the path begins at which a job reports.
-pub(crate) const PING_PREFIX: &str = "/ping/";
+const PING_PREFIX: &str = "/ping/";
+const TEXT: &str = "text/plain";
 const MONITOR_SCHEMA: &str = "hypernode.monitor/1";
 /// How long a new target's name is looked up, to learn whether it is in the owner's home.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
+pub(crate) fn routes(state: Rc<MonitorsApp>) -> AppRoutes {
+    let ping = Raw(|http, head, body| Box::pin(answer_ping(http, head, body)));
+    let routes = vec![
+        get("/v1/monitors", Read, Sync(list))
+            .summary("The monitors of all members")
+            .numeric_options(&["history"])
+            .text_options(&["member"]),
+        post("/v1/monitors", Write, Async(|it| Box::pin(change(it))))
+            .summary("Add, change, pause, resume or remove a monitor"),
+        get("/v1/monitors/{name}", Read, Sync(show))
+            .summary("A monitor with its incidents")
+            .text_options(&["member"]),
+        get("/overview/monitors", Access::None, Sync(list_public)).summary("The public monitors"),
+        get("/ping/{secret}", Access::None, ping).summary("A job's report").media_type(TEXT),
+        post("/ping/{secret}", Access::None, ping).summary("A job's report").media_type(TEXT),
+        post("/v1/probes", Owner, Async(|it| Box::pin(exchange_work(it))))
+            .summary("Report probes and alerts, and fetch new ones"),
+    ];
+    AppRoutes { routes, state, write_metrics: Some(write_metrics) }
+}
+
 /// Lists the monitors of all members, or of one.
-pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
+fn list(request: &ApiRequest<'_>) -> ApiResult {
     let depth = match request.query.number("history") {
         Some(0) => HistoryDepth::None,
         _ => HistoryDepth::ForList,
     };
     let monitors = describe(request, depth, owner_filter(request)?)?;
-    let is_probing = request.service.monitor_host()?.worker.is_present(request.now().mono);
+    let is_probing =
+        request.service.app::<MonitorsApp>().host()?.worker.is_present(request.now().mono);
     let has_contact = request.engine().node()?.watchers().contact().is_some();
     ok("hypernode.monitors/1", MonitorsDocument { monitors, is_probing, has_contact })
 }
 
 /// Lists the monitors that their owners have made public, without their targets.
-pub(crate) fn list_public(request: &ApiRequest<'_>) -> ApiResult {
+fn list_public(request: &ApiRequest<'_>) -> ApiResult {
     let public = describe(request, HistoryDepth::ForList, |_, it| it.public)?;
     let monitors = public.into_iter().map(|it| it.summary).collect();
     let network = request.engine().network().name.to_string();
@@ -55,7 +87,7 @@ pub(crate) fn list_public(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 /// Answers with the monitor whose name is in the path: ours, or else the only one of that name.
-pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
+fn show(request: &ApiRequest<'_>) -> ApiResult {
     let name = percent_encoding::percent_decode_str(request.path_parameter).decode_utf8_lossy();
     let (name, is_of_owner) = (name.trim().to_lowercase(), owner_filter(request)?);
     let is_wanted = |owner: &PublicKey, it: &Definition| {
@@ -74,8 +106,8 @@ pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 /// Adds, changes, pauses, resumes or removes one of our monitors.
-pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
-    let ApiRequest { service, context, .. } = request;
+async fn change(request: &ApiRequest<'_>) -> ApiResult {
+    let app = request.service.app::<MonitorsApp>();
     let mut order: MonitorRequest = request.parse_json_body("bad_monitor")?;
     let id = MonitorId::new(&request.engine().public_key(), order.name.trim());
     let (draft, _) = apply(request, &id, &order)?;
@@ -83,18 +115,18 @@ pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
         order.home = Some(true);
     }
     // Each change builds on the one before, so they must not overlap.
-    let _turn = service.monitor_change_lock.lock().await;
+    let _turn = app.change_lock.lock().await;
     let (definition, secrets) = apply(request, &id, &order)?;
     let describe_it = || {
         let is_it = |owner: &PublicKey, it: &Definition| MonitorId::new(owner, &it.name) == id;
         describe(request, HistoryDepth::Full, is_it)?.pop().ok_or_else(no_such_monitor)
     };
-    let earlier_secrets = service.monitor_host()?.saved_secrets();
+    let earlier_secrets = app.host()?.saved_secrets();
     let (removed, record) = match order.action {
         MonitorAction::Remove => (Some(describe_it()?), MonitorRecord::Remove(definition.name)),
         _ => {
             let saved = SavedSecrets { id, check: definition.check.clone(), secrets };
-            service.monitor_host()?.save_secrets(Some(saved)).map_err(|error| {
+            app.host()?.save_secrets(Some(saved)).map_err(|error| {
                 let message = format!("the monitor's secrets cannot be saved: {error}");
                 ApiError::storage_failed(message, "see `hypernode check`")
             })?;
@@ -102,40 +134,47 @@ pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
         }
     };
     let text = record.to_text();
-    let written = write_record(context, text.clone()).await;
+    let written = write_record(request.context, text.clone()).await;
     if written.is_err() {
         // New headers for an unchanged check are in force as soon as they are saved.
-        service.monitor_host()?.restore_secrets(earlier_secrets);
+        app.host()?.restore_secrets(earlier_secrets);
     }
     let number = written?;
-    service.monitor_host()?.on_own_record(request.now().wall, number, &text);
-    service.wake_monitors();
+    app.host()?.on_own_record(request.now().wall, number, &text);
+    app.wake();
     ok(MONITOR_SCHEMA, removed.map_or_else(describe_it, Ok)?)
 }
 
+/// Ignores the query and the body of a job's report, since clients of Healthchecks send both.
+async fn answer_ping(http: &HttpExchange<'_>, head: &Parts, body: Incoming) -> RawResult {
+    let taken = http.throttle(|| take_ping(http.service, head.uri.path())).await;
+    exchange::discard_body(body).await;
+    taken.map(|()| (StatusCode::OK, TEXT, "OK\n".into()))
+}
+
 /// Takes a job's report. `path` is `/ping/SECRET`, with what the job says behind it.
-pub(crate) fn take_ping(service: &ApiState, path: &str) -> ApiResult {
+fn take_ping(service: &ApiState, path: &str) -> Result<(), ApiError> {
     let rest = path.trim_start_matches(PING_PREFIX).trim_end_matches('/');
     let (secret, word) = rest.split_once('/').unwrap_or((rest, ""));
     let signal = JobSignal::parse(word).ok_or_else(|| {
         ApiError::not_found("a job cannot report this")
             .with_advice("let start, fail, log or an exit code from 0 to 255 follow the secret")
     })?;
-    let now = service.context.clock.now().wall;
-    if !service.monitor_host()?.machine.on_ping(now, secret, signal) {
+    let (app, now) = (service.app::<MonitorsApp>(), service.context.clock.now().wall);
+    if !app.host()?.machine.on_ping(now, secret, signal) {
         let advice = "`hypernode monitor show` on its owner's board prints the right address";
         return Err(ApiError::not_found("no job has this secret").with_advice(advice));
     }
-    service.wake_monitors();
-    Ok((StatusCode::OK, b"OK\n".to_vec()))
+    app.wake();
+    Ok(())
 }
 
 /// Takes a worker's results, and gives it new work if it waits for some.
-pub(crate) async fn exchange_work(request: &ApiRequest<'_>) -> ApiResult {
-    let (service, now) = (request.service, request.now());
+async fn exchange_work(request: &ApiRequest<'_>) -> ApiResult {
+    let (app, now) = (request.service.app::<MonitorsApp>(), request.now());
     let order: WorkRequest = request.parse_json_body("bad_order")?;
     let signal = {
-        let mut host = service.monitor_host()?;
+        let mut host = app.host()?;
         for (ticket, outcome) in order.outcomes {
             host.machine.on_outcome(now.wall, ticket, outcome);
         }
@@ -143,15 +182,15 @@ pub(crate) async fn exchange_work(request: &ApiRequest<'_>) -> ApiResult {
             host.machine.on_delivery(now.wall, ticket, delivery);
         }
         if !order.wait || !host.worker.is_present(now.mono) {
-            service.wake_monitors();
+            app.wake();
         }
         (order.wait && host.worker.admit(now.mono, order.is_fallback)).then(|| host.worker.signal())
     };
     let next_work = async {
-        let Some(signal) = signal else { return Ok(Work::default()) };
-        service.mark_long_lived(request.connection)?;
+        let Some(signal) = signal else { return Ok::<_, ApiError>(Work::default()) };
+        request.service.mark_long_lived(request.connection)?;
         loop {
-            let work = service.monitor_host()?.worker.take();
+            let work = app.host()?.worker.take();
             match work {
                 Some(work) => return Ok(work),
                 None if signal.recv().await.is_err() => return Ok(Work::default()),
@@ -159,11 +198,36 @@ pub(crate) async fn exchange_work(request: &ApiRequest<'_>) -> ApiResult {
             }
         }
     };
-    let nothing = async {
-        Timer::after(Duration::from_millis(POLL_MS)).await;
-        Ok::<_, ApiError>(Work::default())
+    let work = timeout(Duration::from_millis(POLL_MS), next_work).await;
+    ok("hypernode.work/1", work.transpose()?.unwrap_or_default())
+}
+
+/// Counts all our monitors, and names those of all members that the client may know of.
+fn write_metrics(request: &ApiRequest<'_>, metrics: &mut MetricsWriter) {
+    use MonitorState::{Down, Paused, Unknown, Up};
+    let Ok(all) = describe(request, HistoryDepth::None, |_, _| true) else { return };
+    let counts = [Up, Down, Unknown, Paused].map(|state| {
+        let own = all.iter().filter(|it| it.own && it.summary.state == state);
+        (label("state", state.name()), own.count())
+    });
+    metrics.write_family("monitors", "This member's monitors by their state.", counts);
+    let named = || all.iter().filter(|it| it.definition.public || request.client.access >= Read);
+    let labels = |it: &MonitorDocument, more: &str| {
+        format!("{{monitor=\"{}\",member=\"{}\"{more}}}", it.summary.name, it.summary.member)
     };
-    ok("hypernode.work/1", next_work.or(nothing).await?)
+    let known = named().filter(|it| matches!(it.summary.state, Up | Down));
+    let up = known.map(|it| (labels(it, ""), u8::from(it.summary.state == Up)));
+    metrics.write_family("monitor_up", "Whether a monitor is up, as long as that is known.", up);
+    let times = named().flat_map(|it| {
+        it.homes.iter().filter_map(move |home| {
+            Some((labels(it, &format!(",home=\"{}\"", home.member)), seconds(home.time_ms?)))
+        })
+    });
+    let help = "How long the last probe from a home took.";
+    metrics.write_family("monitor_response_seconds", help, times);
+    let ends = named().filter_map(|it| Some((labels(it, ""), it.certificate_ends?.0 / 1000)));
+    let help = "When the certificate of a monitor's target ends.";
+    metrics.write_family("monitor_certificate_end_timestamp_seconds", help, ends);
 }
 
 /// Has the core write a record of the monitors' topic, and returns its number.
@@ -173,12 +237,12 @@ pub(super) async fn write_record(context: &ApiContext, content: String) -> Resul
 }
 
 /// The documents of the monitors that `is_wanted` accepts, ours first.
-pub(super) fn describe(
+fn describe(
     request: &ApiRequest<'_>,
     depth: HistoryDepth,
     is_wanted: impl Fn(&PublicKey, &Definition) -> bool,
 ) -> Result<Vec<MonitorDocument>, ApiError> {
-    let (engine, host) = (request.engine(), request.service.monitor_host()?);
+    let (engine, host) = (request.engine(), request.service.app::<MonitorsApp>().host()?);
     let node = engine.node()?;
     let name_of = |key: &PublicKey| member_name(node, key);
     let view = host.machine.view(request.now().wall, &name_of);
@@ -216,7 +280,7 @@ fn apply(
     id: &MonitorId,
     order: &MonitorRequest,
 ) -> Result<(Definition, Secrets), ApiError> {
-    let host = request.service.monitor_host()?;
+    let host = request.service.app::<MonitorsApp>().host()?;
     let old = host.machine.definition(id);
     match (order.action, old) {
         (MonitorAction::Add, Some(_)) => {
@@ -245,15 +309,9 @@ fn apply(
 /// Whether a target that looks public has only private addresses here, as a router's names do.
 async fn resolves_to_home(definition: &Definition) -> bool {
     let Some(host) = definition.check.host().filter(|_| !definition.home) else { return false };
-    let lookup = async {
-        let found = async_net::resolve((host.as_str(), 0)).await.unwrap_or_default();
-        !found.is_empty() && found.iter().all(|it| !is_public(it.ip().to_canonical()))
-    };
-    let late = async {
-        Timer::after(LOOKUP_TIMEOUT).await;
-        false
-    };
-    lookup.or(late).await
+    let lookup = timeout(LOOKUP_TIMEOUT, async_net::resolve((host.as_str(), 0))).await;
+    let found = lookup.and_then(Result::ok).unwrap_or_default();
+    !found.is_empty() && found.iter().all(|it| !is_public(it.ip().to_canonical()))
 }
 
 fn no_such_monitor() -> ApiError {

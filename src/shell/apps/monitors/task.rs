@@ -7,16 +7,17 @@ use std::time::Duration;
 
 use hypernode_core::contract::event::PeerId;
 use hypernode_core::types::clock::Monotonic;
-use smol::channel::Sender;
-use smol::future::FutureExt;
+use hypernode_core::types::extension::ExtensionMessage;
+use hypernode_http::timeout;
 use smol::{LocalExecutor, Task, Timer};
 
-use super::monitors::write_record;
-use super::service::ApiState;
-use super::service::monitor_host::{MonitorHost, ReadProgress};
-use crate::shell::disk::monitor_files::MonitorFiles;
+use super::MonitorsApp;
+use super::files::MonitorFiles;
+use super::host::{MonitorHost, ReadProgress};
+use super::routes::write_record;
 use crate::shell::host::child;
 use crate::shell::host::tasks::Job;
+use crate::shell::http::api::ApiState;
 
 /// The longest time between two steps.
 const STEP_INTERVAL: Duration = Duration::from_secs(1);
@@ -33,41 +34,37 @@ pub(crate) struct MonitorOptions {
     pub fallback_worker: Option<Rc<dyn Fn() -> Command>>,
 }
 
-/// A frame of the monitors, with the peer that it is for.
-pub(crate) type MonitorFrame = (PeerId, Vec<u8>);
-
 /// The state of the task.
-pub(super) struct MonitorTask {
+pub(crate) struct MonitorTask {
+    app: Rc<MonitorsApp>,
     service: Rc<ApiState>,
     executor: Weak<LocalExecutor<'static>>,
     options: MonitorOptions,
-    frames: Sender<MonitorFrame>,
     /// Runs the fallback worker. Dropping it kills that process.
     fallback: Option<Task<()>>,
     next_write: Monotonic,
 }
 
 impl MonitorTask {
-    /// Starts the task. It sends the frames for other members into `frames`.
-    pub(super) fn spawn(
+    pub(crate) fn spawn(
         executor: &Rc<LocalExecutor<'static>>,
+        app: Rc<MonitorsApp>,
         service: Rc<ApiState>,
         options: MonitorOptions,
-        frames: Sender<MonitorFrame>,
     ) -> Task<()> {
         let mut task = MonitorTask {
             next_write: service.context.clock.now().mono,
+            app,
             service,
             executor: Rc::downgrade(executor),
             options,
-            frames,
             fallback: None,
         };
         executor.spawn(async move {
             while let Some(host) = task.load().await {
-                task.service.monitors.replace(Some(host));
+                task.app.host.replace(Some(host));
                 task.run_until_reload().await;
-                task.service.close_monitors();
+                task.app.close(task.service.context.clock.now());
             }
         })
     }
@@ -95,32 +92,26 @@ impl MonitorTask {
     }
 
     async fn run_until_reload(&mut self) {
-        let service = Rc::clone(&self.service);
-        let read_slice = || {
-            let mut host = service.monitor_host().ok()?;
-            Some(host.read_chain(&service.context.engine.borrow()))
-        };
+        let (app, service) = (Rc::clone(&self.app), Rc::clone(&self.service));
+        let read_slice = || Some(app.host().ok()?.read_chain(&service.context.engine.borrow()));
         loop {
             while service.throttle(read_slice).await == Some(ReadProgress::More) {}
             let Some(frames) = self.step() else { return };
-            for frame in frames {
+            for (peer, frame) in frames {
                 // Sending fails only when the driver has stopped.
-                let _ = self.frames.send(frame).await;
+                let _ = app.frames.send((peer, ExtensionMessage::Monitor(frame))).await;
             }
             self.write_incidents().await;
             Timer::after(STEP_GAP).await;
-            let is_due = async {
-                Timer::after(STEP_INTERVAL - STEP_GAP).await;
-            };
-            is_due.or(service.monitor_input()).await;
+            timeout(STEP_INTERVAL - STEP_GAP, app.has_input.1.recv()).await;
         }
     }
 
     /// Steps the machine, and returns its frames. `None` if it has to be loaded anew.
-    fn step(&mut self) -> Option<Vec<MonitorFrame>> {
-        let service = Rc::clone(&self.service);
+    fn step(&mut self) -> Option<Vec<(PeerId, Vec<u8>)>> {
+        let (app, service) = (Rc::clone(&self.app), Rc::clone(&self.service));
         let (engine, now) = (service.context.engine.borrow(), service.context.clock.now());
-        let (Ok(mut host), Ok(node)) = (service.monitor_host(), engine.node()) else {
+        let (Ok(mut host), Ok(node)) = (app.host(), engine.node()) else {
             return Some(Vec::new());
         };
         if host.needs_reload(node) {
@@ -152,9 +143,9 @@ impl MonitorTask {
     /// Writes the next record of incidents. If the core refuses it, the reports wait in the state.
     async fn write_incidents(&mut self) {
         let (service, now) = (&self.service, self.service.context.clock.now().mono);
-        let next = service.monitor_host().ok().and_then(|it| it.machine.next_incident_record());
+        let next = self.app.host().ok().and_then(|it| it.machine.next_incident_record());
         let Some((text, count)) = next.filter(|_| now >= self.next_write) else { return };
-        match (write_record(&service.context, text).await, service.monitor_host()) {
+        match (write_record(&service.context, text).await, self.app.host()) {
             (Ok(_), Ok(mut host)) => host.machine.on_reports_written(count),
             _ => self.next_write = now.plus(WRITE_RETRY_MS),
         }

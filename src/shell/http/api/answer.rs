@@ -1,6 +1,7 @@
 //! What the handlers of all routes share: asking the core, and building answers.
 
 use hyper::StatusCode;
+use hyper::body::Bytes;
 use hypernode_core::contract::event::{Answer, Request};
 use hypernode_core::monitor::health::Health;
 use serde::Serialize;
@@ -9,9 +10,11 @@ use super::super::document::Document;
 use super::{ApiContext, ApiError, Submission};
 
 /// The result of a route's handler: the status and body of its answer, or an error.
-pub(super) type ApiResult = Result<(StatusCode, Vec<u8>), ApiError>;
+pub(crate) type ApiResult = Result<(StatusCode, Vec<u8>), ApiError>;
+/// Like [`ApiResult`], with the media type that the handler has chosen.
+pub(crate) type RawResult = Result<(StatusCode, &'static str, Bytes), ApiError>;
 
-pub(super) fn ok<T: Serialize>(schema: &'static str, body: T) -> ApiResult {
+pub(crate) fn ok<T: Serialize>(schema: &'static str, body: T) -> ApiResult {
     Ok((StatusCode::OK, Document::new(schema, body).to_json()))
 }
 

@@ -47,7 +47,7 @@ impl ApiError {
         ApiError::new(StatusCode::BAD_REQUEST, code, message, "correct the request")
     }
 
-    pub(super) fn bad_query(message: impl Into<String>) -> ApiError {
+    pub(crate) fn bad_query(message: impl Into<String>) -> ApiError {
         ApiError::bad_request("bad_query", message)
     }
 
@@ -62,7 +62,7 @@ impl ApiError {
     }
 
     /// A 503 error: the same request may succeed later.
-    pub(super) fn unavailable(
+    pub(crate) fn unavailable(
         code: &'static str,
         why: impl Into<String>,
         action: &str,
@@ -71,7 +71,7 @@ impl ApiError {
     }
 
     /// A 422 error: the request is well-formed, but cannot be carried out in the present state.
-    pub(super) fn unprocessable(
+    pub(crate) fn unprocessable(
         code: &'static str,
         message: impl Into<String>,
         action: &str,
@@ -79,7 +79,7 @@ impl ApiError {
         ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, code, message, action)
     }
 
-    pub(super) fn not_found(message: impl Into<String>) -> ApiError {
+    pub(crate) fn not_found(message: impl Into<String>) -> ApiError {
         let action = "ask for something that is there";
         ApiError::new(StatusCode::NOT_FOUND, "not_found", message, action)
     }

@@ -27,7 +27,7 @@ use super::request::{ApiRequest, Query};
 use super::route::{self, Handler, JSON};
 use super::service::ApiState;
 use super::stream::{self, RecordStream};
-use super::{monitors, store, writing};
+use super::writing;
 use crate::shell::http::page;
 
 /// The longest head of a request.
@@ -36,8 +36,8 @@ pub(crate) const HEAD_BYTES_MAX: usize = 16 * 1024;
 pub(crate) const BODY_BYTES_MAX: usize = 16 * 1024;
 /// The longest body with records. One text can take 360 KiB in JSON if every byte is escaped.
 pub(crate) const LONG_BODY_BYTES_MAX: usize = 512 * 1024;
-/// How long a connection may stay open, unless it waits for seals or for the store.
-const CONNECTION_TIMEOUT_MS: u64 = 10_000;
+/// How long a connection may stay open, unless its handler has a reason to wait.
+pub(crate) const CONNECTION_TIMEOUT_MS: u64 = 10_000;
 /// The headers of every answer. Browsers must not cache or frame it, guess its type, or let another
 /// site load it. The page loads only its own files.
 const SECURITY_HEADERS: [(&str, &str); 5] = [
@@ -52,8 +52,8 @@ const SECURITY_HEADERS: [(&str, &str); 5] = [
 ];
 
 /// The handling of the one request on a connection.
-struct HttpExchange<'a> {
-    service: &'a ApiState,
+pub(crate) struct HttpExchange<'a> {
+    pub service: &'a ApiState,
     listener: &'a Listener,
     connection: &'a Connection,
     /// When the connection is closed, whether or not it has been answered.
@@ -92,7 +92,7 @@ pub(crate) async fn serve_connection(
 }
 
 impl HttpExchange<'_> {
-    fn close_after(&self, ms: u64) {
+    pub(crate) fn close_after(&self, ms: u64) {
         self.deadline.set(self.service.context.clock.now().mono.plus(ms));
     }
 
@@ -134,7 +134,7 @@ impl HttpExchange<'_> {
     async fn dispatch(&self, request: Request<Incoming>) -> Result<Reply, ApiError> {
         let HttpExchange { service, connection, .. } = *self;
         let (head, incoming) = request.into_parts();
-        let (needed, route) = route::find(&head.method, head.uri.path());
+        let (needed, route) = route::find(&service.apps, &head.method, head.uri.path());
         let client = self.listener.authorize(service, &head, needed)?;
         let route = route?;
         let header = |name: &str| head.headers.get(name).map(HeaderValue::as_bytes);
@@ -145,7 +145,7 @@ impl HttpExchange<'_> {
             let query = Query::parse(
                 head.uri.query().unwrap_or(""),
                 &route.numeric_query_options,
-                route.text_query_options,
+                &route.text_query_options,
             )?;
             let path_parameter = head.uri.path().rsplit('/').next().unwrap_or("");
             let context = &service.context;
@@ -180,19 +180,13 @@ impl HttpExchange<'_> {
                     .mark_long_lived(connection)
                     .map(|()| Reply::Stream(Box::new(records)));
             }
-            (Handler::Store, _) => {
-                service.mark_long_lived(connection)?;
-                let (status, media_type, answer) = self.ask_store(&head, incoming).await?;
+            (Handler::Raw(handle), _) => {
+                let (status, media_type, answer) = handle(self, &head, incoming).await?;
                 // A read can wait for changes, and its token may have been revoked meanwhile.
                 if needed == Access::Read {
                     self.listener.authorize(service, &head, needed)?;
                 }
                 return Ok(Reply::Whole(status, media_type, answer));
-            }
-            (Handler::Ping, _) => {
-                let answer = self.throttle(|| monitors::take_ping(service, head.uri.path())).await;
-                discard_body(incoming).await;
-                answer?
             }
             (Handler::PageFile, _) => {
                 let file = self.throttle(|| page::file(head.uri.path())).await;
@@ -204,7 +198,7 @@ impl HttpExchange<'_> {
     }
 
     /// Runs a read: at once for the socket, and in turn with other clients for the port.
-    async fn throttle<T>(&self, read: impl FnOnce() -> T) -> T {
+    pub(crate) async fn throttle<T>(&self, read: impl FnOnce() -> T) -> T {
         if matches!(self.listener, Listener::Socket) {
             return read();
         }
@@ -212,38 +206,6 @@ impl HttpExchange<'_> {
         let result = self.service.throttle(read).await;
         self.connection.is_request_queued.set(false);
         result
-    }
-
-    /// Forwards a request to the store. The node has no memory for a large value, so such a body is
-    /// passed on as it arrives.
-    async fn ask_store(&self, head: &Parts, incoming: Incoming) -> Result<store::Answer, ApiError> {
-        let service = self.service;
-        let length = incoming.size_hint().upper().and_then(|it| usize::try_from(it).ok());
-        let is_streamed = length.is_none_or(|it| it > store::BODY_BYTES_MAX);
-        self.close_after(store::PERMIT_TIMEOUT_MS + CONNECTION_TIMEOUT_MS);
-        let permits =
-            if is_streamed { &service.kv_stream_permits } else { &service.kv_body_permits };
-        let wait = Duration::from_millis(store::PERMIT_TIMEOUT_MS);
-        let permit = hypernode_http::timeout(wait, acquire_long_body_permit(&incoming, permits));
-        let prepared = async {
-            refuse_compressed(&head.headers)?;
-            let permit = permit.await.ok_or_else(store::busy_error)?;
-            self.close_after(CONNECTION_TIMEOUT_MS);
-            Ok((permit, store::Forward::prepare(service, head).await?))
-        };
-        let (_permit, forward) = match prepared.await {
-            Ok(prepared) => prepared,
-            Err(error) => {
-                discard_body(incoming).await;
-                return Err(error);
-            }
-        };
-        let body = match is_streamed {
-            true => store::RequestBody::Streamed(incoming),
-            false => store::RequestBody::Whole(read_body(incoming, store::BODY_BYTES_MAX).await?),
-        };
-        self.close_after(store::timeout_ms(length.unwrap_or(usize::MAX)));
-        forward.send(body).await
     }
 
     /// Writes the records in a body, which is dropped before any wait for their seal.
@@ -302,7 +264,7 @@ impl HttpExchange<'_> {
     }
 
     /// Lets the connection outlast a wait. Fails if too many others are waiting.
-    fn keep_open_for(&self, wait_ms: u64) -> Result<(), ApiError> {
+    pub(crate) fn keep_open_for(&self, wait_ms: u64) -> Result<(), ApiError> {
         self.service.mark_long_lived(self.connection)?;
         self.close_after(wait_ms + CONNECTION_TIMEOUT_MS);
         Ok(())
@@ -343,7 +305,7 @@ impl HttpExchange<'_> {
 }
 
 /// Waits for a permit, unless the body is known to be within [`BODY_BYTES_MAX`].
-async fn acquire_long_body_permit<'a>(
+pub(crate) async fn acquire_long_body_permit<'a>(
     body: &Incoming,
     permits: &'a Semaphore,
 ) -> Option<SemaphoreGuard<'a>> {
@@ -352,7 +314,7 @@ async fn acquire_long_body_permit<'a>(
 }
 
 /// Refuses a compressed body. The node does not unpack any, and a parser would blame its content.
-fn refuse_compressed(headers: &HeaderMap) -> Result<(), ApiError> {
+pub(crate) fn refuse_compressed(headers: &HeaderMap) -> Result<(), ApiError> {
     // Some clients name a character set in this header, and send a plain body.
     let is_method = |name: &[u8]| {
         ["gzip", "x-gzip", "deflate", "br", "zstd"]
@@ -373,7 +335,7 @@ fn refuse_compressed(headers: &HeaderMap) -> Result<(), ApiError> {
 }
 
 /// Reads a body to its end. Closing with unread bytes makes a reset, which would overtake the answer.
-async fn discard_body(mut body: Incoming) {
+pub(crate) async fn discard_body(mut body: Incoming) {
     while let Some(Ok(_)) = poll_fn(|waker| Pin::new(&mut body).poll_frame(waker)).await {}
 }
 

@@ -11,17 +11,16 @@ use hypernode_core::monitor::health::{Health, Verdict};
 use hypernode_core::monitor::holder::Stage;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::name::title;
-use hypernode_monitors::HistoryDepth;
-use hypernode_monitors::document::{MonitorDocument, MonitorState};
 
-use super::access::Access;
 use super::answer::ApiResult;
 use super::history::SEAL_DELAY_BUCKETS_MS;
 use super::request::ApiRequest;
 use super::service::ApiState;
+use crate::shell::archive::state::ArchiveState;
+use crate::shell::health::judge_health;
 use crate::shell::host::process;
 use crate::shell::http::document::{
-    MasternodeDocument, MemberDocument, MemberState, MembersDocument, judge_health,
+    MasternodeDocument, MemberDocument, MemberState, MembersDocument,
 };
 use crate::shell::net::byte_count;
 
@@ -39,10 +38,10 @@ const HEALTH_STATES: [Health; 6] = [
 
 /// Builds the text of the metrics.
 #[derive(Default)]
-struct MetricsWriter(String);
+pub(crate) struct MetricsWriter(String);
 
 /// Milliseconds, shown as seconds.
-struct MillisAsSeconds(i128);
+pub(crate) struct MillisAsSeconds(i128);
 
 /// Renders all metrics. Values that are not known are left out.
 pub(crate) fn render(request: &ApiRequest<'_>) -> ApiResult {
@@ -69,8 +68,8 @@ pub(crate) fn render(request: &ApiRequest<'_>) -> ApiResult {
             &node.member_connectivity().unknown,
         );
     }
-    if let Ok(monitors) = super::monitors::describe(request, HistoryDepth::None, |_, _| true) {
-        metrics.write_monitors(&monitors, request.client.access);
+    for write in service.apps.iter().filter_map(|app| app.write_metrics) {
+        write(request, &mut metrics);
     }
     let spaces = super::spaces::list(service).spaces;
     let running = spaces.iter().map(|it| {
@@ -79,7 +78,7 @@ pub(crate) fn render(request: &ApiRequest<'_>) -> ApiResult {
     metrics.write_family("space_running", "Whether a key space runs, and has caught up.", running);
     let sizes = spaces.iter().map(|it| (label("topic", &it.topic), it.bytes));
     metrics.write_family("space_bytes", "Size of a key space's state.", sizes);
-    let archive = super::troubles::archive_state(service);
+    let archive = service.data_dir.as_deref().and_then(ArchiveState::read);
     let pushed = archive.map(|it| it.last_success.unwrap_or(0));
     let help = "When a push last left a whole archive; 0 if none has.";
     metrics.write_optional("archive_last_success_timestamp_seconds", help, pushed);
@@ -273,33 +272,6 @@ impl MetricsWriter {
         );
     }
 
-    /// Counts all our monitors, and names those of all members that the client may know of.
-    fn write_monitors(&mut self, all: &[MonitorDocument], access: Access) {
-        use MonitorState::{Down, Paused, Unknown, Up};
-        let counts = [Up, Down, Unknown, Paused].map(|state| {
-            let own = all.iter().filter(|it| it.own && it.summary.state == state);
-            (label("state", state.name()), own.count())
-        });
-        self.write_family("monitors", "This member's monitors by their state.", counts);
-        let named = || all.iter().filter(|it| it.definition.public || access >= Access::Read);
-        let labels = |it: &MonitorDocument, more: &str| {
-            format!("{{monitor=\"{}\",member=\"{}\"{more}}}", it.summary.name, it.summary.member)
-        };
-        let known = named().filter(|it| matches!(it.summary.state, Up | Down));
-        let up = known.map(|it| (labels(it, ""), u8::from(it.summary.state == Up)));
-        self.write_family("monitor_up", "Whether a monitor is up, as long as that is known.", up);
-        let times = named().flat_map(|it| {
-            it.homes.iter().filter_map(move |home| {
-                Some((labels(it, &format!(",home=\"{}\"", home.member)), seconds(home.time_ms?)))
-            })
-        });
-        let help = "How long the last probe from a home took.";
-        self.write_family("monitor_response_seconds", help, times);
-        let ends = named().filter_map(|it| Some((labels(it, ""), it.certificate_ends?.0 / 1000)));
-        let help = "When the certificate of a monitor's target ends.";
-        self.write_family("monitor_certificate_end_timestamp_seconds", help, ends);
-    }
-
     fn write_seal_delays(&mut self, service: &ApiState) {
         let delays = service.history.borrow().delays;
         let name = "seal_delay_seconds";
@@ -352,7 +324,7 @@ impl MetricsWriter {
 
     /// Writes a metric with its series. It is a counter if its name ends in `_total`, and otherwise
     /// a gauge.
-    fn write_family(
+    pub(crate) fn write_family(
         &mut self,
         name: &str,
         help: &str,
@@ -373,11 +345,11 @@ impl MetricsWriter {
 }
 
 /// Formats one label. Nothing is escaped, since names and codes have no special characters.
-fn label(name: &str, value: impl Display) -> String {
+pub(crate) fn label(name: &str, value: impl Display) -> String {
     format!("{{{name}=\"{value}\"}}")
 }
 
-fn seconds(ms: impl Into<i128>) -> MillisAsSeconds {
+pub(crate) fn seconds(ms: impl Into<i128>) -> MillisAsSeconds {
     MillisAsSeconds(ms.into())
 }
 

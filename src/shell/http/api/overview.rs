@@ -14,12 +14,13 @@ use super::request::ApiRequest;
 use super::service::ApiState;
 use super::{masternode, spaces};
 use crate::shell::disk::status_history::HOURS_KEPT;
+use crate::shell::health::{Leaving, judge_health};
 use crate::shell::host::tasks::TaskReport;
 use crate::shell::http::contact::why_unusable;
 use crate::shell::http::document::{
-    AwayDocument, DaysDocument, HaltDocument, Leaving, MasternodeDocument, OverviewDocument,
-    PeersDocument, SpacesDocument, StatusDocument, WatchDocument, WithReachability, find_member,
-    is_followed, judge_health, redact_for_public,
+    AwayDocument, DaysDocument, HaltDocument, MasternodeDocument, OverviewDocument, PeersDocument,
+    SpacesDocument, StatusDocument, WatchDocument, WithReachability, find_member, is_followed,
+    redact_for_public,
 };
 
 const HISTORY_HOURS_DEFAULT: u64 = 24;

@@ -1,5 +1,5 @@
-//! The table of the API's routes. Routing, access checks, the checks of queries and the paths in
-//! `docs/reference/openapi.json` all follow from it.
+//! The table of the masternode's routes. Routing, access checks, the checks of queries and the
+//! paths in `docs/reference/openapi.json` all follow from it, and from the applications' tables.
 //!
 //! To add a route, write its handler, add a row, and name it in `docs/reference/api.md` and
 //! `docs/access.md`. Then run `BLESS=1 cargo test --lib openapi`, and fill in the new operation's
@@ -9,20 +9,22 @@ use std::pin::Pin;
 use std::sync::LazyLock;
 
 use hyper::Method;
+use hyper::body::Incoming;
+use hyper::http::request::Parts;
 use hypernode_core::types::network::Parameter;
 
 use super::access::Access::{self, Owner, Read, Write, WriteData};
-use super::answer::ApiResult;
+use super::answer::{ApiResult, RawResult};
 use super::request::ApiRequest;
 use super::{
-    ApiError, chain, cold_key, figures, invitations, logins, masternode, members, metrics,
-    monitors, overview, records, restart, settings, spaces, stamps, stream, tokens, updates,
+    ApiError, AppRoutes, HttpExchange, chain, cold_key, figures, invitations, masternode, members,
+    metrics, overview, records, restart, session, settings, spaces, stamps, stream, tokens,
+    updates,
 };
 use crate::shell::http::page;
-use Handler::{Async, LongBody, PageFile, Ping, Store, Stream, Sync, WriteRecords};
+use Handler::{Async, LongBody, PageFile, Raw, Stream, Sync, WriteRecords};
 
 pub(crate) const JSON: &str = "application/json";
-const TEXT: &str = "text/plain";
 
 static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
     vec![
@@ -72,14 +74,15 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
             .summary("Why the node has halted, if it has"),
         get("/v1/tokens", Owner, Sync(tokens::list)).summary("The tokens, without their secrets"),
         post("/v1/tokens", Owner, Sync(tokens::create_or_revoke)).summary("Make or revoke a token"),
-        get("/login", Access::None, Sync(logins::serve_state))
+        get("/login", Access::None, Sync(session::serve_state))
             .summary("Whether the node has a password, or can be claimed"),
-        post("/login", Access::None, Async(|it| Box::pin(logins::log_in(it))))
+        post("/login", Access::None, Async(|it| Box::pin(session::log_in(it))))
             .summary("Exchange the password for a token"),
-        post("/claim", Access::None, Async(|it| Box::pin(logins::claim(it))))
+        post("/claim", Access::None, Async(|it| Box::pin(session::claim(it))))
             .summary("Set the password while a claim is open, from the home network"),
-        post("/v1/logout", Read, Sync(logins::log_out)).summary("Revoke the token of this request"),
-        post("/v1/password", Write, Async(|it| Box::pin(logins::change_password(it))))
+        post("/v1/logout", Read, Sync(session::log_out))
+            .summary("Revoke the token of this request"),
+        post("/v1/password", Write, Async(|it| Box::pin(session::change_password(it))))
             .summary("Change the password"),
         get("/v1/settings", Read, Sync(settings::show)).summary("What the page may change"),
         post("/v1/settings", Write, Async(|it| Box::pin(settings::change(it))))
@@ -89,43 +92,6 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         get("/v1/update", Read, Sync(updates::show)).summary("What the updater has found"),
         post("/v1/update", Write, Sync(updates::allow))
             .summary("Allow the waiting version, or take that back"),
-        get("/v1/kv", Read, Store)
-            .summary("Keys with their values")
-            .numeric_options(&["limit", "stale", "revision"])
-            .text_options(&["key", "key_base64", "prefix", "prefix_base64", "from", "from_base64"]),
-        post("/v1/kv/put", WriteData, Store).summary("Give a key a value"),
-        post("/v1/kv/delete", WriteData, Store).summary("Delete a key, or all with a prefix"),
-        post("/v1/kv/txn", WriteData, Store).summary("A transaction in etcd's JSON"),
-        get("/v1/kv/changes", Read, Store)
-            .summary("The changes from a revision on; waits eight seconds for one")
-            .numeric_options(&["from"])
-            .text_options(&["key", "key_base64", "prefix", "prefix_base64"]),
-        get("/v1/kv/records", Read, Store)
-            .summary("The texts that were appended to a topic")
-            .numeric_options(&["from", "limit", "stale"])
-            .text_options(&["topic"]),
-        post("/v1/kv/records", WriteData, Store).summary("Append a text to a topic"),
-        get("/v1/kv/epoch", Read, Store).summary("How many calls of each gateway have run"),
-        post("/v1/kv/calls", WriteData, Store)
-            .summary("The numbered calls of a gateway, in postcard"),
-        post("/v1/kv/renewals", WriteData, Store)
-            .summary("The leases that a gateway renews, in postcard"),
-        post("/v1/kv/query", Read, Store).summary("A read of a gateway, in protobuf"),
-        get("/v1/monitors", Read, Sync(monitors::list))
-            .summary("The monitors of all members")
-            .numeric_options(&["history"])
-            .text_options(&["member"]),
-        post("/v1/monitors", Write, Async(|it| Box::pin(monitors::change(it))))
-            .summary("Add, change, pause, resume or remove a monitor"),
-        get("/v1/monitors/{name}", Read, Sync(monitors::show))
-            .summary("A monitor with its incidents")
-            .text_options(&["member"]),
-        get("/overview/monitors", Access::None, Sync(monitors::list_public))
-            .summary("The public monitors"),
-        get("/ping/{secret}", Access::None, Ping).summary("A job's report").media_type(TEXT),
-        post("/ping/{secret}", Access::None, Ping).summary("A job's report").media_type(TEXT),
-        post("/v1/probes", Owner, Async(|it| Box::pin(monitors::exchange_work(it))))
-            .summary("Report probes and alerts, and fetch new ones"),
         get("/v1/fresh", Read, Async(|it| Box::pin(spaces::serve_fresh_read_height(it))))
             .summary("A height above which nothing was final anywhere"),
         get("/v1/spaces", Read, Sync(spaces::serve_key_spaces))
@@ -217,9 +183,10 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
 /// One operation of the API.
 pub(crate) struct Route {
     /// GET or POST. A route for GET also answers HEAD.
-    method: Method,
-    /// The path, whose last segment may be a parameter in braces.
-    path: &'static str,
+    pub method: Method,
+    /// The path, whose last segment may be a parameter in braces. For a raw handler, the parameter
+    /// may span several segments.
+    pub path: &'static str,
     /// The access that a client needs at least.
     required_access: Access,
     #[allow(dead_code, reason = "the test that writes the OpenAPI file reads it")]
@@ -228,7 +195,7 @@ pub(crate) struct Route {
     /// The names of the query's options that are whole numbers.
     pub numeric_query_options: Vec<&'static str>,
     /// The names of the query's options that are texts.
-    pub text_query_options: &'static [&'static str],
+    pub text_query_options: Vec<&'static str>,
     pub media_type: &'static str,
 }
 
@@ -241,38 +208,36 @@ pub(crate) enum Handler {
     LongBody(AsyncHandler),
     WriteRecords,
     Stream,
-    /// Forwarded to the key space that the option `space` names, which checks the query itself.
-    Store,
     /// A file of the page. The query is ignored, since chat programs add options to links.
     PageFile,
-    /// A job's report, whose path may have a further segment. The query and the body are ignored,
-    /// since clients of Healthchecks send both.
-    Ping,
+    /// Gets the request as it came, once access is checked. It reads the query and the body itself.
+    Raw(for<'a> fn(&'a HttpExchange<'a>, &'a Parts, Incoming) -> BoxFuture<'a, RawResult>),
 }
 
-type AsyncHandler = for<'a> fn(&'a ApiRequest<'a>) -> Pin<Box<dyn Future<Output = ApiResult> + 'a>>;
+type AsyncHandler = for<'a> fn(&'a ApiRequest<'a>) -> BoxFuture<'a, ApiResult>;
+type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 
 impl Route {
-    fn summary(self, summary: &'static str) -> Route {
+    pub(crate) fn summary(self, summary: &'static str) -> Route {
         Route { summary, ..self }
     }
 
-    fn numeric_options(self, names: &[&'static str]) -> Route {
+    pub(crate) fn numeric_options(self, names: &[&'static str]) -> Route {
         Route { numeric_query_options: [&self.numeric_query_options[..], names].concat(), ..self }
     }
 
-    fn text_options(self, text_query_options: &'static [&'static str]) -> Route {
-        Route { text_query_options, ..self }
+    pub(crate) fn text_options(self, names: &[&'static str]) -> Route {
+        Route { text_query_options: [&self.text_query_options[..], names].concat(), ..self }
     }
 
-    fn media_type(self, media_type: &'static str) -> Route {
+    pub(crate) fn media_type(self, media_type: &'static str) -> Route {
         Route { media_type, ..self }
     }
 
     fn matches(&self, path: &str) -> bool {
         match self.path.split_once('{') {
             Some(_) if matches!(self.handler, PageFile) => page::file(path).is_some(),
-            Some((prefix, _)) if matches!(self.handler, Ping) => path.starts_with(prefix),
+            Some((prefix, _)) if matches!(self.handler, Raw(_)) => path.starts_with(prefix),
             Some((prefix, _)) => path.strip_prefix(prefix).is_some_and(|rest| !rest.contains('/')),
             None => self.path == path,
         }
@@ -281,10 +246,14 @@ impl Route {
 
 /// Returns the access that a request needs, and its route or else the error 404 or 405. A literal
 /// path wins over one with a parameter.
-pub(crate) fn find(method: &Method, path: &str) -> (Access, Result<&'static Route, ApiError>) {
+pub(crate) fn find<'a>(
+    apps: &'a [AppRoutes],
+    method: &Method,
+    path: &str,
+) -> (Access, Result<&'a Route, ApiError>) {
     let method = if method == Method::HEAD { &Method::GET } else { method };
     let route_for = |method: &Method| {
-        let matching = ROUTES.iter().filter(|it| it.method == method && it.matches(path));
+        let matching = all(apps).filter(|it| it.method == method && it.matches(path));
         matching.min_by_key(|it| it.path.ends_with('}'))
     };
     if let Some(route) = route_for(method) {
@@ -296,46 +265,42 @@ pub(crate) fn find(method: &Method, path: &str) -> (Access, Result<&'static Rout
         (None, Some(_)) => ApiError::method_not_allowed("POST"),
         (None, None) => ApiError::not_found("there is nothing of this name"),
     };
-    (access_for_unknown_route(method, path), Err(error))
+    (access_for_unknown_route(apps, method, path), Err(error))
 }
 
 /// The access that a client needs to learn that a request has no route. With less, it gets the same
-/// 401 or 403 as for the routes nearby.
-fn access_for_unknown_route(method: &Method, path: &str) -> Access {
-    let is_store = path == "/v1/kv" || path.starts_with("/v1/kv/");
-    let is_read = method == Method::GET || is_store && !hypernode_etcd::is_write(method, path);
-    match path {
-        "/v1/snapshots" | "/v1/spaces" | "/v1/probes" => Owner,
-        _ if path.starts_with("/v1/tokens") => Owner,
+/// 401 or 403 as for the routes whose paths begin with the same two segments.
+fn access_for_unknown_route(apps: &[AppRoutes], method: &Method, path: &str) -> Access {
+    let nearby = all(apps).filter(|it| it.path.split('/').take(3).eq(path.split('/').take(3)));
+    match nearby.map(|it| it.required_access).max() {
         _ if !path.starts_with("/v1") => Access::None,
-        _ if is_read && !path.starts_with("/v1/invitations/") => Read,
-        _ if is_store || path == "/v1/records" => WriteData,
+        Some(Owner) => Owner,
+        _ if method == Method::GET && !path.starts_with("/v1/invitations/") => Read,
+        Some(WriteData) => WriteData,
         _ => Write,
     }
 }
 
-fn get(path: &'static str, required_access: Access, handler: Handler) -> Route {
-    let (method, numeric_query_options) = (Method::GET, Vec::new());
+/// The masternode's routes, followed by those of the applications.
+pub(super) fn all(apps: &[AppRoutes]) -> impl Iterator<Item = &Route> {
+    ROUTES.iter().chain(apps.iter().flat_map(|app| &app.routes))
+}
+
+pub(crate) fn get(path: &'static str, required_access: Access, handler: Handler) -> Route {
     Route {
-        method,
+        method: Method::GET,
         path,
         required_access,
         handler,
         summary: "",
-        numeric_query_options,
-        text_query_options: &[],
+        numeric_query_options: Vec::new(),
+        text_query_options: Vec::new(),
         media_type: JSON,
     }
 }
 
-fn post(path: &'static str, access: Access, handler: Handler) -> Route {
+pub(crate) fn post(path: &'static str, access: Access, handler: Handler) -> Route {
     Route { method: Method::POST, ..get(path, access, handler) }
-}
-
-/// The method and the path of each route.
-#[cfg(test)]
-pub(super) fn all() -> impl Iterator<Item = (&'static Method, &'static str)> {
-    ROUTES.iter().map(|it| (&it.method, it.path))
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! What all connections of the API share.
 
-use std::cell::{Cell, RefCell, RefMut};
+use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -14,37 +14,29 @@ use smol::Timer;
 use smol::channel::{Receiver, Sender};
 use smol::lock::{Mutex, Semaphore};
 
-use super::ApiContext;
 use super::error::ApiError;
 use super::history::StatusHistory;
 use super::login::Login;
 use super::port::HttpPortConfig;
+use super::{ApiContext, AppRoutes};
 use crate::shell::disk::tokens::TokenFile;
 use crate::shell::disk::update_status;
+use crate::shell::health::{self, KeySpaces};
 use crate::shell::host::tasks::JobSupervisor;
 use crate::shell::host::worker::run_in_turn;
 use crate::shell::http::document::SharesDocument;
 use block_cache::BlockCache;
-use monitor_host::MonitorHost;
 use owner_settings::OwnerSettings;
-use space_watch::{KeySpaceMonitor, KeySpaceReports};
 use traffic::RecentTraffic;
 
 pub(crate) mod block_cache;
-pub(crate) mod monitor_host;
 mod owner_settings;
-pub(crate) mod space_watch;
 mod traffic;
-pub(crate) mod worker_link;
 
 /// The most long-lived connections, such as streams and writers that wait for a seal.
 pub(crate) const LONG_LIVED_CONNECTIONS_MAX: usize = 256;
 /// The most long bodies with records that are read at the same time. Further writers wait.
 pub(crate) const CONCURRENT_LONG_BODIES_MAX: usize = 4;
-/// The most long requests to the key-value store at the same time. Further ones wait.
-pub(crate) const CONCURRENT_KV_BODIES_MAX: usize = 12;
-/// The most requests whose bodies are streamed to the store at the same time. Further ones wait.
-pub(crate) const CONCURRENT_KV_STREAMS_MAX: usize = 8;
 /// Once clients have caused this much work, their work pauses for as long as it took.
 const WORK_SLICE_MS: u64 = 4;
 
@@ -59,28 +51,13 @@ pub(crate) struct ApiState {
     pub shares: RefCell<Option<((SealRef, u64), SharesDocument)>>,
     pub long_body_permits: Semaphore,
     pub data_dir: Option<PathBuf>,
-    /// The last report of each key space, and when it came.
-    pub key_space_reports: RefCell<KeySpaceReports>,
-    pub key_space_monitor: RefCell<KeySpaceMonitor>,
-    /// Closed when the key-value store is first needed. Nothing is ever sent.
-    pub kv_store_start_signal: (Sender<()>, Receiver<()>),
-    /// When the store's process last ended. Its reports from before say nothing about the next one.
-    pub kv_store_ended_at: Cell<Monotonic>,
-    pub kv_body_permits: Semaphore,
-    pub kv_stream_permits: Semaphore,
-    /// Held while an answer of the store is read. They can be long, so we read one at a time.
-    pub kv_response_lock: Mutex<()>,
-    /// `None` until the monitors have been read from the chain.
-    pub monitors: RefCell<Option<MonitorHost>>,
-    /// Held while one of our monitors is changed.
-    pub monitor_change_lock: Mutex<()>,
+    pub key_spaces: RefCell<KeySpaces>,
+    pub apps: Vec<AppRoutes>,
     pub tasks: JobSupervisor,
     pub settings: OwnerSettings,
     /// Where the updater leaves its status.
     pub updater_dir: PathBuf,
     compute_turn: Arc<Mutex<()>>,
-    /// Holds a value while the monitors have an input that no step has seen.
-    monitor_input: (Sender<()>, Receiver<()>),
     tokens: Option<TokenFile>,
     login: Option<Login>,
     /// Each long-lived connection holds a clone, so the reference count gives their number. It
@@ -105,20 +82,12 @@ impl ApiState {
             shares: RefCell::default(),
             long_body_permits: Semaphore::new(CONCURRENT_LONG_BODIES_MAX),
             data_dir: data_dir.map(Path::to_owned),
-            key_space_reports: RefCell::default(),
-            key_space_monitor: RefCell::default(),
-            kv_store_start_signal: smol::channel::bounded(1),
-            kv_store_ended_at: Cell::default(),
-            kv_body_permits: Semaphore::new(CONCURRENT_KV_BODIES_MAX),
-            kv_stream_permits: Semaphore::new(CONCURRENT_KV_STREAMS_MAX),
-            kv_response_lock: Mutex::new(()),
-            monitors: RefCell::default(),
-            monitor_change_lock: Mutex::new(()),
+            key_spaces: RefCell::default(),
+            apps: Vec::new(),
             tasks: JobSupervisor::default(),
             settings: OwnerSettings::load(&context, data_dir),
             updater_dir: update_status::DIRECTORY.into(),
             compute_turn: Arc::default(),
-            monitor_input: smol::channel::bounded(1),
             tokens: data_dir.map(TokenFile::in_dir),
             login: data_dir.map(|dir| Login::new(dir, context.clock.now().mono)),
             long_lived_connections: Rc::new(()),
@@ -190,35 +159,18 @@ impl ApiState {
         Rc::strong_count(&self.long_lived_connections) - 1
     }
 
-    /// Lets the key-value store start, unless it has started already.
-    pub(crate) fn start_kv_store(&self) {
-        self.kv_store_start_signal.0.close();
+    /// Brings the problems up to date that health reports name beside those of the core.
+    pub(super) fn refresh_health_problems(&self) {
+        let (mut engine, now) = (self.context.engine.borrow_mut(), self.context.clock.now());
+        let mut problems = self.key_spaces.borrow_mut().find_problems(&engine, &self.tasks, now);
+        problems.extend(health::find_storage_problems(&engine, self.data_dir.as_deref(), now));
+        engine.set_shell_health_problems(problems);
     }
 
-    /// The monitors, or an error while they are being read. Do not hold them across an `await`.
-    pub(crate) fn monitor_host(&self) -> Result<RefMut<'_, MonitorHost>, ApiError> {
-        RefMut::filter_map(self.monitors.borrow_mut(), Option::as_mut).map_err(|_| {
-            let action = "try again in a moment, or see `hypernode status`";
-            ApiError::unavailable("unavailable", "the node is still reading its monitors", action)
-        })
-    }
-
-    /// Has the monitors make a step soon.
-    pub(crate) fn wake_monitors(&self) {
-        // If the channel is full, a step is due already.
-        let _ = self.monitor_input.0.try_send(());
-    }
-
-    /// Completes when [`Self::wake_monitors`] has been called.
-    pub(crate) async fn monitor_input(&self) {
-        self.monitor_input.1.recv().await.unwrap_or_default();
-    }
-
-    /// Saves the monitors and drops them.
-    pub(crate) fn close_monitors(&self) {
-        if let Some(mut host) = self.monitors.take() {
-            host.save_all(self.context.clock.now().mono);
-        }
+    /// The state of an application, for its own handlers.
+    pub(crate) fn app<T: 'static>(&self) -> &T {
+        let state = self.apps.iter().find_map(|app| app.state.downcast_ref());
+        state.expect("an application's handlers are added together with its state")
     }
 
     pub(crate) fn login(&self) -> Result<&Login, ApiError> {

@@ -23,19 +23,20 @@ use super::access::Access;
 use super::answer::{ApiResult, ask_core, ok};
 use super::request::ApiRequest;
 use super::service::ApiState;
-use super::service::space_watch::REPORT_TIMEOUT_MS;
-use super::{ApiContext, ApiError, troubles, writing};
+use super::{ApiContext, ApiError, writing};
 use crate::shell::disk::snapshot_file;
+use crate::shell::health::REPORT_TIMEOUT_MS;
 use crate::shell::http::document::{ADVICE_TO_WRITE, RootDocument, SpaceDocument, SpacesDocument};
 
-/// The most key spaces whose reports are kept. Beyond that, the oldest report is evicted.
-const TRACKED_KEY_SPACES_MAX: usize = 64;
+/// The name of a key space if a client or a command gives none.
+pub(crate) const DEFAULT_KEY_SPACE: &str = "default";
 /// A key space is no longer listed after this time without a report.
 const REPORT_EXPIRY_MS: u64 = 24 * 3_600_000;
 /// The most snapshots that the answer to a report lists.
 const SNAPSHOTS_PER_ANSWER_MAX: usize = 3;
 /// The `Retry-After` of a fresh read while voters are away, who will not be back at once.
 const NO_QUORUM_RETRY_SECONDS: u64 = 30;
+const TOPIC_FORM: &str = "the topic of a key space is PROGRAM:NAME";
 
 /// Asks the voters for a height above which nothing was final anywhere.
 pub(crate) async fn serve_fresh_read_height(request: &ApiRequest<'_>) -> ApiResult {
@@ -72,7 +73,7 @@ fn no_quorum_error(failure: FreshReadFailure) -> ApiError {
 }
 
 /// Fails unless the network has rules 2, without which programs cannot write calls.
-pub(super) fn require_rules_2(context: &ApiContext) -> Result<(), ApiError> {
+pub(crate) fn require_rules_2(context: &ApiContext) -> Result<(), ApiError> {
     if context.engine.borrow().node()?.sealed_state().has_rules_2() {
         return Ok(());
     }
@@ -86,27 +87,13 @@ pub(super) fn require_rules_2(context: &ApiContext) -> Result<(), ApiError> {
 /// Stores a program's report on its key space, and answers with the voters and the agreed
 /// snapshots.
 pub(crate) fn receive_key_space_report(request: &ApiRequest<'_>) -> ApiResult {
-    let answer = store_report(request);
-    troubles::check_spaces(request.service);
-    answer
-}
-
-fn store_report(request: &ApiRequest<'_>) -> ApiResult {
     let report: Report = request.parse_json_body("bad_report")?;
     let (engine, now) = (request.engine(), request.now());
     if !snapshot::is_topic_of_calls(&report.topic) {
-        return Err(ApiError::bad_request(
-            "bad_report",
-            "the topic of a key space is PROGRAM:NAME",
-        ));
+        return Err(ApiError::bad_request("bad_report", TOPIC_FORM));
     }
-    let (topic, mut reports) =
-        (report.topic.clone(), request.service.key_space_reports.borrow_mut());
-    reports.insert(topic.clone(), (report, now.mono));
-    if reports.len() > TRACKED_KEY_SPACES_MAX {
-        let oldest = reports.iter().min_by_key(|(_, (_, at))| *at).map(|it| it.0.clone());
-        reports.remove(&oldest.expect("there are reports"));
-    }
+    let (topic, ApiState { key_spaces, tasks, .. }) = (report.topic.clone(), request.service);
+    key_spaces.borrow_mut().on_report(report, &engine, tasks, now);
     let agreed = |db: &dyn Reader| {
         let gone = snapshot::calls_gone_below(db, &topic);
         snapshot::snapshots(db, &topic)
@@ -206,7 +193,7 @@ pub(crate) fn list(service: &ApiState) -> SpacesDocument {
             calls_gone_below,
         }
     };
-    let reports = service.key_space_reports.borrow();
+    let reports = &service.key_spaces.borrow().reports;
     let recent = reports.values().filter(|it| now.since(it.1) < REPORT_EXPIRY_MS);
     SpacesDocument { spaces: recent.map(document).collect() }
 }
@@ -241,8 +228,7 @@ pub(crate) async fn fetch_snapshot_part(request: &ApiRequest<'_>) -> ApiResult {
     request.service.mark_long_lived(request.connection)?;
     let number = |name: &str| request.query.number(name).unwrap_or(0);
     let topic = request.query.text("topic")?.filter(|it| snapshot::is_topic_of_calls(it));
-    let topic =
-        topic.ok_or_else(|| ApiError::bad_query("the topic of a key space is PROGRAM:NAME"))?;
+    let topic = topic.ok_or_else(|| ApiError::bad_query(TOPIC_FORM))?;
     let part = SnapshotPart {
         topic,
         height: Height(number("height")),

@@ -15,12 +15,13 @@ use serde_json::Value;
 use smol::Timer;
 use smol::future::FutureExt;
 
-use super::super::document::{NewRecord, RecordDocument, WrittenDocument, judge_health};
+use super::super::document::{NewRecord, RecordDocument, WrittenDocument};
 use super::answer::{ApiResult, ask_core, no_storage_error, ok};
 use super::request::{ApiRequest, Query};
 use super::service::ApiState;
 use super::{ApiContext, ApiError, records};
 use crate::shell::engine::Engine;
+use crate::shell::health::judge_health;
 
 /// The most records in a list.
 const RECORDS_PER_REQUEST_MAX: usize = 1_000;

@@ -12,6 +12,7 @@ use smol::net::unix::UnixStream;
 use tempfile::TempDir;
 
 use super::*;
+use crate::shell::apps::Apps;
 use crate::shell::disk::settings::{Settings, SettingsFile};
 use crate::shell::disk::tokens::Token;
 use crate::shell::engine::Engine;
@@ -44,6 +45,7 @@ impl Board {
         let submissions = smol::channel::bounded(1).0;
         let context = ApiContext { engine, clock, refused: Default::default(), submissions };
         let mut service = ApiState::new(context, Some(dir.path()));
+        service.apps = Apps::new().routes();
         service.updater_dir = dir.path().to_owned();
         Board { service, dir }
     }
@@ -128,14 +130,14 @@ fn each_route_lets_in_whom_the_manual_names_and_no_foreign_site() {
         board.token("data", false, true),
         board.token("writer", true, false),
     ];
-    for (method, pattern) in route::all() {
+    for route::Route { method, path: pattern, .. } in route::all(&board.service.apps) {
         let path = pattern.replace("{file}", "main.js").replace(['{', '}'], "");
         let refusal = |headers: &str| {
             let fields = headers.lines().filter_map(|it| it.split_once(": "));
             let request = hyper::Request::builder().method(method).uri(&path);
             let request = fields.fold(request, |it, (name, value)| it.header(name, value));
             let head = request.body(()).unwrap().into_parts().0;
-            let (needed, route) = route::find(method, &path);
+            let (needed, route) = route::find(&board.service.apps, method, &path);
             assert!(route.is_ok(), "{method} {path}");
             port(HOME).authorize(&board.service, &head, needed).err().map(|it| it.code)
         };

@@ -6,6 +6,7 @@
 use serde_json::{Value, json};
 
 use super::*;
+use crate::shell::apps::Apps;
 
 const REFERENCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference");
 /// The order of keys in the file. Paths have the order of the table, and other keys come last.
@@ -42,7 +43,6 @@ fn operation(route: &Route, method: &str, file: &Value) -> Value {
 fn parameters(route: &Route, old: &Value, file: &Value) -> Vec<Value> {
     let in_path = route.path.split(['{', '}']).nth(1);
     let mut missing = Vec::from_iter(in_path.map(|name| (name, "path", "string")));
-    missing.extend(matches!(route.handler, Store).then_some(("space", "query", "string")));
     missing.extend(route.numeric_query_options.iter().map(|name| (*name, "query", "integer")));
     missing.extend(route.text_query_options.iter().map(|name| (*name, "query", "string")));
     let mut all = old["parameters"].as_array().cloned().unwrap_or_default();
@@ -86,7 +86,7 @@ fn openapi_file_has_the_routes_of_the_table() {
     let mut text = std::fs::read_to_string(&path).unwrap();
     let file: Value = serde_json::from_str(&text).unwrap();
     let mut paths = json!({});
-    for route in ROUTES.iter() {
+    for route in all(&Apps::new().routes()) {
         let method = route.method.as_str().to_lowercase();
         assert!(paths[route.path][&method].is_null(), "{method} {} has two rows", route.path);
         assert!(!route.summary.is_empty(), "{method} {} has no summary", route.path);
@@ -103,7 +103,8 @@ fn openapi_file_has_the_routes_of_the_table() {
 #[test]
 fn reference_names_each_route() {
     let text = std::fs::read_to_string(format!("{REFERENCE}/api.md")).unwrap();
-    let names = ROUTES.iter().filter(|it| !matches!(it.handler, PageFile)).map(|route| {
+    let apps = Apps::new().routes();
+    let names = all(&apps).filter(|it| !matches!(it.handler, PageFile)).map(|route| {
         let (prefix, parameter) = route.path.split_once('{').unwrap_or((route.path, ""));
         format!("`{} {prefix}{}", route.method, parameter.trim_end_matches('}').to_uppercase())
     });

@@ -1,0 +1,84 @@
+//! The applications that come with a node: the key-value store and the monitors.
+//!
+//! The masternode works without them, and only the driver imports this module. Each application
+//! owns its state, its task and its table of routes. It reads the node and writes records through
+//! [`ApiState`], as the masternode's own handlers do.
+//!
+//! May import: `host`, `disk`, `engine`, `http`.
+
+use std::process::Command;
+use std::rc::Rc;
+
+use hypernode_core::contract::event::PeerId;
+use hypernode_core::node::Node;
+use hypernode_core::types::clock::Now;
+use hypernode_core::types::extension::ExtensionMessage;
+use smol::channel::Receiver;
+use smol::{LocalExecutor, Task};
+
+use super::http::api::{APPS_MEMORY_BYTES, ApiState, AppRoutes};
+pub(crate) use monitors::MonitorOptions;
+use monitors::MonitorsApp;
+use store::StoreApp;
+
+mod monitors;
+mod store;
+
+/// The most frames that may wait for the driver. An application waits while there are more.
+const QUEUED_FRAMES_MAX: usize = 16;
+const _: () = assert!(store::MEMORY_BYTES + monitors::MEMORY_BYTES <= APPS_MEMORY_BYTES);
+
+/// A frame of an application, with the peer that it is for.
+pub(crate) type AppFrame = (PeerId, ExtensionMessage);
+
+/// All applications of a node.
+pub(crate) struct Apps {
+    /// The frames that the driver is to send. The channel is never closed.
+    pub outbox: Receiver<AppFrame>,
+    store: Rc<StoreApp>,
+    monitors: Rc<MonitorsApp>,
+    tasks: Vec<Task<()>>,
+}
+
+impl Apps {
+    pub(crate) fn new() -> Apps {
+        let (frames, outbox) = smol::channel::bounded(QUEUED_FRAMES_MAX);
+        let (store, monitors) = (Rc::new(StoreApp::new()), Rc::new(MonitorsApp::new(frames)));
+        Apps { outbox, store, monitors, tasks: Vec::new() }
+    }
+
+    pub(crate) fn routes(&self) -> Vec<AppRoutes> {
+        vec![store::routes(Rc::clone(&self.store)), monitors::routes(Rc::clone(&self.monitors))]
+    }
+
+    /// Starts the tasks. `store` is the store's command, and whether to run it before its first use.
+    pub(crate) fn start(
+        &mut self,
+        executor: &Rc<LocalExecutor<'static>>,
+        service: &Rc<ApiState>,
+        store: Option<(Command, bool)>,
+        monitors: MonitorOptions,
+    ) {
+        if let Some((command, is_needed)) = store {
+            let run = Rc::clone(&self.store).run(Rc::clone(service), command, is_needed);
+            self.tasks.push(executor.spawn(run));
+        }
+        let app = Rc::clone(&self.monitors);
+        self.tasks.push(monitors::MonitorTask::spawn(executor, app, Rc::clone(service), monitors));
+    }
+
+    /// Passes a peer's frame to the application that it is for, if any.
+    pub(crate) fn on_frame(&self, node: &Node, now: Now, peer: PeerId, frame: &ExtensionMessage) {
+        if let ExtensionMessage::Monitor(bytes) = frame {
+            self.monitors.on_frame(node, now, peer, bytes);
+        }
+    }
+
+    /// Ends the tasks with their processes, and saves what is only in memory.
+    pub(crate) async fn stop(self, now: Now) {
+        for task in self.tasks {
+            task.cancel().await;
+        }
+        self.monitors.close(now);
+    }
+}

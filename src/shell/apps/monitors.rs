@@ -1,0 +1,75 @@
+//! The monitors (§23). The package `hypernode_monitors` makes all their decisions, without IO.
+//! `task.rs` runs that machine beside the core, and `routes.rs` lets clients use it.
+//!
+//! May import: no other application.
+
+use std::cell::{RefCell, RefMut};
+
+use hypernode_core::contract::event::PeerId;
+use hypernode_core::node::Node;
+use hypernode_core::types::clock::Now;
+use smol::channel::{Receiver, Sender};
+use smol::lock::Mutex;
+
+use super::AppFrame;
+use crate::shell::http::api::ApiError;
+use host::MonitorHost;
+pub(super) use routes::routes;
+pub(crate) use task::{MonitorOptions, MonitorTask};
+
+mod files;
+mod host;
+mod routes;
+mod task;
+mod worker_link;
+
+/// The most memory of the machine: 900 monitors with their past, and 6,000 accounts of incidents.
+pub(super) const MEMORY_BYTES: usize = 8 << 20;
+
+/// The state that the monitors' task and routes share.
+pub(crate) struct MonitorsApp {
+    /// `None` until the monitors have been read from the chain.
+    host: RefCell<Option<MonitorHost>>,
+    /// Held while one of our monitors is changed.
+    change_lock: Mutex<()>,
+    /// Holds a value while the machine has an input that no step has seen.
+    has_input: (Sender<()>, Receiver<()>),
+    frames: Sender<AppFrame>,
+}
+
+impl MonitorsApp {
+    pub(super) fn new(frames: Sender<AppFrame>) -> MonitorsApp {
+        let has_input = smol::channel::bounded(1);
+        MonitorsApp { host: RefCell::default(), change_lock: Mutex::new(()), has_input, frames }
+    }
+
+    /// Passes a frame to the machine, if it is from a member that is still connected.
+    pub(super) fn on_frame(&self, node: &Node, now: Now, peer: PeerId, frame: &[u8]) {
+        let sender = node.connected_members().find(|(id, _)| *id == peer);
+        if let (Some(sender), Ok(mut host)) = (sender, self.host()) {
+            host.machine.on_frame(now.wall, sender, frame);
+            self.wake();
+        }
+    }
+
+    /// Saves the monitors and drops them.
+    pub(super) fn close(&self, now: Now) {
+        if let Some(mut host) = self.host.take() {
+            host.save_all(now.mono);
+        }
+    }
+
+    /// The monitors, or an error while they are being read. Do not hold them across an `await`.
+    fn host(&self) -> Result<RefMut<'_, MonitorHost>, ApiError> {
+        RefMut::filter_map(self.host.borrow_mut(), Option::as_mut).map_err(|_| {
+            let action = "try again in a moment, or see `hypernode status`";
+            ApiError::unavailable("unavailable", "the node is still reading its monitors", action)
+        })
+    }
+
+    /// Has the task make a step soon.
+    fn wake(&self) {
+        // If the channel is full, the task has been woken already.
+        let _ = self.has_input.0.try_send(());
+    }
+}
