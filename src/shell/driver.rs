@@ -176,7 +176,9 @@ async fn drive_with(
 ) -> Result<(), RunError> {
     let ExtraOptions { port, keep, registration, readers, follow, store, recorder, monitors } =
         extras;
+    let memory_bytes = options.bounds.bytes();
     let mut driver = Driver::start(options, recorder, reload, &executor, control)?;
+    log::info!("uses at most {} MiB of memory", memory_bytes >> 20);
     driver.engine.borrow_mut().set_keep(keep);
     driver.engine.borrow_mut().registration_mut().configured = registration;
     driver.engine.borrow_mut().set_readers(readers);
@@ -288,7 +290,6 @@ impl Driver {
         let ledger = options.ledger.filter(|_| network.source == Source::Ledger);
         let ledger = ledger.inspect(|path| log::info!("the PoW ledger is {}", path.display()));
         let ledger = ledger.map(|path| Watch::new(&path, &options.data_dir, network.clock.slot_ms));
-        log::info!("uses at most {} MiB of memory", options.bounds.bytes() >> 20);
         let (name, at, socket) = (&network.name, options.listen, options.api_socket.display());
         log::info!("{address} on network {name} listens on {at}, answers on {socket}");
         Ok(Driver {
@@ -390,15 +391,10 @@ impl Driver {
             LoopEvent::Asked(self.control.recv().await.unwrap_or(nobody))
         };
         let submitted = async {
-            match self.submissions.recv().await {
-                Ok(submission) => LoopEvent::Submitted(submission),
-                // The API, which holds the sender, lives as long as the driver.
-                Err(_) => smol::future::pending().await,
-            }
+            LoopEvent::Submitted(self.submissions.recv().await.expect("the API holds a sender"))
         };
         let app_frame = async {
-            let frame = self.apps.outbox.recv().await;
-            LoopEvent::AppFrame(frame.expect("the applications hold a sender"))
+            LoopEvent::AppFrame(self.apps.outbox.recv().await.expect("the apps hold a sender"))
         };
         let wake = async {
             self.alarm.wait(now, wait.min(SLEEP_MAX)).await;

@@ -96,8 +96,8 @@ pub struct Engine {
     disk_monitor: DiskMonitor,
     recorder: Option<Recorder>,
     trace: MessageTrace,
-    /// Health problems found outside the core.
-    shell_health_problems: Vec<Reason>,
+    /// The problems found outside the core, which every health report includes.
+    pub(crate) shell_health_problems: Vec<Reason>,
     /// The readers that the operator has named in place of those of the network file.
     own_readers: Vec<LedgerReader>,
     /// Whether the core has not been told of `own_readers` yet.
@@ -109,7 +109,8 @@ pub struct Engine {
     /// Whether a program has written urgent calls since the core was last told so.
     has_urgent_calls: bool,
     registration: RegistrationSettings,
-    has_asked_to_leave: bool,
+    /// Whether the owner wants this node to be dropped, so that health reports call it no fault.
+    pub(crate) has_asked_to_leave: bool,
 }
 
 /// A valid block that came in or that we made, on whatever fork.
@@ -354,15 +355,6 @@ impl Engine {
         &mut self.registration
     }
 
-    /// Whether the owner wants this node to be dropped, so that health reports call it no fault.
-    pub(crate) fn has_asked_to_leave(&self) -> bool {
-        self.has_asked_to_leave
-    }
-
-    pub(crate) fn set_asked_to_leave(&mut self, has_asked: bool) {
-        self.has_asked_to_leave = has_asked;
-    }
-
     /// The hosts of other nodes that the operator has named.
     pub(crate) fn entry_points(&self) -> &[HostPort] {
         &self.parts.entry_points
@@ -376,16 +368,6 @@ impl Engine {
     /// Signs the order that makes `cold` this member's first cold key.
     pub(crate) fn sign_first_cold_order(&self, cold: &SecretKey) -> ColdOrder {
         ColdOrder::sign(Role::Board, 1, [cold, &self.parts.key], &self.network().id())
-    }
-
-    /// Sets the problems found outside the core, which every health report then includes.
-    pub(crate) fn set_shell_health_problems(&mut self, troubles: Vec<Reason>) {
-        self.shell_health_problems = troubles;
-    }
-
-    /// The health problems found outside the core.
-    pub(crate) fn shell_health_problems(&self) -> &[Reason] {
-        &self.shell_health_problems
     }
 
     /// The warning about a damaged journal. It lasts until the process ends.
@@ -544,39 +526,24 @@ impl Engine {
         if let Note::SignatureRefused { .. } = note {
             self.refused_signature_count += 1;
         }
-        if let &Note::BlockStored { point, round, slot, forger, messages } = note {
+        if let &(Note::BlockStored { point, round, slot, messages, .. }
+        | Note::Forged { point, round, slot, messages }) = note
+        {
+            let forger = if let Note::BlockStored { forger, .. } = note {
+                *forger
+            } else {
+                self.public_key()
+            };
             let (_, forger_name) = self.names().of(&forger);
-            self.remember_recent_block(RecentBlock {
-                point,
-                round,
-                slot,
-                forger,
-                forger_name,
-                messages,
-            });
-        }
-        if let &Note::Forged { point, round, slot, messages } = note {
-            let forger = self.parts.key.public();
-            let (_, forger_name) = self.names().of(&forger);
-            self.remember_recent_block(RecentBlock {
-                point,
-                round,
-                slot,
-                forger,
-                forger_name,
-                messages,
-            });
+            if self.recent.len() == RECENT_BLOCKS_MAX {
+                self.recent.pop_front();
+            }
+            let block = RecentBlock { point, round, slot, forger, forger_name, messages };
+            self.recent.push_back(block);
         }
         let state = self.supervisor.node().ok().map(Node::sealed_state);
         let names = Names { network: &self.parts.network, state };
         logging::note(note, names, &mut self.log_throttle, now);
-    }
-
-    fn remember_recent_block(&mut self, block: RecentBlock) {
-        if self.recent.len() == RECENT_BLOCKS_MAX {
-            self.recent.pop_front();
-        }
-        self.recent.push_back(block);
     }
 
     fn record_signature(&mut self, now: Now, record: SignRecord) {

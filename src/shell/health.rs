@@ -41,7 +41,7 @@ pub(crate) fn judge_health(engine: &Engine, status: &Result<Status, &Failure>) -
             }
             node.add_open_port_hints(&mut verdict);
             node.explain_low_disk_space(&mut verdict);
-            verdict.reasons.extend_from_slice(engine.shell_health_problems());
+            verdict.reasons.extend_from_slice(&engine.shell_health_problems);
             if let Some(leaving) = Leaving::of(engine, status) {
                 leaving.reword(&mut verdict);
             }

@@ -45,7 +45,7 @@ const TICK_INTERVAL: Duration = Duration::from_secs(1);
 /// The HTTP server of the setup page.
 pub(super) struct Server<'a> {
     page: &'a SetupPage,
-    clock: SystemClock,
+    clock: Rc<SystemClock>,
     login: Login,
     mailbox: Mailbox,
 }
@@ -71,9 +71,9 @@ struct PreviewDocument {
 impl<'a> Server<'a> {
     /// Opens the hour for a claim, unless this directory has had one.
     pub(super) fn new(page: &'a SetupPage) -> Result<Server<'a>, Failure> {
-        let (dir, clock) = (&page.data_dir, SystemClock::start());
+        let (dir, clock) = (&page.data_dir, Rc::new(SystemClock::start()));
         open_first_claim(dir)?;
-        let login = Login::new(dir, clock.now().mono);
+        let login = Login::new(dir, Rc::clone(&clock));
         Ok(Server { page, clock, login, mailbox: Mailbox::in_dir(dir) })
     }
 
@@ -149,8 +149,8 @@ impl<'a> Server<'a> {
             (path @ ("/login" | "/claim"), true) => {
                 let PasswordOrder { password } = read_json(&head, body, BODY_BYTES_MAX).await?;
                 let session = match path {
-                    "/claim" => self.login.claim(visitor, &password, &self.clock).await?,
-                    _ => self.login.log_in(visitor, &password, &self.clock).await?,
+                    "/claim" => self.login.claim(visitor, &password).await?,
+                    _ => self.login.log_in(visitor, &password).await?,
                 };
                 if path == "/claim" {
                     print_stderr(format_args!("{} has set the password", client.to_canonical()));

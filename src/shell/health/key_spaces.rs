@@ -82,20 +82,12 @@ struct KeySpaceHistory {
 
 impl KeySpaces {
     /// Keeps a program's report.
-    pub(crate) fn on_report(
-        &mut self,
-        new: Report,
-        engine: &Engine,
-        tasks: &JobSupervisor,
-        now: Now,
-    ) {
-        self.reports.insert(new.topic.clone(), (new, now.mono));
+    pub(crate) fn insert(&mut self, report: Report, now: Monotonic) {
+        self.reports.insert(report.topic.clone(), (report, now));
         if self.reports.len() > TRACKED_KEY_SPACES_MAX {
             let oldest = self.reports.iter().min_by_key(|(_, (_, at))| *at).map(|it| it.0.clone());
             self.reports.remove(&oldest.expect("there are reports"));
         }
-        // The history must see each report, since a program can restart between two checks.
-        self.find_problems(engine, tasks, now);
     }
 
     /// Adds the current reports to the history, and returns what is wrong with the key spaces.

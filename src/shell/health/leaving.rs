@@ -21,7 +21,7 @@ pub(crate) enum Leaving {
 impl Leaving {
     /// `None` unless the owner has asked to leave.
     pub(crate) fn of(engine: &Engine, status: &Status) -> Option<Leaving> {
-        match status.standing.filter(|_| engine.has_asked_to_leave())? {
+        match status.standing.filter(|_| engine.has_asked_to_leave)? {
             Standing::Observer => None,
             Standing::Member => Some(Leaving::Asked),
             Standing::StillNeeded => Some(Leaving::StillNeeded),

@@ -13,10 +13,10 @@ use async_net::TcpStream;
 use hypernode_core::contract::event::step::Input;
 use hypernode_core::contract::event::{Event, Fault, PeerId};
 use hypernode_core::types::message::{Message, QUORUM_BYTES_MAX};
+use hypernode_http::timeout;
 use smol::channel::{Receiver, Sender};
-use smol::future::FutureExt;
 use smol::io::{AsyncReadExt, AsyncWriteExt};
-use smol::{LocalExecutor, Task, Timer};
+use smol::{LocalExecutor, Task};
 
 use super::byte_count;
 use super::frame::{DecodedFrame, FrameDecoder, Owed};
@@ -245,10 +245,7 @@ impl Connection {
             let mut rest = [0; 1024];
             while matches!(stream.read(&mut rest).await, Ok(1..)) {}
         };
-        let late = async {
-            Timer::after(CLOSE_TIMEOUT).await;
-        };
-        last.or(late).await;
+        timeout(CLOSE_TIMEOUT, last).await;
     }
 }
 
@@ -331,11 +328,7 @@ async fn write_loop(
         plain.shrink_to(IDLE_BUFFER_BYTES);
         let mut rest = bytes.as_slice();
         while !rest.is_empty() {
-            let stalled = async {
-                Timer::after(WRITE_STALL_TIMEOUT).await;
-                Ok(0)
-            };
-            match stream.write(rest).or(stalled).await {
+            match timeout(WRITE_STALL_TIMEOUT, stream.write(rest)).await.unwrap_or(Ok(0)) {
                 Ok(0) => return Err(Fault::Stuck),
                 Ok(count) => rest = &rest[byte_count::count_sent(count)..],
                 Err(_) => return Err(Fault::None),

@@ -224,11 +224,7 @@ impl<'a> PageWalk<'a> {
             let high = below.get(number + 1).map_or(bounds.high, |next| Some(next.key));
             let apart = |low, high| (tree.compare)(low, high) == Ordering::Less;
             if !low.zip(high).is_none_or(|(low, high)| apart(low, high)) {
-                tree.report_flaw(
-                    flaws,
-                    low,
-                    format!("page {}: its keys are not in order", page.number),
-                );
+                tree.report_flaw(flaws, low, describe_disorder(page));
                 continue;
             }
             if let PageNodeValue::Child(child) = node.value {
@@ -262,11 +258,7 @@ impl<'a> PageWalk<'a> {
                     && bounds.low.is_none_or(|low| order(low) != Ordering::Less);
             let is_below_high = bounds.high.is_none_or(|high| order(high) == Ordering::Less);
             if !is_above_low || !is_below_high {
-                tree.report_flaw(
-                    flaws,
-                    at,
-                    format!("page {}: its keys are not in order", page.number),
-                );
+                tree.report_flaw(flaws, at, describe_disorder(page));
                 continue;
             }
             tree.entries += 1;
@@ -322,4 +314,8 @@ impl TreeWalk<'_, '_> {
         };
         flaws.add(table, None, why);
     }
+}
+
+fn describe_disorder(page: &Page) -> String {
+    format!("page {}: its keys are not in order", page.number)
 }

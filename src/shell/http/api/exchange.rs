@@ -151,36 +151,32 @@ impl HttpExchange<'_> {
             let context = &service.context;
             Ok(ApiRequest { service, context, connection, client, path_parameter, query, body })
         };
+        let is_post = head.method == Method::POST;
+        let short_request = async |body| {
+            request(if is_post { read_body(body, BODY_BYTES_MAX).await? } else { Bytes::new() })
+        };
         // hyper leaves the body out of the answer to a HEAD.
-        let (status, body) = match (route.handler, head.method == Method::POST) {
-            (Handler::Sync(handle), false) => {
-                self.throttle(|| handle(&request(Bytes::new())?)).await?
-            }
-            (Handler::Sync(handle), true) => {
-                handle(&request(read_body(incoming, BODY_BYTES_MAX).await?)?)?
-            }
-            (Handler::Async(handle), false) => handle(&request(Bytes::new())?).await?,
-            (Handler::Async(handle), true) => {
-                handle(&request(read_body(incoming, BODY_BYTES_MAX).await?)?).await?
-            }
-            (Handler::LongBody(handle), _) => {
+        let (status, body) = match route.handler {
+            Handler::Sync(handle) if is_post => handle(&short_request(incoming).await?)?,
+            Handler::Sync(handle) => self.throttle(|| handle(&request(Bytes::new())?)).await?,
+            Handler::Async(handle) => handle(&short_request(incoming).await?).await?,
+            Handler::LongBody(handle) => {
                 let _permit = acquire_long_body_permit(&incoming, &service.long_body_permits).await;
                 handle(&request(read_body(incoming, LONG_BODY_BYTES_MAX).await?)?).await?
             }
-            (Handler::WriteRecords, _) => {
+            Handler::WriteRecords => {
                 self.write_records(incoming, request, header("idempotency-key")).await?
             }
-            (Handler::Stream, _) if head.method == Method::HEAD => {
+            Handler::Stream if head.method == Method::HEAD => {
                 self.throttle(|| RecordStream::open(&request(Bytes::new())?, None)).await?;
                 (StatusCode::OK, Vec::new())
             }
-            (Handler::Stream, _) => {
+            Handler::Stream => {
                 let records = RecordStream::open(&request(Bytes::new())?, header("last-event-id"))?;
-                return service
-                    .mark_long_lived(connection)
-                    .map(|()| Reply::Stream(Box::new(records)));
+                service.mark_long_lived(connection)?;
+                return Ok(Reply::Stream(Box::new(records)));
             }
-            (Handler::Raw(handle), _) => {
+            Handler::Raw(handle) => {
                 let (status, media_type, answer) = handle(self, &head, incoming).await?;
                 // A read can wait for changes, and its token may have been revoked meanwhile.
                 if needed == Access::Read {
@@ -188,7 +184,7 @@ impl HttpExchange<'_> {
                 }
                 return Ok(Reply::Whole(status, media_type, answer));
             }
-            (Handler::PageFile, _) => {
+            Handler::PageFile => {
                 let file = self.throttle(|| page::file(head.uri.path())).await;
                 let (media_type, text) = file.expect("the route matches only files that exist");
                 return Ok(Reply::Whole(StatusCode::OK, media_type, text.into()));

@@ -5,6 +5,7 @@ use std::cell::{Cell, RefCell};
 use std::io;
 use std::net::IpAddr;
 use std::path::Path;
+use std::rc::Rc;
 
 use hyper::StatusCode;
 use hyper::header::CONTENT_TYPE;
@@ -39,6 +40,7 @@ pub(crate) struct Login {
     tokens: TokenFile,
     attempts: RefCell<AttemptLimiter>,
     hasher: Hasher,
+    clock: Rc<SystemClock>,
     /// The time up to which the file's `claim_ms_left` is counted down.
     counted_until: Cell<Monotonic>,
     next_save: Cell<Monotonic>,
@@ -86,14 +88,16 @@ impl Visitor {
 }
 
 impl Login {
-    pub(crate) fn new(data_dir: &Path, now: Monotonic) -> Login {
+    /// An open claim is counted down from the start of `clock`.
+    pub(crate) fn new(data_dir: &Path, clock: Rc<SystemClock>) -> Login {
         Login {
             file: LoginFile::in_dir(data_dir),
             tokens: TokenFile::in_dir(data_dir),
             attempts: RefCell::default(),
             hasher: Hasher::default(),
-            counted_until: Cell::new(now),
-            next_save: Cell::new(now.plus(SAVE_INTERVAL_MS)),
+            clock,
+            counted_until: Cell::default(),
+            next_save: Cell::new(Monotonic(SAVE_INTERVAL_MS)),
         }
     }
 
@@ -130,14 +134,13 @@ impl Login {
         &self,
         visitor: Visitor,
         password: &str,
-        clock: &SystemClock,
     ) -> Result<SessionDocument, ApiError> {
         if !visitor.is_at_home {
             let message = "only a visitor from the home network can set the password";
             let action = "connect to the same wifi or router as the board, without a proxy";
             return Err(ApiError::forbidden("foreign_client", message, action));
         }
-        let require_open = || match self.state(visitor, clock.now().mono)?.claim_seconds_left {
+        let require_open = || match self.state(visitor, self.clock.now().mono)?.claim_seconds_left {
             Some(_) => Ok(()),
             None => {
                 let message = "somebody has set the password already, or the hour for that is over";
@@ -146,23 +149,22 @@ impl Login {
         };
         require_open()?;
         check_new_password(password)?;
-        self.count_attempt(visitor, clock)?;
+        self.count_attempt(visitor)?;
         let hash = self.hash(password).await?;
         self.attempts.borrow_mut().refund(visitor.id);
         // Another visitor may have been faster.
         require_open()?;
         log::info!("a visitor has claimed this node, and set the page's password");
-        self.replace_password(hash, clock)
+        self.replace_password(hash)
     }
 
     pub(crate) async fn log_in(
         &self,
         visitor: Visitor,
         password: &str,
-        clock: &SystemClock,
     ) -> Result<SessionDocument, ApiError> {
-        self.check_password(visitor, password, clock).await?;
-        Ok(SessionDocument { token: self.tokens.add_login(clock.now().wall)? })
+        self.check_password(visitor, password).await?;
+        Ok(SessionDocument { token: self.tokens.add_login(self.clock.now().wall)? })
     }
 
     /// Replaces the password `old`, and ends all logins.
@@ -170,15 +172,14 @@ impl Login {
         &self,
         visitor: Visitor,
         (old, new): (&str, &str),
-        clock: &SystemClock,
     ) -> Result<SessionDocument, ApiError> {
         check_new_password(new)?;
-        let checked = self.check_password(visitor, old, clock).await?;
+        let checked = self.check_password(visitor, old).await?;
         let hash = self.hash(new).await?;
         if self.stored_hash()? != checked {
             return Err(wrong_password_error());
         }
-        self.replace_password(hash, clock)
+        self.replace_password(hash)
     }
 
     /// Fails unless this is the node's password. Returns its hash.
@@ -186,10 +187,9 @@ impl Login {
         &self,
         visitor: Visitor,
         password: &str,
-        clock: &SystemClock,
     ) -> Result<String, ApiError> {
         let hash = self.stored_hash()?;
-        self.count_attempt(visitor, clock)?;
+        self.count_attempt(visitor)?;
         // The password may be replaced while we compute.
         if !self.hasher.matches(password, &hash).await || self.stored_hash()? != hash {
             return Err(wrong_password_error());
@@ -208,8 +208,8 @@ impl Login {
         })
     }
 
-    fn count_attempt(&self, visitor: Visitor, clock: &SystemClock) -> Result<(), ApiError> {
-        self.attempts.borrow_mut().count(visitor.id, clock.now().mono).map_err(|wait_ms| {
+    fn count_attempt(&self, visitor: Visitor) -> Result<(), ApiError> {
+        self.attempts.borrow_mut().count(visitor.id, self.clock.now().mono).map_err(|wait_ms| {
             let seconds = wait_ms.div_ceil(1_000);
             let action = format!("try again in {}", words(seconds * 1_000));
             let (status, message) = (StatusCode::TOO_MANY_REQUESTS, "too many wrong passwords");
@@ -222,16 +222,12 @@ impl Login {
         Ok(self.hasher.hash(password, random::bytes()?).await)
     }
 
-    fn replace_password(
-        &self,
-        hash: String,
-        clock: &SystemClock,
-    ) -> Result<SessionDocument, ApiError> {
+    fn replace_password(&self, hash: String) -> Result<SessionDocument, ApiError> {
         // The logins end first, so that none outlives its password after a crash.
         self.tokens.revoke_logins()?;
         let record = LoginRecord { password_hash: Some(hash), claim_ms_left: 0 };
         self.file.write(&record).map_err(file_error)?;
-        Ok(SessionDocument { token: self.tokens.add_login(clock.now().wall)? })
+        Ok(SessionDocument { token: self.tokens.add_login(self.clock.now().wall)? })
     }
 }
 

@@ -92,7 +92,7 @@ pub(crate) fn serve_overview(request: &ApiRequest<'_>) -> ApiResult {
         // The cause may name a path, which a client without a token must not see.
         "`hypernode status` says why".clone_into(cause);
     }
-    let status = engine.has_asked_to_leave().then(|| engine.status(now).ok()).flatten();
+    let status = engine.has_asked_to_leave.then(|| engine.status(now).ok()).flatten();
     let leaving = status.and_then(|status| Leaving::of(&engine, &status));
     let former_name = request.service.settings.saved().name_before_leaving;
     if let Some(name) = former_name.filter(|_| leaving != Some(Leaving::Asked)) {

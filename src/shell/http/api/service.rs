@@ -89,7 +89,7 @@ impl ApiState {
             updater_dir: update_status::DIRECTORY.into(),
             compute_turn: Arc::default(),
             tokens: data_dir.map(TokenFile::in_dir),
-            login: data_dir.map(|dir| Login::new(dir, context.clock.now().mono)),
+            login: data_dir.map(|dir| Login::new(dir, Rc::clone(&context.clock))),
             long_lived_connections: Rc::new(()),
             sealed_height: Cell::default(),
             last_round_seal_index: Cell::default(),
@@ -159,12 +159,12 @@ impl ApiState {
         Rc::strong_count(&self.long_lived_connections) - 1
     }
 
-    /// Brings the problems up to date that health reports name beside those of the core.
+    /// Updates the problems that health reports name beside those of the core.
     pub(super) fn refresh_health_problems(&self) {
         let (mut engine, now) = (self.context.engine.borrow_mut(), self.context.clock.now());
         let mut problems = self.key_spaces.borrow_mut().find_problems(&engine, &self.tasks, now);
         problems.extend(health::find_storage_problems(&engine, self.data_dir.as_deref(), now));
-        engine.set_shell_health_problems(problems);
+        engine.shell_health_problems = problems;
     }
 
     /// The state of an application, for its own handlers.

@@ -24,8 +24,7 @@ pub(crate) fn serve_state(request: &ApiRequest<'_>) -> ApiResult {
 
 pub(crate) async fn log_in(request: &ApiRequest<'_>) -> ApiResult {
     let PasswordOrder { password } = request.parse_json_body("bad_password")?;
-    let (login, clock) = (request.service.login()?, &request.context.clock);
-    ok(SESSION_SCHEMA, login.log_in(request.client.visitor, &password, clock).await?)
+    ok(SESSION_SCHEMA, request.service.login()?.log_in(request.client.visitor, &password).await?)
 }
 
 pub(crate) fn log_out(request: &ApiRequest<'_>) -> ApiResult {
@@ -37,13 +36,12 @@ pub(crate) fn log_out(request: &ApiRequest<'_>) -> ApiResult {
 
 pub(crate) async fn claim(request: &ApiRequest<'_>) -> ApiResult {
     let PasswordOrder { password } = request.parse_json_body("bad_password")?;
-    let (login, clock) = (request.service.login()?, &request.context.clock);
-    ok(SESSION_SCHEMA, login.claim(request.client.visitor, &password, clock).await?)
+    ok(SESSION_SCHEMA, request.service.login()?.claim(request.client.visitor, &password).await?)
 }
 
 pub(crate) async fn change_password(request: &ApiRequest<'_>) -> ApiResult {
     let PasswordChange { old_password, password } = request.parse_json_body("bad_password")?;
-    let (login, clock) = (request.service.login()?, &request.context.clock);
-    let changed = login.change_password(request.client.visitor, (&old_password, &password), clock);
+    let login = request.service.login()?;
+    let changed = login.change_password(request.client.visitor, (&old_password, &password));
     ok(SESSION_SCHEMA, changed.await?)
 }

@@ -88,12 +88,14 @@ pub(crate) fn require_rules_2(context: &ApiContext) -> Result<(), ApiError> {
 /// snapshots.
 pub(crate) fn receive_key_space_report(request: &ApiRequest<'_>) -> ApiResult {
     let report: Report = request.parse_json_body("bad_report")?;
-    let (engine, now) = (request.engine(), request.now());
     if !snapshot::is_topic_of_calls(&report.topic) {
         return Err(ApiError::bad_request("bad_report", TOPIC_FORM));
     }
-    let (topic, ApiState { key_spaces, tasks, .. }) = (report.topic.clone(), request.service);
-    key_spaces.borrow_mut().on_report(report, &engine, tasks, now);
+    let (topic, now) = (report.topic.clone(), request.now());
+    request.service.key_spaces.borrow_mut().insert(report, now.mono);
+    // Each report is checked, since a program can restart between two periodic checks.
+    request.service.refresh_health_problems();
+    let engine = request.engine();
     let agreed = |db: &dyn Reader| {
         let gone = snapshot::calls_gone_below(db, &topic);
         snapshot::snapshots(db, &topic)

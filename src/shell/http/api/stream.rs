@@ -133,7 +133,7 @@ impl RecordStream {
         }
         let message = "this program is too old for the rules of its network; update it";
         let action = "install the version that the node has, or follow the topic with chain=1";
-        Err(ApiError::new(StatusCode::CONFLICT, "update_needed", message, action))
+        Err(ApiError::conflict("update_needed", message, action))
     }
 
     /// Waits for the next bytes to send. Returns `None` if the token is revoked, the storage fails,

@@ -1,7 +1,9 @@
 //! The API through the client of the commands: good and bad requests.
 
 use std::io::{Read, Write};
+use std::os::unix::fs::PermissionsExt;
 
+use hyper::header::RETRY_AFTER;
 use hypernode_core::contract::tables::{Batch, Table};
 use hypernode_core::finality::halt::{HaltReason, HaltRecord};
 use hypernode_core::rules::refusal::Refusal;
@@ -16,19 +18,16 @@ use hypernode_core::types::tx::{Body as TxBody, Tx};
 use hypernode_core::types::{codec, hex};
 use serde_json::Value;
 
-use std::os::unix::fs::PermissionsExt;
-
-use hyper::header::RETRY_AFTER;
-
 use super::*;
+use crate::shell::engine::Parts;
 use crate::shell::engine::tests::parts;
 use crate::shell::http::client;
 
-/// An engine that knows no block and what `batch` has, in a directory of its own.
-fn engine(dir: &Path, batch: &Batch) -> Engine {
-    let mut parts = parts(dir, dir);
-    parts.store.persist(batch).expect("there is room");
-    Engine::open(parts, SystemClock::start().now()).expect("an empty database is a good one")
+/// The API's view of a node that is opened from `parts`.
+pub(super) fn context(parts: Parts, submissions: Sender<Submission>) -> ApiContext {
+    let clock = Rc::new(SystemClock::start());
+    let engine = Rc::new(RefCell::new(Engine::open(parts, clock.now()).expect("it opens")));
+    ApiContext { engine, clock, refused: Refused::default(), submissions }
 }
 
 /// Serves the API, answering each submission with the next of `answers`, while a client in a thread
@@ -49,16 +48,12 @@ fn serve_with<T: Send + 'static>(
     let path = dir.path().join("api.sock");
     let executor = Rc::new(LocalExecutor::new());
     let (submissions, submitted) = smol::channel::bounded::<Submission>(1);
-    let context = ApiContext {
-        engine: Rc::new(RefCell::new(engine(dir.path(), batch))),
-        clock: Rc::new(SystemClock::start()),
-        refused: Refused::default(),
-        submissions,
-    };
+    let mut parts = parts(dir.path(), dir.path());
+    parts.store.persist(batch).expect("there is room");
     let listener = bind(&path).expect("the directory is ours");
     let mode = std::fs::metadata(&path).expect("it is made").permissions().mode();
     assert_eq!(mode & 0o777, 0o660);
-    let api = Api::start(&executor, listener, &path, context);
+    let api = Api::start(&executor, listener, &path, context(parts, submissions));
     let core = executor.spawn(async move {
         for answer in answers {
             let submission = submitted.recv().await.expect("the API lives");
@@ -82,9 +77,14 @@ fn serve_with<T: Send + 'static>(
     result.expect("the client answers")
 }
 
-fn get(path: &'static str) -> (u16, Value) {
-    let answer = serve(Vec::new(), move |socket| client::get(socket, path)).expect("it answers");
+/// The status and the JSON of an answer.
+fn parse(answer: Result<client::Answer, client::ClientError>) -> (u16, Value) {
+    let answer = answer.expect("it answers");
     (answer.status, serde_json::from_slice(&answer.body).expect("all answers are JSON"))
+}
+
+fn get(path: &'static str) -> (u16, Value) {
+    parse(serve(Vec::new(), move |socket| client::get(socket, path)))
 }
 
 fn code(of: &Value) -> &str {
@@ -102,9 +102,7 @@ fn tx() -> Tx {
 
 fn post(answers: Vec<Option<Answer>>, body: impl Into<Vec<u8>>) -> (u16, Value) {
     let body = body.into();
-    let answer = serve(answers, move |socket| client::post(socket, "/v1/txs", None, &body));
-    let answer = answer.expect("it answers");
-    (answer.status, serde_json::from_slice(&answer.body).expect("all answers are JSON"))
+    parse(serve(answers, move |socket| client::post(socket, "/v1/txs", None, &body)))
 }
 
 #[test]
@@ -251,13 +249,8 @@ fn health_is_answered_with_its_status_code_and_reasons() {
     let entry = ((Table::Halt, b"halt".to_vec()), Some(codec::encode(&record)));
     let batch = Batch([entry].into());
     let paths = ["/health", "/v1/halt", "/v1/status", "/v1/halt?x=1"];
-    let answers = paths.map(|path| {
-        let answer = serve_with(&batch, Vec::new(), move |socket| client::get(socket, path));
-        let answer = answer.expect("it answers");
-        let json: Value = serde_json::from_slice(&answer.body).expect("all answers are JSON");
-        (answer.status, json)
-    });
-    let [(health, why), (halt, evidence), (status, shown), (bad, error)] = answers;
+    let ask = |path| parse(serve_with(&batch, Vec::new(), move |socket| client::get(socket, path)));
+    let [(health, why), (halt, evidence), (status, shown), (bad, error)] = paths.map(ask);
     assert_eq!((health, &why["health"]), (503, &"halted".into()));
     let reason = &why["reasons"][0];
     assert_eq!(reason["code"], "halted");

@@ -10,10 +10,9 @@ use hypernode_core::records::own_records;
 use hypernode_core::types::clock::Slot;
 use hypernode_core::types::clock::words;
 use hypernode_core::types::hash::{Hash, hash};
+use hypernode_http::timeout;
 use hypernode_runner::URGENT_KEY_PREFIX;
 use serde_json::Value;
-use smol::Timer;
-use smol::future::FutureExt;
 
 use super::super::document::{NewRecord, RecordDocument, WrittenDocument};
 use super::answer::{ApiResult, ask_core, no_storage_error, ok};
@@ -220,21 +219,16 @@ impl AcceptedRecords {
         service: &ApiState,
         wait_ms: u64,
     ) -> ApiResult {
-        let mut late = Timer::after(Duration::from_millis(wait_ms));
-        while !self.check_sealed(&service.context)? {
-            let sealed = async {
+        let sealed = async {
+            while !self.check_sealed(&service.context)? {
                 service.next_seal().await;
-                false
-            };
-            let is_late = async {
-                (&mut late).await;
-                true
-            };
-            if is_late.or(sealed).await {
-                return self.answer(&service.context).map(|(_, json)| (StatusCode::ACCEPTED, json));
             }
+            Ok::<_, ApiError>(())
+        };
+        match timeout(Duration::from_millis(wait_ms), sealed).await.transpose()? {
+            Some(()) => service.throttle(|| self.answer(&service.context)).await,
+            None => self.answer(&service.context).map(|(_, json)| (StatusCode::ACCEPTED, json)),
         }
-        service.throttle(|| self.answer(&service.context)).await
     }
 
     /// Whether all records are sealed. Follows those that got another number, and fails if one has

@@ -137,17 +137,7 @@ impl MemberList {
         (node, network): (&Node, &Network),
         follow: &[String],
     ) -> MemberList {
-        let MembersDocument {
-            members,
-            leaving,
-            parameters,
-            later_parameters,
-            rules,
-            own,
-            others,
-            requests,
-            decisions,
-        } = all;
+        let members = all.members;
         let (public, total) = (network.source == Source::Ledger, members.len());
         let is_member = |who: &str| members.iter().any(|it| is_called(it.name, &it.address, who));
         let follow_missing =
@@ -169,14 +159,14 @@ impl MemberList {
         let found = FoundMembers { members, public, total, matching: total, follow_missing };
         MemberList {
             found,
-            leaving,
-            parameters,
-            later_parameters,
-            rules,
-            own,
-            others,
-            requests,
-            decisions,
+            leaving: all.leaving,
+            parameters: all.parameters,
+            later_parameters: all.later_parameters,
+            rules: all.rules,
+            own: all.own,
+            others: all.others,
+            requests: all.requests,
+            decisions: all.decisions,
         }
     }
 

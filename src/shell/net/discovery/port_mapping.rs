@@ -15,8 +15,8 @@ use hypernode_core::contract::discovery::Mapping;
 use hypernode_core::types::endpoint::{Endpoint, Family};
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::key::PublicKey;
-use smol::future::FutureExt;
-use smol::{Async, Timer};
+use hypernode_http::timeout;
+use smol::Async;
 
 use lease::Lease;
 use upnp::Upnp;
@@ -261,11 +261,8 @@ async fn request_with_retries<T>(
     let mut bytes = [0; 64];
     for wait_ms in RETRY_TIMEOUTS_MS {
         socket.send(request).await?;
-        let silence = async {
-            Timer::after(Duration::from_millis(wait_ms)).await;
-            Ok(0)
-        };
-        let length = socket.recv(&mut bytes).or(silence).await?;
+        let received = timeout(Duration::from_millis(wait_ms), socket.recv(&mut bytes)).await;
+        let length = received.unwrap_or(Ok(0))?;
         if let Some(answer) = read(&bytes[..length]) {
             return Ok(answer);
         }
@@ -275,6 +272,8 @@ async fn request_with_retries<T>(
 
 #[cfg(test)]
 mod tests {
+    use smol::future::FutureExt;
+
     use super::*;
 
     /// The result of asking a router on loopback that answers like this. `tests/system/homes` asks

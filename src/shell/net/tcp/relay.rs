@@ -15,6 +15,7 @@ use async_net::TcpStream;
 use hypernode_core::contract::event::step::RELAY_TICKET_LIFETIME_MS;
 use hypernode_core::types::extension::relay::{FULL_MESH_MEMBERS_MAX, Ticket};
 use hypernode_core::types::key::PublicKey;
+use hypernode_http::timeout;
 use smol::channel::{Receiver, Sender};
 use smol::future::FutureExt;
 use smol::io::{AsyncReadExt, AsyncWriteExt};
@@ -103,11 +104,7 @@ pub(crate) async fn present_ticket(stream: &mut TcpStream, ticket: Ticket) -> io
 
 async fn relay_pair(arrived: Receiver<TcpStream>, budget: Rc<RefCell<TokenBucket>>) {
     let both = async { Some((arrived.recv().await.ok()?, arrived.recv().await.ok()?)) };
-    let late = async {
-        Timer::after(Duration::from_millis(RELAY_TICKET_LIFETIME_MS)).await;
-        None
-    };
-    let both = both.or(late).await;
+    let both = timeout(Duration::from_millis(RELAY_TICKET_LIFETIME_MS), both).await.flatten();
     arrived.close();
     while arrived.try_recv().is_ok() {}
     let Some((first, second)) = both else { return };
@@ -128,13 +125,10 @@ async fn forward(
         let copied = async {
             let count = byte_count::count_received(from.read(&mut bytes).await?);
             to.write_all(&bytes[..count]).await?;
-            Ok(byte_count::count_sent(count))
+            io::Result::Ok(byte_count::count_sent(count))
         };
-        let idle = async {
-            Timer::after(IDLE_TIMEOUT).await;
-            Err(io::Error::from(io::ErrorKind::TimedOut))
-        };
-        let count = u32::try_from(copied.or(idle).await?).expect("the buffer is small");
+        let count = timeout(IDLE_TIMEOUT, copied).await.ok_or(io::ErrorKind::TimedOut)??;
+        let count = u32::try_from(count).expect("the buffer is small");
         if count == 0 {
             // Closing with unread bytes makes a reset, which would overtake what we just sent.
             to.shutdown(Shutdown::Write)?;

@@ -11,7 +11,6 @@ use hypernode_core::contract::discovery::DialFailure;
 use hypernode_core::contract::event::step::RELAY_TICKET_LIFETIME_MS;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::extension::relay::Ticket;
-use smol::Timer;
 use smol::channel::Sender;
 use smol::future::FutureExt;
 use smol::io::{AsyncReadExt, AsyncWriteExt};
@@ -254,9 +253,5 @@ async fn with_timeout<T>(
     time: Duration,
     work: impl Future<Output = Result<T, SetupError>>,
 ) -> Result<T, SetupError> {
-    let late = async {
-        Timer::after(time).await;
-        Err(SetupError::Timeout)
-    };
-    work.or(late).await
+    hypernode_http::timeout(time, std::pin::pin!(work)).await.ok_or(SetupError::Timeout)?
 }

@@ -9,10 +9,11 @@ use std::time::Duration;
 use async_net::TcpStream;
 use hypernode_core::contract::discovery::DialFailure;
 use hypernode_core::types::endpoint::{Endpoint, Family};
+use hypernode_http::timeout;
 use rustix::io::Errno;
 use rustix::net::{self, AddressFamily, SocketFlags, SocketType, sockopt};
+use smol::Async;
 use smol::future::FutureExt;
-use smol::{Async, Timer};
 
 /// The lowest port on which Linux lets every user listen, by default.
 const FIRST_UNPRIVILEGED_PORT: u16 = 1024;
@@ -82,11 +83,7 @@ pub(crate) async fn connect_or_punch(
     let source = Some(SocketAddr::new(ip, listening.port()));
     let punch = connect_from(source, to, CONNECT_TIMEOUT - PUNCH_DELAY);
     let mut ordinary = pin!(connect(from, to));
-    let delay = async {
-        Timer::after(PUNCH_DELAY).await;
-        None
-    };
-    match async { Some(ordinary.as_mut().await) }.or(delay).await {
+    match timeout(PUNCH_DELAY, ordinary.as_mut()).await {
         // Some routers refuse a connection instead of ignoring it.
         Some(Err(why @ (DialFailure::Refused | DialFailure::Silent))) => punch.await.or(Err(why)),
         Some(result) => result,
@@ -115,11 +112,8 @@ async fn connect_from(
     })?;
     let stream =
         Async::new_nonblocking(std::net::TcpStream::from(socket)).map_err(|_| DialFailure::Busy)?;
-    let late = async {
-        Timer::after(time).await;
-        Err(io::ErrorKind::TimedOut.into())
-    };
-    match stream.writable().or(late).await.and_then(|()| stream.get_ref().take_error()) {
+    let ready = timeout(time, stream.writable()).await.ok_or(DialFailure::Silent)?;
+    match ready.and_then(|()| stream.get_ref().take_error()) {
         Ok(None) => Ok(stream.into()),
         Ok(Some(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
             Err(DialFailure::Refused)

@@ -121,18 +121,6 @@ fn node_of_another_network_is_refused_and_counted_on_both_sides() {
 }
 
 #[test]
-fn refused_connection_is_a_failed_dial() {
-    run(|executor| async move {
-        let mut one = end(&executor, "a");
-        let at = end(&executor, "a").at;
-        one.tcp.dial(at);
-        assert!(
-            matches!(one.tcp.next().await, Event::DialFailed { endpoint, .. } if endpoint == at)
-        );
-    });
-}
-
-#[test]
 fn malformed_frame_ends_the_connection() {
     let oversize = [2, 0, 1, 0, 1];
     let unasked = [10, 0, 0, 0, 1];
@@ -253,7 +241,8 @@ fn failed_dial_is_listed_with_its_reason() {
         let mut one = end(&executor, "a");
         let at = end(&executor, "a").at;
         one.tcp.dial(at);
-        assert!(matches!(one.tcp.next().await, Event::DialFailed { .. }));
+        let failed = one.tcp.next().await;
+        assert!(matches!(failed, Event::DialFailed { endpoint, .. } if endpoint == at));
         let ended = one.tcp.refused().ended(&network("a"));
         let ended: Vec<_> = ended.iter().map(|it| (it.dialled, it.code.as_str())).collect();
         assert_eq!(ended, [(true, "refused")]);

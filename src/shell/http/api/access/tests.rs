@@ -1,7 +1,5 @@
 //! The port as visitors meet it: who may ask which route, passwords, settings and consent.
 
-use std::cell::RefCell;
-
 use hypernode_core::types::clock::{Monotonic, Timestamp};
 use hypernode_core::types::contact::Contact;
 use hypernode_http::server::Connection;
@@ -15,10 +13,10 @@ use super::*;
 use crate::shell::apps::Apps;
 use crate::shell::disk::settings::{Settings, SettingsFile};
 use crate::shell::disk::tokens::Token;
-use crate::shell::engine::Engine;
 use crate::shell::engine::tests::parts;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::api::login::{Login, LoginFile};
+use crate::shell::http::api::tests::context;
 use crate::shell::http::api::{ApiContext, exchange, route};
 
 const HOME: &str = "192.168.1.20";
@@ -40,10 +38,7 @@ impl Board {
     fn start(dir: TempDir, contact: Option<Contact>) -> Board {
         let mut parts = parts(dir.path(), dir.path());
         parts.contact = contact;
-        let clock = Rc::new(SystemClock::start());
-        let engine = Rc::new(RefCell::new(Engine::open(parts, clock.now()).unwrap()));
-        let submissions = smol::channel::bounded(1).0;
-        let context = ApiContext { engine, clock, refused: Default::default(), submissions };
+        let context = context(parts, smol::channel::bounded(1).0);
         let mut service = ApiState::new(context, Some(dir.path()));
         service.apps = Apps::new().routes();
         service.updater_dir = dir.path().to_owned();
@@ -194,11 +189,12 @@ fn claim_ends_after_an_hour_of_running_although_the_board_restarts() {
     let head = hyper::Request::new(()).into_parts().0;
     let visitor = Visitor::new(&head, HOME.parse().unwrap(), HOME.parse().unwrap());
     let left = |login: &Login, ms| login.state(visitor, Monotonic(ms)).unwrap().claim_seconds_left;
-    Login::new(dir.path(), Monotonic(0)).tick(Monotonic(3_000_000));
-    let restarted = Login::new(dir.path(), Monotonic(0));
+    let start = || Login::new(dir.path(), Rc::new(SystemClock::start()));
+    start().tick(Monotonic(3_000_000));
+    let restarted = start();
     assert_eq!((left(&restarted, 0), left(&restarted, 600_000)), (Some(600), None));
     restarted.tick(Monotonic(600_000));
-    assert_eq!(left(&Login::new(dir.path(), Monotonic(0)), 0), None);
+    assert_eq!(left(&start(), 0), None);
 }
 
 #[test]

@@ -90,6 +90,6 @@ impl OwnerSettings {
             engine.set_contact(saved.contact.clone());
         }
         engine.registration_mut().saved = saved.registration.clone();
-        engine.set_asked_to_leave(saved.has_asked_to_leave);
+        engine.has_asked_to_leave = saved.has_asked_to_leave;
     }
 }
