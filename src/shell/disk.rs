@@ -7,7 +7,7 @@ pub(crate) mod cold_key_file;
 pub mod directory;
 pub(crate) mod draft;
 pub mod file_permissions;
-mod json_file;
+pub(crate) mod json_file;
 pub mod key_file;
 pub(crate) mod last_record_file;
 pub mod ledger;

@@ -11,7 +11,6 @@ use hyper::body::{Body, Bytes, Incoming};
 use hyper::header::{
     ALLOW, CONTENT_ENCODING, HeaderMap, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE,
 };
-use hyper::http::request::Parts;
 use hyper::{Method, Request, StatusCode};
 use hypernode_core::types::clock::Monotonic;
 use hypernode_http::server::{self, Connection, FullResponse};
