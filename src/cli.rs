@@ -14,12 +14,14 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::home;
 use crate::base::text::output::{Output, print_stderr};
 use command_line::CommandLine;
+use global_options::GlobalOptions;
 use maintain::migrate;
 
 pub use crate::base::exit::Exit;
 
 mod chain;
 mod command_line;
+mod global_options;
 mod health;
 pub mod input;
 pub mod maintain;
@@ -122,11 +124,12 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
         Ok(()) if !line.has_help_as_argument() => Err(early),
         Ok(()) | Err(()) => parse(&line.words_in_argh_order()),
     });
+    let parsed = parsed.and_then(|it| Ok((it.command, GlobalOptions::parse(&line.global)?)));
     let mut out = Output::stdout();
     let (json, outcome) = match parsed {
-        Ok(Arguments { command }) => {
-            let (json, job) = command.into_job();
-            (json, migrate::refuse_old_files(&line).and_then(|()| job(&mut out)))
+        Ok((command, global)) => {
+            let json = line.wants_json || matches!(command, Command::Follow(_));
+            (json, migrate::refuse_old_files(&line).and_then(|()| command.run(&global, &mut out)))
         }
         Err(early) => (line.wants_json, help_or_usage_error(&early, &line, &mut out)),
     };
@@ -167,7 +170,10 @@ fn help_or_usage_error(
 ) -> CommandResult {
     let (text, command) = (early.output.trim_end(), line.command_words());
     if early.status.is_ok() {
-        let text = if command.is_empty() { &tools::help::text() } else { text };
+        let text = match command.is_empty() {
+            true => tools::help::text(),
+            false => global_options::add_to_help(&command, text),
+        };
         return out.line(text).map(|()| Exit::Done);
     }
     let help = match command.first() {
@@ -222,64 +228,60 @@ fn report_failure(failure: &Failure, json: bool, out: &mut Output) -> Exit {
     exit
 }
 
-/// A command that is ready to run.
-type Job = Box<dyn FnOnce(&mut Output) -> CommandResult>;
-
 impl Command {
-    /// Returns whether the command prints JSON, for errors too, and the function that runs it.
-    fn into_job(self) -> (bool, Job) {
+    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         match self {
-            Command::Devnet(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Invite(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Join(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Setup(it) => (false, Box::new(|out| it.run(out))),
-            Command::Init(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Run(it) => (false, Box::new(|_| it.run())),
-            Command::Status(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Duties(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Replay(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Round(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Members(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Outages(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Watch(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Monitor(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Page(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Token(it) => (it.json(), Box::new(|out| it.run(out))),
-            Command::Rewards(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Write(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Read(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Stamp(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Verify(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Kv(it) => (it.json(), Box::new(|out| it.run(out))),
-            Command::Gateway(it) => (false, Box::new(|_| it.run())),
-            Command::Peers(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Heights(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Block(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Blocks(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Headers(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Seal(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Mempool(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Tx(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Follow(it) => (true, Box::new(|out| it.run(out))),
-            Command::Ping(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Check(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Registry(it) => (it.json(), Box::new(|out| it.run(out))),
-            Command::PowLedger(it) => (it.json(), Box::new(|out| it.run(out))),
-            Command::Address(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Clock(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Key(it) => (it.json(), Box::new(|out| it.run(out))),
-            Command::Network(it) => (it.json(), Box::new(|out| it.run(out))),
-            Command::Config(it) => (it.json(), Box::new(|out| it.run(out))),
-            Command::Db(it) => (it.json(), Box::new(|out| it.run(out))),
-            Command::Archive(it) => (it.json(), Box::new(|out| it.run(out))),
-            Command::SignState(it) => (it.json(), Box::new(|out| it.run(out))),
-            Command::Halt(it) => (it.json(), Box::new(|out| it.run(out))),
-            Command::Update(it) => (it.json(), Box::new(|out| it.run(out))),
-            Command::FirstBoot(it) => (false, Box::new(|out| it.run(out))),
-            Command::Sim(it) => (it.json, Box::new(|out| it.run(out))),
-            Command::Man(it) => (false, Box::new(|out| it.run(out))),
-            Command::Completions(it) => (false, Box::new(|out| it.run(out))),
-            Command::Version(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Devnet(it) => it.run(global, out),
+            Command::Invite(it) => it.run(global, out),
+            Command::Join(it) => it.run(global, out),
+            Command::Setup(it) => it.run(out),
+            Command::Init(it) => it.run(global, out),
+            Command::Run(it) => it.run(global),
+            Command::Status(it) => it.run(global, out),
+            Command::Duties(it) => it.run(global, out),
+            Command::Replay(it) => it.run(global, out),
+            Command::Round(it) => it.run(global, out),
+            Command::Members(it) => it.run(global, out),
+            Command::Outages(it) => it.run(global, out),
+            Command::Watch(it) => it.run(global, out),
+            Command::Monitor(it) => it.run(global, out),
+            Command::Page(it) => it.run(global, out),
+            Command::Token(it) => it.run(global, out),
+            Command::Rewards(it) => it.run(global, out),
+            Command::Write(it) => it.run(global, out),
+            Command::Read(it) => it.run(global, out),
+            Command::Stamp(it) => it.run(global, out),
+            Command::Verify(it) => it.run(global, out),
+            Command::Kv(it) => it.run(global, out),
+            Command::Gateway(it) => it.run(),
+            Command::Peers(it) => it.run(global, out),
+            Command::Heights(it) => it.run(global, out),
+            Command::Block(it) => it.run(global, out),
+            Command::Blocks(it) => it.run(global, out),
+            Command::Headers(it) => it.run(global, out),
+            Command::Seal(it) => it.run(global, out),
+            Command::Mempool(it) => it.run(global, out),
+            Command::Tx(it) => it.run(global, out),
+            Command::Follow(it) => it.run(global, out),
+            Command::Ping(it) => it.run(global, out),
+            Command::Check(it) => it.run(global, out),
+            Command::Registry(it) => it.run(global, out),
+            Command::PowLedger(it) => it.run(global, out),
+            Command::Address(it) => it.run(global, out),
+            Command::Clock(it) => it.run(global, out),
+            Command::Key(it) => it.run(global, out),
+            Command::Network(it) => it.run(global, out),
+            Command::Config(it) => it.run(out),
+            Command::Db(it) => it.run(global, out),
+            Command::Archive(it) => it.run(global, out),
+            Command::SignState(it) => it.run(out),
+            Command::Halt(it) => it.run(global, out),
+            Command::Update(it) => it.run(out),
+            Command::FirstBoot(it) => it.run(out),
+            Command::Sim(it) => it.run(global, out),
+            Command::Man(it) => it.run(out),
+            Command::Completions(it) => it.run(out),
+            Command::Version(it) => it.run(global, out),
         }
     }
 }

@@ -1,21 +1,23 @@
 //! A command line, read as far as is needed to accept it in the order in which people type it.
 //!
 //! argh takes an option only between the command that declares it and the next command word. But
-//! `--config`, `--api` and `--json` mean the same everywhere, so they are moved to that place.
+//! `--config`, `--api` and `--json` mean the same everywhere, so they may stand anywhere. They are
+//! taken out for `global_options`, or moved to that place if the command declares them itself.
 //!
-//! May import: nothing else of the commands.
+//! May import: `global_options`.
 
 use std::path::Path;
 
 use argh::{CommandInfoWithArgs, FlagInfoKind};
 
-/// The options that may stand anywhere, and whether each takes a value.
-const GLOBAL_OPTIONS: [(&str, bool); 3] = [("--config", true), ("--api", true), ("--json", false)];
+use super::global_options;
 
 /// The words of a command line, by the command that they belong to.
 pub(crate) struct CommandLine<'a> {
     /// The program itself, and each command word after it.
     levels: Vec<CommandLevel<'a>>,
+    /// The global options that are given and that the command takes. argh does not see them.
+    pub global: Vec<(&'a str, Option<&'a str>)>,
     /// Whether `--json` is given, also to a command that is mistyped.
     pub wants_json: bool,
 }
@@ -34,10 +36,10 @@ impl<'a> CommandLine<'a> {
         let mut levels = Vec::new();
         let mut level = CommandLevel::new(None, program);
         let mut movable = Vec::new();
-        let mut words = words.iter().copied();
+        let mut words = words.iter().copied().peekable();
         while let Some(word) = words.next() {
             let (name, joined) = word.split_once('=').map_or((word, None), |(a, b)| (a, Some(b)));
-            let is_movable = GLOBAL_OPTIONS.iter().any(|(it, _)| *it == name);
+            let is_movable = global_options::ALL.iter().any(|it| it.long == name);
             let option = match (level.takes_value(name), joined) {
                 (Some(true), Some("")) => None,
                 (Some(true), _) => joined.or_else(|| words.next()).map(|it| (name, Some(it))),
@@ -46,12 +48,18 @@ impl<'a> CommandLine<'a> {
             };
             if let Some(option) = option {
                 if is_movable { &mut movable } else { &mut level.options }.push(option);
-            } else if let Some(below) = level.info.commands.iter().find(|it| it.name == word) {
-                let below = CommandLevel::new(Some(word), below.command.clone());
+            } else if is_movable && joined.is_none() && !level.declares(name) {
+                // The line ends before the value, which `GlobalOptions::parse` reports.
+                movable.push((name, None));
+            } else if let Some(below) = level.subcommand(word) {
+                let below = CommandLevel::new(Some(word), below.clone());
                 levels.push(std::mem::replace(&mut level, below));
             } else if word == "-" && levels.last().is_some_and(|it| it.name == Some("db")) {
                 // `-` is dropped: like no file at all it means standard input or output, and argh
                 // would take it for an option.
+            } else if word == "--" && words.peek().is_some_and(|it| level.subcommand(it).is_some())
+            {
+                // As in argh, a command word after `--` may have options again.
             } else if word == "--" {
                 level.other_words.push(word);
                 level.other_words.extend(&mut words);
@@ -63,12 +71,16 @@ impl<'a> CommandLine<'a> {
         let wants_json = movable.contains(&("--json", None));
         // Where a command word is missing or mistyped, that is what argh is to complain about.
         let last = Some(levels.len() - 1).filter(|last| levels[*last].info.commands.is_empty());
+        let mut line = CommandLine { levels, global: Vec::new(), wants_json };
         for option in movable {
-            if let Some(at) = levels.iter().rposition(|level| level.declares(option.0)).or(last) {
-                levels[at].options.push(option);
+            let declared_at = line.levels.iter().rposition(|level| level.declares(option.0));
+            if line.takes_global(option.0) {
+                line.global.push(option);
+            } else if let Some(at) = declared_at.or(last) {
+                line.levels[at].options.push(option);
             }
         }
-        CommandLine { levels, wants_json }
+        line
     }
 
     /// The words in the order in which argh takes them.
@@ -103,23 +115,32 @@ impl<'a> CommandLine<'a> {
 
     /// Whether the command has this option, given or not.
     pub(crate) fn declares(&self, option: &str) -> bool {
-        self.levels.iter().any(|level| level.declares(option))
+        self.takes_global(option) || self.levels.iter().any(|level| level.declares(option))
     }
 
     /// Whether this option is given.
     pub(crate) fn has(&self, option: &str) -> bool {
-        self.levels.iter().flat_map(|level| &level.options).any(|(name, _)| *name == option)
+        self.options().any(|(name, _)| *name == option)
     }
 
     /// The value that is given for an option.
     pub(crate) fn value(&self, option: &str) -> Option<&'a str> {
-        let mut options = self.levels.iter().flat_map(|level| &level.options);
-        options.find(|(name, _)| *name == option).and_then(|(_, value)| *value)
+        self.options().find(|(name, _)| *name == option).and_then(|(_, value)| *value)
     }
 
     /// The last word that is neither command nor option.
     pub(crate) fn last_argument(&self) -> Option<&'a str> {
         self.levels.last()?.other_words.last().copied()
+    }
+
+    fn options(&self) -> impl Iterator<Item = &(&'a str, Option<&'a str>)> {
+        self.levels.iter().flat_map(|level| &level.options).chain(&self.global)
+    }
+
+    fn takes_global(&self, option: &str) -> bool {
+        let words = self.command_words();
+        let mut taken = (1..=words.len()).flat_map(|end| global_options::taken_by(&words[..end]));
+        taken.any(|flag| flag.long == option)
     }
 }
 
@@ -141,16 +162,19 @@ impl<'a> CommandLevel<'a> {
         takes_words && self.other_words.contains(&"help") && !has_dash && is_meant
     }
 
+    fn subcommand(&self, word: &str) -> Option<&CommandInfoWithArgs> {
+        self.info.commands.iter().find(|it| it.name == word).map(|it| &it.command)
+    }
+
     fn declares(&self, option: &str) -> bool {
         self.info.flags.iter().any(|flag| flag.long == option)
     }
 
     /// Whether an option takes a value. `None` if the word is not an option of this command.
     fn takes_value(&self, word: &str) -> Option<bool> {
-        let own = self.info.flags.iter().find(|flag| flag.long == word && word != "--help");
-        let movable =
-            GLOBAL_OPTIONS.iter().find(|(name, _)| *name == word).map(|(_, takes)| *takes);
-        own.map(|flag| matches!(flag.kind, FlagInfoKind::Option { .. })).or(movable)
+        let mut flags = self.info.flags.iter().chain(global_options::ALL);
+        let flag = flags.find(|flag| flag.long == word && word != "--help")?;
+        Some(matches!(flag.kind, FlagInfoKind::Option { .. }))
     }
 }
 
@@ -167,14 +191,14 @@ mod tests {
     }
 
     #[test]
-    fn common_options_go_to_the_command_that_declares_them() {
+    fn global_options_are_taken_out_or_go_to_the_command_that_declares_them() {
         for (typed, expected) in [
-            ("members admit ben --config X --no", "members --config X admit --no ben"),
-            ("db --config X stat", "db stat --config X"),
-            ("--json --api=a=b status", "status --json --api a=b"),
-            ("--config db db check", "db check --config db"),
+            ("members admit ben --config X --no", "members admit --no ben"),
+            ("-- db --config X stat", "db stat"),
+            ("--json --config=a=b config show", "config show --json --config a=b"),
+            ("--config db db check", "db check"),
             ("write please help me --wait", "write --wait -- please help me"),
-            ("members drop help --config X", "members --config X drop -- help"),
+            ("members drop help --config X", "members drop -- help"),
             ("block help --config X", "block help"),
             ("db info --config X", "db info"),
             ("--config X status -h", "status --help"),
@@ -190,7 +214,7 @@ mod tests {
             "write -- --config X -h",
             "members parameter dial_count=5",
             "status --json=yes",
-            "db stat --config",
+            "config show --config",
             "status --config=",
         ] {
             assert_eq!(arranged(line), line);

@@ -1,7 +1,7 @@
 //! The commands of the group "Records". They write and read texts, make and verify proofs, and use
 //! or serve the key-value store.
 //!
-//! May import: nothing else of the commands.
+//! May import: `global_options`.
 
 pub(super) mod gateway;
 pub(super) mod kv;

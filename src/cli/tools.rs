@@ -1,7 +1,7 @@
 //! The commands of the group "Tools": the simulator, a PoW ledger to play with, and what describes
 //! the program itself.
 //!
-//! May import: `maintain`.
+//! May import: `global_options`, `maintain`.
 
 pub(super) mod completions;
 pub(super) mod help;

@@ -1,8 +1,6 @@
 //! `address`: the address of a public key on a network, what is wrong with an address, or what a
 //! node's chain says of one.
 
-use std::path::PathBuf;
-
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::address::Address as Parsed;
 use hypernode_core::types::clock::Height;
@@ -17,6 +15,7 @@ use crate::base::input::network_file;
 use crate::base::text::number::parse_unsigned;
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::http::document::AccountDocument;
 
 /// Show what a node's chain says of an address; or, with --network, print the address of a public
@@ -24,14 +23,6 @@ use crate::shell::http::document::AccountDocument;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "address")]
 pub(crate) struct Address {
-    /// configuration of the node that is asked
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// socket of the node or http://HOST:PORT, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
     /// search the node's blocks from this height on; the last 1,000 by default
     #[argh(option, from_str_fn(parse_unsigned))]
     pub from: Option<u64>,
@@ -43,10 +34,6 @@ pub(crate) struct Address {
     /// with --network: an address to check
     #[argh(option)]
     pub check: Option<String>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 
     /// address or name of a member; with --network a public key in hex: 32 bytes, or 64 of the
     /// Python network
@@ -62,8 +49,8 @@ struct Report {
 
 impl Address {
     /// Asks a node about an address. With `--network`, derives or validates an address offline.
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        let Some(network) = &self.network else { return self.query_node(out) };
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let Some(network) = &self.network else { return self.query_node(global, out) };
         let network = network_file::load(network)?;
         let (address, verdict) = match (&self.subject, &self.check) {
             (Some(key), None) => (address_of_key(key, &network)?, None),
@@ -73,7 +60,7 @@ impl Address {
                 return Err(Failure::usage(message));
             }
         };
-        if self.json {
+        if global.json {
             out.json("address", &Report { network: network.name, address })?;
         } else {
             out.line(verdict.unwrap_or(&address))?;
@@ -81,7 +68,7 @@ impl Address {
         Ok(Exit::Done)
     }
 
-    fn query_node(&self, out: &mut Output) -> CommandResult {
+    fn query_node(&self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let (Some(address), None) = (&self.subject, &self.check) else {
             let message = "expected an address, or --network with a public key or --check";
             return Err(Failure::usage(message));
@@ -95,8 +82,8 @@ impl Address {
             return Err(Failure::new(Exit::Usage, "character", "this is neither name nor address")
                 .action("an address has letters and digits only"));
         }
-        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
-        fetch_and_print_account(&api, address, self.from, self.json, out)
+        let api = global.client()?;
+        fetch_and_print_account(&api, address, self.from, global.json, out)
     }
 }
 

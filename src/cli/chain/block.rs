@@ -1,16 +1,14 @@
 //! `block`, `blocks` and `headers`: the chain as a node holds it.
 
-use std::path::PathBuf;
-
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::name::title;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::api::ApiClient;
 use crate::base::text::number::{parse_positive, parse_unsigned};
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::http::document::{
     BlockDocument, BlocksDocument, HeaderDocument, HeadersDocument,
 };
@@ -19,18 +17,6 @@ use crate::shell::http::document::{
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "block")]
 pub(crate) struct Block {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// socket of the node or http://HOST:PORT, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
-
     /// height of the block; genesis has 0
     #[argh(positional, from_str_fn(parse_unsigned))]
     pub height: u64,
@@ -40,21 +26,9 @@ pub(crate) struct Block {
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "blocks")]
 pub(crate) struct Blocks {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// socket of the node or http://HOST:PORT, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
     /// how many, 64 at most
     #[argh(option, from_str_fn(parse_positive))]
     pub count: Option<u64>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 
     /// height of the first
     #[argh(positional, from_str_fn(parse_unsigned))]
@@ -65,14 +39,6 @@ pub(crate) struct Blocks {
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "headers")]
 pub(crate) struct Headers {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// socket of the node or http://HOST:PORT, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
     /// height of the first
     #[argh(option, from_str_fn(parse_unsigned))]
     pub start: Option<u64>,
@@ -80,17 +46,13 @@ pub(crate) struct Headers {
     /// how many, 512 at most
     #[argh(option, from_str_fn(parse_positive))]
     pub count: Option<u64>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 }
 
 impl Block {
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let api = global.client()?;
         let path = format!("/v1/blocks/{}", self.height);
-        if self.json {
+        if global.json {
             return api.fetch_and_print(&path, out);
         }
         let block: BlockDocument = api.fetch_json(&path)?;
@@ -112,10 +74,10 @@ impl Block {
 
 impl Blocks {
     /// Prints the blocks, oldest first.
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let api = global.client()?;
         let path = with_range_query("/v1/blocks", self.height, self.count);
-        if self.json {
+        if global.json {
             return api.fetch_and_print(&path, out);
         }
         let answer: BlocksDocument = api.fetch_json(&path)?;
@@ -151,10 +113,10 @@ fn with_range_query(path: &str, start: Option<u64>, count: Option<u64>) -> Strin
 
 impl Headers {
     /// Prints the headers, oldest first.
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let api = global.client()?;
         let path = with_range_query("/v1/headers", self.start, self.count);
-        if self.json {
+        if global.json {
             return api.fetch_and_print(&path, out);
         }
         let answer: HeadersDocument = api.fetch_json(&path)?;

@@ -10,6 +10,7 @@ use crate::base::input::network_file;
 use crate::base::text::duration::words;
 use crate::base::text::number::parse_seconds_as_ms;
 use crate::base::text::output::Output;
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::host::clock::SystemClock;
 
 /// Print the round and slot of a network, now or at another time.
@@ -23,10 +24,6 @@ pub(crate) struct Clock {
     /// unix time in seconds, instead of now
     #[argh(option, from_str_fn(parse_seconds_as_ms))]
     pub at: Option<u64>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 }
 
 #[derive(Serialize)]
@@ -42,7 +39,7 @@ struct Report {
 
 impl Clock {
     /// Prints round and slot. Fails for a time before the network's origin.
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let network = network_file::load(&self.network)?;
         let clock = network.clock;
         let time = self.at.map_or_else(|| SystemClock::start().now().wall, Timestamp);
@@ -63,7 +60,7 @@ impl Clock {
             starts_at: clock.start_of(round, slot).0 / 1000,
             ends_at: ends.0 / 1000,
         };
-        if self.json {
+        if global.json {
             out.json("clock", &report)?;
             return Ok(Exit::Done);
         }

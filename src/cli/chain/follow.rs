@@ -1,6 +1,5 @@
 //! `follow`: one JSON line for each block of the best chain, as it comes.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
@@ -14,6 +13,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::ApiClient;
 use crate::base::text::number::parse_unsigned;
 use crate::base::text::output::{Output, print_stderr};
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::http::document::{BlockDocument, BlocksDocument};
 
 /// The time between two polls of the node.
@@ -26,14 +26,6 @@ const REMEMBERED_BLOCKS_MAX: usize = 1_024;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "follow")]
 pub(crate) struct Follow {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// socket of the node or http://HOST:PORT, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
     /// begin with the block of this height; without it with the next one
     #[argh(option, from_str_fn(parse_unsigned))]
     pub from: Option<u64>,
@@ -56,8 +48,8 @@ struct PrintedBlocks {
 
 impl Follow {
     /// Prints until it is stopped, or its reader has gone.
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let api = global.client()?;
         let next = match self.from {
             Some(from) => Height(from),
             None => api.status()?.tip.point.height.next(),

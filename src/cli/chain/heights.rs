@@ -1,7 +1,6 @@
 //! `heights`: which chains a node and its peers are on.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::contract::status::PeerStatus;
@@ -11,29 +10,17 @@ use serde::Serialize;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::api::ApiClient;
 use crate::base::text::number::format_count;
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::http::document::PeersDocument;
 
 /// Show how many chains are out there: the tips of a node and of its peers, and whether they lie on
 /// one chain.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "heights")]
-pub(crate) struct Heights {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// socket of the node or http://HOST:PORT, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
-}
+pub(crate) struct Heights {}
 
 #[derive(Serialize)]
 struct Answer {
@@ -73,14 +60,14 @@ enum Place {
 }
 
 impl Heights {
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let api = global.client()?;
         let peers: PeersDocument = api.fetch_json("/v1/peers")?;
         // Our tip is fetched after the peers', so that a block that arrives in between is not taken
         // for a fork.
         let own = api.status()?.tip.point;
         let answer = Answer::new(own, &peers.peers, |height| api.point_at(height))?;
-        if self.json {
+        if global.json {
             out.json("heights", &answer)?;
         } else {
             out.line(answer.text())?;

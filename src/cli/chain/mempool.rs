@@ -1,38 +1,24 @@
 //! `mempool`: the messages that wait for a block.
 
-use std::path::PathBuf;
-
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::name::title;
 
 use crate::base::exit::Exit;
 use crate::base::failure::CommandResult;
-use crate::base::input::api::ApiClient;
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::http::document::MempoolDocument;
 
 /// List the messages that wait for a block.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "mempool")]
-pub(crate) struct Mempool {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// socket of the node or http://HOST:PORT, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
-}
+pub(crate) struct Mempool {}
 
 impl Mempool {
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
-        if self.json {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let api = global.client()?;
+        if global.json {
             return api.fetch_and_print("/v1/mempool", out);
         }
         let answer: MempoolDocument = api.fetch_json("/v1/mempool")?;

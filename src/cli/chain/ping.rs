@@ -1,6 +1,5 @@
 //! `ping`: measures a node over the peer protocol, as an anonymous observer.
 
-use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use argh::{ArgsInfo, FromArgs};
@@ -19,6 +18,7 @@ use crate::base::input::config::Layers;
 use crate::base::input::network_file;
 use crate::base::text::number::parse_positive;
 use crate::base::text::output::Output;
+use crate::cli::global_options::GlobalOptions;
 use crate::cli::input::peer_client::{PeerClient, with_peer};
 use crate::shell::host::clock::SystemClock;
 
@@ -33,10 +33,6 @@ const PING_COUNT_MAX: u64 = 20;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "ping")]
 pub(crate) struct Ping {
-    /// configuration that names the network; without it that of the installed node, or main
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
     /// main, test, or the path of a network file, instead
     #[argh(option)]
     pub network: Option<String>,
@@ -44,10 +40,6 @@ pub(crate) struct Ping {
     /// pings to send, 5 by default, 20 at most
     #[argh(option, from_str_fn(parse_positive))]
     pub count: Option<u64>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 
     /// HOST:PORT of the node
     #[argh(positional)]
@@ -77,13 +69,13 @@ struct Replies {
 }
 
 impl Ping {
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let count = self.count.unwrap_or(PING_COUNT_DEFAULT);
         if count > PING_COUNT_MAX {
             let message = format!("--count is 1 to {PING_COUNT_MAX}");
             return Err(Failure::usage(message));
         }
-        let network = match (&self.network, &self.config) {
+        let network = match (&self.network, &global.config) {
             (Some(_), Some(_)) => {
                 let message = "--network and --config exclude each other";
                 return Err(Failure::usage(message));
@@ -100,7 +92,7 @@ impl Ping {
             Ok(Answer::new(&network, client.endpoint, &client.hello, &replies))
         };
         let answer = with_peer(network.id(), &host, ping)?;
-        if self.json {
+        if global.json {
             out.json("ping", &answer)?;
         } else {
             out.line(answer.text(&network))?;

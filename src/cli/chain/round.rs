@@ -1,7 +1,5 @@
 //! `round`: whose slots a round has, and what became of them.
 
-use std::path::PathBuf;
-
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::monitor::health;
 use hypernode_core::types::clock::Timestamp;
@@ -13,6 +11,7 @@ use crate::base::text::duration::words;
 use crate::base::text::number::{format_count, parse_unsigned};
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::http::document::{
     ADVICE_TO_WRITE, RoundWithOutcomes, SlotDocument, SlotOutcome, SlotWithOutcome, StatusDocument,
 };
@@ -24,31 +23,19 @@ const IDLE_RESULT: &str = "idle: nothing to forge or seal";
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "round")]
 pub(crate) struct Round {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// socket of the node or http://HOST:PORT, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
-    /// print one JSON object, with the tests drawn
-    #[argh(switch)]
-    pub json: bool,
-
     /// number of the round
     #[argh(positional, from_str_fn(parse_unsigned))]
     pub round: Option<u64>,
 }
 
 impl Round {
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let api = global.client()?;
         let path = match self.round {
             Some(round) => format!("/v1/round?round={round}"),
             None => "/v1/round".to_owned(),
         };
-        if self.json {
+        if global.json {
             return api.fetch_and_print(&path, out);
         }
         let document: RoundWithOutcomes = api.fetch_json(&path)?;

@@ -1,18 +1,17 @@
 //! `seal`: what was sealed, by whom, and who votes next.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::name::{Name, title};
 
 use crate::base::exit::Exit;
 use crate::base::failure::CommandResult;
-use crate::base::input::api::ApiClient;
 use crate::base::text::date;
 use crate::base::text::number::parse_unsigned;
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::http::document::{SealDocument, VoterDocument};
 
 /// Show a seal, the newest round seal by default: its block, who signed it, who votes on the next
@@ -20,31 +19,19 @@ use crate::shell::http::document::{SealDocument, VoterDocument};
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "seal")]
 pub(crate) struct Seal {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// socket of the node or http://HOST:PORT, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
-
     /// number of the seal; genesis has 0
     #[argh(positional, from_str_fn(parse_unsigned))]
     pub index: Option<u64>,
 }
 
 impl Seal {
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let api = global.client()?;
         let path = match self.index {
             Some(index) => format!("/v1/seals/{index}"),
             None => "/v1/seals/latest".to_owned(),
         };
-        if self.json {
+        if global.json {
             return api.fetch_and_print(&path, out);
         }
         let seal: SealDocument = api.fetch_json(&path)?;

@@ -1,7 +1,5 @@
 //! `tx`: one message, and the block that holds it.
 
-use std::path::PathBuf;
-
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::hash::Hash;
@@ -16,6 +14,7 @@ use crate::base::text::date::format_to_millisecond;
 use crate::base::text::number::parse_unsigned;
 use crate::base::text::output::Output;
 use crate::base::text::progress::Progress;
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::engine::trace::{Stage, TraceStep};
 use crate::shell::http::document::{FoundDocument, SentDocument};
 
@@ -26,14 +25,6 @@ const SEARCH_STEP_BLOCKS: u64 = 4_096;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "tx")]
 pub(crate) struct Tx {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// socket of the node or http://HOST:PORT, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
     /// search the blocks from this height on; all by default, the newest first
     #[argh(option, from_str_fn(parse_unsigned))]
     pub from: Option<u64>,
@@ -42,10 +33,6 @@ pub(crate) struct Tx {
     /// sealed it
     #[argh(switch)]
     pub trace: bool,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 
     /// id of the message, in hex
     #[argh(positional)]
@@ -59,13 +46,13 @@ struct Traced {
 }
 
 impl Tx {
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         if self.trace && self.from.is_some() {
             return Err(Failure::usage("--trace searches no blocks, so it takes no --from"));
         }
-        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+        let api = global.client()?;
         if self.trace {
-            return self.print_trace(&api, out);
+            return self.print_trace(global, &api, out);
         }
         let mut answer = self.search(&api, self.from.map(Height), Height(u64::MAX))?;
         let (top, mut progress) = (answer.searched.to, Progress::new());
@@ -94,7 +81,7 @@ impl Tx {
             };
             return Err(Failure::new(Exit::Failed, "not_found", message).action(action));
         };
-        if self.json {
+        if global.json {
             out.json("message", &answer)?;
         } else {
             print_message(found, out)?;
@@ -102,7 +89,12 @@ impl Tx {
         Ok(Exit::Done)
     }
 
-    fn print_trace(&self, api: &ApiClient, out: &mut Output) -> CommandResult {
+    fn print_trace(
+        &self,
+        global: &GlobalOptions,
+        api: &ApiClient,
+        out: &mut Output,
+    ) -> CommandResult {
         let traced: Traced = api.fetch_json(&format!("/v1/txs/{}", self.id))?;
         let Some(first) = traced.trace.first().map(|it| it.at) else {
             let message = format!("this node has no trace of message {}", self.id);
@@ -110,7 +102,7 @@ impl Tx {
                 "it traces only the newest messages since its start; try without --trace",
             ));
         };
-        if self.json {
+        if global.json {
             return out.json("trace", &traced).map(|()| Exit::Done);
         }
         for TraceStep { at, step, height } in traced.trace {

@@ -1,7 +1,5 @@
 //! `check`: looks at everything that a node needs, and says what to do about what is wrong.
 
-use std::path::PathBuf;
-
 use argh::{ArgsInfo, FromArgs};
 use serde::Serialize;
 
@@ -9,10 +7,11 @@ use super::status::{beside, holder};
 use crate::base::check::{Finding, Level};
 use crate::base::exit::Exit;
 use crate::base::failure::CommandResult;
-use crate::base::input::api::{self, ApiClient};
+use crate::base::input::api;
 use crate::base::input::config::Layers;
 use crate::base::text::output::Output;
 use crate::base::text::style::Style;
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::http::document::StatusDocument;
 
 mod machine;
@@ -22,15 +21,7 @@ mod node;
 /// node itself.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "check")]
-pub(crate) struct Check {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
-}
+pub(crate) struct Check {}
 
 #[derive(Serialize)]
 struct Answer {
@@ -41,10 +32,10 @@ struct Answer {
 
 impl Check {
     /// Prints what it finds; the exit code says how bad the worst is.
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        let findings = self.run_checks();
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let findings = run_checks(global);
         let level = findings.iter().map(|finding| finding.level).max().unwrap_or(Level::Good);
-        if self.json {
+        if global.json {
             out.json("check", &Answer { level, findings })?;
         } else {
             let style = out.style();
@@ -58,32 +49,31 @@ impl Check {
             Level::Critical => Exit::Usage,
         })
     }
+}
 
-    fn run_checks(&self) -> Vec<Finding> {
-        let config = match Layers::read(self.config.as_deref()).and_then(|it| it.validate()) {
-            Ok(config) => config,
-            Err(failure) => return vec![Finding::from_failure("configuration", &failure)],
-        };
-        let mut findings = vec![match config.network.founders.is_empty() {
-            false => Finding::good("configuration", format!("network {}", config.network.name)),
-            true => Finding::critical(
-                "configuration",
-                format!("network {} is not launched yet", config.network.name),
-                "name the file of a network that has founders",
-            ),
-        }];
-        let json = ApiClient::from_options(None, self.config.as_deref())
-            .and_then(|api| api.fetch_text("/v1/status"));
-        let away = json.as_deref().map(beside::describe_away_members).unwrap_or_default();
-        let holder = json.as_deref().ok().and_then(holder::find_in);
-        let status = json.and_then(|json| api::parse::<StatusDocument>(&json));
-        findings.extend(machine::check(&config, &status));
-        let is_ready = findings.iter().all(|finding| finding.level != Level::Critical);
-        findings.extend(holder.and_then(|it| node::registration_finding(&it.status)));
-        findings.extend(node::check(&status, is_ready));
-        findings.extend(node::missing_members(status.ok().and_then(|it| it.status), away));
-        findings
-    }
+fn run_checks(global: &GlobalOptions) -> Vec<Finding> {
+    let config = match Layers::read(global.config()).and_then(|it| it.validate()) {
+        Ok(config) => config,
+        Err(failure) => return vec![Finding::from_failure("configuration", &failure)],
+    };
+    let mut findings = vec![match config.network.founders.is_empty() {
+        false => Finding::good("configuration", format!("network {}", config.network.name)),
+        true => Finding::critical(
+            "configuration",
+            format!("network {} is not launched yet", config.network.name),
+            "name the file of a network that has founders",
+        ),
+    }];
+    let json = global.client().and_then(|api| api.fetch_text("/v1/status"));
+    let away = json.as_deref().map(beside::describe_away_members).unwrap_or_default();
+    let holder = json.as_deref().ok().and_then(holder::find_in);
+    let status = json.and_then(|json| api::parse::<StatusDocument>(&json));
+    findings.extend(machine::check(&config, &status));
+    let is_ready = findings.iter().all(|finding| finding.level != Level::Critical);
+    findings.extend(holder.and_then(|it| node::registration_finding(&it.status)));
+    findings.extend(node::check(&status, is_ready));
+    findings.extend(node::missing_members(status.ok().and_then(|it| it.status), away));
+    findings
 }
 
 impl Finding {

@@ -1,6 +1,5 @@
 //! `duties`: the slots of a node: which it will forge, which it forged, which it missed and why.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
@@ -16,6 +15,7 @@ use crate::base::input::api::ApiClient;
 use crate::base::text::duration::words;
 use crate::base::text::output::Output;
 use crate::base::text::style::Style;
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::http::document::{RoundWithOutcomes, SlotOutcome};
 
 /// The time between two polls with `--wait`.
@@ -29,22 +29,10 @@ const WAIT_SLOTS_MAX: u64 = 2;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "duties")]
 pub(crate) struct Duties {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// socket of the node or http://HOST:PORT, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
     /// first wait, two slots at most, until the node can be restarted without missing a slot of its
     /// own or a vote
     #[argh(switch)]
     pub wait: bool,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 }
 
 /// A node's status, with the rounds around the current one.
@@ -81,8 +69,8 @@ struct Answer {
 }
 
 impl Duties {
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let api = global.client()?;
         let schedule = match self.wait {
             true => wait_for_restart_gap(&api)?,
             false => Schedule::fetch(&api)?,
@@ -97,7 +85,7 @@ impl Duties {
         recent.dedup_by_key(|duty| (duty.round, duty.slot));
         let answer =
             Answer { masternode, will_forge, forged, missed, recent, why_unsigned, idle_ms };
-        if self.json {
+        if global.json {
             out.json("duties", &answer)?;
         } else {
             let text = answer.text(time, out.style());

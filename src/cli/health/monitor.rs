@@ -2,7 +2,7 @@
 //!
 //! The node checks every request, so that the command and the page accept the same.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
@@ -17,6 +17,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::{self, ApiClient};
 use crate::base::input::config::Layers;
 use crate::base::text::output::{Output, print_stderr, shell_quote};
+use crate::cli::global_options::GlobalOptions;
 use crate::cli::maintain::token::NO_HTTP_PORT_ADVICE;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::api::TokensDocument;
@@ -41,35 +42,23 @@ const BRIEF_LIST_PATH: &str = "/v1/monitors?history=0";
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "monitor")]
 pub(crate) struct Monitor {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// socket of the node or http://HOST:PORT, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
-
     #[argh(subcommand)]
     command: Option<MonitorCommand>,
 }
 
 impl Monitor {
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let api = global.client()?;
         let named = |action, name: &str| MonitorRequest {
             action,
             name: name.trim().to_owned(),
             ..MonitorRequest::default()
         };
-        let mut send = |request| self.send(&api, &request, out);
+        let mut send = |request| send(global, &api, &request, out);
         let done = match &self.command {
-            None => self.list(&api, &ListMonitors::default(), out),
-            Some(MonitorCommand::List(list)) => self.list(&api, list, out),
-            Some(MonitorCommand::Show(show)) => self.show(&api, show, out),
+            None => list(global, &api, &ListMonitors::default(), out),
+            Some(MonitorCommand::List(list)) => list(global, &api, list, out),
+            Some(MonitorCommand::Show(show)) => show(global, &api, show, out),
             Some(MonitorCommand::Add(add)) => send(add.request()?),
             Some(MonitorCommand::Change(change)) => send(change.request()?),
             Some(MonitorCommand::Pause(it)) => send(named(MonitorAction::Pause, &it.name)),
@@ -78,144 +67,157 @@ impl Monitor {
         };
         done.map(|()| Exit::Done).map_err(|failure| explain_old_node(&api, failure))
     }
+}
 
-    fn list(&self, api: &ApiClient, list: &ListMonitors, out: &mut Output) -> Result<(), Failure> {
-        self.refuse_two_formats(list.csv)?;
-        let path = format!("/v1/monitors{}", member_query(list.member.as_deref()));
-        let text = retry_while_starting(|| api.fetch_text(&path))?;
-        if self.json {
-            return out.line(text);
-        }
-        let all: MonitorsDocument = api::parse(&text)?;
-        if list.csv {
-            return out.line(tables::monitors_csv(&all.monitors));
-        }
-        if all.monitors.is_empty() {
-            print_stderr("there are no monitors: `hypernode monitor add NAME TARGET` adds one");
-            return Ok(());
-        }
-        out.line(tables::monitors_table(&all.monitors).render_to_width(out.columns()))?;
-        let troubled = all.monitors.iter().filter(|it| it.own && it.reason.is_some());
-        let sentences: Vec<String> = troubled.map(describe::state_sentence).collect();
-        if !sentences.is_empty() {
-            out.line(format_args!("\n{}", sentences.join("\n")))?;
-        }
-        out.flush()?;
-        if all.monitors.iter().any(|it| it.own && !it.definition.paused) {
-            warn_of_missing_setup(&all, true);
-        }
-        Ok(())
+fn list(
+    global: &GlobalOptions,
+    api: &ApiClient,
+    list: &ListMonitors,
+    out: &mut Output,
+) -> Result<(), Failure> {
+    refuse_two_formats(global, list.csv)?;
+    let path = format!("/v1/monitors{}", member_query(list.member.as_deref()));
+    let text = retry_while_starting(|| api.fetch_text(&path))?;
+    if global.json {
+        return out.line(text);
     }
+    let all: MonitorsDocument = api::parse(&text)?;
+    if list.csv {
+        return out.line(tables::monitors_csv(&all.monitors));
+    }
+    if all.monitors.is_empty() {
+        print_stderr("there are no monitors: `hypernode monitor add NAME TARGET` adds one");
+        return Ok(());
+    }
+    out.line(tables::monitors_table(&all.monitors).render_to_width(out.columns()))?;
+    let troubled = all.monitors.iter().filter(|it| it.own && it.reason.is_some());
+    let sentences: Vec<String> = troubled.map(describe::state_sentence).collect();
+    if !sentences.is_empty() {
+        out.line(format_args!("\n{}", sentences.join("\n")))?;
+    }
+    out.flush()?;
+    if all.monitors.iter().any(|it| it.own && !it.definition.paused) {
+        warn_of_missing_setup(&all, true);
+    }
+    Ok(())
+}
 
-    fn show(&self, api: &ApiClient, show: &ShowMonitor, out: &mut Output) -> Result<(), Failure> {
-        self.refuse_two_formats(show.csv)?;
-        let path = monitor_path(&show.name) + &member_query(show.member.as_deref());
-        let text = retry_while_starting(|| api.fetch_text(&path))?;
-        if self.json {
-            return out.line(text);
-        }
-        let monitor: MonitorDocument = api::parse(&text)?;
-        if show.csv {
-            return out.line(tables::incidents_csv(&monitor.summary));
-        }
+fn show(
+    global: &GlobalOptions,
+    api: &ApiClient,
+    show: &ShowMonitor,
+    out: &mut Output,
+) -> Result<(), Failure> {
+    refuse_two_formats(global, show.csv)?;
+    let path = monitor_path(&show.name) + &member_query(show.member.as_deref());
+    let text = retry_while_starting(|| api.fetch_text(&path))?;
+    if global.json {
+        return out.line(text);
+    }
+    let monitor: MonitorDocument = api::parse(&text)?;
+    if show.csv {
+        return out.line(tables::incidents_csv(&monitor.summary));
+    }
+    out.line(describe::headline(&monitor, SystemClock::start().now().wall))?;
+    print_job_call(global, api, &monitor, out)?;
+    out.line(format_args!("\n{}", describe::details(&monitor)))?;
+    let (homes, incidents) = (&monitor.homes, &monitor.summary.incidents);
+    if !homes.is_empty() {
+        out.line(format_args!("\n{}", tables::homes_table(homes).render()))?;
+    }
+    if !incidents.is_empty() {
+        out.line(format_args!("\n{}", tables::incidents_table(incidents).render()))?;
+    }
+    Ok(())
+}
+
+/// Sends a request, and prints the monitor once its first results are there.
+fn send(
+    global: &GlobalOptions,
+    api: &ApiClient,
+    request: &MonitorRequest,
+    out: &mut Output,
+) -> Result<(), Failure> {
+    let may_drop_headers = request.action == MonitorAction::Change && request.target.is_some();
+    let had_headers = may_drop_headers
+        && api.fetch_json(&monitor_path(&request.name)).is_ok_and(|it| has_headers(&it));
+    let mut text = retry_while_starting(|| api.post("/v1/monitors", request))?;
+    let is_removed = request.action == MonitorAction::Remove;
+    if !is_removed {
+        text = wait_for_results(api, text)?;
+    }
+    if global.json {
+        return out.line(text);
+    }
+    let monitor: MonitorDocument = api::parse(&text)?;
+    if is_removed {
+        return out.line(format_args!("{} is removed.", monitor.summary.name));
+    }
+    let is_added = request.action == MonitorAction::Add;
+    if !is_added || monitor.ping_path.is_none() {
         out.line(describe::headline(&monitor, SystemClock::start().now().wall))?;
-        self.print_job_call(api, &monitor, out)?;
-        out.line(format_args!("\n{}", describe::details(&monitor)))?;
-        let (homes, incidents) = (&monitor.homes, &monitor.summary.incidents);
-        if !homes.is_empty() {
-            out.line(format_args!("\n{}", tables::homes_table(homes).render()))?;
-        }
-        if !incidents.is_empty() {
-            out.line(format_args!("\n{}", tables::incidents_table(incidents).render()))?;
-        }
-        Ok(())
     }
-
-    /// Sends a request, and prints the monitor once its first results are there.
-    fn send(
-        &self,
-        api: &ApiClient,
-        request: &MonitorRequest,
-        out: &mut Output,
-    ) -> Result<(), Failure> {
-        let may_drop_headers = request.action == MonitorAction::Change && request.target.is_some();
-        let had_headers = may_drop_headers
-            && api.fetch_json(&monitor_path(&request.name)).is_ok_and(|it| has_headers(&it));
-        let mut text = retry_while_starting(|| api.post("/v1/monitors", request))?;
-        let is_removed = request.action == MonitorAction::Remove;
-        if !is_removed {
-            text = wait_for_results(api, text)?;
-        }
-        if self.json {
-            return out.line(text);
-        }
-        let monitor: MonitorDocument = api::parse(&text)?;
-        if is_removed {
-            return out.line(format_args!("{} is removed.", monitor.summary.name));
-        }
-        let is_added = request.action == MonitorAction::Add;
-        if !is_added || monitor.ping_path.is_none() {
-            out.line(describe::headline(&monitor, SystemClock::start().now().wall))?;
-        }
-        if request.kind.is_some() || request.new_secret.is_some() {
-            self.print_job_call(api, &monitor, out)?;
-        }
-        out.flush()?;
-        if request.target.is_some() || request.headers.is_some() {
-            print_target_notes(&monitor);
-        }
-        if had_headers && !has_headers(&monitor) {
-            print_stderr("its headers are dropped, since they were for another target");
-        }
-        if let Some(all) = is_added.then(|| api.fetch_json(BRIEF_LIST_PATH).ok()).flatten() {
-            // A job is added without a wait, so the node may still be starting its prober.
-            warn_of_missing_setup(&all, !monitor.definition.is_job());
-        }
-        Ok(())
+    if request.kind.is_some() || request.new_secret.is_some() {
+        print_job_call(global, api, &monitor, out)?;
     }
-
-    /// Prints the command with which a job reports, if the node has shown its secret.
-    fn print_job_call(
-        &self,
-        api: &ApiClient,
-        monitor: &MonitorDocument,
-        out: &mut Output,
-    ) -> Result<(), Failure> {
-        let Some(path) = &monitor.ping_path else { return Ok(()) };
-        let (address, note) = self.curl_address(api)?;
-        out.line(format_args!("Let the job call: curl -fsS {address}{}", shell_quote(path)))?;
-        out.flush()?;
-        if let Some(note) = note {
-            print_stderr(format_args!("{note}; for others, {NO_HTTP_PORT_ADVICE}"));
-        }
-        Ok(())
+    out.flush()?;
+    if request.target.is_some() || request.headers.is_some() {
+        print_target_notes(&monitor);
     }
-
-    /// How curl reaches the node, up to the path, and a note if other machines cannot.
-    fn curl_address(&self, api: &ApiClient) -> Result<(String, Option<&'static str>), Failure> {
-        let url = self.api.as_deref().and_then(Path::to_str).filter(|it| it.contains("://"));
-        if let Some(url) = url {
-            return Ok((format!("http://{}", api::parse_remote("--api", url, None)?.host), None));
-        }
-        if let Some(at) = api.fetch_json::<TokensDocument>("/v1/tokens")?.http {
-            let note = at.ip.is_loopback().then_some("only jobs on this machine can call that");
-            return Ok((page::port_url(at), note));
-        }
-        let socket = match &self.api {
-            Some(socket) => socket.clone(),
-            None => Layers::read(self.config.as_deref())?.api_socket()?,
-        };
-        // The job runs in another directory.
-        let socket = shell_quote(std::path::absolute(&socket).unwrap_or(socket));
-        let note = "this node has no HTTP port, so only jobs that may use its socket can report";
-        Ok((format!("--unix-socket {socket} http://node"), Some(note)))
+    if had_headers && !has_headers(&monitor) {
+        print_stderr("its headers are dropped, since they were for another target");
     }
+    if let Some(all) = is_added.then(|| api.fetch_json(BRIEF_LIST_PATH).ok()).flatten() {
+        // A job is added without a wait, so the node may still be starting its prober.
+        warn_of_missing_setup(&all, !monitor.definition.is_job());
+    }
+    Ok(())
+}
 
-    fn refuse_two_formats(&self, csv: bool) -> Result<(), Failure> {
-        match csv && self.json {
-            true => Err(Failure::usage("--csv and --json exclude each other")),
-            false => Ok(()),
-        }
+/// Prints the command with which a job reports, if the node has shown its secret.
+fn print_job_call(
+    global: &GlobalOptions,
+    api: &ApiClient,
+    monitor: &MonitorDocument,
+    out: &mut Output,
+) -> Result<(), Failure> {
+    let Some(path) = &monitor.ping_path else { return Ok(()) };
+    let (address, note) = curl_address(global, api)?;
+    out.line(format_args!("Let the job call: curl -fsS {address}{}", shell_quote(path)))?;
+    out.flush()?;
+    if let Some(note) = note {
+        print_stderr(format_args!("{note}; for others, {NO_HTTP_PORT_ADVICE}"));
+    }
+    Ok(())
+}
+
+/// How curl reaches the node, up to the path, and a note if other machines cannot.
+fn curl_address(
+    global: &GlobalOptions,
+    api: &ApiClient,
+) -> Result<(String, Option<&'static str>), Failure> {
+    let url = global.api.as_deref().and_then(Path::to_str).filter(|it| it.contains("://"));
+    if let Some(url) = url {
+        return Ok((format!("http://{}", api::parse_remote("--api", url, None)?.host), None));
+    }
+    if let Some(at) = api.fetch_json::<TokensDocument>("/v1/tokens")?.http {
+        let note = at.ip.is_loopback().then_some("only jobs on this machine can call that");
+        return Ok((page::port_url(at), note));
+    }
+    let socket = match &global.api {
+        Some(socket) => socket.clone(),
+        None => Layers::read(global.config())?.api_socket()?,
+    };
+    // The job runs in another directory.
+    let socket = shell_quote(std::path::absolute(&socket).unwrap_or(socket));
+    let note = "this node has no HTTP port, so only jobs that may use its socket can report";
+    Ok((format!("--unix-socket {socket} http://node"), Some(note)))
+}
+
+fn refuse_two_formats(global: &GlobalOptions, csv: bool) -> Result<(), Failure> {
+    match csv && global.json {
+        true => Err(Failure::usage("--csv and --json exclude each other")),
+        false => Ok(()),
     }
 }
 

@@ -1,6 +1,6 @@
 //! `page`: a link that logs a browser in to the node's page.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::endpoint::Endpoint;
@@ -13,6 +13,7 @@ use crate::base::input::config::raw::{Key, Raw};
 use crate::base::input::config::{self, Layers};
 use crate::base::input::file;
 use crate::base::text::output::{Output, escape_path, print_stderr};
+use crate::cli::global_options::GlobalOptions;
 use crate::cli::maintain::token::{NO_HTTP_PORT_ADVICE, TokenStore};
 use crate::services::setup;
 pub(super) use crate::services::setup::port_url;
@@ -32,14 +33,6 @@ const QR_BORDER_MODULES: i32 = 2;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "page")]
 pub(crate) struct Page {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// unix socket of the node, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
     /// a link that can only read
     #[argh(switch)]
     pub read_only: bool,
@@ -53,10 +46,6 @@ pub(crate) struct Page {
     /// must be in http_names
     #[argh(option)]
     pub url: Option<String>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 }
 
 #[derive(Serialize)]
@@ -75,10 +64,10 @@ struct ResetReport {
 
 impl Page {
     /// Makes a token, and prints the link with it.
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        let store = match self.waiting_setup()? {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let store = match waiting_setup(global)? {
             Some(layers) => TokenStore::File(TokenFile::in_dir(&layers.data_dir()), layers.into()),
-            None => TokenStore::via_api_or_file(self.api.as_deref(), self.config.as_deref())?,
+            None => TokenStore::via_api_or_file(global)?,
         };
         let is_url =
             |url: &str| ["http://", "https://"].iter().any(|it| url.trim().starts_with(it));
@@ -95,7 +84,7 @@ impl Page {
             .action(NO_HTTP_PORT_ADVICE)
         })?;
         if self.reset_password {
-            return self.open_claim(at, out);
+            return self.open_claim(global, at, out);
         }
         let number = |name: &str| name.strip_prefix(TOKEN_PREFIX)?.parse::<u32>().ok();
         let links: Vec<u32> = known.tokens.iter().filter_map(|token| number(&token.name)).collect();
@@ -108,13 +97,13 @@ impl Page {
         // A browser does not send what follows the #, so no log has the token.
         let link = format!("{}/#token={}", self.base_url(at), made.token);
         let report = Report { link, name: made.known.name, write: made.known.write };
-        if self.json {
+        if global.json {
             return out.json("page", &report).map(|()| Exit::Done);
         }
-        if matches!(store, TokenStore::File(..)) && self.waiting_setup()?.is_none() {
+        if matches!(store, TokenStore::File(..)) && waiting_setup(global)?.is_none() {
             print_stderr("the node is not running: the link works once it is");
         }
-        self.say_how_to_open_to_home(at);
+        self.say_how_to_open_to_home(global, at);
         if at.ip.is_unspecified() && report.link.starts_with("http://127.") {
             print_stderr("this machine has no route: for a phone, give its address with --url");
         }
@@ -127,62 +116,36 @@ impl Page {
         out.line(report.link).map(|()| Exit::Done)
     }
 
-    /// If there is no node yet and `hypernode setup` has waited for it: the page's address and the
-    /// data directory, as a configuration would give them.
-    fn waiting_setup(&self) -> Result<Option<Layers>, Failure> {
-        let installed = Path::new(config::FILE);
-        let here = Path::new(config::CONFIG_FILE_NAME);
-        let files = match &self.config {
-            _ if self.api.is_some() => Vec::new(),
-            Some(dir) if dir.is_dir() => vec![dir.join(here)],
-            Some(file) => vec![file.clone()],
-            None => vec![installed.to_owned(), here.to_owned()],
-        };
-        if files.iter().any(|file| file.exists()) {
-            return Ok(None);
-        }
-        let mut waiting = files.iter().filter_map(|file| {
-            let data_dir = match file == installed {
-                true => config::DATA_DIR.into(),
-                false => std::path::absolute(folder_of(file).join(setup::DATA_DIR_NAME)).ok()?,
-            };
-            Some((file, setup::address(&data_dir)?, data_dir))
-        });
-        let Some((file, at, data_dir)) = waiting.next() else { return Ok(None) };
-        let mut raw = Raw::default();
-        raw.flag("setup", Key::Http, Some(at.to_string()));
-        raw.flag("setup", Key::DataDir, Some(data_dir.to_string_lossy().into_owned()));
-        Layers::of(raw, Some(file)).map(Some)
-    }
-
     /// Lets the next visitor set the password. No route does that: only whoever can write the data
     /// directory may, since the password guards the cold key.
-    fn open_claim(&self, at: Endpoint, out: &mut Output) -> CommandResult {
-        if self.api.is_some() || self.read_only {
+    fn open_claim(&self, global: &GlobalOptions, at: Endpoint, out: &mut Output) -> CommandResult {
+        if global.api.is_some() || self.read_only {
             return Err(Failure::usage("--reset-password goes with neither --api nor --read-only"));
         }
-        let waiting = self.waiting_setup()?;
-        let data_dir = waiting.map_or_else(|| Layers::read(self.config.as_deref()), Ok)?.data_dir();
+        let waiting = waiting_setup(global)?;
+        let data_dir = waiting.map_or_else(|| Layers::read(global.config()), Ok)?.data_dir();
         let opened = LoginFile::in_dir(&data_dir).open_claim();
         opened.map_err(|error| file::write_failure(&data_dir, &error))?;
         let link = format!("{}/", self.base_url(at));
-        if self.json {
+        if global.json {
             return out.json("page.reset", &ResetReport { link }).map(|()| Exit::Done);
         }
-        self.say_how_to_open_to_home(at);
+        self.say_how_to_open_to_home(global, at);
         print_stderr(
             "for one hour, the first visitor from the home network can set a new password:",
         );
         out.line(link).map(|()| Exit::Done)
     }
 
-    fn say_how_to_open_to_home(&self, at: Endpoint) {
-        if !at.ip.is_loopback() || self.url.is_some() || matches!(self.waiting_setup(), Ok(Some(_)))
+    fn say_how_to_open_to_home(&self, global: &GlobalOptions, at: Endpoint) {
+        if !at.ip.is_loopback()
+            || self.url.is_some()
+            || matches!(waiting_setup(global), Ok(Some(_)))
         {
             return;
         }
         // A file in `conf.d` would override the main one.
-        let layers = Layers::read(self.config.as_deref()).ok().filter(|_| self.api.is_none());
+        let layers = Layers::read(global.config()).ok().filter(|_| global.api.is_none());
         let files = layers.as_ref().map(|it| it.raw.files()).unwrap_or_default();
         let place = match files {
             [only] => escape_path(only).to_string(),
@@ -201,6 +164,34 @@ impl Page {
             None => port_url(at),
         }
     }
+}
+
+/// If there is no node yet and `hypernode setup` has waited for it: the page's address and the
+/// data directory, as a configuration would give them.
+fn waiting_setup(global: &GlobalOptions) -> Result<Option<Layers>, Failure> {
+    let installed = Path::new(config::FILE);
+    let here = Path::new(config::CONFIG_FILE_NAME);
+    let files = match &global.config {
+        _ if global.api.is_some() => Vec::new(),
+        Some(dir) if dir.is_dir() => vec![dir.join(here)],
+        Some(file) => vec![file.clone()],
+        None => vec![installed.to_owned(), here.to_owned()],
+    };
+    if files.iter().any(|file| file.exists()) {
+        return Ok(None);
+    }
+    let mut waiting = files.iter().filter_map(|file| {
+        let data_dir = match file == installed {
+            true => config::DATA_DIR.into(),
+            false => std::path::absolute(folder_of(file).join(setup::DATA_DIR_NAME)).ok()?,
+        };
+        Some((file, setup::address(&data_dir)?, data_dir))
+    });
+    let Some((file, at, data_dir)) = waiting.next() else { return Ok(None) };
+    let mut raw = Raw::default();
+    raw.flag("setup", Key::Http, Some(at.to_string()));
+    raw.flag("setup", Key::DataDir, Some(data_dir.to_string_lossy().into_owned()));
+    Layers::of(raw, Some(file)).map(Some)
 }
 
 /// A QR code as text, two squares in each character. The ink is the light part, as most terminals

@@ -1,7 +1,6 @@
 //! `peers`: the connections of a node, and how others ended.
 
 use std::ops::Range;
-use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::contract::status::{BannedPeer, EndedPeer, UnreachedMember};
@@ -10,10 +9,10 @@ use hypernode_core::types::text::plain;
 use super::status::reach;
 use crate::base::exit::Exit;
 use crate::base::failure::CommandResult;
-use crate::base::input::api::ApiClient;
 use crate::base::text::duration::words;
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::http::document::{PeersDocument, WithReachability};
 
 /// The columns for tip hash and version, which are left out on a narrow terminal.
@@ -22,24 +21,12 @@ const COLUMNS_HIDDEN_WHEN_NARROW: Range<usize> = 4..6;
 /// List the connections of a node, and why others ended.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "peers")]
-pub(crate) struct Peers {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// socket of the node or http://HOST:PORT, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
-}
+pub(crate) struct Peers {}
 
 impl Peers {
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
-        if self.json {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let api = global.client()?;
+        if global.json {
             return api.fetch_and_print("/v1/peers", out);
         }
         let WithReachability::<PeersDocument> { document: answer, reach } =

@@ -18,6 +18,7 @@ use crate::base::text::duration::format_precise;
 use crate::base::text::number::{format_count, parse_positive};
 use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::base::text::progress::Progress;
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::engine::recording::{self, Difference, ReplayError};
 use crate::shell::http::document::StatusDocument;
 
@@ -33,10 +34,6 @@ pub(crate) struct Replay {
     #[argh(option, from_str_fn(time))]
     pub until: Option<Timestamp>,
 
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
-
     /// the directory that `run --record` was given, or one file of it
     #[argh(positional)]
     pub recording: PathBuf,
@@ -44,7 +41,7 @@ pub(crate) struct Replay {
 
 impl Replay {
     /// Fails at the first event whose effects differ.
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let (mut replay, mut progress) = (recording::Replay::default(), Progress::new());
         let mut has_stopped = false;
         let ran = replay.run(&self.recording, |number, at| {
@@ -98,7 +95,7 @@ impl Replay {
             difference,
             ..
         } = replay;
-        if self.json {
+        if global.json {
             let answer = json!({
                 "events": events, "unchecked": unchecked_events, "starts": starts, "recorded_ms": recorded_ms,
                 "at": at, "difference": difference, "status": status,

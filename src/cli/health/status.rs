@@ -1,6 +1,5 @@
 //! `status`: how a node is, on one screen.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
@@ -24,6 +23,7 @@ use crate::base::text::repeat::print_every_second;
 use crate::base::text::rules;
 use crate::base::text::seal::{describe_late, describe_missing_voters};
 use crate::base::text::style::Style;
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::http::document::StatusDocument;
 
 pub(crate) mod beside;
@@ -47,14 +47,6 @@ const TEXT_WIDTH: usize = 70;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "status")]
 pub(crate) struct Status {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// socket of the node or http://HOST:PORT, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
     /// look again each second
     #[argh(switch)]
     pub watch: bool,
@@ -66,48 +58,50 @@ pub(crate) struct Status {
     /// with --history: so far back, such as 7d; a year at most. Beyond three days a row is a day
     #[argh(option, from_str_fn(duration::parse))]
     pub last: Option<Duration>,
-
-    /// print one JSON object (each second with --watch)
-    #[argh(switch)]
-    pub json: bool,
 }
 
 impl Status {
     /// Prints the status once, or each second with `--watch`.
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let api = global.client()?;
         if self.history || self.last.is_some() {
             if self.watch {
                 return Err(Failure::usage("--history and --watch exclude each other"));
             }
-            return history::show(&api, self.last, self.json, out);
+            return history::show(&api, self.last, global.json, out);
         }
         if self.watch {
-            return print_every_second(out, self.json, |out| Ok(self.render(&api, out.style())?.0));
+            return print_every_second(out, global.json, |out| {
+                Ok(render(global, &api, out.style())?.0)
+            });
         }
-        let (text, exit) = self.render(&api, out.style())?;
+        let (text, exit) = render(global, &api, out.style())?;
         out.line(text)?;
         Ok(exit)
     }
+}
 
-    fn render(&self, api: &ApiClient, style: Style) -> Result<(String, Exit), Failure> {
-        let text = api.fetch_text("/v1/status").map_err(|failure| match failure.exit() {
-            Exit::Unreachable if failure.is_not_running() => failure.with_exit(Exit::NotRunning),
-            _ => failure,
-        })?;
-        let mut answer: StatusDocument = api::parse(&text)?;
-        let exit = exit_code_for(answer.verdict.health);
-        if self.json {
-            return Ok((text, exit));
-        }
-        let extra = beside::format_extra_status(&text, monitor::summarise_own(api), style)?;
-        let mut first = String::new();
-        if let (Some(document), Some(status)) = (holder::find_in(&text), &answer.status) {
-            first = holder::format_holder(&document, status.time, style);
-            holder::remove_repeated_reasons(&document.status, &mut answer.verdict);
-        }
-        Ok((first + &format_status(&answer, style) + &extra, exit))
+fn render(
+    global: &GlobalOptions,
+    api: &ApiClient,
+    style: Style,
+) -> Result<(String, Exit), Failure> {
+    let text = api.fetch_text("/v1/status").map_err(|failure| match failure.exit() {
+        Exit::Unreachable if failure.is_not_running() => failure.with_exit(Exit::NotRunning),
+        _ => failure,
+    })?;
+    let mut answer: StatusDocument = api::parse(&text)?;
+    let exit = exit_code_for(answer.verdict.health);
+    if global.json {
+        return Ok((text, exit));
     }
+    let extra = beside::format_extra_status(&text, monitor::summarise_own(api), style)?;
+    let mut first = String::new();
+    if let (Some(document), Some(status)) = (holder::find_in(&text), &answer.status) {
+        first = holder::format_holder(&document, status.time, style);
+        holder::remove_repeated_reasons(&document.status, &mut answer.verdict);
+    }
+    Ok((first + &format_status(&answer, style) + &extra, exit))
 }
 
 /// Maps the node's health to the command's exit code.

@@ -16,6 +16,7 @@ use crate::base::input::config::Layers;
 use crate::base::input::parent;
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::{date, duration};
+use crate::cli::global_options::GlobalOptions;
 use crate::services::alerts::sender::{self, Sender};
 use crate::services::watch::{POLL_INTERVAL, WatchService, now};
 use crate::shell::http::document::{WatchDocument, WatchOrder};
@@ -30,14 +31,6 @@ const TEST_ALERT_POLLS_MAX: u32 = 40;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "watch")]
 pub(crate) struct Watch {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// socket of the node or http://HOST:PORT, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
     /// send each message to its contact, and probe monitors
     #[argh(switch)]
     pub send: bool,
@@ -72,71 +65,63 @@ pub(crate) struct Watch {
     /// nobody writes to you for this time, such as 4h; 0s ends it
     #[argh(option, from_str_fn(duration::parse))]
     pub mute: Option<Duration>,
-
-    /// print one JSON object for each message
-    #[argh(switch)]
-    pub json: bool,
 }
 
 impl Watch {
     /// Watches until it is stopped. With `--tell`, `--test` or `--mute` it does only that.
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         if self.tell {
             let Err(error) = sender::tell(self.check_program) else { return Ok(Exit::Done) };
             // The `watch` that has started us shows this line in `status`.
             print_stderr(error.why);
             return Ok(if error.needs_contact { Exit::Configuration } else { Exit::Failed });
         }
-        let api = self.client()?;
+        let api = global.client()?;
         if self.mute.is_some() && self.test {
             return Err(Failure::usage("--mute and --test exclude each other"));
         }
         if self.fallback {
-            self.become_fallback(&api)?;
+            self.become_fallback(global, &api)?;
         }
         if let Some(time) = self.mute {
-            return mute(&api, time, self.json, out);
+            return mute(&api, time, global.json, out);
         }
         if self.test {
-            return request_test_alert(&api, self.json, out);
+            return request_test_alert(&api, global.json, out);
         }
         let sender = match &self.on_change {
             Some(path) => Some(Sender::with_program(path, self.check_program)?),
             None => (self.send || self.fallback).then(Sender::built_in),
         };
-        let (config, state_file) = (self.config.clone(), self.remember.as_deref());
+        let (config, state_file) = (global.config.clone(), self.remember.as_deref());
         let mut service = WatchService::new(api, config, sender, state_file, self.fallback)?;
-        if self.api.is_none() {
+        if global.api.is_none() {
             service.load_contact();
         }
-        service.start_probing(self.client()?)?;
+        service.start_probing(global.client()?)?;
         service.run(|message| {
             if self.fallback {
                 // Standard error is the node's log.
                 print_stderr(message.line());
                 return Ok(());
             }
-            out.line(if self.json { message.json() } else { message.line() })?;
+            out.line(if global.json { message.json() } else { message.line() })?;
             out.flush()
         })
     }
 
     /// Runs as a child of the node. The node takes the end of our standard input for our exit, so
     /// we must keep it open, and give each of our children another.
-    fn become_fallback(&self, api: &ApiClient) -> Result<(), Failure> {
+    fn become_fallback(&self, global: &GlobalOptions, api: &ApiClient) -> Result<(), Failure> {
         let has_program = self.on_change.is_some() || self.check_program;
-        if has_program || self.mute.is_some() || self.test || self.json {
+        if has_program || self.mute.is_some() || self.test || global.json {
             return Err(Failure::usage("--fallback goes only with --config, --api or --remember"));
         }
         api.require_local()?;
-        if self.api.is_none() {
-            parent::exit_with_parent(&Layers::read(self.config.as_deref())?)?;
+        if global.api.is_none() {
+            parent::exit_with_parent(&Layers::read(global.config())?)?;
         }
         Ok(())
-    }
-
-    fn client(&self) -> Result<ApiClient, Failure> {
-        ApiClient::from_options(self.api.as_deref(), self.config.as_deref())
     }
 }
 

@@ -2,7 +2,6 @@
 //! storage.
 
 use std::io::{self, ErrorKind};
-use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::checkpoint::Checkpoint;
@@ -16,6 +15,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::text::number::{format_bytes, format_count, parse_positive};
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::progress::Progress;
+use crate::cli::global_options::GlobalOptions;
 use crate::cli::input::archive_url;
 use crate::shell::archive::disks;
 use crate::shell::archive::object_store::ObjectStore;
@@ -51,10 +51,6 @@ pub(crate) struct Push {
     #[argh(positional)]
     pub url: String,
 
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
     /// the S3 server, such as https://s3.example.org; otherwise AWS_ENDPOINT_URL, or Amazon's
     #[argh(option)]
     pub endpoint: Option<String>,
@@ -62,10 +58,6 @@ pub(crate) struct Push {
     /// the size of each new object before compression, up to 65536; 8192 otherwise
     #[argh(option, from_str_fn(parse_positive), default = "OBJECT_KIB_DEFAULT")]
     pub object_kib: u64,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 }
 
 /// Read all of an archive, and compare it with its digests; exit code 65 when it is damaged.
@@ -77,17 +69,9 @@ pub(crate) struct Check {
     #[argh(positional)]
     pub url: String,
 
-    /// configuration of a node of its network
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
     /// the S3 server, such as https://s3.example.org; otherwise AWS_ENDPOINT_URL, or Amazon's
     #[argh(option)]
     pub endpoint: Option<String>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 }
 
 /// Check an archive against the network's seals, and make it the database of a stopped node; exit
@@ -99,10 +83,6 @@ pub(crate) struct Restore {
     #[argh(positional)]
     pub url: String,
 
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
     /// the S3 server, such as https://s3.example.org; otherwise AWS_ENDPOINT_URL, or Amazon's
     #[argh(option)]
     pub endpoint: Option<String>,
@@ -110,42 +90,29 @@ pub(crate) struct Restore {
     /// also if the node has a database; its file is kept under another name
     #[argh(switch)]
     pub replace: bool,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 }
 
 impl Archive {
-    /// Whether `--json` was given, so that errors are printed as JSON too.
-    pub(crate) fn json(&self) -> bool {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         match self.action {
-            Action::Push(Push { json, .. })
-            | Action::Check(Check { json, .. })
-            | Action::Restore(Restore { json, .. }) => json,
-        }
-    }
-
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        match self.action {
-            Action::Push(push) => push.run(out),
-            Action::Check(check) => check.run(out),
-            Action::Restore(Restore { url, config, endpoint, replace, json }) => {
+            Action::Push(push) => push.run(global, out),
+            Action::Check(check) => check.run(global, out),
+            Action::Restore(Restore { url, endpoint, replace }) => {
                 let place = archive_url::parse(&url, endpoint)?;
-                let node = Node::read(config.as_deref())?;
+                let node = Node::read(global.config())?;
                 let filled = node.restore_database(url.trim(), replace, |target, progress| {
                     objects::restore(&place, target, progress)
                 })?;
-                filled.print("archive.restore", json, out)
+                filled.print("archive.restore", global.json, out)
             }
         }
     }
 }
 
 impl Check {
-    fn run(self, out: &mut Output) -> CommandResult {
+    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let place = archive_url::parse(&self.url, self.endpoint)?;
-        let (node, mut line) = (Node::read(self.config.as_deref())?, Progress::new());
+        let (node, mut line) = (Node::read(global.config())?, Progress::new());
         let checked = objects::check(&place, &node.config.network, &mut |done, all| {
             line.show(format_args!("read {done} of {all} objects"))
         });
@@ -154,7 +121,7 @@ impl Check {
         let contents = checked.map_err(|error| failure(url, error))?;
         require_snapshots(url, &contents.spaces_lacking_snapshot)?;
         let Checkpoint { index, height, .. } = contents.sealed;
-        match self.json {
+        match global.json {
             true => out.json("archive.check", &json!({"seal": index, "height": height}))?,
             false => out.line(format_args!(
                 "{url} is whole, and reaches to seal {index}, height {height}"
@@ -165,14 +132,14 @@ impl Check {
 }
 
 impl Push {
-    fn run(self, out: &mut Output) -> CommandResult {
+    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let size =
             usize::try_from(self.object_kib).ok().filter(|_| self.object_kib <= OBJECT_KIB_MAX);
         let size = size.ok_or_else(|| {
             Failure::usage(format!("--object-kib: 1 to {OBJECT_KIB_MAX} are possible"))
         })?;
         let (url, place) = (self.url.trim(), archive_url::parse(&self.url, self.endpoint));
-        let node = Node::read(self.config.as_deref());
+        let node = Node::read(global.config());
         let node = node.map_err(|failure| place.as_ref().err().cloned().unwrap_or(failure))?;
         let (data_dir, now) = (&node.config.data_dir, || SystemClock::start().now().wall.0 / 1000);
         // An error is ignored here, because `record_end` will fail too and is reported.
@@ -184,7 +151,7 @@ impl Push {
             ArchiveState::record_end(data_dir, now(), error),
         );
         let pushed = pushed?;
-        if self.json {
+        if global.json {
             out.json("archive.push", &pushed)?;
         } else {
             print(url, &pushed, out)?;

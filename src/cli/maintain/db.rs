@@ -22,6 +22,7 @@ use crate::base::text::number::format_bytes;
 use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::base::text::progress::Progress;
 use crate::base::text::table::Table;
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::archive::disks;
 use crate::shell::archive::file::{export, import};
 use crate::shell::archive::source::BackupSummary;
@@ -52,17 +53,9 @@ pub(crate) enum Action {
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "stat")]
 pub(crate) struct Stat {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
     /// directory of a database, instead; of any network
     #[argh(option)]
     pub data_dir: Option<PathBuf>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 }
 
 /// Check every page and every record, and the links of chain and seals; exit code 65 when something
@@ -70,17 +63,9 @@ pub(crate) struct Stat {
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "check")]
 pub(crate) struct Check {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
     /// directory of a database, instead; of any network
     #[argh(option)]
     pub data_dir: Option<PathBuf>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 }
 
 /// Write the database into one compressed file that 32-bit and 64-bit machines can import. The node
@@ -92,18 +77,10 @@ pub(crate) struct Export {
     #[argh(positional)]
     pub file: Option<PathBuf>,
 
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
     /// add what only this node knows: records that wait, open votes and invitations, addresses and
     /// contacts of members
     #[argh(switch)]
     pub private: bool,
-
-    /// print one JSON object; needs a file
-    #[argh(switch)]
-    pub json: bool,
 }
 
 /// Check an export against the network's seals, and make it the database of a stopped node; exit
@@ -115,17 +92,9 @@ pub(crate) struct Import {
     #[argh(positional)]
     pub file: Option<PathBuf>,
 
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
     /// also if the node has a database; its file is kept under another name
     #[argh(switch)]
     pub replace: bool,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 }
 
 #[derive(Serialize)]
@@ -189,34 +158,25 @@ struct InspectedDb {
 }
 
 impl Db {
-    /// Whether `--json` was given, so that errors are printed as JSON too.
-    pub(crate) fn json(&self) -> bool {
-        match &self.action {
-            Action::Stat(Stat { json, .. }) | Action::Check(Check { json, .. }) => *json,
-            Action::Export(Export { json, .. }) | Action::Import(Import { json, .. }) => *json,
-            Action::Migrate(migrate) => migrate.json,
-        }
-    }
-
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         match self.action {
-            Action::Export(export) => export.run(out),
-            Action::Import(import) => import.run(out),
-            Action::Migrate(migrate) => migrate.run(out),
-            Action::Stat(Stat { config, data_dir, json }) => {
-                let db = InspectedDb::inspect(config, data_dir, Depth::Pages)?;
+            Action::Export(export) => export.run(global, out),
+            Action::Import(import) => import.run(global, out),
+            Action::Migrate(migrate) => migrate.run(global, out),
+            Action::Stat(Stat { data_dir }) => {
+                let db = InspectedDb::inspect(global.config(), data_dir, Depth::Pages)?;
                 let report = db.report();
                 let damaged = report.damaged;
-                match json {
+                match global.json {
                     true => out.json("db.stat", &report)?,
                     false => print(&report, out)?,
                 }
                 Ok(if damaged { Exit::Damaged } else { Exit::Done })
             }
-            Action::Check(Check { config, data_dir, json }) => {
-                let db = InspectedDb::inspect(config, data_dir, Depth::Records)?;
+            Action::Check(Check { data_dir }) => {
+                let db = InspectedDb::inspect(global.config(), data_dir, Depth::Records)?;
                 let damaged = db.inspection.flaws.count > 0;
-                match json {
+                match global.json {
                     true => out.json("db.check", &db.verdict())?,
                     false => db.print_check(out)?,
                 }
@@ -228,7 +188,7 @@ impl Db {
 
 impl InspectedDb {
     fn inspect(
-        config: Option<PathBuf>,
+        config: Option<&Path>,
         data_dir: Option<PathBuf>,
         depth: Depth,
     ) -> Result<InspectedDb, Failure> {
@@ -239,7 +199,7 @@ impl InspectedDb {
             }
             (None, Some(dir)) => (dir, None),
             (config, None) => {
-                let config = Layers::read(config.as_deref())?.validate()?;
+                let config = Layers::read(config)?.validate()?;
                 (config.data_dir, Some(config.network.id()))
             }
         };
@@ -379,17 +339,17 @@ fn store_failure(error: StoreError) -> Failure {
 }
 
 impl Export {
-    fn run(self, out: &mut Output) -> CommandResult {
+    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let path = self.file.as_deref().filter(|path| *path != Path::new("/dev/stdout"));
-        if path.is_none() && (self.json || out.is_terminal()) {
-            let why = if self.json {
+        if path.is_none() && (global.json || out.is_terminal()) {
+            let why = if global.json {
                 "--json needs standard output"
             } else {
                 "an export is not for a terminal"
             };
             return Err(Failure::usage(why).action("name a file: hypernode db export FILE"));
         }
-        let node = Node::read(self.config.as_deref())?;
+        let node = Node::read(global.config())?;
         let owner = if self.private { node.key()? } else { None };
         let Some(path) = path else {
             let done = node.with_database_snapshot("standard output", |source| {
@@ -419,7 +379,7 @@ impl Export {
                 missing_snapshots,
             })
         })?;
-        match self.json {
+        match global.json {
             true => out.json("db.export", &done)?,
             false => out.line(format_args!(
                 "{}: {}, up to seal {}, height {}",
@@ -447,7 +407,7 @@ fn warn_of_missing_snapshots(missing_snapshots: &[String]) {
 }
 
 impl Import {
-    fn run(self, out: &mut Output) -> CommandResult {
+    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let path = self.file.as_deref();
         if path.is_none() && io::stdin().is_terminal() {
             return Err(Failure::usage("name a file: hypernode db import FILE"));
@@ -457,11 +417,11 @@ impl Import {
                 .action("an archive is for `hypernode archive restore`"));
         }
         let name = path.map_or("standard input".to_owned(), escape_path);
-        let node = Node::read(self.config.as_deref())?;
+        let node = Node::read(global.config())?;
         let filled = node.restore_database(&name, self.replace, |target, progress| match path {
             Some(path) => import(File::open(path)?, target, progress),
             None => import(io::stdin(), target, progress),
         })?;
-        filled.print("db.import", self.json, out)
+        filled.print("db.import", global.json, out)
     }
 }

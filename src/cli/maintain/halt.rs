@@ -1,6 +1,6 @@
 //! `halt show|clear`: what stopped a node for good, and letting it go on (`docs/operate/halt.md`).
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::finality::halt;
@@ -8,11 +8,12 @@ use hypernode_core::types::checkpoint::Checkpoint;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::api::{self, ApiClient};
+use crate::base::input::api;
 use crate::base::input::config::{Config, Layers};
 use crate::base::input::file;
 use crate::base::text::duration::words;
 use crate::base::text::output::Output;
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::disk::store::{ReadOnlyStore, Store, StoreError, StoreReader};
 use crate::shell::driver::RunError;
 use crate::shell::host::clock::SystemClock;
@@ -36,64 +37,37 @@ pub(crate) enum Action {
 /// Show why a node has halted, with the evidence. It may run or not.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "show")]
-pub(crate) struct Show {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// socket of the node or http://HOST:PORT, instead; it runs
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
-    /// print one JSON object, with all the evidence
-    #[argh(switch)]
-    pub json: bool,
-}
+pub(crate) struct Show {}
 
 /// Let a stopped node go on when it starts again. It halts again if what it halted for is still
 /// there.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "clear")]
-pub(crate) struct Clear {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// print one JSON object: what was cleared
-    #[argh(switch)]
-    pub json: bool,
-}
+pub(crate) struct Clear {}
 
 impl Halt {
-    /// Whether `--json` was given, so that errors are printed as JSON too.
-    pub(crate) fn json(&self) -> bool {
-        match &self.action {
-            Action::Show(Show { json, .. }) | Action::Clear(Clear { json, .. }) => *json,
-        }
-    }
-
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         match self.action {
-            Action::Show(show) => show.run(out),
-            Action::Clear(clear) => clear.run(out),
+            Action::Show(show) => show.run(global, out),
+            Action::Clear(clear) => clear.run(global, out),
         }
     }
 }
 
 impl Show {
-    fn run(self, out: &mut Output) -> CommandResult {
-        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let api = global.client()?;
         let text = match api.fetch_text("/v1/halt") {
-            Err(failure) if failure.is_not_running() && self.api.is_none() => {
+            Err(failure) if failure.is_not_running() && global.api.is_none() => {
                 // The database is opened read-only, so that the evidence can be saved from a full
                 // or read-only disk.
-                let config = Layers::read(self.config.as_deref())?.validate()?;
+                let config = Layers::read(global.config())?.validate()?;
                 let database = ReadOnlyStore::open(data_dir(&config)?, config.network.id());
                 to_json(&read_halt_document(database.map_err(store_failure)?.reader())?)
             }
             text => text?,
         };
-        if self.json {
+        if global.json {
             out.line(text)?;
             return Ok(Exit::Done);
         }
@@ -111,13 +85,13 @@ impl Show {
 }
 
 impl Clear {
-    fn run(self, out: &mut Output) -> CommandResult {
-        let mut store = open(&Layers::read(self.config.as_deref())?.validate()?)?;
+    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let mut store = open(&Layers::read(global.config())?.validate()?)?;
         let document = read_halt_document(store.reader())?;
         // This also clears a halt record that cannot be decoded.
         store.persist(&halt::clear()).map_err(store_failure)?;
         close(store)?;
-        if self.json {
+        if global.json {
             out.line(to_json(&document))?;
         } else if document.unreadable {
             out.line("cleared: a record of a halt that could not be read; the node starts again")?;

@@ -14,6 +14,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::Layers;
 use crate::base::input::{file, network_file, secret};
 use crate::base::text::output::{Output, print_stderr};
+use crate::cli::global_options::GlobalOptions;
 
 mod cold;
 
@@ -42,14 +43,6 @@ pub(crate) enum Action {
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "new")]
 pub(crate) struct New {
-    /// configuration that names the key file; ignored when FILE is given
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
-
     /// the key file
     #[argh(positional)]
     pub file: Option<PathBuf>,
@@ -62,14 +55,6 @@ pub(crate) struct Show {
     /// main, test, or the path of a network file: print this address only
     #[argh(option)]
     pub network: Option<String>,
-
-    /// configuration that names the key file; ignored when FILE is given
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 
     /// the key file
     #[argh(positional)]
@@ -84,10 +69,6 @@ pub(crate) struct Export {
     #[argh(switch)]
     pub secret: bool,
 
-    /// configuration that names the key file; ignored when FILE is given
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
     /// the key file
     #[argh(positional)]
     pub file: Option<PathBuf>,
@@ -97,14 +78,6 @@ pub(crate) struct Export {
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "import")]
 pub(crate) struct Import {
-    /// configuration that names the key file; ignored when FILE is given
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
-
     /// the key file
     #[argh(positional)]
     pub file: Option<PathBuf>,
@@ -124,36 +97,25 @@ struct NetworkAddress {
 }
 
 impl Key {
-    /// Whether `--json` was given, so that errors are printed as JSON too.
-    pub(crate) fn json(&self) -> bool {
-        match &self.action {
-            Action::New(New { json, .. })
-            | Action::Show(Show { json, .. })
-            | Action::Import(Import { json, .. }) => *json,
-            Action::Cold(cold) => cold.json,
-            Action::Export(_) => false,
-        }
-    }
-
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         match self.action {
-            Action::New(New { config, json, file }) => {
-                let file = resolve_key_path(file, config.as_deref())?;
+            Action::New(New { file }) => {
+                let file = resolve_key_path(file, global.config())?;
                 let key = secret::generate()?;
                 secret::create(&file, &key)?;
-                show(out, "key.new", json, file, key.public(), built_in_networks())
+                show(out, "key.new", global.json, file, key.public(), built_in_networks())
             }
-            Action::Show(Show { network, config, json, file }) => {
-                let file = resolve_key_path(file, config.as_deref())?;
+            Action::Show(Show { network, file }) => {
+                let file = resolve_key_path(file, global.config())?;
                 let networks = match network {
                     Some(network) => vec![network_file::load(&network)?],
                     None => built_in_networks(),
                 };
                 let key = secret::read(&file)?;
-                show(out, "key.show", json, file, key.public(), networks)
+                show(out, "key.show", global.json, file, key.public(), networks)
             }
-            Action::Export(Export { secret: true, config, file }) => {
-                let key = secret::read(&resolve_key_path(file, config.as_deref())?)?;
+            Action::Export(Export { secret: true, file }) => {
+                let key = secret::read(&resolve_key_path(file, global.config())?)?;
                 secret::restrict_to_owner(io::stdout());
                 out.text(key.to_pem())?;
                 Ok(Exit::Done)
@@ -163,16 +125,16 @@ impl Key {
                 Err(Failure::usage(message)
                     .action("say --secret when you want it, and run it on one machine at a time"))
             }
-            Action::Cold(cold) => cold.run(out),
-            Action::Import(Import { config, json, file }) => {
-                let file = resolve_key_path(file, config.as_deref())?;
+            Action::Cold(cold) => cold.run(global, out),
+            Action::Import(Import { file }) => {
+                let file = resolve_key_path(file, global.config())?;
                 let text = file::read_stdin(STDIN_BYTES_MAX)?;
                 let key = secret::parse(&text, "standard input")?;
                 secret::create(&file, &key)?;
                 print_stderr(
                     "stop the node that used this key before: two that sign with one key are punished",
                 );
-                show(out, "key.import", json, file, key.public(), built_in_networks())
+                show(out, "key.import", global.json, file, key.public(), built_in_networks())
             }
         }
     }

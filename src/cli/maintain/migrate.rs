@@ -12,6 +12,7 @@ use crate::base::input::config::{CONFIG_FILE_NAME, Layers};
 use crate::base::text::number::format_count;
 use crate::base::text::output::{Output, print_stderr, shell_quote};
 use crate::cli::command_line::CommandLine;
+use crate::cli::global_options::GlobalOptions;
 use crate::services::migrate::chain::{self, Export};
 use crate::services::migrate::{Report, find_old_file, migrate, network};
 
@@ -20,26 +21,18 @@ use crate::services::migrate::{Report, find_old_file, migrate, network};
 /// deleted.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "migrate")]
-pub(crate) struct Migrate {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
-}
+pub(crate) struct Migrate {}
 
 impl Migrate {
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        let layers = Layers::read(self.config.as_deref())?;
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let layers = Layers::read(global.config())?;
         if layers.raw.files().is_empty() && layers.raw.setting(Key::Network).is_none() {
             return Err(Failure::new(Exit::Missing, "file_missing", "there is no configuration")
                 .action("name that of the old node with --config"));
         }
         let report = migrate(&layers)?;
         report.warnings.iter().for_each(|warning| print_stderr(format_args!("warning: {warning}")));
-        match self.json {
+        match global.json {
             true => out.json("db.migrate", &report)?,
             false => print(&report, out)?,
         }

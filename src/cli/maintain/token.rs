@@ -1,7 +1,5 @@
 //! `token new|accept|list|revoke`: the tokens with which programs use the node's HTTP port.
 
-use std::path::{Path, PathBuf};
-
 use argh::{ArgsInfo, FromArgs};
 
 use crate::base::exit::Exit;
@@ -11,6 +9,7 @@ use crate::base::input::config::Layers;
 use crate::base::text::date;
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::disk::file_permissions;
 use crate::shell::disk::tokens::{self, TokenError, TokenFile};
 use crate::shell::host::clock::SystemClock;
@@ -42,14 +41,6 @@ pub(crate) enum Action {
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "new")]
 pub(crate) struct New {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// unix socket of the node, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
     /// let it write records and the key-value store, too
     #[argh(switch)]
     pub write_data: bool,
@@ -57,10 +48,6 @@ pub(crate) struct New {
     /// let it write those, and also vote and invite in this member's name
     #[argh(switch)]
     pub write: bool,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 
     /// what it is for, such as backup-script
     #[argh(positional)]
@@ -71,21 +58,9 @@ pub(crate) struct New {
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "accept")]
 pub(crate) struct Accept {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// unix socket of the node, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
     /// let it write records and the key-value store in this member's name
     #[argh(switch)]
     pub write_data: bool,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 
     /// its name at this node
     #[argh(positional)]
@@ -99,36 +74,12 @@ pub(crate) struct Accept {
 /// List the tokens by name.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "list")]
-pub(crate) struct List {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// unix socket of the node, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
-}
+pub(crate) struct List {}
 
 /// End a token at once. Members that share it must each revoke it.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "revoke")]
 pub(crate) struct Revoke {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// unix socket of the node, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
-
     /// its name
     #[argh(positional)]
     pub name: String,
@@ -142,22 +93,9 @@ pub(crate) enum TokenStore {
 }
 
 impl Token {
-    /// Whether `--json` was given, so that errors are printed as JSON too.
-    pub(crate) fn json(&self) -> bool {
-        let (Action::New(New { json, .. })
-        | Action::Accept(Accept { json, .. })
-        | Action::List(List { json, .. })
-        | Action::Revoke(Revoke { json, .. })) = &self.action;
-        *json
-    }
-
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        let (Action::New(New { api, config, json, .. })
-        | Action::Accept(Accept { api, config, json, .. })
-        | Action::List(List { api, config, json })
-        | Action::Revoke(Revoke { api, config, json, .. })) = &self.action;
-        let store = TokenStore::via_api_or_file(api.as_deref(), config.as_deref())?;
-        match (&self.action, json) {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let store = TokenStore::via_api_or_file(global)?;
+        match (&self.action, global.json) {
             (Action::New(New { write: true, write_data: true, .. }), _) => {
                 return Err(Failure::usage("--write and --write-data exclude each other")
                     .action("give --write-data, unless the token is to vote"));
@@ -188,7 +126,7 @@ impl Token {
             }
             (Action::Accept(Accept { name, hash, write_data, .. }), _) => {
                 let may = rights(&store.accept(name, hash, *write_data)?);
-                match json {
+                match global.json {
                     true => out.json("tokens", &store.list()?)?,
                     false => out.line(format_args!("The token {name} may {may} at this node."))?,
                 }
@@ -197,7 +135,7 @@ impl Token {
             (Action::List(_), false) => print(&store.list()?.tokens, out)?,
             (Action::Revoke(Revoke { name, .. }), _) => {
                 store.revoke(name)?;
-                match json {
+                match global.json {
                     true => out.json("tokens", &store.list()?)?,
                     false => out.line(format_args!("The token {name} is revoked."))?,
                 }
@@ -209,14 +147,13 @@ impl Token {
 
 impl TokenStore {
     /// Uses the API if the node is running, and the file otherwise.
-    pub(crate) fn via_api_or_file(
-        api: Option<&Path>,
-        config: Option<&Path>,
-    ) -> Result<TokenStore, Failure> {
-        let node = ApiClient::from_options(api, config)?;
+    pub(crate) fn via_api_or_file(global: &GlobalOptions) -> Result<TokenStore, Failure> {
+        let node = global.client()?;
         node.require_local()?;
-        if api.is_none() && node.version().is_err_and(|failure| failure.has_code("not_running")) {
-            let layers = Layers::read(config)?;
+        if global.api.is_none()
+            && node.version().is_err_and(|failure| failure.has_code("not_running"))
+        {
+            let layers = Layers::read(global.config())?;
             return Ok(TokenStore::File(TokenFile::in_dir(&layers.data_dir()), Box::new(layers)));
         }
         Ok(TokenStore::Node(node))

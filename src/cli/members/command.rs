@@ -1,16 +1,14 @@
 //! `members`: who belongs to the network, and this node's votes on members and parameters.
 
-use std::path::PathBuf;
-
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::name::Name;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::api::ApiClient;
 use crate::base::input::host_name::parse_name;
 use crate::base::text::output::Output;
 use crate::base::text::repeat::print_every_second;
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::http::document::{MemberOrder, WantedDecision};
 use vote::VoteClient;
 
@@ -27,21 +25,9 @@ const LIST_PATH: &str = "/v1/members";
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "members")]
 pub(crate) struct Members {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// socket of the node or http://HOST:PORT, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
     /// list them again each second
     #[argh(switch)]
     pub watch: bool,
-
-    /// print one JSON object (each second with --watch)
-    #[argh(switch)]
-    pub json: bool,
 
     /// print their present IP addresses, as lines for /etc/hosts
     #[argh(switch)]
@@ -215,8 +201,8 @@ pub(crate) struct Upgrade {
 
 impl Members {
     /// Lists the members, or casts a vote.
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let api = global.client()?;
         let path = self.list_path();
         if path != LIST_PATH && (self.member.is_some() || self.vote.is_some()) {
             return Err(Failure::usage(
@@ -224,7 +210,7 @@ impl Members {
             ));
         }
         if self.hosts {
-            if self.watch || self.json || self.member.is_some() || self.vote.is_some() {
+            if self.watch || global.json || self.member.is_some() || self.vote.is_some() {
                 return Err(Failure::usage(
                     "--hosts stands alone; `members --json` has the same addresses",
                 ));
@@ -234,15 +220,15 @@ impl Members {
         }
         let Some(vote) = self.vote else {
             if let Some(member) = &self.member {
-                return work::print(&api, member, self.json, out);
+                return work::print(&api, member, global.json, out);
             }
-            let config = self.config.as_deref();
+            let config = global.config();
             let look = |out: &Output| match api.fetch_text(&path)? {
-                json if self.json => Ok(json),
+                json if global.json => Ok(json),
                 json => list::render_member_list(&api, &json, self.sort.is_some(), config, out),
             };
             if self.watch {
-                return print_every_second(out, self.json, look);
+                return print_every_second(out, global.json, look);
             }
             let text = look(out)?;
             out.line(text)?;
@@ -251,18 +237,18 @@ impl Members {
         if self.watch {
             return Err(Failure::usage("--watch is for the list, not for votes"));
         }
-        let ballot = VoteClient { api: &api, json: self.json };
+        let ballot = VoteClient { api: &api, json: global.json };
         let (decision, no) = match vote {
             Vote::Admit(Admit { no, weight, who }) => return ballot.admit(&who, weight, !no, out),
             Vote::Decline(Decline { name }) => return ballot.decline(&name, out),
-            Vote::Follow(follow) => return follow.run(&api, self.json, out),
+            Vote::Follow(follow) => return follow.run(&api, global.json, out),
             Vote::Leave(Leave { no }) => return ballot.leave(!no, out),
-            Vote::Gone(_) if self.api.is_some() => {
+            Vote::Gone(_) if global.api.is_some() => {
                 return Err(Failure::usage(
                     "this changes the node's network file: name the node with --config, not --api",
                 ));
             }
-            Vote::Gone(gone) => return gone.run(&api, self.config.as_deref(), self.json, out),
+            Vote::Gone(gone) => return gone.run(&api, global.config(), global.json, out),
             Vote::Drop(Drop { no, member }) => (WantedDecision::Drop { member }, no),
             Vote::Rename(Rename { no, member, name }) => {
                 (WantedDecision::Rename { member, name }, no)

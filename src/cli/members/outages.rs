@@ -1,7 +1,5 @@
 //! `outages`: lists when members were out, and why.
 
-use std::path::PathBuf;
-
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::monitor::outages::{Outage, OutageCause};
 use hypernode_core::types::clock::Timestamp;
@@ -9,11 +7,11 @@ use hypernode_core::types::name::title;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::api::ApiClient;
 use crate::base::text::date::{self, format_to_second};
 use crate::base::text::duration::{self, words};
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{OutageDocument, OutagesDocument, UnattributedOutageDocument};
 
@@ -23,14 +21,6 @@ const CSV_HEAD: &str = "name,address,from,to,seconds,cause,from_known,to_known,c
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "outages")]
 pub(crate) struct Outages {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// socket of the node or http://HOST:PORT, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
     /// only the time since a day or moment in UTC, as in 2026-12-01, or the last 6h or 7d
     #[argh(option, from_str_fn(parse_since))]
     pub since: Option<Since>,
@@ -38,10 +28,6 @@ pub(crate) struct Outages {
     /// print lines with commas, for spreadsheets
     #[argh(switch)]
     pub csv: bool,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 
     /// name or address of a member; all members otherwise
     #[argh(positional)]
@@ -57,17 +43,17 @@ pub(crate) enum Since {
 
 impl Outages {
     /// Prints the outages, the newest first.
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        if self.csv && self.json {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        if self.csv && global.json {
             return Err(Failure::usage("--csv and --json exclude each other"));
         }
         let now = SystemClock::start().now().wall.0 / 1000;
         if matches!(self.since, Some(Since::UnixTime(since)) if since > now) {
             return Err(Failure::usage("--since names a time in the future; it is read as UTC"));
         }
-        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+        let api = global.client()?;
         let path = api_path(self.member.as_deref(), self.since);
-        if self.json {
+        if global.json {
             return api.fetch_and_print(&path, out);
         }
         let mut answer: OutagesDocument = api.fetch_json(&path)?;

@@ -16,6 +16,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::Layers;
 use crate::base::input::network_file;
 use crate::base::text::output::Output;
+use crate::cli::global_options::GlobalOptions;
 use colors::Colors;
 use explain::Explain;
 use feed::Feed;
@@ -60,24 +61,13 @@ struct RegisteredRow {
 }
 
 impl Registry {
-    /// Whether `--json` was given, so that errors are printed as JSON too.
-    pub(crate) fn json(&self) -> bool {
-        match &self.action {
-            Action::Explain(Explain { json, .. })
-            | Action::List(List { json, .. })
-            | Action::Feed(Feed { json, .. })
-            | Action::Colors(Colors { json, .. })
-            | Action::Register(Register { json, .. }) => *json,
-        }
-    }
-
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         match self.action {
-            Action::Explain(explain) => explain.run(out),
-            Action::List(list) => list.run(out),
-            Action::Feed(feed) => feed.run(out),
-            Action::Register(register) => register.run(out),
-            Action::Colors(colors) => colors.run(out),
+            Action::Explain(explain) => explain.run(global, out),
+            Action::List(list) => list.run(global, out),
+            Action::Feed(feed) => feed.run(global, out),
+            Action::Register(register) => register.run(global, out),
+            Action::Colors(colors) => colors.run(global, out),
         }
     }
 }

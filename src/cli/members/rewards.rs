@@ -17,6 +17,7 @@ use crate::base::text::date;
 use crate::base::text::number::{format_count, parse_unsigned};
 use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::base::text::table::Table;
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{FigureDocument, FiguresDocument, PeriodDocument};
 use payout::PayoutDirectory;
@@ -36,14 +37,6 @@ const PRUNED_WARNING: &str = "this time is pruned, so whole days are counted: a 
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "rewards")]
 pub(crate) struct Rewards {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// socket of the node or http://HOST:PORT, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
     /// first round that counts, or first day in UTC, as in 2026-12-01; today by default, and with
     /// --payout the first round that is not paid
     #[argh(option, from_str_fn(parse_bound))]
@@ -64,10 +57,6 @@ pub(crate) struct Rewards {
     /// print lines with commas, for spreadsheets and programs that pay
     #[argh(switch)]
     pub csv: bool,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 }
 
 /// One end of a period. A round belongs to the day on which it begins. Times are Unix seconds.
@@ -104,9 +93,9 @@ struct Reward {
 }
 
 impl Rewards {
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        self.check_options()?;
-        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        self.check_options(global)?;
+        let api = global.client()?;
         let open = |path| PayoutDirectory::open(path, self.from.is_some());
         let payouts = self.payout.as_deref().map(open).transpose()?;
         let period =
@@ -121,7 +110,7 @@ impl Rewards {
         let rewards = share(amount, period.into_payees())?;
         let mut answer = Answer { from, to, amount: format_amount(amount), rewards, file: None };
         answer.file = payouts.map(|it| it.write(network_id, &answer)).transpose()?;
-        if self.json {
+        if global.json {
             out.json("rewards", &answer)?;
         } else if self.csv {
             print_csv(&answer.rewards, out)?;
@@ -139,7 +128,7 @@ impl Rewards {
         Ok(Exit::Done)
     }
 
-    fn check_options(&self) -> Result<(), Failure> {
+    fn check_options(&self, global: &GlobalOptions) -> Result<(), Failure> {
         let is_reversed = match self.from.zip(self.to) {
             Some((PeriodBound::Round(from), PeriodBound::Round(to))) => from > to,
             Some((PeriodBound::Time(since, _), PeriodBound::Time(_, until))) => since >= until,
@@ -147,7 +136,7 @@ impl Rewards {
         };
         let mistakes = [
             (is_reversed, "--from is after --to"),
-            (self.csv && self.json, "--csv and --json exclude each other"),
+            (self.csv && global.json, "--csv and --json exclude each other"),
             (self.payout.is_some() && self.amount.is_none(), "--payout needs the --amount to pay"),
             (
                 self.to.is_some() && self.from.is_none() && self.payout.is_none(),

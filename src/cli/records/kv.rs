@@ -1,7 +1,6 @@
 //! `kv`: the key-value store.
 
 use std::io::{self, IsTerminal};
-use std::path::PathBuf;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
@@ -15,6 +14,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::file;
 use crate::base::text::number::{format_count, parse_positive, parse_unsigned};
 use crate::base::text::output::{Output, print_stderr};
+use crate::cli::global_options::GlobalOptions;
 use client::{Client, field_bytes};
 use serve::parse_space_name;
 
@@ -49,14 +49,6 @@ enum Action {
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "get")]
 pub(crate) struct Get {
-    /// configuration of the node
-    #[argh(option)]
-    config: Option<PathBuf>,
-
-    /// socket of the node, or http://HOST:PORT of a node or gateway, instead
-    #[argh(option)]
-    api: Option<PathBuf>,
-
     /// name of the key space; default otherwise
     #[argh(option, from_str_fn(parse_space_name))]
     space: Option<String>,
@@ -68,10 +60,6 @@ pub(crate) struct Get {
     /// show what this node has, without asking the others: it may be older
     #[argh(switch)]
     stale: bool,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 
     /// the key
     #[argh(positional)]
@@ -82,14 +70,6 @@ pub(crate) struct Get {
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "list")]
 pub(crate) struct List {
-    /// configuration of the node
-    #[argh(option)]
-    config: Option<PathBuf>,
-
-    /// socket of the node, or http://HOST:PORT of a node or gateway, instead
-    #[argh(option)]
-    api: Option<PathBuf>,
-
     /// name of the key space; default otherwise
     #[argh(option, from_str_fn(parse_space_name))]
     space: Option<String>,
@@ -102,10 +82,6 @@ pub(crate) struct List {
     #[argh(switch)]
     stale: bool,
 
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
-
     /// what the keys begin with; all otherwise
     #[argh(positional)]
     prefix: Option<String>,
@@ -115,14 +91,6 @@ pub(crate) struct List {
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "watch")]
 pub(crate) struct Watch {
-    /// configuration of the node
-    #[argh(option)]
-    config: Option<PathBuf>,
-
-    /// socket of the node, or http://HOST:PORT of a node or gateway, instead
-    #[argh(option)]
-    api: Option<PathBuf>,
-
     /// name of the key space; default otherwise
     #[argh(option, from_str_fn(parse_space_name))]
     space: Option<String>,
@@ -130,10 +98,6 @@ pub(crate) struct Watch {
     /// begin with the changes of this revision; with the next change otherwise
     #[argh(option, from_str_fn(parse_positive))]
     from: Option<u64>,
-
-    /// print one JSON object for each change
-    #[argh(switch)]
-    pub json: bool,
 
     /// what the keys begin with; all otherwise
     #[argh(positional)]
@@ -144,14 +108,6 @@ pub(crate) struct Watch {
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "put")]
 pub(crate) struct Put {
-    /// configuration of the node
-    #[argh(option)]
-    config: Option<PathBuf>,
-
-    /// socket of the node, or http://HOST:PORT of a node or gateway, instead
-    #[argh(option)]
-    api: Option<PathBuf>,
-
     /// name of the key space; default otherwise
     #[argh(option, from_str_fn(parse_space_name))]
     space: Option<String>,
@@ -159,10 +115,6 @@ pub(crate) struct Put {
     /// only if the key was last changed in this revision; 0 means that it is not there
     #[argh(option, from_str_fn(parse_unsigned))]
     if_revision: Option<u64>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 
     /// the key, of at most 1900 bytes
     #[argh(positional)]
@@ -177,14 +129,6 @@ pub(crate) struct Put {
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "delete")]
 pub(crate) struct Delete {
-    /// configuration of the node
-    #[argh(option)]
-    config: Option<PathBuf>,
-
-    /// socket of the node, or http://HOST:PORT of a node or gateway, instead
-    #[argh(option)]
-    api: Option<PathBuf>,
-
     /// name of the key space; default otherwise
     #[argh(option, from_str_fn(parse_space_name))]
     space: Option<String>,
@@ -197,43 +141,27 @@ pub(crate) struct Delete {
     #[argh(option, from_str_fn(parse_unsigned))]
     if_revision: Option<u64>,
 
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
-
     /// the key
     #[argh(positional)]
     key: String,
 }
 
 impl Kv {
-    /// Whether `--json` was given, so that errors are printed as JSON too.
-    pub(crate) fn json(&self) -> bool {
-        match &self.action {
-            Action::Get(get) => get.json,
-            Action::Put(put) => put.json,
-            Action::Delete(delete) => delete.json,
-            Action::List(list) => list.json,
-            Action::Watch(watch) => watch.json,
-            Action::Serve(_) => false,
-        }
-    }
-
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         match self.action {
-            Action::Get(get) => get.run(out),
-            Action::Put(put) => put.run(out),
-            Action::Delete(delete) => delete.run(out),
-            Action::List(list) => list.run(out),
-            Action::Watch(watch) => watch.run(out),
-            Action::Serve(serve) => serve.run(),
+            Action::Get(get) => get.run(global, out),
+            Action::Put(put) => put.run(global, out),
+            Action::Delete(delete) => delete.run(global, out),
+            Action::List(list) => list.run(global, out),
+            Action::Watch(watch) => watch.run(global, out),
+            Action::Serve(serve) => serve.run(global),
         }
     }
 }
 
 impl Get {
-    fn run(self, out: &mut Output) -> CommandResult {
-        let client = Client::new(self.api.as_deref(), self.config.as_deref(), self.space)?;
+    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let client = Client::new(global, self.space)?;
         let [revision, stale] = revision_options(self.revision, self.stale);
         let found = client.get("", &[("key", Some(self.key.clone())), revision, stale])?;
         let Some(key) = found["keys"].get(0) else {
@@ -242,7 +170,7 @@ impl Get {
                 .action("`hypernode kv list` shows the keys"));
         };
         match field_bytes(key, "value") {
-            _ if self.json => out.json("key", key)?,
+            _ if global.json => out.json("key", key)?,
             value if out.is_terminal() => {
                 out.line(String::from_utf8(value).unwrap_or_else(|_| format_field(key, "value")))?
             }
@@ -254,8 +182,8 @@ impl Get {
 
 impl List {
     /// Prints the keys page by page, all at the same revision.
-    fn run(self, out: &mut Output) -> CommandResult {
-        let client = Client::new(self.api.as_deref(), self.config.as_deref(), self.space)?;
+    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let client = Client::new(global, self.space)?;
         let (mut at, mut all, mut from) = (self.revision, Vec::new(), [None, None]);
         loop {
             let ([revision, stale], [text, coded]) = (revision_options(at, self.stale), from);
@@ -269,7 +197,7 @@ impl List {
             ];
             let page = client.get("", &options)?;
             for key in page["keys"].as_array().into_iter().flatten() {
-                match self.json {
+                match global.json {
                     true => all.push(key.clone()),
                     false => out.line(format_args!(
                         "{} = {}",
@@ -284,7 +212,7 @@ impl List {
                 break;
             }
         }
-        if self.json {
+        if global.json {
             out.json(
                 "keys",
                 &serde_json::json!({ "revision": at, "count": all.len(), "keys": all }),
@@ -296,8 +224,8 @@ impl List {
 
 impl Watch {
     /// Prints changes until the command is interrupted.
-    fn run(self, out: &mut Output) -> CommandResult {
-        let client = Client::new(self.api.as_deref(), self.config.as_deref(), self.space)?;
+    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let client = Client::new(global, self.space)?;
         // Only a node that has answered once is waited for.
         let (mut from, mut is_there) = (self.from, None);
         loop {
@@ -320,7 +248,7 @@ impl Watch {
             for change in answer["changes"].as_array().into_iter().flatten() {
                 let (revision, key) = (&change["revision"], format_field(change, "key"));
                 match change["deleted"] == true {
-                    _ if self.json => out.json("change", change)?,
+                    _ if global.json => out.json("change", change)?,
                     true => out.line(format_args!("{revision} {key} is deleted"))?,
                     false => out.line(format_args!(
                         "{revision} {key} = {}",
@@ -347,8 +275,8 @@ fn format_field(object: &Value, name: &str) -> String {
 }
 
 impl Put {
-    fn run(self, out: &mut Output) -> CommandResult {
-        let client = Client::new(self.api.as_deref(), self.config.as_deref(), self.space)?;
+    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let client = Client::new(global, self.space)?;
         if self.value.is_none() && io::stdin().is_terminal() {
             print_stderr("type the value, and end it with Ctrl-D");
         }
@@ -369,7 +297,7 @@ impl Put {
             "/put",
             &json!({ "key": self.key, "value_base64": value, "if_revision": self.if_revision }),
         )?;
-        match self.json {
+        match global.json {
             true => out.json("revision", &done)?,
             false => out.line(format_args!("written in revision {}", done["revision"]))?,
         }
@@ -378,8 +306,8 @@ impl Put {
 }
 
 impl Delete {
-    fn run(self, out: &mut Output) -> CommandResult {
-        let client = Client::new(self.api.as_deref(), self.config.as_deref(), self.space)?;
+    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let client = Client::new(global, self.space)?;
         if self.key.is_empty() {
             return Err(Failure::usage("the key is empty")
                 .action("to delete all keys, use `etcdctl del --prefix \"\"`"));
@@ -388,7 +316,7 @@ impl Delete {
         let done =
             client.post("/delete", &json!({ kind: self.key, "if_revision": self.if_revision }))?;
         match done["deleted"].as_u64().unwrap_or(0) {
-            _ if self.json => out.json("revision", &done)?,
+            _ if global.json => out.json("revision", &done)?,
             0 => out.line("there was no such key")?,
             keys => out.line(format_args!(
                 "{} deleted in revision {}",

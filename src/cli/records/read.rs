@@ -1,7 +1,6 @@
 //! `read`: what the members have written into the chain.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
@@ -19,6 +18,7 @@ use crate::base::text::date;
 use crate::base::text::number::{parse_positive, parse_unsigned};
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::progress::Progress;
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::http::document::{RecordDocument, RecordsDocument, RecordsPage};
 
 /// The time between two polls for new blocks.
@@ -30,14 +30,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "read")]
 pub(crate) struct Read {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// socket of the node or http://HOST:PORT, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
     /// only what is about this
     #[argh(option)]
     pub topic: Option<String>,
@@ -62,10 +54,6 @@ pub(crate) struct Read {
     /// since others can still change their order
     #[argh(switch)]
     pub follow: bool,
-
-    /// print one JSON object for each record
-    #[argh(switch)]
-    pub json: bool,
 }
 
 /// How far the chain has been read.
@@ -112,8 +100,8 @@ fn explain_no_records(api: &ApiClient) -> &'static str {
 }
 
 impl Read {
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let api = global.client()?;
         for (option, text) in [("--topic", &self.topic), ("--prefix", &self.prefix)] {
             if !text.as_deref().is_none_or(is_topic_of_rules_2) {
                 return Err(Failure::usage(format!(
@@ -126,20 +114,21 @@ impl Read {
                 return Err(Failure::usage("--from and --last exclude each other"));
             }
             (Some(from), None) => Cursor::at(Height(from)),
-            (None, _) => self.start_cursor(&api)?,
+            (None, _) => self.start_cursor(global, &api)?,
         };
         let mut is_gone = false;
         let has_older = self.from.is_none()
             && (cursor.records_to_skip > 0
-                || !self.newest_record_heights(&api, cursor.next, 1)?.0.is_empty());
-        if has_older && !self.json {
+                || !self.newest_record_heights(global, &api, cursor.next, 1)?.0.is_empty());
+        if has_older && !global.json {
             print_stderr("there are older records: --from 1 shows them all");
         }
         loop {
-            match self.print_page(&api, &mut cursor, out) {
+            match self.print_page(global, &api, &mut cursor, out) {
                 Ok(true) => is_gone = false,
                 Ok(false) if !self.follow => {
-                    if let (true, None, false) = (cursor.has_printed_nothing, self.from, self.json)
+                    if let (true, None, false) =
+                        (cursor.has_printed_nothing, self.from, global.json)
                     {
                         print_stderr(if self.topic.is_some() {
                             "no record has this topic"
@@ -171,11 +160,11 @@ impl Read {
     }
 
     /// Where the newest records begin.
-    fn start_cursor(&self, api: &ApiClient) -> Result<Cursor, Failure> {
+    fn start_cursor(&self, global: &GlobalOptions, api: &ApiClient) -> Result<Cursor, Failure> {
         let count = self.last.map_or(RecordsDocument::DEFAULT_RECORD_COUNT, |it| {
             usize::try_from(it).unwrap_or(usize::MAX)
         });
-        let (heights, tip) = self.newest_record_heights(api, Height(u64::MAX), count)?;
+        let (heights, tip) = self.newest_record_heights(global, api, Height(u64::MAX), count)?;
         let first = heights.iter().take(count).next_back().copied().unwrap_or(Height(1));
         Ok(match self.last {
             Some(_) => {
@@ -190,13 +179,14 @@ impl Read {
     /// so many. And the highest block read.
     fn newest_record_heights(
         &self,
+        global: &GlobalOptions,
         api: &ApiClient,
         mut before: Height,
         count: usize,
     ) -> Result<(Vec<Height>, Height), Failure> {
         let (mut heights, mut top, mut progress) = (Vec::new(), Height(0), Progress::new());
         loop {
-            let answer = self.fetch_filtered_page(api, "before", before)?.document;
+            let answer = self.fetch_filtered_page(global, api, "before", before)?.document;
             heights.extend(answer.records.iter().rev().filter_map(|record| record.height));
             top = top.max(answer.searched.to);
             match answer.older.filter(|_| heights.len() < count) {
@@ -210,12 +200,13 @@ impl Read {
     /// One answer of the node, without the records of programs unless they are asked for.
     fn fetch_filtered_page(
         &self,
+        global: &GlobalOptions,
         api: &ApiClient,
         direction: &str,
         height: Height,
     ) -> Result<RecordsPage, Failure> {
         let path = self.api_path(direction, height);
-        if self.json || self.topic.is_some() || self.prefix.is_some() {
+        if global.json || self.topic.is_some() || self.prefix.is_some() {
             return self.fetch(api, &path);
         }
         match self.fetch(api, &format!("{path}&programs=0")) {
@@ -261,19 +252,20 @@ impl Read {
     /// Prints some blocks' records. Returns whether there are more blocks.
     fn print_page(
         &self,
+        global: &GlobalOptions,
         api: &ApiClient,
         cursor: &mut Cursor,
         out: &mut Output,
     ) -> Result<bool, Failure> {
         let RecordsPage { document: mut answer, hidden_topics, .. } =
-            self.fetch_filtered_page(api, "from", cursor.next)?;
+            self.fetch_filtered_page(global, api, "from", cursor.next)?;
         cursor.report_hidden_topics(hidden_topics.unwrap_or_default());
         let skip = std::mem::take(&mut cursor.records_to_skip).min(answer.records.len());
         answer.records.drain(..skip);
         let end = if self.follow { answer.follow_from } else { answer.searched.to.next() };
         for record in answer.records.into_iter().filter(|record| record.sealed || !self.follow) {
             cursor.has_printed_nothing = false;
-            if self.json {
+            if global.json {
                 out.json("record", &record)?;
             } else {
                 out.line(line(&record))?;

@@ -22,6 +22,7 @@ use crate::base::input::file;
 use crate::base::text::date;
 use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::base::text::progress::Progress;
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::http::document::{NewRecord, ProofDocument};
 
 /// How much of a file is read between two reports of progress.
@@ -33,14 +34,6 @@ const PROGRESS_STEP_MIB: u64 = 16;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "stamp")]
 pub(crate) struct Stamp {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// socket of the node or http://HOST:PORT, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
     /// where the proof goes; the name of the file with .proof by default
     #[argh(option)]
     pub out: Option<PathBuf>,
@@ -54,10 +47,6 @@ pub(crate) struct Stamp {
     /// those
     #[argh(switch)]
     pub wrap: bool,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 
     /// the file
     #[argh(positional)]
@@ -75,8 +64,8 @@ struct Stamped<'a> {
 
 impl Stamp {
     /// Makes or renews the proof.
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let api = global.client()?;
         let (proof, path) = match (&self.file, &self.renew) {
             (Some(file), None) => self.create_proof(&api, file)?,
             (None, Some(old)) => self.renew(&api, old)?,
@@ -85,7 +74,7 @@ impl Stamp {
             }
         };
         let header = &proof.header.header;
-        if self.json {
+        if global.json {
             let (timestamp, height) = (header.timestamp.0, header.height);
             out.json("stamp", &Stamped { proof: &path, timestamp, height })?;
         } else {

@@ -15,6 +15,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::network_file;
 use crate::base::text::date;
 use crate::base::text::output::{Output, escape_path};
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::http::document::Verified;
 
 /// Check a proof that a file existed. No node is needed, only the network file: it says who has
@@ -26,10 +27,6 @@ pub(crate) struct Verify {
     #[argh(option)]
     pub network: String,
 
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
-
     /// the file
     #[argh(positional)]
     pub file: PathBuf,
@@ -40,7 +37,7 @@ pub(crate) struct Verify {
 }
 
 impl Verify {
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let network = network_file::load(&self.network)?;
         let path = self.proof.clone().unwrap_or_else(|| stamp::default_proof_path(&self.file));
         let proof = stamp::read(&path).map_err(|failure| match stamp::read(&self.file) {
@@ -68,12 +65,18 @@ impl Verify {
             let message = format!("the proof is of another file than {file}, or that was changed");
             return Err(Failure::new(Exit::Failed, "other_file", message));
         }
-        self.print(&network, &proven, out)?;
+        self.print(global, &network, &proven, out)?;
         Ok(Exit::Done)
     }
 
-    fn print(&self, network: &Network, proven: &Proven, out: &mut Output) -> Result<(), Failure> {
-        if self.json {
+    fn print(
+        &self,
+        global: &GlobalOptions,
+        network: &Network,
+        proven: &Proven,
+        out: &mut Output,
+    ) -> Result<(), Failure> {
+        if global.json {
             return out.json("verified", &Verified::new(network, proven));
         }
         let address = network.address_of(&proven.writer).to_string();

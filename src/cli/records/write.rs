@@ -1,7 +1,6 @@
 //! `write`: has a text written into the chain, for all members and for good.
 
 use std::io::{self, IsTerminal};
-use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::records::filter::is_program_topic;
@@ -11,10 +10,10 @@ use hypernode_core::types::record::LONG_CONTENT_MAX;
 use super::order::WriteRequest;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::api::ApiClient;
 use crate::base::input::{file, secret};
 use crate::base::text::number::parse_positive;
 use crate::base::text::output::{Output, print_stderr};
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::disk::text_encoding;
 use crate::shell::http::document::NewRecord;
 
@@ -27,14 +26,6 @@ const STDIN_BYTES_MAX: u64 = 4 * LONG_CONTENT_MAX as u64 + 6;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "write")]
 pub(crate) struct Write {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// socket of the node or http://HOST:PORT, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
     /// what it is about, so that others can read only this: at most 32 letters, digits and . - _ /
     /// and under rules 2 :
     #[argh(option, default = "String::new()")]
@@ -49,18 +40,14 @@ pub(crate) struct Write {
     #[argh(switch)]
     pub wait: bool,
 
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
-
     /// the text, of at most 60 KiB, or 1024 bytes under rules 1; without it standard input is read
     #[argh(positional)]
     pub text: Vec<String>,
 }
 
 impl Write {
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let api = global.client()?;
         let content = if self.text.is_empty() { read_stdin_text()? } else { self.text.join(" ") };
         let new = NewRecord { topic: self.topic, content, number: self.number };
         let order =
@@ -70,13 +57,13 @@ impl Write {
             false => order.submit()?,
         };
         let number = record.number;
-        if is_program_topic(&new.topic) && !self.json {
+        if is_program_topic(&new.topic) && !global.json {
             let topic = &new.topic;
             print_stderr(format_args!(
                 "such topics are for programs: `hypernode read` shows it only with --topic {topic}"
             ));
         }
-        if self.json {
+        if global.json {
             out.json("record", &record)?;
         } else if record.sealed {
             out.line(format_args!("record {number} is written for good"))?;

@@ -12,6 +12,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::text::duration::{self, format_precise};
 use crate::base::text::number::{format_count, parse_positive};
 use crate::base::text::output::{BLOCKED_WRITE_TIMEOUT, Output};
+use crate::cli::global_options::GlobalOptions;
 use crate::services::devnet::directory::Directory;
 use crate::services::devnet::files::{DevnetFiles, NETWORK_FILE, NetworkOptions};
 use crate::services::devnet::observations::Summary;
@@ -68,14 +69,10 @@ pub(crate) struct Devnet {
     /// go on with the devnet that stands in the directory, instead of a new one
     #[argh(switch)]
     pub keep: bool,
-
-    /// print the summary as one JSON object; the blocks go to standard error
-    #[argh(switch)]
-    pub json: bool,
 }
 
 impl Devnet {
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let options = self.network_options()?;
         let directory = Directory::open(&self.dir)?;
         let kept = self.keep && directory.contains(NETWORK_FILE);
@@ -83,9 +80,9 @@ impl Devnet {
             true => {
                 let files = DevnetFiles::read(&directory)?;
                 self.check_options_match(&files)?;
-                Runner::start_existing(&directory, files, self.run_options())?
+                Runner::start_existing(&directory, files, self.run_options(global))?
             }
-            false => Runner::start_new(&directory, options, self.run_options())?,
+            false => Runner::start_new(&directory, options, self.run_options(global))?,
         };
         let (summary, agreed) = runner.run(self.rounds)?;
         let exit = if agreed { Exit::Done } else { Exit::Failed };
@@ -93,7 +90,7 @@ impl Devnet {
         if !has_room(io::stdout(), BLOCKED_WRITE_TIMEOUT) {
             return Ok(exit);
         }
-        if self.json {
+        if global.json {
             out.json("devnet", &summary)?;
         } else {
             print(&summary, agreed, out)?;
@@ -123,14 +120,14 @@ impl Devnet {
         Ok(NetworkOptions { nodes, slot_seconds, slots, ledger: self.ledger })
     }
 
-    fn run_options(&self) -> RunOptions {
+    fn run_options(&self, global: &GlobalOptions) -> RunOptions {
         RunOptions {
-            json: self.json,
+            json: global.json,
             mining: !self.no_mining,
             records: !self.no_records,
             etcd: self.etcd,
             // The monitor is for a person who watches. It would distort a run that is measured.
-            sample_monitor: !self.no_records && !self.json && self.rounds.is_none(),
+            sample_monitor: !self.no_records && !global.json && self.rounds.is_none(),
         }
     }
 

@@ -15,6 +15,7 @@ use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::{config, network_file};
 use crate::base::text::output::Output;
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::http::contact::parse_contact;
 
 /// Make a key, a configuration and the directories of a node. Nothing that exists is overwritten; a
@@ -39,10 +40,6 @@ pub(crate) struct Init {
     /// /var/lib/hypernode …)
     #[argh(option)]
     pub dir: Option<PathBuf>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 }
 
 #[derive(Serialize)]
@@ -61,7 +58,7 @@ struct Report {
 impl Init {
     /// Makes everything that is missing, the configuration last: a node whose configuration exists
     /// is complete.
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let network = network_file::load(&self.network)?;
         if self.ledger.is_some() && network.source != Source::Ledger {
             return Err(
@@ -88,7 +85,7 @@ impl Init {
             key_kept: node.key_existed,
             network: self.network,
         };
-        if self.json {
+        if global.json {
             out.json("init", &report)?;
         } else {
             warn_if_contact_is_not_public(self.contact.as_ref(), out)?;

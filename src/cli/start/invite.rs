@@ -1,7 +1,6 @@
 //! `invite`: a line of text with which a friend joins the network, or anybody a public one.
 
 use std::io::{self, IsTerminal};
-use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Timestamp;
@@ -18,6 +17,7 @@ use crate::base::input::secret;
 use crate::base::text::duration::words;
 use crate::base::text::number::format_count;
 use crate::base::text::output::{Output, print_stderr};
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{
     EndedInvitations, InvitationChange, InvitationDocument, StatusDocument,
@@ -28,14 +28,6 @@ use crate::shell::http::document::{
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "invite")]
 pub(crate) struct Invite {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// socket of the node or http://HOST:PORT, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
     /// where your friend reaches this node, such as anna.example.org:6969 or 203.0.113.1:6969, if
     /// the node does not know it itself
     #[argh(option, from_str_fn(HostPort::typed))]
@@ -50,10 +42,6 @@ pub(crate) struct Invite {
     #[argh(switch)]
     pub all: bool,
 
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
-
     /// with --revoke: the line that this command has printed
     #[argh(positional)]
     pub invitation: Vec<String>,
@@ -61,21 +49,21 @@ pub(crate) struct Invite {
 
 impl Invite {
     /// Prints an invitation, or revokes some.
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let api = global.client()?;
         if self.all && !(self.revoke && self.invitation.is_empty()) {
             return Err(Failure::usage("--all goes with --revoke, and without an invitation"));
         }
         match (self.revoke, self.invitation.is_empty()) {
-            (true, _) => self.revoke(&api, out),
-            (false, true) => self.create_invitation(&api, out),
+            (true, _) => self.revoke(global, &api, out),
+            (false, true) => self.create_invitation(global, &api, out),
             (false, false) => {
                 Err(Failure::usage("an invitation is made without a name: your friend chooses one"))
             }
         }
     }
 
-    fn revoke(&self, api: &ApiClient, out: &mut Output) -> CommandResult {
+    fn revoke(&self, global: &GlobalOptions, api: &ApiClient, out: &mut Output) -> CommandResult {
         let mut change = InvitationChange::RevokeAll;
         if let Some(invitation) = self.invitation_to_revoke()? {
             let (key, voucher) = (invitation.one_time_key().public(), invitation.voucher);
@@ -91,7 +79,7 @@ impl Invite {
             change = InvitationChange::Revoke { key, until_hour: voucher.until_hour };
         }
         let text = api.post("/v1/invitations", &change)?;
-        if self.json {
+        if global.json {
             return out.line(text).map(|()| Exit::Done);
         }
         let EndedInvitations { revoked, requests } = api::parse(&text)?;
@@ -124,6 +112,7 @@ impl Invite {
     /// Prints the join line. If the network has none, `refusal` says why the node cannot invite.
     fn print_join_line(
         &self,
+        global: &GlobalOptions,
         api: &ApiClient,
         refusal: Failure,
         out: &mut Output,
@@ -134,16 +123,21 @@ impl Invite {
             Err(failure) if failure.has_code("not_public") || failure.has_code("not_found") => {
                 Err(refusal)
             }
-            document => line::print(&document?, self.json, out),
+            document => line::print(&document?, global.json, out),
         }
     }
 
-    fn create_invitation(&self, api: &ApiClient, out: &mut Output) -> CommandResult {
+    fn create_invitation(
+        &self,
+        global: &GlobalOptions,
+        api: &ApiClient,
+        out: &mut Output,
+    ) -> CommandResult {
         let secret = secret::random()?;
         let change = InvitationChange::Make { key: one_time_key(&secret).public() };
         let answer: InvitationDocument = match api.post("/v1/invitations", &change) {
             Err(refusal) if refusal.has_code("cannot_invite") => {
-                return self.print_join_line(api, refusal, out);
+                return self.print_join_line(global, api, refusal, out);
             }
             answer => api::parse(&answer?)?,
         };
@@ -156,7 +150,7 @@ impl Invite {
                 )
                 .action("say it with --address, such as --address 192.168.1.11:6969")
             })?;
-        if self.json {
+        if global.json {
             out.json("invite", &report)?;
             return Ok(Exit::Done);
         }

@@ -33,6 +33,7 @@ use crate::base::input::join_target::JoinTarget;
 use crate::base::input::secret;
 use crate::base::text::duration::words;
 use crate::base::text::output::{Output, escape_path, print_stderr};
+use crate::cli::global_options::GlobalOptions;
 use crate::cli::input::cold_file::{ColdKeyFile, cold_order_limit_failure};
 use crate::cli::input::peer_client::{NO_ROUTE_ADVICE, PeerClient, with_peer};
 use crate::shell::http::contact::parse_contact;
@@ -87,10 +88,6 @@ pub(crate) struct Join {
     #[argh(switch)]
     pub no_start: bool,
 
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
-
     /// the invitation, the join line, or the path of a network file; standard input if there is none
     #[argh(positional)]
     pub invitation: Vec<String>,
@@ -120,29 +117,31 @@ struct JoinAnswer {
 
 impl Join {
     /// Creates the node and asks to join. If the node exists, only the request is repeated.
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         if self.force && self.cold_key.is_none() {
             return Err(Failure::usage("--force goes with --cold-key"));
         }
         let not_public = || Failure::usage("--check goes with a join line or a network file");
         let node = match &self.cold_key {
             Some(_) if self.check => return Err(not_public()),
-            Some(path) => self.with_cold_key(path, out)?,
+            Some(path) => self.with_cold_key(global, path, out)?,
             None => match JoinTarget::given(&self.invitation)? {
                 JoinTarget::Invited(_) if self.check => return Err(not_public()),
-                JoinTarget::Invited(invitation) => self.with_invitation(&invitation, out)?,
-                JoinTarget::Public(network) if self.check => {
-                    return self.print_summary(&network, out).map(|()| Exit::Done);
+                JoinTarget::Invited(invitation) => {
+                    self.with_invitation(global, &invitation, out)?
                 }
-                JoinTarget::Public(network) => self.with_public_network(&network, out)?,
+                JoinTarget::Public(network) if self.check => {
+                    return self.print_summary(global, &network, out).map(|()| Exit::Done);
+                }
+                JoinTarget::Public(network) => self.with_public_network(global, &network, out)?,
             },
         };
-        if !self.json {
+        if !global.json {
             node.warn_about_contact(self.contact.as_ref(), out)?;
             node.point_to_page(out)?;
         }
         if self.no_start {
-            if !self.json {
+            if !global.json {
                 out.line(format_args!("Next: {}", launch::start_command_text(&node.config)))?;
             }
             return Ok(Exit::Done);
@@ -152,6 +151,7 @@ impl Join {
 
     fn with_invitation(
         &self,
+        global: &GlobalOptions,
         invitation: &Invitation,
         out: &mut Output,
     ) -> Result<NewNode, Failure> {
@@ -166,7 +166,7 @@ impl Join {
         let JoinAnswer { name_and_is_taken: standing, network } =
             ask_members(invitation, node.public_key, name)?;
         self.write_node_files(&node, &network, &invitation.endpoints, standing.is_none())?;
-        if self.json {
+        if global.json {
             let (name, name_is_taken) = standing.unwrap_or((name, false));
             let report = Report::new(&network, &node, Some(name), standing.is_none());
             out.json("join", &Report { name_is_taken, ..report })?;
@@ -176,7 +176,12 @@ impl Join {
         Ok(node)
     }
 
-    fn with_cold_key(&self, path: &Path, out: &mut Output) -> Result<NewNode, Failure> {
+    fn with_cold_key(
+        &self,
+        global: &GlobalOptions,
+        path: &Path,
+        out: &mut Output,
+    ) -> Result<NewNode, Failure> {
         if self.name.is_some() || !self.invitation.is_empty() {
             return Err(Failure::usage(
                 "with --cold-key you keep your name, and need no invitation",
@@ -206,7 +211,7 @@ impl Join {
                 "warning: the other voters cannot seal without your old board. Unless it runs and is not the only voter, nothing will happen: then restore its key from a backup",
             );
         }
-        if self.json {
+        if global.json {
             out.json("join", &Report::new(network, &node, cold.name, is_member))?;
         } else if is_member {
             print(None, network, &node, out)?;

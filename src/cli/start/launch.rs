@@ -9,6 +9,7 @@ use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config;
 use crate::base::text::output::{Output, print_stderr, shell_quote};
+use crate::cli::global_options::GlobalOptions;
 
 /// Where packages and administrators put the unit of the service.
 const SYSTEMD_UNIT_PATHS: [&str; 3] = [
@@ -30,7 +31,8 @@ pub(crate) fn start(config: &Path, out: &mut Output) -> CommandResult {
     if !is_service_config(config) {
         out.flush()?;
         print_stderr("the node runs here, until Ctrl-C; give other commands in another terminal");
-        return Run { config: Some(config.to_owned()), ..Run::default() }.run();
+        let global = GlobalOptions { config: Some(config.to_owned()), ..GlobalOptions::default() };
+        return Run::default().run(&global);
     }
     let started = Command::new("systemctl").args(["start", "hypernode"]).status();
     if started.is_ok_and(|status| status.success()) {

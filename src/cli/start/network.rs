@@ -13,11 +13,11 @@ use serde::Serialize;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::api::ApiClient;
 use crate::base::input::network_file;
 use crate::base::text::duration::words;
 use crate::base::text::number::parse_unsigned;
 use crate::base::text::output::Output;
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::ListingDocument;
 use launch_check::Risk;
@@ -61,10 +61,6 @@ pub(crate) struct Show {
     /// main, test, or the path of a network file
     #[argh(option)]
     pub network: String,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 }
 
 /// Check a network file: errors, and what is allowed but hardly meant, each with its line. For the
@@ -80,10 +76,6 @@ pub(crate) struct Check {
     #[argh(switch)]
     pub strict: bool,
 
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
-
     /// the network file
     #[argh(positional)]
     pub file: PathBuf,
@@ -94,18 +86,6 @@ pub(crate) struct Check {
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "checkpoint")]
 pub(crate) struct Checkpoint {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// socket of the node or http://HOST:PORT, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
-
     /// its block is the last one up to the end of this round; what is above it is lost
     #[argh(option, from_str_fn(parse_unsigned))]
     pub round: u64,
@@ -171,34 +151,22 @@ struct Verdict {
 }
 
 impl Network {
-    /// Whether `--json` was given, so that errors are printed as JSON too.
-    pub(crate) fn json(&self) -> bool {
-        match &self.action {
-            Action::New(New { json, .. })
-            | Action::Line(Line { json, .. })
-            | Action::Show(Show { json, .. })
-            | Action::Check(Check { json, .. })
-            | Action::Checkpoint(Checkpoint { json, .. })
-            | Action::Restart(Restart { json, .. }) => *json,
-        }
-    }
-
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         match self.action {
-            Action::New(new) => new.run(out),
-            Action::Line(line) => line.run(out),
-            Action::Show(show) => show.run(out),
-            Action::Check(check) => check.run(out),
-            Action::Checkpoint(checkpoint) => checkpoint.run(out),
-            Action::Restart(restart) => restart.run(out),
+            Action::New(new) => new.run(global, out),
+            Action::Line(line) => line.run(global, out),
+            Action::Show(show) => show.run(global, out),
+            Action::Check(check) => check.run(global, out),
+            Action::Checkpoint(checkpoint) => checkpoint.run(global, out),
+            Action::Restart(restart) => restart.run(global, out),
         }
     }
 }
 
 impl Show {
-    fn run(self, out: &mut Output) -> CommandResult {
+    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let network = network_file::load(&self.network)?;
-        if self.json {
+        if global.json {
             out.json("network.show", &report(&network))?;
         } else {
             print(&network, out)?;
@@ -208,7 +176,7 @@ impl Show {
 }
 
 impl Check {
-    fn run(self, out: &mut Output) -> CommandResult {
+    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let text = network_file::read(&self.file)?;
         let (errors, mut warnings) = review::find_errors_and_warnings(&text);
         let network = Definition::parse(&text).ok();
@@ -223,7 +191,7 @@ impl Check {
             true if self.strict && !warnings.is_empty() => Exit::Failed,
             true => Exit::Done,
         };
-        if self.json {
+        if global.json {
             let (valid, id) = (errors.is_empty(), network.map(|it| it.id().to_string()));
             out.json(
                 "network.check",
@@ -361,8 +329,8 @@ fn print(network: &Definition, out: &mut Output) -> Result<(), Failure> {
 
 impl Checkpoint {
     /// Prints the checkpoint as TOML, to be appended to the network file.
-    fn run(self, out: &mut Output) -> CommandResult {
-        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let api = global.client()?;
         let Checkpoint { round, seen_since, .. } = self;
         let mut path = format!("/v1/checkpoint?round={round}&seen_since={seen_since}");
         for setting in &self.parameter {
@@ -377,7 +345,7 @@ impl Checkpoint {
             }
             path += &format!("&{setting}");
         }
-        if self.json {
+        if global.json {
             return api.fetch_and_print(&path, out);
         }
         let listing: ListingDocument = api.fetch_json(&path)?;

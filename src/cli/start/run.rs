@@ -17,6 +17,7 @@ use crate::base::input::config::{self, Config, Layers, NodeSettings};
 use crate::base::input::parent;
 use crate::base::text::number::parse_byte_size;
 use crate::base::text::output::{escape_path, start_log};
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::disk::file_permissions;
 use crate::shell::driver::MonitorOptions;
 use crate::shell::driver::{self, ExtraOptions, Fresh, Reload, RunOptions};
@@ -32,10 +33,6 @@ const WATCH_UNIT: &str = "/usr/lib/systemd/system/hypernode-watch.service";
 #[derive(FromArgs, ArgsInfo, Debug, Default)]
 #[argh(subcommand, name = "run")]
 pub(crate) struct Run {
-    /// configuration; otherwise the installed one, or hypernode.toml in this directory
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
     /// how much to log: error, warn, info, debug or trace; for one part as in info,mempool=debug
     #[argh(option)]
     pub log: Option<String>,
@@ -50,8 +47,8 @@ pub(crate) struct Run {
 }
 
 impl Run {
-    pub(crate) fn run(self) -> CommandResult {
-        let layers = self.config_layers()?;
+    pub(crate) fn run(self, global: &GlobalOptions) -> CommandResult {
+        let layers = self.config_layers(global)?;
         parent::exit_with_parent(&layers)?;
         let settings = load_settings(&layers)?;
         let NodeSettings { config, log_levels, http, keep, etcd_listen, probes_for_others, .. } =
@@ -76,7 +73,7 @@ impl Run {
             recorder,
             monitors,
         };
-        driver::run_with((options(config.clone()), extras), self.reload_callback(settings))
+        driver::run_with((options(config.clone()), extras), self.reload_callback(global, settings))
             .map_err(|error| Failure::from_run_error("the node cannot run", &error))?;
         Ok(Exit::Done)
     }
@@ -97,18 +94,21 @@ impl Run {
             })
     }
 
-    fn config_layers(&self) -> Result<Layers, Failure> {
-        let mut layers = Layers::read(self.config.as_deref())?;
+    fn config_layers(&self, global: &GlobalOptions) -> Result<Layers, Failure> {
+        let mut layers = Layers::read(global.config())?;
         layers.raw.flag("--log", Key::Log, self.log.clone());
         Ok(layers)
     }
 
     /// Returns the callback that rereads the configuration on SIGHUP, and compares it with the one
     /// that the node `started` with.
-    fn reload_callback(self, started: NodeSettings) -> Reload {
+    fn reload_callback(self, global: &GlobalOptions, started: NodeSettings) -> Reload {
+        let global = global.clone();
         Box::new(move || {
-            let fresh =
-                self.config_layers().and_then(|it| load_settings(&it)).map_err(|it| it.line())?;
+            let fresh = self
+                .config_layers(&global)
+                .and_then(|it| load_settings(&it))
+                .map_err(|it| it.line())?;
             // The driver refuses another network, and then nothing may change.
             if fresh.config.network.id() == started.config.network.id() {
                 fresh.log_levels.apply();

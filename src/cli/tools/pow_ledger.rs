@@ -14,6 +14,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::text::duration;
 use crate::base::text::number::{format_count, parse_positive, parse_seconds_as_ms};
 use crate::base::text::output::Output;
+use crate::cli::global_options::GlobalOptions;
 use crate::services::devnet::ledger::{FEE, ledger_failure, registry_transaction};
 use crate::shell::disk::ledger::{DummyLedger, Sent};
 use crate::shell::host::clock::SystemClock;
@@ -49,10 +50,6 @@ pub(crate) struct New {
     #[argh(option, from_str_fn(parse_seconds_as_ms))]
     pub at: Option<u64>,
 
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
-
     /// the file to make
     #[argh(positional)]
     pub file: PathBuf,
@@ -78,10 +75,6 @@ pub(crate) struct Mine {
     #[argh(option, default = "\"miner\".to_owned()")]
     pub miner: String,
 
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
-
     /// the ledger
     #[argh(positional)]
     pub file: PathBuf,
@@ -103,10 +96,6 @@ pub(crate) struct Pay {
     #[argh(option)]
     pub amount: String,
 
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
-
     /// the ledger
     #[argh(positional)]
     pub file: PathBuf,
@@ -123,10 +112,6 @@ pub(crate) struct Register {
     /// data field, `ip:port:address[,key=value]`: see `hypernode registry register`
     #[argh(option)]
     pub data: String,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 
     /// the ledger
     #[argh(positional)]
@@ -145,10 +130,6 @@ pub(crate) struct Unregister {
     #[argh(option)]
     pub data: String,
 
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
-
     /// the ledger
     #[argh(positional)]
     pub file: PathBuf,
@@ -161,10 +142,6 @@ pub(crate) struct Rollback {
     /// how many
     #[argh(option, from_str_fn(parse_positive))]
     pub blocks: u64,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 
     /// the ledger
     #[argh(positional)]
@@ -179,40 +156,28 @@ struct Report {
 }
 
 impl PowLedger {
-    /// Whether `--json` was given, so that errors are printed as JSON too.
-    pub(crate) fn json(&self) -> bool {
-        match &self.action {
-            Action::New(New { json, .. })
-            | Action::Mine(Mine { json, .. })
-            | Action::Pay(Pay { json, .. })
-            | Action::Register(Register { json, .. })
-            | Action::Unregister(Unregister { json, .. })
-            | Action::Rollback(Rollback { json, .. }) => *json,
-        }
-    }
-
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         match self.action {
-            Action::New(new) => new.run(out),
-            Action::Mine(mine) => mine.run(out),
-            Action::Pay(pay) => pay.run(out),
-            Action::Register(register) => register.run(out),
-            Action::Unregister(unregister) => unregister.run(out),
-            Action::Rollback(rollback) => rollback.run(out),
+            Action::New(new) => new.run(global, out),
+            Action::Mine(mine) => mine.run(global, out),
+            Action::Pay(pay) => pay.run(global, out),
+            Action::Register(register) => register.run(global, out),
+            Action::Unregister(unregister) => unregister.run(global, out),
+            Action::Rollback(rollback) => rollback.run(global, out),
         }
     }
 }
 
 impl New {
-    fn run(self, out: &mut Output) -> CommandResult {
+    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let made = DummyLedger::create(&self.file, time_or_now(self.at));
         let ledger = made.map_err(|error| ledger_failure(&self.file, &error))?;
-        print_state(&self.file, &ledger, self.json, out)
+        print_state(&self.file, &ledger, global.json, out)
     }
 }
 
 impl Mine {
-    fn run(self, out: &mut Output) -> CommandResult {
+    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         if self.blocks > POW_BLOCKS_PER_COMMAND_MAX {
             let message = format!("--blocks: at most {POW_BLOCKS_PER_COMMAND_MAX} at once");
             return Err(Failure::usage(message));
@@ -225,15 +190,15 @@ impl Mine {
             ledger.mine(&self.miner, at).map_err(|error| ledger_failure(&self.file, &error))?;
             at = at.plus(spacing);
         }
-        print_state(&self.file, &ledger, self.json, out)
+        print_state(&self.file, &ledger, global.json, out)
     }
 }
 
 impl Rollback {
-    fn run(self, out: &mut Output) -> CommandResult {
+    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let mut ledger = open(&self.file)?;
         ledger.roll_back(self.blocks).map_err(|error| ledger_failure(&self.file, &error))?;
-        print_state(&self.file, &ledger, self.json, out)
+        print_state(&self.file, &ledger, global.json, out)
     }
 }
 
@@ -261,7 +226,7 @@ fn print_state(file: &Path, ledger: &DummyLedger, json: bool, out: &mut Output) 
 }
 
 impl Pay {
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let amount =
             units_of_decimal(&self.amount).filter(|units| *units >= 0).ok_or_else(|| {
                 let message =
@@ -271,21 +236,21 @@ impl Pay {
         let (operation, data) = (String::new(), String::new());
         let sent =
             Sent { sender: self.from, recipient: self.to, amount, fee: FEE, operation, data };
-        send_transaction(&self.file, &sent, self.json, out)
+        send_transaction(&self.file, &sent, global.json, out)
     }
 }
 
 impl Register {
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let sent = registry_transaction(self.owner, OrderKind::Register, self.data);
-        send_transaction(&self.file, &sent, self.json, out)
+        send_transaction(&self.file, &sent, global.json, out)
     }
 }
 
 impl Unregister {
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let sent = registry_transaction(self.sender, OrderKind::Unregister, self.data);
-        send_transaction(&self.file, &sent, self.json, out)
+        send_transaction(&self.file, &sent, global.json, out)
     }
 }
 

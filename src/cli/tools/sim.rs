@@ -14,6 +14,7 @@ use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::text::number::{format_count, parse_positive};
 use crate::base::text::output::{Output, print_stderr};
+use crate::cli::global_options::GlobalOptions;
 
 /// The time budget for shrinking a failed run to the faults that matter.
 const SHRINK_BUDGET_MS: u128 = 30_000;
@@ -64,10 +65,6 @@ pub(crate) struct Sim {
     /// otherwise
     #[argh(option)]
     pub faults: Option<Mix>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 }
 
 #[derive(Serialize)]
@@ -128,13 +125,13 @@ struct ClosedPortsSummary {
 impl Sim {
     /// Runs the simulation. Exits with 1 if an invariant was violated.
     #[allow(clippy::disallowed_methods, reason = "how long it takes is part of the answer")]
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let usage =
             |name: &str, most: u32| Failure::usage(format!("--{name}: 1 to {most} are possible"));
         let within =
             |number: u64, most: u32| u32::try_from(number).ok().filter(|number| *number <= most);
         if self.recovery {
-            return self.run_recovery(out);
+            return self.run_recovery(global, out);
         }
         if self.switch && self.closed_ports {
             return Err(Failure::usage("--switch draws its own routers; leave --closed-ports out"));
@@ -156,7 +153,7 @@ impl Sim {
                 within(rounds, ROUNDS_MAX).ok_or_else(|| usage("rounds", ROUNDS_MAX))?;
         }
         if self.retries {
-            return run_retries(&options, self.json, out);
+            return run_retries(&options, global.json, out);
         }
         if self.closed_ports {
             if self.faults.is_some() {
@@ -166,16 +163,16 @@ impl Sim {
             }
             let (nodes, rounds) =
                 (self.nodes.map(|_| options.nodes), self.rounds.map(|_| options.rounds));
-            return run_closed_ports(&options.seed, nodes, rounds, self.json, out);
+            return run_closed_ports(&options.seed, nodes, rounds, global.json, out);
         }
         options.faults = self.faults.unwrap_or(options.faults);
         if self.switch {
-            return run_switch(&options, self.json, out);
+            return run_switch(&options, global.json, out);
         }
         let start = Instant::now();
         let report = hypernode_sim::run(&options);
         let elapsed = start.elapsed().as_millis();
-        if self.json {
+        if global.json {
             print_json(&report, None, elapsed, out)?;
         } else {
             print_report(&report, elapsed, out)?;
@@ -186,13 +183,13 @@ impl Sim {
         out.flush()?;
         // With `--json` the failed run is not shrunk, since scripts need only the result.
         let runs =
-            if self.json { 0 } else { (SHRINK_BUDGET_MS / elapsed.max(1)).min(SHRINK_RUNS_MAX) };
+            if global.json { 0 } else { (SHRINK_BUDGET_MS / elapsed.max(1)).min(SHRINK_RUNS_MAX) };
         print_minimal_faults(&report, u32::try_from(runs).unwrap_or(0));
         Ok(Exit::Failed)
     }
 
     #[allow(clippy::disallowed_methods, reason = "how long it takes is part of the answer")]
-    fn run_recovery(&self, out: &mut Output) -> CommandResult {
+    fn run_recovery(&self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let is_shaped = self.nodes.or(self.rounds).is_some() || self.faults.is_some();
         if is_shaped || self.switch || self.retries || self.closed_ports {
             return Err(Failure::usage("--recovery draws its own network; give only --seed"));
@@ -200,7 +197,7 @@ impl Sim {
         let start = Instant::now();
         let run = hypernode_sim::run_recovery(&self.seed);
         let elapsed = start.elapsed().as_millis();
-        if self.json {
+        if global.json {
             let recovery_ms = run.recoveries.iter().map(|it| it.took_ms).collect();
             print_json(&run.report, Some(Details::Recovery { recovery_ms }), elapsed, out)?;
         } else {

@@ -3,7 +3,7 @@
 use argh::{ArgsInfo, CommandInfoWithArgs, FlagInfo, FlagInfoKind, Optionality};
 
 use super::help::CommandGroup;
-use crate::cli::Arguments;
+use crate::cli::{Arguments, global_options};
 
 /// A command and the words that lead to it.
 pub(crate) struct CommandEntry {
@@ -63,7 +63,8 @@ impl CommandEntry {
 
     /// The command's visible options, including `--help`.
     pub(crate) fn options(&self) -> impl Iterator<Item = &'static FlagInfo<'static>> + use<> {
-        self.info.flags.iter().filter(|flag| !flag.hidden)
+        let own = self.info.flags.iter().filter(|flag| !flag.hidden);
+        own.chain(global_options::taken_by(&self.words))
     }
 
     /// The command's usage line, with optional parts in brackets.

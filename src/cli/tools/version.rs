@@ -6,15 +6,12 @@ use serde::Serialize;
 use crate::base::exit::Exit;
 use crate::base::failure::CommandResult;
 use crate::base::text::output::Output;
+use crate::cli::global_options::GlobalOptions;
 
 /// Say what this binary is: version, target, and commit where known.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "version")]
-pub(crate) struct Version {
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
-}
+pub(crate) struct Version {}
 
 #[derive(Serialize)]
 struct Report {
@@ -24,13 +21,13 @@ struct Report {
 }
 
 impl Version {
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let report = Report {
             version: env!("CARGO_PKG_VERSION"),
             target: env!("HYPERNODE_TARGET"),
             commit: option_env!("HYPERNODE_COMMIT"),
         };
-        if self.json {
+        if global.json {
             out.json("version", &report)?;
         } else {
             let commit = report.commit.map(|commit| format!(", commit {commit}"));

@@ -17,6 +17,7 @@ use crate::base::input::config::Layers;
 use crate::base::input::{file, secret};
 use crate::base::text::duration::words;
 use crate::base::text::output::{Output, escape_path, print_stderr};
+use crate::cli::global_options::GlobalOptions;
 use crate::cli::input::cold_file::{ColdKeyFile, cold_order_limit_failure};
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{ColdKeyDocument, MembersDocument, NewRecord};
@@ -29,17 +30,9 @@ const RETRY_ADVICE: &str = "keep the file, and give the same command again later
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "cold")]
 pub(crate) struct Cold {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
     /// the file of your present cold key, if the new one is to replace it
     #[argh(option)]
     pub old: Option<PathBuf>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 
     /// the file to make, best on a USB stick
     #[argh(positional)]
@@ -55,11 +48,11 @@ struct Report<'a> {
 impl Cold {
     /// Makes the file before it writes the order, so that the same command goes on after an
     /// interruption.
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         // The node comes first: without a configuration, the network would be a built-in one.
-        let api = ApiClient::from_options(None, self.config.as_deref())?;
+        let api = global.client()?;
         let members: MembersDocument = api.fetch_json("/v1/members")?;
-        let layers = Layers::read(self.config.as_deref())?;
+        let layers = Layers::read(global.config())?;
         let network = layers.network()?;
         if network.source == Source::Ledger {
             return Err(failed("ballot", "on this network the PoW ledger says who is registered")
@@ -88,7 +81,7 @@ impl Cold {
         if let Some(warning) = members.cold_key_warning() {
             print_stderr(format_args!("warning: {warning}: back up your key, too"));
         }
-        if self.json {
+        if global.json {
             out.json("key.cold", &Report { file: &self.file, public_key: key.public() })?;
         } else {
             out.line(format_args!("Your cold key is {}.", key.public()))?;

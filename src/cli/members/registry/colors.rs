@@ -15,6 +15,7 @@ use super::{failure, ledger_and_network};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::text::output::{Output, print_stderr};
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::disk::draft::Draft;
 use crate::shell::disk::ledger::{HostListsByColor as Lists, LedgerFile};
 
@@ -42,10 +43,6 @@ pub(crate) struct Colors {
     /// do it again whenever they change, until Ctrl-C
     #[argh(switch)]
     pub follow: bool,
-
-    /// print them under the key `colors` of a JSON object with a schema
-    #[argh(switch)]
-    pub json: bool,
 }
 
 #[derive(Serialize)]
@@ -56,14 +53,14 @@ struct Report<'a> {
 impl Colors {
     /// Outputs the lists once, or on every change with `--follow`.
     #[allow(clippy::disallowed_methods, reason = "the command does nothing else")]
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let (path, network) = ledger_and_network(self.ledger.as_deref(), self.network.as_deref())?;
         let controller = network.ledger.controller;
         let mut file = LedgerFile::new(&path);
         let mut stamp = file.change_stamp();
         let mut lists = retry_while_locked(|| file.read_host_lists(&controller))
             .map_err(|fault| failure(file.path(), &fault))?;
-        self.output(&lists, out)?;
+        self.output(global, &lists, out)?;
         if !self.follow {
             return Ok(Exit::Done);
         }
@@ -80,7 +77,7 @@ impl Colors {
                     (stamp, last_fault) = (now, None);
                     if found != lists {
                         lists = found;
-                        self.output(&lists, out)?;
+                        self.output(global, &lists, out)?;
                     }
                 }
                 Err(LedgerFault::Locked) => {}
@@ -98,12 +95,17 @@ impl Colors {
         }
     }
 
-    fn output(&self, colors: &Lists, out: &mut Output) -> Result<(), Failure> {
+    fn output(
+        &self,
+        global: &GlobalOptions,
+        colors: &Lists,
+        out: &mut Output,
+    ) -> Result<(), Failure> {
         let text = escape_non_ascii(&serde_json::to_string(colors).expect("they are plain data"));
         if let Some(path) = &self.out {
             write(path, &text)?;
         }
-        match (&self.out, self.json) {
+        match (&self.out, global.json) {
             (_, true) => out.json("registry.colors", &Report { colors })?,
             (None, false) => out.line(text)?,
             (Some(path), false) => out.line(format_args!("wrote {}", path.display()))?,

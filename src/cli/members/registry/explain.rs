@@ -17,6 +17,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::text::number::{format_count, parse_unsigned};
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
+use crate::cli::global_options::GlobalOptions;
 
 /// Characters of a data field in the table.
 const DATA_CHARS_SHOWN: usize = 72;
@@ -46,10 +47,6 @@ pub(crate) struct Explain {
     /// only what is about this IP
     #[argh(option)]
     pub ip: Option<String>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 }
 
 #[derive(Serialize)]
@@ -79,7 +76,7 @@ struct Dropped {
 }
 
 impl Explain {
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let extent =
             ReplayExtent::from_args(self.height, self.round)?.unwrap_or(ReplayExtent::Everything);
         let (path, network) = ledger_and_network(self.ledger.as_deref(), self.network.as_deref())?;
@@ -91,7 +88,7 @@ impl Explain {
         }
         let height = replay.height;
         let report = report(replay, self.ip.as_deref());
-        if self.json {
+        if global.json {
             out.json("registry.explain", &report)?;
         } else {
             print(&report, height, out)?;

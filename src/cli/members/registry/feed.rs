@@ -17,6 +17,7 @@ use super::{failure, ledger_and_network};
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::text::number::parse_unsigned;
 use crate::base::text::output::{Output, print_stderr};
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::disk::ledger::LedgerFile;
 
 /// The time to wait after reaching the end of the ledger.
@@ -44,10 +45,6 @@ pub(crate) struct Feed {
     /// only what is about this IP
     #[argh(option)]
     pub ip: Option<String>,
-
-    /// print one JSON object a line
-    #[argh(switch)]
-    pub json: bool,
 }
 
 /// One event of the feed.
@@ -71,11 +68,12 @@ struct Printer {
 }
 
 impl Feed {
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let (path, network) = ledger_and_network(self.ledger.as_deref(), self.network.as_deref())?;
         let mut file = LedgerFile::new(&path);
         let mut follower = LedgerFollower::new(Rc::new(network));
-        let mut printer = Printer { json: self.json, ip: self.ip, print_above_height: self.height };
+        let mut printer =
+            Printer { json: global.json, ip: self.ip, print_above_height: self.height };
         let mut last_fault = None;
         let follow = async {
             loop {

@@ -15,6 +15,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::text::number::{format_count, parse_unsigned};
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::host::clock::SystemClock;
 
 /// List the members that a PoW ledger has for a round, the present one by default.
@@ -41,10 +42,6 @@ pub(crate) struct List {
     /// only the one with this IP
     #[argh(option)]
     pub ip: Option<String>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 }
 
 #[derive(Serialize)]
@@ -60,7 +57,7 @@ struct Report {
 }
 
 impl List {
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let (path, network) = ledger_and_network(self.ledger.as_deref(), self.network.as_deref())?;
         let (extent, round) = match ReplayExtent::from_args(self.height, self.round)? {
             Some(extent) => (extent, self.round),
@@ -82,7 +79,7 @@ impl List {
             .collect();
         registry.sort_by_key(|hn| hn.address.to_string());
         let (height, settled) = (replay.height, !replay.registry_may_change);
-        if self.json {
+        if global.json {
             let network = network.name;
             out.json("registry.list", &Report { network, round, height, settled, registry })?;
             return Ok(Exit::Done);

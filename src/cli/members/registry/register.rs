@@ -17,11 +17,11 @@ use super::replay::{ReplayExtent, newest_block, stale_warning};
 use super::running_node::{Wanted, fetch_or_replay, prepare_registration};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::api::ApiClient;
 use crate::base::input::config::Layers;
 use crate::base::input::network_file;
 use crate::base::text::number::parse_unsigned;
 use crate::base::text::output::Output;
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::http::document::GivenChange;
 use crate::shell::http::pow_address::has_bad_checksum;
 
@@ -65,18 +65,6 @@ pub(crate) struct Register {
     /// check against the ledger up to this height
     #[argh(option, from_str_fn(parse_unsigned))]
     pub height: Option<u64>,
-
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// socket of the node or http://HOST:PORT, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 }
 
 #[derive(Serialize)]
@@ -105,7 +93,7 @@ struct Report {
 
 impl Register {
     /// Prints the transaction. Exits with 1 if the registration would be refused.
-    pub(crate) fn run(mut self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(mut self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         // Copied texts often have spaces around them.
         let texts =
             [&mut self.owner, &mut self.address, &mut self.ip, &mut self.port, &mut self.reward];
@@ -113,12 +101,12 @@ impl Register {
         let extent = ReplayExtent::from_args(self.height, self.round)?;
         let is_offline = [&self.address, &self.port, &self.network].iter().any(|it| it.is_some());
         if !is_offline && self.ledger.is_none() && extent.is_none() {
-            let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+            let api = global.client()?;
             let change = GivenChange { owner: self.owner, reward: self.reward, ip: self.ip };
-            return prepare_registration(&api, &change, self.json, out);
+            return prepare_registration(&api, &change, global.json, out);
         }
-        let report = self.check_offline(extent.unwrap_or(ReplayExtent::Everything))?;
-        if self.json {
+        let report = self.check_offline(global, extent.unwrap_or(ReplayExtent::Everything))?;
+        if global.json {
             out.json("registry.register", &report)?;
         } else {
             print(&report, out)?;
@@ -126,16 +114,20 @@ impl Register {
         Ok(if report.code == "ok" { Exit::Done } else { Exit::Failed })
     }
 
-    fn check_offline(&self, extent: ReplayExtent) -> Result<Report, Failure> {
+    fn check_offline(
+        &self,
+        global: &GlobalOptions,
+        extent: ReplayExtent,
+    ) -> Result<Report, Failure> {
         let (Some(owner), Some(address), Some(ip), None) =
-            (&self.owner, &self.address, &self.ip, &self.api)
+            (&self.owner, &self.address, &self.ip, &global.api)
         else {
             let message = "a check without a node needs --owner, --address and --ip, and no --api";
             return Err(
                 Failure::usage(message).action("to ask the running node, give only --owner")
             );
         };
-        let network = self.network_of(address)?;
+        let network = self.network_of(global, address)?;
         let reward = self.reward.as_ref().map(|it| format!(",reward={it}")).unwrap_or_default();
         let data = format!("{ip}:{}:{address}{reward}", self.port.as_deref().unwrap_or("6969"));
         let order = Order { height: 0, sender: owner.clone(), kind: OrderKind::Register, data };
@@ -177,12 +169,12 @@ impl Register {
     }
 
     /// The network that was named, or else the configured one if the address is of it, or main.
-    fn network_of(&self, address: &str) -> Result<Network, Failure> {
+    fn network_of(&self, global: &GlobalOptions, address: &str) -> Result<Network, Failure> {
         if let Some(named) = &self.network {
             return network_file::load(named);
         }
-        let configured = Layers::read(self.config.as_deref()).and_then(|it| it.network());
-        if self.config.is_some() {
+        let configured = Layers::read(global.config()).and_then(|it| it.network());
+        if global.config.is_some() {
             return configured;
         }
         let fits = |it: &Network| {

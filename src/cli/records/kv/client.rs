@@ -1,6 +1,5 @@
 //! The client with which the `kv` commands call the routes below `/v1/kv` of a node or a gateway.
 
-use std::path::Path;
 use std::time::Duration;
 
 use ct_codecs::{Base64, Decoder};
@@ -10,6 +9,7 @@ use serde_json::Value;
 
 use crate::base::failure::Failure;
 use crate::base::input::api::{self, ApiClient, TOKEN_ENV_VAR};
+use crate::cli::global_options::GlobalOptions;
 
 /// The time limit of a request. It exceeds the store's own, since a write may have to wait out the
 /// slot of a dead member.
@@ -25,12 +25,8 @@ pub(crate) struct Client {
 
 impl Client {
     /// Makes a client from the options `--api`, `--config` and `--space`.
-    pub(crate) fn new(
-        api: Option<&Path>,
-        config: Option<&Path>,
-        space: Option<String>,
-    ) -> Result<Client, Failure> {
-        Ok(Client { api: ApiClient::from_options(api, config)?.with_timeout(TIMEOUT), space })
+    pub(crate) fn new(global: &GlobalOptions, space: Option<String>) -> Result<Client, Failure> {
+        Ok(Client { api: global.client()?.with_timeout(TIMEOUT), space })
     }
 
     /// Gives the client as much time as a write with a body of `bytes` may take.

@@ -2,7 +2,7 @@
 //! default key space.
 
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
@@ -22,6 +22,7 @@ use crate::base::input::config::value::{CompactAfter, parse_compact_after};
 use crate::base::input::config::{Layers, value};
 use crate::base::input::parent;
 use crate::base::text::output::start_log;
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::disk::tokens::TokenFile;
 use crate::shell::host::process;
 use crate::shell::http::api::DEFAULT_KEY_SPACE;
@@ -42,10 +43,6 @@ const MMC_BLOCK_MAJOR: u32 = 179;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "serve")]
 pub(crate) struct Serve {
-    /// configuration of the node
-    #[argh(option)]
-    config: Option<PathBuf>,
-
     /// address and port for the clients of etcd, or off; 127.0.0.1:2379 otherwise
     #[argh(option, default = "\"on\".to_owned()")]
     listen: String,
@@ -62,10 +59,10 @@ pub(crate) struct Serve {
 impl Serve {
     /// Runs the key space until it stops or the process is killed. Nothing is lost in either case,
     /// because the calls are in the chain.
-    pub(crate) fn run(self) -> CommandResult {
+    pub(crate) fn run(self, global: &GlobalOptions) -> CommandResult {
         let at = value::parse_etcd_listen(&self.listen)
             .map_err(|why| Failure::usage(format!("--listen: {why}")))?;
-        let layers = Layers::read(self.config.as_deref())?;
+        let layers = Layers::read(global.config())?;
         parent::exit_with_parent(&layers)?;
         let config = layers.validate()?;
         start_log(config.log)?;

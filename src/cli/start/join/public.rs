@@ -13,6 +13,7 @@ use crate::base::input::file;
 use crate::base::text::network_summary::NetworkSummary;
 use crate::base::text::number::format_count;
 use crate::base::text::output::{Output, escape_path, print_stderr};
+use crate::cli::global_options::GlobalOptions;
 use crate::cli::start::launch;
 use crate::cli::start::new_node::{NewNode, default_listen};
 
@@ -30,6 +31,7 @@ impl Join {
     /// Creates the node, or updates its network file if it exists.
     pub(super) fn with_public_network(
         &self,
+        global: &GlobalOptions,
         network: &Network,
         out: &mut Output,
     ) -> Result<NewNode, Failure> {
@@ -53,12 +55,12 @@ impl Join {
         }
         let address = network.address_of(&node.public_key);
         let is_founder = network.founders.iter().any(|it| it.public_key == node.public_key);
-        if self.json {
+        if global.json {
             let report = Report::new(network, &node, None, is_founder);
             out.json("join", &PublicReport { report, address, updated })?;
             return Ok(node);
         }
-        self.print_summary(network, out)?;
+        self.print_summary(global, network, out)?;
         out.line(format_args!("\nThis node has the address {address}."))?;
         out.line(match (node.config_existed, updated) {
             (true, true) => "Its network file is updated.",
@@ -75,9 +77,14 @@ impl Join {
     }
 
     /// Prints which network this is, and whom its nodes trust.
-    pub(super) fn print_summary(&self, network: &Network, out: &mut Output) -> Result<(), Failure> {
+    pub(super) fn print_summary(
+        &self,
+        global: &GlobalOptions,
+        network: &Network,
+        out: &mut Output,
+    ) -> Result<(), Failure> {
         let summary = NetworkSummary::new(network);
-        if self.json {
+        if global.json {
             return out.json("join.check", &summary);
         }
         out.line(format_args!("Public network {}, id {}", summary.network, summary.id))?;

@@ -8,25 +8,22 @@ use crate::base::failure::CommandResult;
 use crate::base::input::join_target::line_failure;
 use crate::base::input::network_file;
 use crate::base::text::output::{Output, print_stderr};
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::http::join_line::JoinLineDocument;
 
 /// Print the line with which anybody joins a public network. It has no secret, and never expires.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "line")]
 pub(crate) struct Line {
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
-
     /// the network file
     #[argh(positional)]
     pub file: String,
 }
 
 impl Line {
-    pub(super) fn run(self, out: &mut Output) -> CommandResult {
+    pub(super) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let network = network_file::load(&self.file)?;
-        print(&JoinLineDocument::new(&network).map_err(line_failure)?, self.json, out)
+        print(&JoinLineDocument::new(&network).map_err(line_failure)?, global.json, out)
     }
 }
 

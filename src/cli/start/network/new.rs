@@ -26,6 +26,7 @@ use crate::base::input::host_name::{self, parse_name};
 use crate::base::text::duration::{self, words};
 use crate::base::text::number::{parse_positive, parse_unsigned};
 use crate::base::text::output::{Output, print_stderr, shell_quote};
+use crate::cli::global_options::GlobalOptions;
 use crate::cli::start::launch;
 use crate::cli::start::new_node::{
     NewNode, PagePort, absolute, parse_http_option, wildcard_endpoint,
@@ -129,10 +130,6 @@ pub(crate) struct New {
     /// only write the files
     #[argh(switch)]
     pub no_start: bool,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
 }
 
 /// A founder on another machine.
@@ -160,11 +157,11 @@ struct Report<'a> {
 }
 
 impl New {
-    pub(crate) fn run(mut self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(mut self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let member = self.member.map_or_else(|| host_name::from_hostname("--as"), Ok)?;
         if !self.is_public() {
             self.refuse_public_options()?;
-            if self.profile.is_none() && !self.json {
+            if self.profile.is_none() && !global.json {
                 self.profile = ask_profile(out)?;
             }
         }
@@ -174,7 +171,7 @@ impl New {
         // behind.
         self.build_network(member, PublicKey([0; 32]), listen, self.origin())?;
         NewNode::refuse_if_configured(self.dir.as_deref())?;
-        self.clock = Some(clock_check::choose(self.clock, !self.json, out)?);
+        self.clock = Some(clock_check::choose(self.clock, !global.json, out)?);
         let mut node = NewNode::prepare_unconfigured(self.dir.as_deref())?;
         node.page = PagePort::from_option(self.http.as_deref());
         node.ledger.clone_from(&self.ledger);
@@ -188,7 +185,7 @@ impl New {
             node.defer_sign_state()?;
         }
         node.finish(&network, &file.to_string_lossy(), listen, &[], self.contact.as_ref())?;
-        if self.json {
+        if global.json {
             let report = Report {
                 network: &network.name,
                 id: network.id().to_string(),

@@ -23,6 +23,7 @@ use crate::base::input::{file, network_file, secret};
 use crate::base::text::duration::words;
 use crate::base::text::number::format_count;
 use crate::base::text::output::{Output, escape_path, print_stderr, shell_quote};
+use crate::cli::global_options::GlobalOptions;
 use crate::shell::http::document::{Document, RestartDocument, RestartOrder};
 
 /// The file holds a network file, and up to 4,096 voters.
@@ -34,18 +35,6 @@ const FILE_MODE: u32 = 0o644;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "restart")]
 pub(crate) struct Restart {
-    /// configuration of the node
-    #[argh(option)]
-    pub config: Option<PathBuf>,
-
-    /// socket of the node or http://HOST:PORT, instead
-    #[argh(option)]
-    pub api: Option<PathBuf>,
-
-    /// print one JSON object
-    #[argh(switch)]
-    pub json: bool,
-
     /// the file of a restart key; may be given again. Without a key or --file, only show what would
     /// happen
     #[argh(option)]
@@ -76,7 +65,7 @@ struct Report {
 }
 
 impl Restart {
-    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let keys = self.key.iter().map(|path| read_key(path)).collect::<Result<Vec<_>, _>>()?;
         let mut document = match &self.file {
             Some(path) if file::exists(path)? => read_document(path)?,
@@ -85,9 +74,9 @@ impl Restart {
                     "there is no {} yet: asking the node for a new restart",
                     escape_path(path)
                 ));
-                self.draft()?
+                self.draft(global)?
             }
-            None => self.draft()?,
+            None => self.draft(global)?,
         };
         let network = Network::parse(&document.network).map_err(|error| damaged(&error))?;
         if !document.restart.is_intact(&network) {
@@ -107,27 +96,23 @@ impl Restart {
             ));
         }
         let network_file = match missing_signatures {
-            0 => self.submit(&document)?,
+            0 => self.submit(global, &document)?,
             _ => None,
         };
         let (checkpoint, voters) = (document.restart.checkpoint, document.restart.voters.len());
         let (index, id, round) = (checkpoint.index, checkpoint.id(), checkpoint.round);
         let report = Report { index, id, round, voters, missing_signatures, network_file };
-        match self.json {
+        match global.json {
             true => out.json("network.restart", &report)?,
             false => self.print(&report, &network, out)?,
         }
         Ok(Exit::Done)
     }
 
-    fn node(&self) -> Result<ApiClient, Failure> {
-        ApiClient::from_options(self.api.as_deref(), self.config.as_deref())
-    }
-
     /// Asks the node for an unsigned restart. The blocks of the present round will be dropped, so
     /// if it is too late to forge others, this waits until the round can be sealed with them.
-    fn draft(&self) -> Result<RestartDocument, Failure> {
-        let (node, order) = (self.node()?, RestartOrder { restart: None, force: self.force });
+    fn draft(&self, global: &GlobalOptions) -> Result<RestartDocument, Failure> {
+        let (node, order) = (global.client()?, RestartOrder { restart: None, force: self.force });
         let document: RestartDocument = api::parse(&node.post("/v1/restart", &order)?)?;
         let clock = Network::parse(&document.network).map_err(|error| damaged(&error))?.clock;
         let forging_ms = u64::from(clock.slots) * clock.slot_ms;
@@ -165,7 +150,11 @@ impl Restart {
 
     /// Gives the restart to the node, and writes the new network file. Returns its path, or `None`
     /// if the last key has just signed the file on a machine without a node.
-    fn submit(&self, document: &RestartDocument) -> Result<Option<PathBuf>, Failure> {
+    fn submit(
+        &self,
+        global: &GlobalOptions,
+        document: &RestartDocument,
+    ) -> Result<Option<PathBuf>, Failure> {
         let listed = document.restart.to_listed();
         let default = || PathBuf::from(format!("network-seal-{}.toml", listed.checkpoint.index));
         let path = self.out.clone().unwrap_or_else(default);
@@ -176,7 +165,7 @@ impl Restart {
             file::check_creatable(&path, "network file")?;
         }
         let order = RestartOrder { restart: Some(document.restart.clone()), force: self.force };
-        let answer = self.node().and_then(|node| node.post("/v1/restart", &order));
+        let answer = global.client().and_then(|node| node.post("/v1/restart", &order));
         let is_signing_file = self.file.is_some() && !self.key.is_empty();
         let answer = match answer {
             Err(failure) if is_signing_file && failure.is_not_running() => return Ok(None),
