@@ -385,7 +385,8 @@ fn node_refuses_to_run_a_network_without_founders() {
 #[test]
 fn slot_that_passed_while_node_was_down_is_missed_as_not_running() {
     let mut net = Devnet::start(&["--nodes", "1", "--slot", "1s", "--slots", "3"]);
-    net.wait_for_height(1, 1);
+    let height = net.wait_until_answering(1)["tip"]["height"].as_u64().expect("a height");
+    net.wait_for_height(1, height + 1);
     net.signal(Signal::TERM);
     assert_eq!(net.finish().status.code(), Some(0));
     // Longer than a slot and the time to seal a round: one of its slots has passed.

@@ -121,13 +121,15 @@ impl Devnet {
     }
 
     fn run_options(&self, global: &GlobalOptions) -> RunOptions {
+        let is_measured = global.json || self.rounds.is_some();
         RunOptions {
             json: global.json,
             mining: !self.no_mining,
             records: !self.no_records,
             etcd: self.etcd,
             // The monitor is for a person who watches. It would distort a run that is measured.
-            sample_monitor: !self.no_records && !global.json && self.rounds.is_none(),
+            sample_monitor: !self.no_records && !is_measured,
+            from_round_0: is_measured,
         }
     }
 

@@ -135,6 +135,22 @@ impl Observations {
         self.statuses.iter().all(Option::is_some)
     }
 
+    /// Whether the members have decided that records are sealed at once.
+    pub(crate) fn has_pace(&self) -> bool {
+        let mut rules = self.statuses.iter().flatten().filter_map(|status| status.rules.as_ref());
+        rules.any(|rules| rules.pace_ms.is_some())
+    }
+
+    /// Whether all nodes have found their peers, and share a recent block with them. Without one a
+    /// node refuses writes.
+    pub(crate) fn are_nodes_up_to_date(&self) -> bool {
+        let is_up_to_date = |status: &Status| {
+            status.peers.sharing_tip >= status.peers.dial_list
+                && status.tip.round.map(|it| it.next().next()) >= status.round
+        };
+        self.statuses.iter().all(|status| status.as_deref().is_some_and(is_up_to_date))
+    }
+
     fn record_status(&mut self, node: usize, status: &Status) {
         if let Some(place) = status.round.zip(status.slot) {
             self.nodes_heard_in_slot.insert((place.0, place.1, node));

@@ -104,7 +104,9 @@ fn poll_forever(
                     get(socket, &path).map_or(Vec::new(), |answer: RecentDocument| answer.blocks);
             }
         }
-        if let Some(status) = answer.as_ref().filter(|it| records && it.round != wrote_in) {
+        // A new devnet starts in a seal slot, when its nodes have nothing to tell yet.
+        let is_new_round = |it: &&Status| it.round != wrote_in && !it.seal_slot;
+        if let Some(status) = answer.as_ref().filter(|it| records && is_new_round(it)) {
             if write_sample_record(socket, status) {
                 wrote_in = status.round;
             }

@@ -2,6 +2,7 @@
 //! when it ends.
 
 use std::io;
+use std::net::TcpStream;
 use std::time::Duration;
 
 use async_signal::{Signal, Signals};
@@ -15,12 +16,13 @@ use smol::stream::StreamExt;
 
 use super::directory::Directory;
 use super::files::{DevnetFiles, NetworkOptions};
+use super::first_rounds;
 use super::ledger::{LEDGER_FILE, Miner};
 use super::node_processes::{NodeProcesses, ProcessState};
 use super::observations::{Observations, Summary, common_tip};
 use super::poll::{self, PollResult};
 use super::sample_monitor;
-use super::view::{DevnetView, FrameInput};
+use super::view::{DevnetView, FrameInput, pasteable_command};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::shell::host::clock::SystemClock;
@@ -36,6 +38,8 @@ const READY_BEFORE_ORIGIN_MS: u64 = 500;
 const START_ATTEMPTS_MAX: u32 = 3;
 /// Time that the nodes of a kept devnet get to answer.
 const FIRST_ANSWER_TIMEOUT_MS: u64 = 30_000;
+/// The commands to try are held back until the devnet is ready, but no longer than this.
+const HINTS_DELAY_MS_MAX: u64 = 10_000;
 /// Time that nodes get to agree on a tip when the devnet ends. On a busy machine a
 /// fork can last a few slots.
 const TIP_AGREEMENT_TIMEOUT_MS: u64 = 5_000;
@@ -58,6 +62,8 @@ pub(crate) struct Runner {
     /// The states of the sample monitor, if it runs.
     monitor_states: Option<Receiver<String>>,
     options: RunOptions,
+    is_ready: bool,
+    is_interrupted: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -71,6 +77,8 @@ pub(crate) struct RunOptions {
     pub etcd: bool,
     /// Whether the first node monitors a service that the devnet runs.
     pub sample_monitor: bool,
+    /// Whether a new devnet must run in real time from round 0 on.
+    pub from_round_0: bool,
 }
 
 /// Why waiting ended.
@@ -83,22 +91,28 @@ enum Wakeup {
 }
 
 impl Runner {
-    /// Makes a devnet whose round 0 starts when all nodes are ready. The network file holds the
-    /// origin, so it is chosen before they start; when they are late, everything is made again with
-    /// more time.
+    /// Makes a devnet, and starts its nodes.
     pub(crate) fn start_new(
         directory: &Directory,
         network: NetworkOptions,
         options: RunOptions,
     ) -> Result<Runner, Failure> {
-        let start_ms = STARTUP_BASE_MS + STARTUP_MS_PER_NODE * u64::from(network.nodes);
         let clock = SystemClock::start();
+        let now = clock.now().wall;
+        if let Some(origin) = first_rounds::origin(network, now).filter(|_| !options.from_round_0) {
+            let files = DevnetFiles::make(directory, network, origin)?;
+            first_rounds::run(&files, now)?;
+            return Runner::start_existing(directory, files, options);
+        }
+        // Round 0 must start when all nodes answer. The network file holds the origin, so it is
+        // chosen before they start. When they are late, everything is made again with more time.
+        let start_ms = STARTUP_BASE_MS + STARTUP_MS_PER_NODE * u64::from(network.nodes);
         for attempt in 0..START_ATTEMPTS_MAX {
             let wait_ms = (start_ms << attempt) + READY_BEFORE_ORIGIN_MS;
             let origin = Timestamp((clock.now().wall.0 + wait_ms).next_multiple_of(1000));
             let files = DevnetFiles::make(directory, network, origin)?;
             let mut runner = Runner::new(directory, files, options)?;
-            if runner.wait_until_ready(Timestamp(origin.0 - READY_BEFORE_ORIGIN_MS))? {
+            if runner.wait_for_answers(Timestamp(origin.0 - READY_BEFORE_ORIGIN_MS))? {
                 return Ok(runner);
             }
         }
@@ -115,7 +129,7 @@ impl Runner {
     ) -> Result<Runner, Failure> {
         let mut runner = Runner::new(directory, files, options)?;
         let deadline = runner.now().plus(FIRST_ANSWER_TIMEOUT_MS);
-        match runner.wait_until_ready(deadline)? {
+        match runner.wait_for_answers(deadline)? {
             true => Ok(runner),
             false => Err(Failure::new(Exit::Failed, "not_ready", "not all nodes answer")
                 .action("see their logs, node-K/node.log")),
@@ -125,7 +139,7 @@ impl Runner {
     /// Runs the devnet for `rounds`, or until it is interrupted, and stops the nodes. Returns the
     /// summary, and whether all live nodes share one tip.
     pub(crate) fn run(&mut self, rounds: Option<u64>) -> Result<(Summary, bool), Failure> {
-        self.view.print_intro();
+        self.view.print_title();
         self.start_sample_monitor();
         let clock = self.files.network.clock;
         let base = clock.at(self.now()).map_or(Round(0), |(round, _)| round);
@@ -134,7 +148,8 @@ impl Runner {
             if last.is_some_and(|last| clock.is_finished(last, self.now())) {
                 break false;
             }
-            if self.wait_and_redraw() == Wakeup::Interrupted {
+            self.announce_readiness();
+            if self.is_interrupted || self.wait_and_redraw() == Wakeup::Interrupted {
                 break true;
             }
         };
@@ -184,12 +199,9 @@ impl Runner {
         let pause = Duration::from_millis(POLL_MS_MAX.min(files.network.clock.slot_ms / 8));
         let sockets = files.nodes.iter().map(|node| node.socket()).collect();
         let answers = poll::start(sockets, pause, options.records).map_err(failed)?;
-        let mut view = DevnetView::new(&files, options.json, options.etcd).map_err(failed)?;
-        if let Some(node) = files.nodes.first().filter(|_| options.sample_monitor) {
-            view.add_monitor_hint(node);
-        }
         let victim = files.nodes.len().min(2) - 1;
-        view.add_kill_hint(victim, processes.id(victim));
+        let hints = hints(&files, options, victim, processes.id(victim));
+        let view = DevnetView::new(&files, options.json, hints).map_err(failed)?;
         Ok(Runner {
             observed: Observations::new(&files),
             view,
@@ -202,6 +214,8 @@ impl Runner {
             miner,
             monitor_states: None,
             options,
+            is_ready: false,
+            is_interrupted: false,
         })
     }
 
@@ -219,17 +233,46 @@ impl Runner {
         }
     }
 
+    /// Says when the devnet is ready, and prints the commands to try as soon as they work. If the
+    /// members still have to vote, that takes rounds, and the commands are printed before.
+    fn announce_readiness(&mut self) {
+        if self.is_ready {
+            return;
+        }
+        let has_pace = self.observed.has_pace();
+        let has_ledger = self.files.network.source == Source::Ledger;
+        let mut etcd_ports = self.files.nodes.iter().map(|node| node.etcd());
+        self.is_ready = (has_pace || has_ledger)
+            && self.observed.are_nodes_up_to_date()
+            && (!self.options.etcd
+                || etcd_ports.all(|at| TcpStream::connect((at.ip, at.port)).is_ok()));
+        if self.is_ready || !has_pace || self.clock.now().mono.0 >= HINTS_DELAY_MS_MAX {
+            self.view.print_hints_once();
+            self.view.show_readiness(match (self.is_ready, has_pace) {
+                (true, true) => "ready: a write is final at once",
+                (true, false) => "ready: a write is final at the end of its round",
+                (false, false) if !has_ledger => "starting: the members vote on their rules first",
+                (false, _) => "starting: not all nodes have a recent block and their ports yet",
+            });
+        }
+    }
+
     fn now(&self) -> Timestamp {
         self.clock.now().wall
     }
 
     /// Whether all nodes answer before `deadline`.
-    fn wait_until_ready(&mut self, deadline: Timestamp) -> Result<bool, Failure> {
+    fn wait_for_answers(&mut self, deadline: Timestamp) -> Result<bool, Failure> {
         while !self.observed.all_nodes_answered() {
             if self.now() >= deadline {
                 return Ok(false);
             }
             if self.wait_and_redraw() == Wakeup::Interrupted {
+                // A script may have used a node before our first poll, and expects the summary.
+                self.is_interrupted = true;
+                if self.now() >= self.files.network.clock.origin {
+                    break;
+                }
                 let message = "asked to end before the nodes were ready";
                 return Err(Failure::new(Exit::Failed, "interrupted", message)
                     .action("nothing is left running: start it again"));
@@ -295,9 +338,6 @@ impl Runner {
             if state != self.process_states[node] {
                 self.view.print_state_change(&self.files.nodes[node], state);
                 self.process_states[node] = state;
-                if matches!(state, ProcessState::Ended(_)) {
-                    self.view.remove_kill_hint(node);
-                }
             }
         }
     }
@@ -362,6 +402,28 @@ impl Runner {
                 .action(format!("look at {}", member.log().display()))
         })
     }
+}
+
+/// The commands to try, one on each line. `victim` is the node to end, which has `process_id`.
+fn hints(files: &DevnetFiles, options: RunOptions, victim: usize, process_id: u32) -> String {
+    let node = &files.nodes[0];
+    let command = |words| pasteable_command(&format!("{words} --api"), &node.socket());
+    let has_store = files.network.source == Source::Members;
+    let hints = [
+        Some(format!("the page: http://{}/", node.http())),
+        Some(format!("log in there: {}", command("page"))),
+        options.sample_monitor.then(|| format!("list the monitors: {}", command("monitor list"))),
+        Some(format!("ask a node: {}", command("status"))),
+        Some(format!("read what members write: {}", command("read --follow"))),
+        Some(format!("write something: {} hello", command("write"))),
+        has_store.then(|| format!("store a value: {} door open", command("kv put"))),
+        options
+            .etcd
+            .then(|| format!("put a key: etcdctl --endpoints {} put door open", node.etcd())),
+        // A pattern for `pkill` would also match an editor, or the nodes of another devnet.
+        Some(format!("end a node: kill -9 {process_id}  # {}", files.nodes[victim].name)),
+    ];
+    hints.into_iter().flatten().map(|line| line + "\n").collect()
 }
 
 /// Start and end of the seal slots of a round.

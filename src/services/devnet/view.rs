@@ -14,6 +14,7 @@ use super::observations::{NewBlocksAndSeal, Observations, SeenSeal, SeenSlot};
 use super::sample_monitor::SAMPLE_MONITOR_NAME;
 use crate::base::text::duration::{format_precise, words};
 use crate::base::text::number::format_count;
+use crate::base::text::output::shell_quote;
 use crate::base::text::seal;
 use crate::base::text::style::Style;
 use crate::base::text::table::Table;
@@ -39,24 +40,17 @@ pub(crate) struct DevnetView {
     drawn_lines: usize,
     /// The terminal's columns and rows when the frame was drawn.
     terminal_size: (usize, usize),
-    /// Commands to try, of which each round shows the next. The list is never empty.
-    hints: Vec<Hint>,
-    /// The node that the last hint would end, while there is such a hint.
-    node_of_kill_hint: Option<usize>,
+    /// The commands to try. They stand above the frame, where a long one can wrap and be pasted.
+    hints: String,
+    are_hints_printed: bool,
+    /// The line that says whether the devnet is ready.
+    readiness: &'static str,
     title: String,
     /// The index and the missing voters of the late seal that was reported last.
     reported_missing_voters: Option<(u64, Vec<String>)>,
     /// The line about the sample monitor, if there is one.
     monitor_line: Option<String>,
     is_closed: bool,
-}
-
-/// Something to try, with the command for it.
-struct Hint {
-    description: &'static str,
-    command: String,
-    /// A shorter form of the command, for narrow terminals.
-    short_command: &'static str,
 }
 
 /// The output of the devnet. A reader that stops reading stops neither the devnet nor the miner of
@@ -76,7 +70,7 @@ pub(crate) struct FrameInput<'a> {
 impl DevnetView {
     /// Creates the display. With `json` it writes to standard error, since standard output is for
     /// the summary.
-    pub(crate) fn new(files: &DevnetFiles, json: bool, has_etcd: bool) -> io::Result<DevnetView> {
+    pub(crate) fn new(files: &DevnetFiles, json: bool, hints: String) -> io::Result<DevnetView> {
         let (writer, is_terminal) = match json {
             true => (NonblockingWriter::new(io::stderr())?, io::stderr().is_terminal()),
             false => (NonblockingWriter::new(io::stdout())?, io::stdout().is_terminal()),
@@ -88,11 +82,6 @@ impl DevnetView {
         let clock = files.network.clock;
         let nodes = format_count(files.nodes.len() as u64, "node");
         let folder = files.nodes.first().and_then(|node| node.dir.parent());
-        let etcd = files.nodes.first().filter(|_| has_etcd).map(|node| Hint {
-            description: "put a key",
-            command: format!("etcdctl --endpoints {} put door open", node.etcd()),
-            short_command: "etcdctl --endpoints ADDRESS:2379 put door open",
-        });
         Ok(DevnetView {
             sink,
             is_terminal,
@@ -100,8 +89,9 @@ impl DevnetView {
             frame: String::new(),
             drawn_lines: 0,
             terminal_size: DEFAULT_TERMINAL_SIZE,
-            hints: hints(files).into_iter().chain(etcd).collect(),
-            node_of_kill_hint: None,
+            hints,
+            are_hints_printed: false,
+            readiness: "starting",
             reported_missing_voters: None,
             monitor_line: None,
             is_closed: false,
@@ -115,28 +105,10 @@ impl DevnetView {
         })
     }
 
-    /// Adds the hint on how to list monitors, after the two hints about the page.
-    pub(crate) fn add_monitor_hint(&mut self, node: &DevnetNode) {
-        let hint = Hint {
-            description: "list the monitors",
-            command: pasteable_command("monitor list --api", &node.socket()),
-            short_command: "hypernode monitor list --api FOLDER/node-1/api.sock",
-        };
-        self.hints.insert(2, hint);
-    }
-
-    /// Adds the hint on how to end a node, by its process id. A pattern for `pkill` would also match
-    /// an editor, or the nodes of another devnet.
-    pub(crate) fn add_kill_hint(&mut self, node: usize, process_id: u32) {
-        let command = format!("kill -9 {process_id}  # node-{}", node + 1);
-        self.hints.push(Hint { description: "end a node", command, short_command: "kill -9 PID" });
-        self.node_of_kill_hint = Some(node);
-    }
-
-    /// Removes that hint if its node has ended, since another process may get the id.
-    pub(crate) fn remove_kill_hint(&mut self, ended_node: usize) {
-        if self.node_of_kill_hint.take_if(|node| *node == ended_node).is_some() {
-            self.hints.pop();
+    /// Shows whether the devnet is ready: in the frame, or as a line whenever that changes.
+    pub(crate) fn show_readiness(&mut self, line: &'static str) {
+        if std::mem::replace(&mut self.readiness, line) != line && !self.is_terminal {
+            self.write(&format!("{line}\n"));
         }
     }
 
@@ -149,14 +121,17 @@ impl DevnetView {
         self.monitor_line = Some(line);
     }
 
-    /// Prints the title and the hints, unless the output is a terminal.
-    pub(crate) fn print_intro(&mut self) {
+    /// Prints the title, unless the frame has it.
+    pub(crate) fn print_title(&mut self) {
         if !self.is_terminal {
-            let mut text = format!("{}\n", self.title);
-            self.hints
-                .iter()
-                .for_each(|it| text += &format!("{}: {}\n", it.description, it.command));
-            self.write(&text);
+            self.write(&format!("{}\n", self.title));
+        }
+    }
+
+    pub(crate) fn print_hints_once(&mut self) {
+        if !self.are_hints_printed {
+            self.erase();
+            self.are_hints_printed = self.write(&self.hints.clone());
         }
     }
 
@@ -196,13 +171,14 @@ impl DevnetView {
         let text = match state {
             ProcessState::Running | ProcessState::Stopped => format!("{name}: {state}"),
             ProcessState::Ended(_) => {
+                // Its process id must not be shown again, since another process may get it.
+                let lines = self.hints.split_inclusive('\n');
+                self.hints = lines.filter(|it| !it.ends_with(&format!("# {name}\n"))).collect();
                 let again = pasteable_command("run --config", &member.config());
                 format!("{name}: {state}; this starts it again: {}", self.style.bold(again))
             }
         };
-        if self.is_terminal {
-            self.erase();
-        }
+        self.erase();
         self.write(&format!("{text}\n"));
     }
 
@@ -220,7 +196,8 @@ impl DevnetView {
         if std::mem::replace(&mut self.terminal_size, size) != size && self.drawn_lines > 0 {
             // A resize rewraps the lines, so the position of the old frame is unknown. Clear the
             // screen.
-            self.write("\x1b[H\x1b[2J");
+            let hints = if self.are_hints_printed { &self.hints } else { "" };
+            self.write(&format!("\x1b[H\x1b[2J{hints}"));
             (self.drawn_lines, self.frame) = (0, String::new());
         }
         let mut lines = self.lines(snapshot, observed, height);
@@ -243,7 +220,7 @@ impl DevnetView {
     /// Erases the frame, so that a permanent line can be printed in its place.
     fn erase(&mut self) {
         let text = format!("{}\x1b[J", self.cursor_to_top());
-        if self.write(&text) {
+        if self.is_terminal && self.write(&text) {
             (self.drawn_lines, self.frame) = (0, String::new());
         }
     }
@@ -289,20 +266,18 @@ impl DevnetView {
             lines.push(style.dim(format!("… and {} more", snapshot.process_states.len() - room)));
         }
         lines.push(String::new());
-        let room = SLOTS_SHOWN.min(height.saturating_sub(lines.len() + 4));
+        // The list of slots must not push the hints off the screen.
+        let width = self.terminal_size.0;
+        let hint_lines: usize = self.hints.lines().map(|line| line.len().div_ceil(width)).sum();
+        let room = SLOTS_SHOWN.min(height.saturating_sub(hint_lines + lines.len() + 2));
         let slots = snapshot.clock.at(snapshot.now).map(|now| observed.newest_slots(now, room));
         let slots = slots.iter().flatten().map(|slot| slot_line(slot, observed, style));
         lines.extend(slots);
-        lines.push(String::new());
-        let round = snapshot.clock.at(snapshot.now).map_or(0, |(round, _)| round.0);
-        let hint =
-            &self.hints[usize::try_from(round % self.hints.len() as u64).expect("there are few")];
-        // A truncated command could not be pasted.
-        let fits =
-            hint.description.len() + 2 + hint.command.chars().count() <= self.terminal_size.0;
-        let command = if fits { &hint.command } else { hint.short_command };
-        lines.push(format!("{}: {}", hint.description, style.bold(command)));
-        lines.push(style.dim("Ctrl-C ends the devnet"));
+        lines.push(format!(
+            "{}. {}",
+            style.bold(self.readiness),
+            style.dim("Ctrl-C ends the devnet")
+        ));
         lines
     }
 
@@ -360,43 +335,12 @@ fn slot_activity(round: Round, slot: Slot, clock: Clock, observed: &Observations
     }
 }
 
-fn hints(files: &DevnetFiles) -> [Hint; 5] {
-    let socket = files.nodes.first().map(|node| node.socket()).unwrap_or_default();
-    let page =
-        files.nodes.first().map(|node| format!("http://{}/", node.http())).unwrap_or_default();
-    [
-        Hint {
-            description: "the page",
-            command: page,
-            short_command: "hypernode page --api FOLDER/node-1/api.sock",
-        },
-        Hint {
-            description: "log in there",
-            command: pasteable_command("page --api", &socket),
-            short_command: "hypernode page --api FOLDER/node-1/api.sock",
-        },
-        Hint {
-            description: "ask a node",
-            command: pasteable_command("status --api", &socket),
-            short_command: "hypernode status --config FOLDER/node-1/hypernode.toml",
-        },
-        Hint {
-            description: "read what members write",
-            command: pasteable_command("read --follow --api", &socket),
-            short_command: "hypernode read --follow --api FOLDER/node-1/api.sock",
-        },
-        Hint {
-            description: "write something",
-            command: format!("{} hello", pasteable_command("write --api", &socket)),
-            short_command: "hypernode write --api FOLDER/node-1/api.sock hello",
-        },
-    ]
-}
-
 /// A command that a person can paste.
-fn pasteable_command(words: &str, path: &Path) -> String {
+pub(super) fn pasteable_command(words: &str, path: &Path) -> String {
     let binary = std::env::current_exe().unwrap_or("hypernode".into());
-    format!("{} {words} {}", relative_to_cwd(&binary).display(), relative_to_cwd(path).display())
+    // Without `./`, a shell would not find a program in the working directory.
+    let binary = Path::new(".").join(relative_to_cwd(&binary));
+    format!("{} {words} {}", shell_quote(binary), shell_quote(relative_to_cwd(path)))
 }
 
 /// Makes a path relative to the working directory, if it lies below it.

@@ -123,7 +123,7 @@ fn unknown_seal_is_not_found() {
     assert_eq!(missing.status.code(), Some(1));
     assert_eq!(json(&missing)["error"]["code"], "not_found");
     assert_eq!(ask(&["+1"]).status.code(), Some(2));
-    net.wait_for_seal(1, 2);
+    net.wait_for_seal(1, number(&status["round"]) + 2);
     net.signal(Signal::TERM);
     let output = net.finish();
     let summary = String::from_utf8_lossy(&output.stdout).into_owned();

@@ -18,7 +18,7 @@ use smol::Timer;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::api::{self, ApiClient};
+use crate::base::input::api;
 use crate::base::input::{file, network_file, secret};
 use crate::base::text::duration::words;
 use crate::base::text::number::format_count;

@@ -11,7 +11,7 @@ use std::rc::Rc;
 use hypernode_core::contract::event::step::{Input, Output};
 use hypernode_core::contract::event::{Effect, Event, PeerId};
 use hypernode_core::contract::status::Status;
-use hypernode_core::contract::tables::{Reader, Table};
+use hypernode_core::contract::tables::{Batch, Reader, Table};
 use hypernode_core::node::{Node, Setup};
 use hypernode_core::types::clock::{Now, Timestamp};
 use hypernode_core::types::codec;
@@ -65,8 +65,9 @@ pub(crate) struct Difference {
 /// A recording file that cannot be read, and why. Corruption has the kind `InvalidData`.
 pub(crate) struct ReplayError(pub PathBuf, pub io::Error);
 
+/// The tables of a core that runs without a disk.
 #[derive(Default)]
-struct MemoryDatabase {
+pub(crate) struct MemoryDatabase {
     tables: BTreeMap<Table, BTreeMap<Vec<u8>, Vec<u8>>>,
     snapshot_parts: RefCell<VecDeque<Option<Vec<u8>>>>,
 }
@@ -273,7 +274,16 @@ fn corruption_error(why: impl ToString) -> io::Error {
 }
 
 impl MemoryDatabase {
-    fn apply_writes(&mut self, output: Output) {
+    /// One batch that writes all rows.
+    pub(crate) fn into_batch(self) -> Batch {
+        let mut batch = Batch::default();
+        for (table, rows) in self.tables {
+            batch.0.extend(rows.into_iter().map(|(key, value)| ((table, key), Some(value))));
+        }
+        batch
+    }
+
+    pub(crate) fn apply_writes(&mut self, output: Output) {
         let Output::Effect(Effect::Persist(batch)) = output else { return };
         for ((table, key), value) in batch.0 {
             let rows = self.tables.entry(table).or_default();
