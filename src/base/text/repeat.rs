@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::output::Output;
 use crate::base::failure::{CommandResult, Failure};
+use crate::shell::host::clock::sleep;
 
 /// The time between two refreshes.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
@@ -20,7 +21,7 @@ pub(crate) fn print_every_second(
         out.clear()?;
         out.line(&text)?;
         out.flush()?;
-        smol::block_on(smol::Timer::after(REFRESH_INTERVAL));
+        sleep(REFRESH_INTERVAL);
         text = render(out)
             .unwrap_or_else(|failure| if json { failure.json() } else { failure.line() });
     }

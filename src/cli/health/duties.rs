@@ -16,6 +16,7 @@ use crate::base::text::duration::words;
 use crate::base::text::output::Output;
 use crate::base::text::style::Style;
 use crate::cli::global_options::GlobalOptions;
+use crate::shell::host::clock::sleep;
 use crate::shell::http::document::{RoundWithOutcomes, SlotOutcome};
 
 /// The time between two polls with `--wait`.
@@ -124,7 +125,7 @@ fn wait_for_restart_gap(api: &ApiClient) -> Result<Schedule, Failure> {
             return Err(Failure::new(Exit::Later, "no_gap", message)
                 .action("`hypernode duties` shows when one comes"));
         }
-        smol::block_on(smol::Timer::after(POLL_INTERVAL));
+        sleep(POLL_INTERVAL);
         schedule = Schedule::fetch(api)?;
     }
     Ok(schedule)

@@ -19,7 +19,7 @@ use crate::base::input::config::Layers;
 use crate::base::text::output::{Output, print_stderr, shell_quote};
 use crate::cli::global_options::GlobalOptions;
 use crate::cli::maintain::token::NO_HTTP_PORT_ADVICE;
-use crate::shell::host::clock::SystemClock;
+use crate::shell::host::clock::{SystemClock, sleep};
 use crate::shell::http::api::TokensDocument;
 use arguments::{ListMonitors, MonitorCommand, ShowMonitor};
 
@@ -57,8 +57,8 @@ impl Monitor {
         let mut send = |request| send(global, &api, &request, out);
         let done = match &self.command {
             None => list(global, &api, &ListMonitors::default(), out),
-            Some(MonitorCommand::List(list)) => list(global, &api, list, out),
-            Some(MonitorCommand::Show(show)) => show(global, &api, show, out),
+            Some(MonitorCommand::List(it)) => list(global, &api, it, out),
+            Some(MonitorCommand::Show(it)) => show(global, &api, it, out),
             Some(MonitorCommand::Add(add)) => send(add.request()?),
             Some(MonitorCommand::Change(change)) => send(change.request()?),
             Some(MonitorCommand::Pause(it)) => send(named(MonitorAction::Pause, &it.name)),
@@ -234,7 +234,7 @@ fn wait_for_results(api: &ApiClient, mut text: String) -> Result<String, Failure
         if !monitor.is_checking {
             break;
         }
-        smol::block_on(smol::Timer::after(POLL_INTERVAL));
+        sleep(POLL_INTERVAL);
         // The request has succeeded, even if its results cannot be fetched.
         let Ok(newer) = api.fetch_text(&monitor_path(&monitor.summary.name)) else { break };
         text = newer;
@@ -249,7 +249,7 @@ fn retry_while_starting(ask: impl Fn() -> Result<String, Failure>) -> Result<Str
                 if polls == QUIET_POLLS {
                     print_stderr(format_args!("waiting: {}", failure.message()));
                 }
-                smol::block_on(smol::Timer::after(POLL_INTERVAL));
+                sleep(POLL_INTERVAL);
             }
             answer => return answer,
         }

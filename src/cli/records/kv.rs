@@ -15,6 +15,7 @@ use crate::base::input::file;
 use crate::base::text::number::{format_count, parse_positive, parse_unsigned};
 use crate::base::text::output::{Output, print_stderr};
 use crate::cli::global_options::GlobalOptions;
+use crate::shell::host::clock::sleep;
 use client::{Client, field_bytes};
 use serve::parse_space_name;
 
@@ -240,7 +241,7 @@ impl Watch {
                     if is_there.replace(false) == Some(true) {
                         print_stderr("the node does not answer; waiting for it");
                     }
-                    smol::block_on(smol::Timer::after(WATCH_RETRY_DELAY));
+                    sleep(WATCH_RETRY_DELAY);
                     continue;
                 }
                 answer => answer?,

@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use hypernode_core::monitor::health;
-use smol::Timer;
 
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::api::{self, ApiClient};
 use crate::base::text::output::print_stderr;
-use crate::shell::host::clock::SystemClock;
+use crate::shell::host::clock::{SystemClock, sleep};
 use crate::shell::http::api::QUOTA_WAIT_MS_MAX;
 use crate::shell::http::document::{NewRecord, RecordDocument, StatusDocument};
 
@@ -50,7 +49,7 @@ impl WriteRequest<'_> {
             _ => false,
         };
         while answer.as_ref().is_err_and(should_retry) {
-            smol::block_on(Timer::after(POLL_INTERVAL_MAX));
+            sleep(POLL_INTERVAL_MAX);
             answer = self.post();
         }
         answer.map_err(|failure| match is_temporary(&failure) {
@@ -72,7 +71,7 @@ impl WriteRequest<'_> {
                     if !std::mem::replace(&mut said_why, true) {
                         print_stderr(format_args!("{}; waiting for the node", failure.message()));
                     }
-                    smol::block_on(Timer::after(POLL_INTERVAL_MAX));
+                    sleep(POLL_INTERVAL_MAX);
                 }
                 answer => return answer,
             }
@@ -90,9 +89,7 @@ impl WriteRequest<'_> {
             let accepted = format!("record {} is accepted, and not sealed yet", record.number);
             // A quick seal comes within milliseconds.
             let waited = Duration::from_millis(clock.now().mono.0);
-            smol::block_on(Timer::after(
-                (waited / 8).clamp(POLL_INTERVAL_MAX / 100, POLL_INTERVAL_MAX),
-            ));
+            sleep((waited / 8).clamp(POLL_INTERVAL_MAX / 100, POLL_INTERVAL_MAX));
             match self.poll(record.number) {
                 Ok((found, why_no_seal)) => {
                     (record, last_answer) = (found, clock.now().mono.0);

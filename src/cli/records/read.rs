@@ -9,7 +9,6 @@ use hypernode_core::types::clock::Height;
 use hypernode_core::types::name::title;
 use hypernode_core::types::record::is_topic_of_rules_2;
 use hypernode_core::types::text::plain;
-use smol::Timer;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
@@ -19,6 +18,7 @@ use crate::base::text::number::{parse_positive, parse_unsigned};
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::progress::Progress;
 use crate::cli::global_options::GlobalOptions;
+use crate::shell::host::clock::sleep;
 use crate::shell::http::document::{RecordDocument, RecordsDocument, RecordsPage};
 
 /// The time between two polls for new blocks.
@@ -144,7 +144,7 @@ impl Read {
                 }
                 Ok(false) => {
                     is_gone = false;
-                    smol::block_on(Timer::after(POLL_INTERVAL));
+                    sleep(POLL_INTERVAL);
                 }
                 // The node may be restarting.
                 Err(failure) if self.follow && failure.exit() == Exit::Unreachable => {
@@ -152,7 +152,7 @@ impl Read {
                         print_stderr(format_args!("{}; waiting for it", failure.line()));
                     }
                     is_gone = true;
-                    smol::block_on(Timer::after(POLL_INTERVAL));
+                    sleep(POLL_INTERVAL);
                 }
                 Err(failure) => return Err(failure),
             }
@@ -243,7 +243,7 @@ impl Read {
             .inspect(|it| print_stderr(format_args!("{}; waiting for them", it.message())));
         while let Some(failure) = answer.as_ref().err().filter(is_early) {
             progress.show(failure.message());
-            smol::block_on(Timer::after(POLL_INTERVAL));
+            sleep(POLL_INTERVAL);
             answer = api.fetch_json(path);
         }
         answer

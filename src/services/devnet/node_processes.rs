@@ -20,6 +20,7 @@ use crate::base::input::config::Layers;
 use crate::base::input::config::raw::{ENVIRONMENT, Key, Source};
 use crate::base::input::parent;
 use crate::shell::disk::directory::{Lock, LockError};
+use crate::shell::host::clock::sleep;
 
 /// How often a node is polled after SIGTERM before it is killed. The polls take 3 seconds in all.
 const STOP_POLLS: usize = 300;
@@ -95,7 +96,7 @@ impl NodeProcesses {
             if self.all_ended() {
                 break;
             }
-            pause();
+            sleep(STOP_POLL_INTERVAL);
         }
         for node in self.nodes.iter_mut().filter(|node| node.exit_status.is_none()) {
             // The child has not been reaped, so its process id cannot have been reused.
@@ -186,15 +187,11 @@ fn stop_restarted_node(member: &DevnetNode) {
             terminate(holder);
             asked = Some(holder);
         }
-        pause();
+        sleep(STOP_POLL_INTERVAL);
     }
     if let Some(pid) = asked.and_then(pid) {
         let _ = kill_process(pid, Signal::KILL);
     }
-}
-
-fn pause() {
-    smol::block_on(smol::Timer::after(STOP_POLL_INTERVAL));
 }
 
 /// Whether a process is stopped, as /proc says: the letter after the name in parentheses.

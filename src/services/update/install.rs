@@ -17,6 +17,7 @@ use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::file::write_failure;
 use crate::base::text::output::print_stderr;
+use crate::shell::host::clock::sleep;
 
 /// The package of the new version, that of the version before, and a copy of the program before.
 const NEW_PACKAGE: &str = "new.deb";
@@ -97,7 +98,7 @@ pub(crate) fn run_trial(mut memory: Memory, every: Duration) -> Result<String, F
                 }
             }
             Step::Watch | Step::Compare => {
-                pause(every);
+                sleep(every);
                 if let Some(result) = check_health(trial, every) {
                     return finish_trial(memory, result);
                 }
@@ -127,7 +128,7 @@ fn install(trial: &mut Trial, every: Duration) {
         Ok(()) => trial.mark_installed(),
         Err(why) => {
             print_stderr(format_args!("it could not be installed, and is tried again: {why}"));
-            pause(every);
+            sleep(every);
         }
     }
 }
@@ -138,10 +139,6 @@ fn check_health(trial: &mut Trial, every: Duration) -> Option<TrialResult> {
     let uptime_ms = status["uptime_ms"].as_u64().unwrap_or_default();
     let every_ms = u64::try_from(every.as_millis()).unwrap_or(u64::MAX);
     trial.record_check(system::health(&status, due, trial.needs_others), uptime_ms, every_ms)
-}
-
-fn pause(time: Duration) {
-    smol::block_on(smol::Timer::after(time));
 }
 
 /// Records the result of a trial, deletes its files, and returns the result in words.

@@ -1,17 +1,14 @@
 //! How the last push to an archive went. A push usually runs from a timer, where nobody reads its
 //! messages. So it leaves its result in the node's data directory, and the node reports it.
 
-use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use crate::shell::disk::directory;
+use crate::shell::disk::json_file;
 
 const FILE: &str = "archive-state.json";
-/// The most bytes that are read of the state file.
-const FILE_BYTES_MAX: u64 = 64 * 1024;
 /// A stored error message is truncated to this length.
 const ERROR_CHARS_MAX: usize = 1_000;
 
@@ -29,8 +26,7 @@ pub(crate) struct ArchiveState {
 impl ArchiveState {
     /// Returns `None` if this node has never pushed, or if the file cannot be read.
     pub(crate) fn read(data_dir: &Path) -> Option<ArchiveState> {
-        let file = File::open(data_dir.join(FILE)).ok()?;
-        serde_json::from_reader(io::BufReader::new(file.take(FILE_BYTES_MAX))).ok()
+        json_file::read(&data_dir.join(FILE)).ok()?
     }
 
     /// Records that a push begins. A push that is killed cannot record its failure, so the next one
@@ -54,7 +50,7 @@ impl ArchiveState {
     }
 
     fn write(&self, data_dir: &Path) -> io::Result<()> {
-        directory::replace(&data_dir.join(FILE), |file| Ok(serde_json::to_writer(file, self)?))
+        json_file::replace(&data_dir.join(FILE), self)
     }
 }
 

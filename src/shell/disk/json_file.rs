@@ -1,7 +1,7 @@
 //! Small JSON files in the data directory, which are read whole and replaced atomically.
 
-use std::fs::{self, File};
-use std::io::{self, ErrorKind, Write};
+use std::fs::File;
+use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
@@ -11,10 +11,14 @@ use serde::de::DeserializeOwned;
 
 use super::directory;
 
+/// The most that is read of a file. It is far more than any of ours holds.
+const FILE_BYTES_MAX: u64 = 4 << 20;
+
 /// Reads a file. A missing one has the default value.
 pub(crate) fn read<T: DeserializeOwned + Default>(path: &Path) -> io::Result<T> {
-    match fs::read(path) {
-        Ok(bytes) => Ok(serde_json::from_slice(&bytes)?),
+    let mut bytes = Vec::new();
+    match File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)) {
+        Ok(_) => Ok(serde_json::from_slice(&bytes)?),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(T::default()),
         Err(error) => Err(error),
     }
@@ -22,9 +26,14 @@ pub(crate) fn read<T: DeserializeOwned + Default>(path: &Path) -> io::Result<T> 
 
 /// Replaces a file, and makes its directory if needed. Only its owner may read it.
 pub(crate) fn write(path: &Path, value: &impl Serialize) -> io::Result<()> {
+    directory::make(directory::folder_of(path))?;
+    replace(path, value)
+}
+
+/// Like [`write()`], but fails without the directory, which may be on a disk that is not mounted.
+pub(crate) fn replace(path: &Path, value: &impl Serialize) -> io::Result<()> {
     let mut text = serde_json::to_vec_pretty(value)?;
     text.push(b'\n');
-    directory::make(directory::folder_of(path))?;
     directory::replace(path, |file| file.write_all(&text))
 }
 

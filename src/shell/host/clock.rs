@@ -54,6 +54,11 @@ impl SystemClock {
     }
 }
 
+/// Blocks the thread. The node's tasks share one thread, and must await a timer instead.
+pub(crate) fn sleep(duration: Duration) {
+    smol::block_on(smol::Timer::after(duration));
+}
+
 fn milliseconds(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

@@ -8,7 +8,6 @@ use hypernode_core::types::cold_key::{ColdOrder, ORDERS_MAX, Role, TOPIC};
 use hypernode_core::types::key::{PublicKey, SecretKey};
 use hypernode_core::types::network::{Network, Source};
 use serde::Serialize;
-use smol::Timer;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
@@ -19,7 +18,7 @@ use crate::base::text::duration::words;
 use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::cli::global_options::GlobalOptions;
 use crate::cli::input::cold_file::{ColdKeyFile, cold_order_limit_failure};
-use crate::shell::host::clock::SystemClock;
+use crate::shell::host::clock::{SystemClock, sleep};
 use crate::shell::http::document::{ColdKeyDocument, MembersDocument, NewRecord};
 
 /// How many rounds the command waits for the seal.
@@ -163,7 +162,7 @@ fn submit_order_and_wait(
             let message = format!("it is not sealed: {why}");
             return Err(Failure::new(Exit::Later, "not_sealed", message).action(RETRY_ADVICE));
         }
-        smol::block_on(Timer::after(Duration::from_millis(500)));
+        sleep(Duration::from_millis(500));
     }
 }
 

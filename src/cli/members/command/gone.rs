@@ -10,7 +10,6 @@ use std::time::Duration;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::name::title;
 use hypernode_core::types::network::Source;
-use smol::Timer;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
@@ -18,6 +17,7 @@ use crate::base::input::api::{self, ApiClient};
 use crate::base::input::config::Layers;
 use crate::base::input::{file, network_file};
 use crate::base::text::output::{Output, print_stderr};
+use crate::shell::host::clock::sleep;
 use crate::shell::http::document::{ListingDocument, RecoveryOrder};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -109,7 +109,7 @@ fn request_checkpoint(api: &ApiClient, order: &RecoveryOrder) -> Result<String, 
             Err(failure) if failure.has_code("not_ready") => {}
             Ok(_) | Err(_) => break,
         }
-        smol::block_on(Timer::after(POLL_INTERVAL));
+        sleep(POLL_INTERVAL);
         answer = api.post("/v1/recovery", order);
     }
     answer
@@ -135,7 +135,7 @@ fn wait_for_seal(api: &ApiClient, index: u64) -> Result<(), Failure> {
         if api.status().is_ok_and(|status| status.seal.adopted >= index) {
             return Ok(());
         }
-        smol::block_on(Timer::after(POLL_INTERVAL));
+        sleep(POLL_INTERVAL);
     }
     Err(Failure::new(
         Exit::Later,

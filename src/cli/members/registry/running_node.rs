@@ -19,7 +19,7 @@ use crate::base::input::api::{self, ApiClient};
 use crate::base::input::config::Layers;
 use crate::base::text::output::Output;
 use crate::cli::health::status::holder::format_registration;
-use crate::shell::host::clock::SystemClock;
+use crate::shell::host::clock::{SystemClock, sleep};
 use crate::shell::http::document::{GivenChange, MasternodeDocument};
 
 const POLL_PAUSE: Duration = Duration::from_millis(100);
@@ -101,7 +101,7 @@ pub(super) fn prepare_registration(
         if !is_unchecked || holder.ledger.fresh != Some(true) || polls.next().is_none() {
             break (text, holder);
         }
-        pause();
+        sleep(POLL_PAUSE);
     };
     if is_json {
         out.line(text)?;
@@ -129,15 +129,10 @@ fn wait_until_read(api: &ApiClient, path: &Path) -> Option<()> {
         let is_current = (at_start..=newest_block(path)?.height).contains(&ledger.height?);
         match ledger.state {
             LedgerState::Following if is_current => return Some(()),
-            LedgerState::Following | LedgerState::Reading => pause(),
-            LedgerState::Fault if ledger.code.as_deref() == Some("locked") => pause(),
+            LedgerState::Following | LedgerState::Reading => sleep(POLL_PAUSE),
+            LedgerState::Fault if ledger.code.as_deref() == Some("locked") => sleep(POLL_PAUSE),
             LedgerState::None | LedgerState::Fault | LedgerState::Damaged => break,
         }
     }
     None
-}
-
-#[allow(clippy::disallowed_methods, reason = "the command does nothing else")]
-fn pause() {
-    std::thread::sleep(POLL_PAUSE);
 }

@@ -5,11 +5,10 @@ use std::io::{self, IsTerminal};
 use std::time::Duration;
 
 use hypernode_core::types::network::ClockSource;
-use smol::Timer;
 
 use crate::base::failure::Failure;
 use crate::base::text::output::{Output, print_stderr};
-use crate::shell::host::clock::SystemClock;
+use crate::shell::host::clock::{SystemClock, sleep};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How many polls a script waits. A machine that has just come online needs a few seconds.
@@ -69,7 +68,7 @@ fn wait_for_time_server(polls: u32) -> bool {
         if clock.now().synchronised {
             break;
         }
-        smol::block_on(Timer::after(POLL_INTERVAL));
+        sleep(POLL_INTERVAL);
     }
     clock.now().synchronised
 }

@@ -14,7 +14,6 @@ use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::network::Network;
 use serde::Serialize;
-use smol::Timer;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
@@ -24,6 +23,7 @@ use crate::base::text::duration::words;
 use crate::base::text::number::format_count;
 use crate::base::text::output::{Output, escape_path, print_stderr, shell_quote};
 use crate::cli::global_options::GlobalOptions;
+use crate::shell::host::clock::sleep;
 use crate::shell::http::document::{Document, RestartDocument, RestartOrder};
 
 /// The file holds a network file, and up to 4,096 voters.
@@ -125,7 +125,7 @@ impl Restart {
             "waiting {} for this round to end, so that it is paid",
             words(left_ms)
         ));
-        smol::block_on(Timer::after(Duration::from_millis(left_ms)));
+        sleep(Duration::from_millis(left_ms));
         api::parse(&node.post("/v1/restart", &order)?)
     }
 
