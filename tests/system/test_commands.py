@@ -92,10 +92,16 @@ def test_one_member_with_untidy_input(network):
     check_refused_change_of_headers(node)
 
 
-def test_devnet_names_the_process_to_kill(network):
+def test_commands_that_a_devnet_prints_work_at_the_first_try(network):
     net, log = network.start_devnet(4, "--no-records"), network.directory / "devnet.log"
-    hint = wait("the hint", 60, lambda: re.search(r"end a node: kill -9 (\d+) +# node-2", log.read_text()))
-    assert int(hint[1]) == net[2].pid
+    status = net[1].request("/v1/status")
+    assert status["rules"]["pace_ms"] and status["switch"]["height"], "no vote is left to wait for"
+    wait("the devnet to be ready", 60, lambda: "\nready: " in log.read_text())
+    hints = dict(re.findall(r"^([a-z ]+): (.*)", log.read_text(), re.MULTILINE))
+    for name in ("store a value", "write something", "log in there"):
+        run("sh", "-c", hints[name])
+    assert net[3].run("kv", "get", "door").strip() == "open"
+    assert hints["end a node"] == f"kill -9 {net[2].pid}  # node-2"
 
 
 def test_refusals_are_true_while_a_node_listens_and_without_a_quorum(network):

@@ -35,7 +35,7 @@ use crate::shell::engine::recording::MemoryDatabase;
 const ROUNDS: u64 = 4;
 /// The work grows with the square of the nodes, and with the length of a round, since a core wakes
 /// every second. Beyond these limits it would take too long.
-const NODES_MAX: u8 = 16;
+const NODES_MAX: u8 = 9;
 const ROUND_SECONDS_MAX: u64 = 120;
 /// The initial size of a database's map. The node enlarges it.
 const MAP_BYTES: u64 = 16 << 20;

@@ -109,7 +109,11 @@ impl Observations {
         let mut news = NewBlocksAndSeal::default();
         if let Some(status) = &answer.status {
             self.record_status(answer.node, status);
-            news.seal = self.seals.observe(status.time, &status.seal);
+            // A node does not know how long a seal took that it already had at its start.
+            let age_ms = status.time.since(self.network.clock.end_of_forging(status.seal.round));
+            if status.seal.delay_ms.is_some() || age_ms <= status.uptime_ms {
+                news.seal = self.seals.observe(status.time, &status.seal);
+            }
         }
         if let Some(place) = self.statuses.get_mut(answer.node) {
             *place = answer.status;
@@ -141,12 +145,12 @@ impl Observations {
         rules.any(|rules| rules.pace_ms.is_some())
     }
 
-    /// Whether all nodes have found their peers, and share a recent block with them. Without one a
-    /// node refuses writes.
+    /// Whether all nodes have found their peers, and have a recent block. Without one a node
+    /// refuses writes.
     pub(crate) fn are_nodes_up_to_date(&self) -> bool {
         let is_up_to_date = |status: &Status| {
-            status.peers.sharing_tip >= status.peers.dial_list
-                && status.tip.round.map(|it| it.next().next()) >= status.round
+            status.peers.dial_list >= status.peers.to_dial
+                && status.tip.round.is_some_and(|it| Some(it.next()) >= status.round)
         };
         self.statuses.iter().all(|status| status.as_deref().is_some_and(is_up_to_date))
     }

@@ -410,8 +410,6 @@ fn hints(files: &DevnetFiles, options: RunOptions, victim: usize, process_id: u3
     let command = |words| pasteable_command(&format!("{words} --api"), &node.socket());
     let has_store = files.network.source == Source::Members;
     let hints = [
-        Some(format!("the page: http://{}/", node.http())),
-        Some(format!("log in there: {}", command("page"))),
         options.sample_monitor.then(|| format!("list the monitors: {}", command("monitor list"))),
         Some(format!("ask a node: {}", command("status"))),
         Some(format!("read what members write: {}", command("read --follow"))),
@@ -422,6 +420,9 @@ fn hints(files: &DevnetFiles, options: RunOptions, victim: usize, process_id: u3
             .then(|| format!("put a key: etcdctl --endpoints {} put door open", node.etcd())),
         // A pattern for `pkill` would also match an editor, or the nodes of another devnet.
         Some(format!("end a node: kill -9 {process_id}  # {}", files.nodes[victim].name)),
+        // The page comes last, so that it stays in sight on a small terminal.
+        Some(format!("the page: http://{}/", node.http())),
+        Some(format!("log in there: {}", command("page"))),
     ];
     hints.into_iter().flatten().map(|line| line + "\n").collect()
 }

@@ -288,7 +288,7 @@ impl DevnetView {
                 self.style.warn(seal::describe_late_with_names(open, &missing))
             }
             (None, Some(seal)) => seal_line(seal),
-            (None, None) => "no seal yet".to_owned(),
+            (None, None) => "no seal since the start".to_owned(),
         }
     }
 
