@@ -687,10 +687,11 @@ pub struct DiskStatus {
     pub file_bytes: u64,
     /// By how many bytes the database can still grow. `limit` says what bounds it.
     pub room_bytes: u64,
+    /// Which limit the database reaches first.
     pub limit: DiskLimit,
     /// How fast the database grows. Null until that has been measured.
     pub growth_bytes_per_day: Option<u64>,
-    /// When space runs out at the current rate of growth. Null if not within a hundred years.
+    /// When space runs out at the current rate of growth. Null if unknown, or over 100 years away.
     pub full_at: Option<Timestamp>,
     /// Whether the node will begin to prune by itself before space runs out.
     pub will_prune: bool,

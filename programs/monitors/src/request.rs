@@ -40,7 +40,7 @@ pub struct MonitorRequest {
     #[serde(default)]
     pub action: MonitorAction,
     pub name: String,
-    /// The target as the owner has typed it.
+    /// The target as the owner has typed it: a URL, `HOST:PORT`, `ping://HOST` or `dns://NAME`.
     pub target: Option<String>,
     /// Needed for a job. Otherwise the target suggests the kind.
     pub kind: Option<MonitorKind>,
@@ -54,7 +54,7 @@ pub struct MonitorRequest {
     pub status: Option<String>,
     pub insecure: Option<bool>,
     pub certificate_days: Option<u16>,
-    /// Secret headers, each as `Name: value`. They replace all earlier ones.
+    /// Secret headers, each as `Name: value`. They replace all others, and stay on this board.
     pub headers: Option<Vec<String>>,
     /// The type of DNS record, in upper or lower case.
     pub record: Option<String>,

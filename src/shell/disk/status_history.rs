@@ -45,6 +45,7 @@ pub(crate) struct Row {
     pub sent_bytes: u64,
     /// The number of seals whose delay, from the end of their round's last slot, is known.
     pub seals: u64,
+    /// The mean delay of the period's seals.
     pub seal_delay_ms: Option<u64>,
     /// The number of our own slots in which we forged a block.
     pub forged: u64,

@@ -34,7 +34,7 @@ pub struct Restart {
     pub checkpoint: Checkpoint,
     /// The new voters, sorted by address. The checkpoint holds their digest.
     pub voters: Vec<Voter>,
-    /// The signatures of the checkpoint's id.
+    /// The signatures of the checkpoint's id, by public key.
     pub signatures: BTreeMap<PublicKey, Signature>,
 }
 

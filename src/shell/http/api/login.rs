@@ -71,6 +71,7 @@ pub(crate) struct LoginDocument {
 /// The token of a visitor who has logged in (`hypernode.session/1`).
 #[derive(Debug, Serialize)]
 pub(crate) struct SessionDocument {
+    /// A token that may write.
     pub token: String,
 }
 

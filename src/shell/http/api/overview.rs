@@ -33,6 +33,7 @@ struct Overview {
     verdict: ExplainedVerdict,
     #[serde(flatten)]
     known: OverviewDocument,
+    /// Null unless the owner has asked to leave.
     leaving: Option<Leaving>,
     /// The background tasks that are down, or have been restarted.
     tasks: Vec<TaskReport>,
@@ -44,6 +45,7 @@ struct Overview {
 #[derive(Serialize)]
 struct ExplainedVerdict {
     health: Health,
+    /// Only `/overview` adds `title`, `advice`, `link` and `kind`, which are for the page.
     reasons: Vec<ExplainedReason>,
 }
 
@@ -112,6 +114,7 @@ pub(crate) fn serve_daily_uptime(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 pub(crate) fn serve_status(request: &ApiRequest<'_>) -> ApiResult {
+    /// The status of the node. While its storage has failed, only the required keys are there.
     #[derive(Serialize)]
     struct Status {
         holder: Option<MasternodeDocument>,

@@ -31,7 +31,9 @@ struct SettingsDocument {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct SettingsChange {
+    /// The contact as people type it; empty for none.
     contact: Option<String>,
+    /// The whole list of members to follow, by address or name.
     follow: Option<Vec<String>>,
 }
 
@@ -45,6 +47,7 @@ struct QrOrder {
 #[derive(Serialize)]
 struct QrDocument {
     size: i32,
+    /// A character for each square, where `1` is a dark one.
     rows: Vec<String>,
 }
 

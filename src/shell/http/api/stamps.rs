@@ -18,12 +18,14 @@ use crate::shell::http::document::{NewRecord, Verified};
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct StampOrder {
+    /// The file's BLAKE2b digest of 32 bytes.
     digest: Hash,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct VerifyOrder {
+    /// The file's BLAKE2b digest of 32 bytes.
     digest: Hash,
     proof: String,
 }

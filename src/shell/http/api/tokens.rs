@@ -12,6 +12,7 @@ use crate::shell::disk::tokens::Token;
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "action", deny_unknown_fields)]
 pub(crate) enum TokenOrder {
+    /// Makes a token.
     New {
         name: String,
         #[serde(default)]
@@ -20,6 +21,8 @@ pub(crate) enum TokenOrder {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         write_data: bool,
     },
+    /// Revokes a token.
+    Revoke { name: String },
     /// Lets a token of another member in. It cannot be one that votes, since that member knows it.
     Accept {
         name: String,
@@ -27,9 +30,6 @@ pub(crate) enum TokenOrder {
         token: String,
         #[serde(default)]
         write_data: bool,
-    },
-    Revoke {
-        name: String,
     },
 }
 

@@ -23,7 +23,8 @@ struct UpdateDocument {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Consent {
-    /// Required, so that an empty object takes nothing back.
+    /// The version that waits, or null to take the consent back. It is required, so that an empty
+    /// object takes nothing back.
     #[serde(deserialize_with = "Option::deserialize")]
     allow: Option<String>,
 }

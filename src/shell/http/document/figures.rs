@@ -39,10 +39,10 @@ pub(crate) struct PeriodDocument {
     /// Members that left or changed their reward address in the period, with their figures until
     /// then.
     pub left: Vec<FigureDocument>,
-    /// Whether the period is pruned, and so counted from daily readings.
+    /// With `left`: whether the period is pruned, and so counted in whole days.
     #[serde(default)]
     pub by_days: bool,
-    /// The id of the network. Nodes up to release 0.3.0 do not send it.
+    /// With `left`: the id of the network. Nodes up to release 0.3.0 do not send it.
     #[serde(default)]
     pub network_id: Option<Hash>,
 }

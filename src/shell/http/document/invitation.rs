@@ -63,23 +63,19 @@ pub struct InvitationDocument {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "action", deny_unknown_fields)]
 pub(crate) enum InvitationChange {
-    Make {
-        key: PublicKey,
-    },
-    Revoke {
-        key: PublicKey,
-        until_hour: u32,
-    },
     /// Makes a complete invitation with a new key. `address` is where the friend can reach us.
     Line {
         #[serde(default)]
         address: Option<String>,
     },
+    /// Signs an invitation for a one-time key, and remembers it.
+    Make { key: PublicKey },
+    /// Revokes an invitation that this node has made.
+    Revoke { key: PublicKey, until_hour: u32 },
+    /// Revokes all invitations that this node remembers.
     RevokeAll,
     /// Declines the request to join from the applicant with this key.
-    Decline {
-        public_key: PublicKey,
-    },
+    Decline { public_key: PublicKey },
 }
 
 /// The result of revoking invitations or declining a request (`hypernode.revoked/1`).

@@ -20,7 +20,8 @@ pub(crate) struct OutagesDocument {
     pub outages: Vec<OutageDocument>,
     /// How many older outages did not fit into the answer.
     pub left_out: usize,
-    /// The periods in which it is unclear which of two members was offline, newest first.
+    /// The periods in which a member reached nobody, and either its own line or the other member
+    /// was the cause. The newest comes first.
     pub undecided: Vec<UnattributedOutageDocument>,
     pub members: Vec<UptimeDocument>,
 }

@@ -73,6 +73,7 @@ pub struct ProofDocument {
 pub struct NewRecord {
     #[serde(default)]
     pub topic: String,
+    /// At most 60 KiB; under rules 1, at most 1,024 bytes.
     pub content: String,
     /// The number that the record is to have. When that one is taken, nothing is written, and the
     /// answer is the record that has it.

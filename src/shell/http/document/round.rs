@@ -55,7 +55,7 @@ pub struct SlotDocument {
     pub tests: Vec<TestDocument>,
 }
 
-/// Whether a slot is over, and has a block. The key `outcome` beside it says more.
+/// The state of a slot. `missed` is any slot that is over without a block; `outcome` says more.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SlotState {
