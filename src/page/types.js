@@ -1,125 +1,152 @@
-// The node's answers, as far as the page reads them. This file has only types, and is not served.
-// Times are in Unix milliseconds, except `since` and `until`, which are in seconds.
+// The node's answers. This file has only types, and is not served. docs/reference/openapi.json describes the keys.
+// Generated from the Rust types that tests/it/shapes/schemas.toml lists: BLESS=1 cargo test --test it shapes
 
 /**
- * @typedef {object} Overview
- * @property {string} network
- * @property {boolean} public whether members register on a PoW ledger
- * @property {string} name
- * @property {string} version
- * @property {number} time
- * @property {"none" | "read" | "write"} access
- * @property {string} health
- * @property {Reason[]} reasons
- * @property {number} members_up
- * @property {number} members_away
- * @property {"asked" | "still_needed" | "left" | null} leaving
- * @property {{name: string, restarts: number, down: string | null}[]} tasks
- * @property {number} slot_ms
- * @property {number} text_max
- * @property {number} height
- * @property {{index: number, round: number, height: number, delay_ms: number | null} | null} seal
- * @property {number | null} idle_ms
- * @property {number} member_count
- * @property {Member[]} members
- * @property {Round | null} round
- * @property {string[]} signers
- * @property {Traffic[]} traffic
- * @property {number} last_id
- */
-
-/**
+ * @typedef {{public_key: Hex32, stage: "unknown" | "not_asked" | "expired" | "waiting" | "declined" | "accepted" | "admitted",
+ *   name: string | null, yes: Array<string>, no: Array<string>, waits_for: Array<string>, needed: number, revoked: boolean,
+ *   expected_at: number | null, told_by: string | null}} Admission
+ * @typedef {{days: Array<number>, members: Array<Past>}} Days
+ * @typedef {{kind: string, subject: string, name: string | null, weight: number | null, value: number | null, replaces: string | null,
+ *   yes: Array<string>, percent: number, needed: number, warning: string | null, voted: boolean, decision: {admit?: {name: string,
+ *   public_key: Hex32, weight: number}, drop?: {member: string}, rename?: {member: string, name: string}, parameter?: {name: string,
+ *   value: number}, void?: {member: string}, unvoid?: {member: string}, upgrade?: {force: boolean}} | null}} Decision
+ * @typedef {{height: number, hash: Hex32 | null, weight: number, round: number | null, slot: number | null, timestamp: number | null,
+ *   previous: Hex32 | null, messages_root: Hex32 | null, seal: {index: number, checkpoint: Hex32} | null, reveal: Hex32 | null,
+ *   forger: Hex32 | null, forger_address: string | null, forger_name: string | null, signature: string | null}} Header
+ * @typedef {string} Hex32
+ * @typedef {{from: number, to: number | null, reason: string, sealed_by: Array<string>}} Incident
+ * @typedef {{invitation: string, until: number, endpoints: Array<string>, is_private: boolean}} Invitation
+ * @typedef {{name: string, public_key: Hex32, invited_by: string, until: number, voted: boolean}} JoinRequest
+ * @typedef {{create_revision?: number, deleted?: boolean, key?: string, key_base64?: string, revision: number, value?: string,
+ *   value_base64?: string, version?: number}} Key
+ * @typedef {{name: string | null, address: string, public_key: Hex32 | null, weight: number, votes: boolean,
+ *   state: "new" | "up" | "away" | "void", since: number | null, version: string | null, ips: Array<string>, cold_key: {public_key: Hex32,
+ *   orders: number, wanted: Hex32 | null} | null, followed: boolean, owner: string | null, reward: string | null,
+ *   registered_ip: string | null, present: number | null, blocks: number | null, slots: number | null}} Listed
+ * @typedef {{has_password: boolean, claim_seconds_left: number | null}} Login
+ * @typedef {{address: string,
+ *   registration: {stage: "unknown" | "not_sent" | "refused" | "seen" | "counted" | "active" | "ending" | "ended" | "founder",
+ *   title: string, message: string, next: string | null, next_at: number | null, cause: string | null, height: number | null,
+ *   missing: string | null, data: string | null, voting: boolean, source: "seal" | "ledger" | "readers" | "none", entry: {owner: string,
+ *   reward: string, ip: string, port: number, weight: number} | null}, register_with: string | null, transaction: Transaction | null,
+ *   leave: {from: string, operation: string, data: string} | null, warnings: Array<{code: string, message: string, action: string}>,
+ *   turn: {at: number | null, round: number | null, slot: number | null, every_ms: number | null, last_block_at: number | null,
+ *   blocks: number, message: string}, ledger: {source: "seal" | "ledger" | "readers" | "none", height: number | null,
+ *   mined_at: number | null, fresh: boolean | null, message: string}, quorum: {state: "safe" | "thin" | "stalled" | "unknown",
+ *   weight: number, heard_weight: number | null, spare_weight: number | null, voters: number, heard_voters: number | null,
+ *   message: string}, registry: {source: "ledger" | "readers" | "none", known_round: number | null,
+ *   stuck: "readers_silent" | "readers_behind" | "readers_disagree" | "voters_unaware" | null, differs: boolean,
+ *   readers: Array<{key: Hex32, host: string, state: "agrees" | "differs" | "unconfirmed" | "behind" | "silent", round: number | null,
+ *   height: number | null, block: Hex32 | null}>, readers_needed: number, restart_keys: number}, given: {owner: string | null,
+ *   reward: string | null, ip: string | null, configured: boolean}, shares: {today: Shares | null, week: Shares | null}}} Masternode
  * @typedef {{name: string, state: "new" | "up" | "away" | "void", unknown: boolean, since: number | null, votes: boolean, own: boolean,
  *   connected: boolean, round_trip_ms: number | null}} Member
- * @typedef {{round: number, starts_at: number, forged_until: number, ends_at: number, voting_starts_at: number,
- *   sealed: boolean, final: boolean, slots: Slot[]}} Round
- * @typedef {{slot: number, starts_at: number, outcome: "forged" | "missed" | "idle" | "unknown" | "now" | "to_come",
- *   juror: string | null, own: boolean, height: number | null, messages: number | null}} Slot
- * @typedef {{id: number, at: number, kind: "block" | "vote" | "seal", from: string, to: string}} Traffic
- * @typedef {{name: string, present: (number | null)[], present_month: number | null,
- *   outages: {from: number, to: number, cause: string, is_ongoing: boolean, is_exact: boolean, confirmed: boolean}[],
- *   median_latency_ms: number | null}} Past
- * @typedef {{days: number[], members: Past[]}} Days
- * @typedef {{at: number, seconds: number, cpu_ms: number, memory_bytes: number | null, database_bytes: number | null,
- *   disk_free_bytes: number | null, written_bytes: number, received_bytes: number, sent_bytes: number, seals: number,
- *   seal_delay_ms: number | null, healthy_seconds: number, forged: number, missed: number}} Row
- * @typedef {{sender: string, sender_address: string, sender_name: string | null, number: number, topic: string,
- *   content: string, id: string | null, height: number | null, timestamp: number | null, sealed: boolean}} Written
- * @typedef {{key?: string, key_base64?: string, value?: string, value_base64?: string, revision: number}} Key
- * @typedef {{topic: string, phase: "starting" | "running" | "stopped", reason: string | null, height: number,
- *   root: {height: number, hash: string, agree: string[], differ: string[]} | null}} Space
- * @typedef {{time: number, kept: {first_height: number, keep_ms: number | null} | null, disk: {used_bytes: number, room_bytes: number,
- *   limit: "disk" | "map", growth_bytes_per_day: number | null, full_at: number | null, will_prune: boolean} | null}} Storage
- * @typedef {{name: string, public_key: string, invited_by: string, until: number, voted: boolean}} JoinRequest
- * @typedef {{kind: string, subject: string, name: string | null, weight: number | null, value: number | null,
- *   replaces: string | null, yes: string[], percent: number, needed: number, warning: string | null, voted: boolean,
- *   decision: {admit?: {public_key: string}} | null}} Decision
- * @typedef {{members: {name: string | null, address: string, cold_key: object | null}[], own: string,
- *   requests: JoinRequest[], decisions: Decision[]}} Membership
- * @typedef {{invitation: string, until: number, endpoints: string[], is_private: boolean}} Invitation
- * @typedef {{height: number, hash: string, round: number, slot: number, timestamp: number, previous: string,
- *   seal: {index: number}, forger_address: string, forger_name: string | null}} Header
- * @typedef {{id: string, kind: string, round: number, sender_address: string, sender_name: string | null,
+ * @typedef {{members: Array<Listed>, public: boolean, total: number, matching: number, follow_missing: Array<string>,
+ *   leaving: Array<{name: string | null, address: string, public_key: Hex32 | null, weight: number, votes: boolean,
+ *   state: "new" | "up" | "away" | "void", since: number | null, version: string | null, ips: Array<string>, cold_key: {public_key: Hex32,
+ *   orders: number, wanted: Hex32 | null} | null}>, parameters: {messages_max: number, activity_rounds: number, voting_rounds: number,
+ *   tests_per_slot: number, dial_count: number, record_bytes: number}, later_parameters: Record<string, number>, rules: {version: number,
+ *   pace_ms: number | null, private: boolean, upgrade: {waits_for: Array<string>, waits_for_count: number, offered: boolean,
+ *   voted: boolean} | null} | null, own: string, others: Array<string>, requests: Array<JoinRequest>, decisions: Array<Decision>,
+ *   admissions: Array<Admission>, leave_warning: string | null}} Membership
+ * @typedef {{id: Hex32, kind: string, round: number, sender: Hex32, sender_address: string, sender_name: string | null,
  *   body: Record<string, any>, signature: string}} Message
- * @typedef {{index: number, id: string, round: number, height: number, block: string, listed: boolean, quick: boolean,
- *   certificate: {signed_weight: number, total_weight: number, percent: number} | null,
- *   voters: {address: string, name: string | null, weight: number, signed: boolean | null}[]}} Seal
- */
-
-/**
+ * @typedef {MonitorSummary & {own: boolean, target: string, definition: {name: string, check: {kind: "http", url: string,
+ *   keyword: string | null, statuses: Array<[number, number]>, insecure: boolean, certificate_days: number,
+ *   has_headers: boolean} | {kind: "tcp", host: string, port: number} | {kind: "ping", host: string} | {kind: "dns", name: string,
+ *   record: "A" | "AAAA" | "CNAME" | "MX" | "NS" | "TXT", server: [string, number] | null, expect: string | null} | {kind: "job",
+ *   secret_hash: Hex32}, every_seconds: number, timeout_seconds: number, home: boolean, public: boolean, paused: boolean, since: number},
+ *   sealed: boolean, reason: string | null, is_checking: boolean, homes: Array<{member: string, state: MonitorState, at: number | null,
+ *   time_ms: number | null, reason: string | null}>, certificate_ends: number | null, last_report: number | null, deadline: number | null,
+ *   ping_path: string | null, times: Array<[number, number]>}} Monitor
  * @typedef {"up" | "down" | "unknown" | "paused"} MonitorState
- * @typedef {{from: number, up_seconds: number, down_seconds: number}} Period
- * @typedef {{from: number, to: number | null, reason: string, sealed_by: string[]}} Incident
- * @typedef {{name: string, member: string, state: MonitorState, down_since: number | null, hours: Period[], days: Period[],
- *   incidents: Incident[]}} MonitorSummary
- * @typedef {{kind: "http" | "tcp" | "ping" | "dns" | "job", keyword?: string | null, statuses?: [number, number][],
- *   server?: [string, number] | null, expect?: string | null}} Check
- * @typedef {{name: string, check: Check, every_seconds: number, timeout_seconds: number, home: boolean, public: boolean,
- *   paused: boolean}} Definition
- * @typedef {{member: string, state: MonitorState, at: number | null, time_ms: number | null, reason: string | null}} Home
- * @typedef {MonitorSummary & {own: boolean, target: string, definition: Definition, reason: string | null, is_checking: boolean,
- *   homes: Home[], certificate_ends: number | null, last_report: number | null, deadline: number | null,
- *   ping_path: string | null, times: [number, number][]}} Monitor
- */
-
-/**
- * @typedef {"warning" | "task" | "tip" | "progress" | "cause" | "joining" | "rejected" | "silent"} Attention
- * @typedef {{health: string, code: string, text: string, title: string, advice: string | null, link: [string, string] | null, kind: Attention}} Reason
- * @typedef {{has_password: boolean, claim_seconds_left: number | null}} Login
- * @typedef {{yes: string[], no: string[], waits_for: string[], needed: number, expected_at: number | null}} Admission
- * @typedef {{admission: Admission | null, alerts: {contact: string | null, muted_until: number | null, watchers: string[],
- *   is_sending: boolean, error: string | null}}} Status
- * @typedef {{allowed: string | null, waiting: {version: string, can_allow: boolean} | null, problem: string | null}} Updates
- * @typedef {{status?: Status, membership?: Membership, monitors?: Monitor[], update?: Updates}} Facts
- */
-
-/**
- * @typedef {{stage: "unknown" | "not_sent" | "refused" | "seen" | "counted" | "active" | "ending" | "ended" | "founder", title: string,
- *   message: string, next: string | null, next_at: number | null, height: number | null, cause: string | null, data: string | null, voting: boolean,
- *   entry: {owner: string, reward: string, ip: string, port: number, weight: number} | null}} Registration
- * @typedef {{operation: string, data: string | null, command: string | null, ip: string | null, collateral: string, verdict: string,
- *   missing: string | null, message: string}} Transaction
- * @typedef {{from: number, to: number, shares: number, all_shares: number, percent: number, rounds: number, missed_rounds: number, blocks: number,
- *   missed_slots: number}} Shares
- * @typedef {{name: string | null, address: string, state: Member["state"] | "unknown", since: number | null, votes: boolean, weight: number,
- *   followed: boolean, owner: string | null, reward: string | null, registered_ip: string | null, present: number | null, blocks: number}} Listed
- * @typedef {{host: string, state: "agrees" | "differs" | "unconfirmed" | "behind" | "silent"}} Reader
- */
-
-/**
- * @typedef {object} Masternode
- * @property {string} address
- * @property {Registration} registration
- * @property {string | null} register_with the command that registers, on a coin whose wallets cannot do that
- * @property {{owner: string | null, reward: string | null, ip: string | null, configured: boolean}} given
- * @property {Transaction | null} transaction null unless one is to be sent
- * @property {{from: string, operation: string, data: string} | null} leave
- * @property {{code: string, message: string, action: string}[]} warnings
- * @property {{at: number | null, last_block_at: number | null, blocks: number, message: string}} turn
- * @property {{today: Shares | null, week: Shares | null}} shares
- * @property {{fresh: boolean | null, message: string}} ledger
- * @property {{state: "safe" | "thin" | "stalled" | "unknown", weight: number, heard_weight: number | null, message: string}} quorum
- * @property {{source: string, stuck: string | null, readers: Reader[], readers_needed: number, restart_keys: number}} registry
+ * @typedef {{name: string, member: string, state: MonitorState, down_since: number | null, hours: Array<Period>, days: Array<Period>,
+ *   incidents: Array<Incident>}} MonitorSummary
+ * @typedef {{version: string, access: "none" | "read" | "write",
+ *   health: "healthy" | "starting" | "syncing" | "degraded" | "halted" | "storage_failed", reasons: Array<Reason>, network: string,
+ *   public: boolean, name: string, time: number, slot_ms: number, round_ms: number, text_max: number, height: number,
+ *   seal: {index: number, round: number, height: number, delay_ms: number | null} | null, idle_ms: number | null, member_count: number,
+ *   members_up: number, members_away: number, members: Array<Member>, round: Round | null, signers: Array<string>,
+ *   traffic: Array<Traffic>, leaving: "asked" | "still_needed" | "left" | null, tasks: Array<{name: string, restarts: number,
+ *   down: string | null}>, last_id: number}} Overview
+ * @typedef {{name: string, present: Array<number | null>, present_month: number | null, outages: Array<{from: number, to: number,
+ *   cause: "off" | "stopped" | "cut_off" | "unknown", is_ongoing: boolean, is_exact: boolean, confirmed: boolean}>,
+ *   median_latency_ms: number | null}} Past
+ * @typedef {{from: number, up_seconds: number, down_seconds: number, time_ms: number | null}} Period
+ * @typedef {{code: string, health: "healthy" | "starting" | "syncing" | "degraded" | "halted" | "storage_failed", text: string,
+ *   title: string, advice: string | null, link: [string, string] | null,
+ *   kind: "warning" | "task" | "tip" | "progress" | "cause" | "joining" | "rejected" | "silent"}} Reason
+ * @typedef {{round: number, starts_at: number, forged_until: number, ends_at: number, voting_starts_at: number | null, sealed: boolean,
+ *   final: boolean, slots: Array<Slot>}} Round
+ * @typedef {{at: number, seconds: number, healthy_seconds: number, cpu_ms: number, memory_bytes: number, database_bytes: number,
+ *   disk_free_bytes: number, written_bytes: number, received_bytes: number, sent_bytes: number, seals: number,
+ *   seal_delay_ms: number | null, forged: number, missed: number}} Row
+ * @typedef {{index: number, id: Hex32, round: number, height: number, block: Hex32, history_root: Hex32, state_digest: Hex32,
+ *   registry_digest: Hex32, signers_digest: Hex32, voters_digest: Hex32, quick: boolean, time: number | null, listed: boolean,
+ *   certificate: {view: number, signed_weight: number, total_weight: number, percent: number} | null, registry_changed: boolean,
+ *   voters_changed: boolean, voters: Array<{address: string, name: string | null, public_key: Hex32, weight: number,
+ *   signed: boolean | null}>, next_voters: Array<{address: string, name: string | null, public_key: Hex32, weight: number,
+ *   signed: boolean | null}>}} Seal
+ * @typedef {{from: number, to: number, shares: number, all_shares: number, percent: number, rounds: number, missed_rounds: number,
+ *   blocks: number, missed_slots: number, message: string}} Shares
+ * @typedef {{slot: number, starts_at: number, state: "forged" | "missed" | "now" | "to_come",
+ *   outcome: "forged" | "missed" | "idle" | "unknown" | "now" | "to_come", juror: string | null, own: boolean, height: number | null,
+ *   messages: number | null}} Slot
+ * @typedef {{topic: string, phase: "starting" | "running" | "stopped", reason: string | null, height: number, bytes: number,
+ *   root: {height: number, hash: string, agree: Array<string>, differ: Array<string>} | null, recovered_at: number | null,
+ *   snapshot: number | null, calls_gone_below: number}} Space
+ * @typedef {{holder: Masternode | null, health: "healthy" | "starting" | "syncing" | "degraded" | "halted" | "storage_failed",
+ *   reasons: Array<{code: string, health: "healthy" | "starting" | "syncing" | "degraded" | "halted" | "storage_failed", text: string}>,
+ *   version: string, refused_connections: Record<string, number>, open_files_max: number | null, bytes_written: number | null,
+ *   process_ms: number, network?: string, address?: string, name?: string | null, public_key?: Hex32, applicants?: Array<string>,
+ *   masternode?: boolean, standing?: "observer" | "member" | "still_needed" | "former" | null, leaving?: Array<string>,
+ *   alerts?: {contact: string | null, muted_until: number | null, watchers: Array<string>, cannot_send: Array<string>,
+ *   is_sending: boolean, reaches_contact: boolean, error: string | null} | null, time?: number, uptime_ms?: number, round?: number | null,
+ *   slot?: number | null, seal_slot?: boolean, slot_ms?: number, round_ms?: number, juror?: Hex32 | null, tip?: {height: number,
+ *   hash: Hex32, round: number | null, slot: number | null, weight: number, seal: number}, seal?: {index: number, round: number,
+ *   height: number, adopted: number, age_rounds: number | null, delay_ms: number | null, open: {index: number, view: number,
+ *   step: "propose" | "prepare" | "commit", open_ms: number, late: boolean, voted_percent: number, needed_percent: number,
+ *   missing: Array<string>, missing_names: Array<string | null>, missing_count: number, prepared_round: number | null} | null,
+ *   quick: {index: number, height: number, time: number | null} | null},
+ *   ledger?: {state: "none" | "reading" | "following" | "fault" | "damaged", height: number | null, registered: number,
+ *   known_round: number | null, known_height: number | null, code: string | null, message: string | null, action: string | null,
+ *   proposed: "not_yet_known" | "differs" | null} | null, sync?: {behind: boolean, target: number | null,
+ *   blocks_per_second: number | null, seconds_left: number | null, still_ms: number, refused: boolean}, rules?: {version: number,
+ *   pace_ms: number | null, private: boolean, upgrade: {waits_for: Array<string>, waits_for_count: number, offered: boolean,
+ *   voted: boolean} | null} | null, beats?: {beat_rounds: number, waiting_since: number | null, awaits_vote: boolean,
+ *   lacks_voters: boolean}, kept?: {first_height: number, first_seal: number, keep_ms: number | null, pruning: boolean,
+ *   pruning_waits_for: string | null, jump: "asking" | "unconnected" | "disputed" | null, fetching_records: {have: number,
+ *   all: number} | null, fetching_blocks: {have: number, all: number} | null} | null, disk?: {used_bytes: number, file_bytes: number,
+ *   room_bytes: number, limit: "disk" | "map", growth_bytes_per_day: number | null, full_at: number | null, will_prune: boolean} | null,
+ *   peers?: {dialled: number, accepted: number, masternodes: number, to_dial: number, dial_list: number, sharing_tip: number,
+ *   needed: number, apart_ms: number | null, banned: number, other_network: boolean}, ports?: Array<{endpoint: string, local: string,
+ *   state: "open" | "closed" | "other_node" | null, mapping: "not_asked" | "no_answer" | "refused" | {granted?: string},
+ *   also_seen_at: string | null}>, wrong_name?: {name: string, leads_to: string | null} | null, unreached?: Array<{address: string,
+ *   name: string | null, tried: Array<{host: string, endpoint: string | null, code: string, message: string}>}>,
+ *   unreached_peers?: Array<{host: string, endpoint: string | null, code: string, message: string}>, mempool?: {messages: number,
+ *   bytes: number}, duties?: {next: {round: number, slot: number, starts_at: number} | null, forged: number, missed: number,
+ *   recent: Array<{round: number, slot: number, forged: Hex32 | null, missed: string | null}>}, clock?: {trusted: boolean,
+ *   distrust: "unsynchronised" | "before_build" | "before_last_signature" | "stepped" | "before_origin" | "ahead_of_peers" | null,
+ *   synchronised: boolean, peers_offset_ms: number | null, behind: boolean}, sign_state?: {proven: boolean,
+ *   standing: "proven" | "new" | "waiting" | "unproven", doubt: "missing" | "older" | "copied" | "retired" | "elsewhere" | null,
+ *   ready_in: number | null, block: {round: number, slot: number, hash: Hex32} | null, vote: {index: number, view: number,
+ *   step: "propose" | "prepare" | "commit", value: Hex32 | null, lock: {view: number, value: Hex32} | null} | null}, halt?: {code: string,
+ *   message: string, at: number, index: number} | null, update?: {parameter: number, since: number | null} | null,
+ *   refused_signature?: number, evidence?: Array<{kind: {blocks?: {round: number}, votes?: {index: number}}, offender: string,
+ *   offender_name: string | null, in_chain: boolean}>, evidence_count?: number, seal_conflicts?: Array<{index: number, at: number,
+ *   ruling: "halts" | "older" | "listed", held: Hex32, rival: Hex32}>, chain_tips?: number, refused_blocks?: Record<string, number>,
+ *   admission: Admission | null, switch: {height: number | null, waits_for: Array<string>, waits_for_count: number,
+ *   voted: boolean} | null, spaces: Array<Space>, tasks: Array<{name: string, restarts: number, down: string | null}>,
+ *   away: Array<{member: string, since: number, switched_off: boolean}>}} Status
+ * @typedef {{id: number, at: number, kind: "block" | "vote" | "seal", from: string, to: string}} Traffic
+ * @typedef {{from: string | null, operation: string, data: string | null, command: string | null, ip: string | null, port: number,
+ *   ip_source: string | null, collateral: string, fee: string | null, balance: string | null, missing: string | null,
+ *   weight: number | null, verdict: string, message: string}} Transaction
+ * @typedef {{version: string, allowed: string | null, checked_at: number | null, policy: string | null, waiting: {version: string,
+ *   why: string, can_allow: boolean} | null, installing: string | null, rejected: {version: string, why: string} | null,
+ *   problem: string | null}} Updates
+ * @typedef {{sender: Hex32, sender_address: string, sender_name: string | null, number: number, topic: string, content: string,
+ *   id: Hex32 | null, height: number | null, timestamp: number | null, sealed: boolean}} Written
  */
 
 export {};

@@ -30,6 +30,7 @@ mod registry;
 mod released;
 mod rules;
 mod sample;
+mod shapes;
 mod sign_state;
 mod sign_state_file;
 mod store;
