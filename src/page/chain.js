@@ -6,6 +6,7 @@ import { useAnswer, withChain } from "./live.js";
 import { Card, Problem, html } from "./ui.js";
 
 /** @import { Header, Message, Overview, Seal } from "./types.js" */
+/** @typedef {{[K in keyof Header]: K extends "forger_name" ? Header[K] : NonNullable<Header[K]>}} ForgedHeader any but genesis */
 
 const LISTED = 15;
 
@@ -55,7 +56,7 @@ function Blocks({ overview, top }) {
   const range =
     top === null ? `count=${LISTED}` : `start=${Math.max(1, top - LISTED + 1)}&count=${Math.min(top, LISTED)}`;
   const { answer, error } = useAnswer(`v1/headers?${range}`, withChain(overview));
-  /** @type {Header[]} */
+  /** @type {ForgedHeader[]} */
   const all = answer?.headers ?? [];
   // Genesis has no forger.
   const headers = all.filter((header) => header.height > 0).sort((a, b) => b.height - a.height);
@@ -84,7 +85,7 @@ function Blocks({ overview, top }) {
 /** @param {{overview: Overview, height: number}} props */
 function Block({ overview, height }) {
   const { answer, error } = useAnswer(`v1/blocks/${height}`, withChain(overview));
-  /** @type {(Header & {messages: Message[]}) | null} */
+  /** @type {(ForgedHeader & {messages: Message[]}) | null} */
   const block = answer;
   const aside = steps(height > 1 && `/block/${height - 1}`, height < overview.height && `/block/${height + 1}`);
   return html`<${Card} id="block" title="Block ${number(height)}" aside=${aside}>

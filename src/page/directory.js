@@ -7,7 +7,7 @@ import { Field } from "./tools.js";
 import { Card, Problem, html, useRef, useState } from "./ui.js";
 
 /** @import { Listed, Overview } from "./types.js" */
-/** @typedef {Listed & {name: string, isOwn: boolean, isLeaving: boolean}} Row */
+/** @typedef {Omit<Listed, "state"> & {state: keyof STATES, name: string, isOwn: boolean, isLeaving: boolean}} Row */
 
 const PAGE_ROWS = 25;
 /** The words for each state, in the order in which states are sorted. */
@@ -21,7 +21,7 @@ const ORDERS = {
   State: (a, b) => stateRank(a) - stateRank(b),
   Weight: (a, b) => b.weight - a.weight,
   Presence: (a, b) => (b.present ?? -1) - (a.present ?? -1),
-  Blocks: (a, b) => b.blocks - a.blocks,
+  Blocks: (a, b) => (b.blocks ?? 0) - (a.blocks ?? 0),
 };
 /** @type {Record<string, (row: Row) => boolean>} */
 const FILTERS = {
@@ -60,7 +60,9 @@ function matches({ name, address, owner, reward, registered_ip }, search) {
 function Member({ row, now, onFollow }) {
   const { name, state, since, present } = row;
   const record =
-    state === "new" || typeof present !== "number" ? [] : [`${percent(present)} present`, count(row.blocks, "block")];
+    state === "new" || typeof present !== "number"
+      ? []
+      : [`${percent(present)} present`, count(row.blocks ?? 0, "block")];
   const tags = [
     row.isOwn && "yours",
     row.isLeaving && "not registered",

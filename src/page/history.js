@@ -5,7 +5,7 @@ import { every, useAnswer } from "./live.js";
 import { Plot } from "./plot.js";
 import { Problem, html, useState } from "./ui.js";
 
-/** @import { Overview, Row, Storage } from "./types.js" */
+/** @import { Overview, Row, Status } from "./types.js" */
 /** @typedef {(rows: Row[]) => number | null} Measure one value for the rows of one step */
 
 const HOUR_MS = 3600_000;
@@ -97,7 +97,7 @@ function Totals({ rows }) {
 
 /** @param {{overview: Overview}} props */
 function Database({ overview }) {
-  /** @type {Storage | null} */
+  /** @type {Required<Status> | null} */
   const status = useAnswer("v1/status", every(overview, 10)).answer;
   if (!status?.disk || !status.kept) return null;
   const { disk, kept } = status;

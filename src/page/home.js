@@ -11,7 +11,8 @@ import { Needs, findNeeds } from "./needs.js";
 import { Joining, NextSteps, nextSteps } from "./steps.js";
 import { Card, html, useState } from "./ui.js";
 
-/** @import { Facts, Monitor, Overview } from "./types.js" */
+/** @import { Facts } from "./needs.js" */
+/** @import { Monitor, Overview } from "./types.js" */
 
 const MONITORS_SHOWN = 5;
 const STEPS_HIDDEN = "hypernode.steps-hidden";

@@ -25,10 +25,12 @@ const DEFAULTS = { every_seconds: 60, timeout_seconds: 10, status: "200-299", ce
 
 /** @param {Monitor} monitor @returns {Values} */
 function valuesOf({ target, definition }) {
-  const { statuses, server } = definition.check;
+  const { check } = definition;
+  const statuses = check.kind === "http" ? check.statuses : undefined;
+  const server = check.kind === "dns" ? check.server : undefined;
   return {
     ...definition,
-    ...definition.check,
+    ...check,
     target,
     grace_seconds: definition.timeout_seconds,
     status: statuses?.map(([low, high]) => (low === high ? low : `${low}-${high}`)).join(),

@@ -112,11 +112,12 @@ function Buttons({ monitor, onChange }) {
 /** @param {{monitor: Monitor}} props */
 function Facts({ monitor }) {
   const { definition, state, down_since, reason, certificate_ends, last_report, deadline, ping_path } = monitor;
-  const isJob = definition.check.kind === "job";
+  const { check } = definition;
+  const isJob = check.kind === "job";
   const facts = {
     Target: monitor.target,
     Owner: !monitor.own && monitor.member,
-    Expects: definition.check.keyword ?? definition.check.expect,
+    Expects: check.kind === "http" ? check.keyword : check.kind === "dns" && check.expect,
     [isJob ? "Reports" : "Probed"]: `every ${interval(definition.every_seconds).replace(/^1 /, "")}`,
     Certificate: certificate_ends && `valid until ${moment(certificate_ends)}`,
     "Last report": last_report && when(last_report),

@@ -7,12 +7,13 @@ import { moment } from "./format.js";
 import { Details } from "./health.js";
 import { Card, Problem, html, sentence, useState } from "./ui.js";
 
-/** @import { Facts, Overview } from "./types.js" */
+/** @import { Membership, Monitor, Overview, Status, Updates } from "./types.js" */
+/** @typedef {{status?: Status, membership?: Membership, monitors?: Monitor[], update?: Updates}} Facts */
 /** @typedef {ReturnType<typeof advise>} Need */
 
 /** @param {Facts["status"]} status @param {boolean} asksForContact @returns {Need[]} */
 function alertNeeds(status, asksForContact) {
-  if (!status) return [];
+  if (!status?.alerts) return [];
   const { contact, muted_until, watchers, is_sending, error } = status.alerts;
   /** @type {(title: string, text: string, button: string, more?: Partial<Need>) => Need[]} */
   const need = (title, text, button, more) => [

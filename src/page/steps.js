@@ -3,7 +3,8 @@
 import { duration, list } from "./format.js";
 import { Card, Icon, html } from "./ui.js";
 
-/** @import { Admission, Facts, Overview } from "./types.js" */
+/** @import { Facts } from "./needs.js" */
+/** @import { Admission, Overview } from "./types.js" */
 /** @typedef {{id: string, title: string, about?: unknown, body?: unknown, isDone: boolean, href?: string}} Step */
 
 /** @param {{steps: Step[]}} props */
@@ -80,7 +81,7 @@ export function nextSteps(overview, { status, membership, monitors }) {
     step(
       "alerts",
       "#/settings/alerts",
-      status.alerts.contact !== null,
+      Boolean(status.alerts?.contact),
       "Get alerts on your phone",
       "Until then, nobody tells you when something fails.",
     ),
