@@ -89,7 +89,7 @@ fn openapi_schemas_and_page_types_match_the_rust_types() {
 #[test]
 #[should_panic(expected = "serde(untagged) is not supported")]
 fn unknown_serde_attribute_is_not_ignored() {
-    let code = "#[derive(Serialize)] #[serde(untagged)] enum Either { Number(u8), Text(String) }";
+    let code = "#[derive(serde::Serialize)] #[serde(untagged)] enum Either { A(u8), B(String) }";
     let definitions = Definitions::parse(&[Source::new("src/either.rs", code)]);
     Generator::new(&definitions, &Value::Null, std::iter::empty()).named_schema("Either");
 }

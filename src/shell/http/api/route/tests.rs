@@ -1,7 +1,7 @@
 //! Compares the table of routes with the API's documents, and writes the OpenAPI file's paths.
 //!
 //! The table decides which operations the file has, and their summaries, security and parameters.
-//! Descriptions, schemas and examples are written by hand in the file, and are kept.
+//! Their descriptions, `$ref`s and examples are written by hand in the file, and are kept.
 
 use serde_json::{Value, json};
 
