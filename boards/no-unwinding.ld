@@ -1,4 +1,4 @@
-/* Boards' programs end at a panic (profile.board): the tables by which stacks are unwound, those of Rust's library too,
+/* The program ends at a panic (src/main.rs): the tables by which stacks are unwound, those of Rust's library too,
    are a twelfth of the file and nobody reads them. On 32 bits, where they have other names, they stay. */
 SECTIONS
 {

@@ -8,6 +8,8 @@ pub mod checkpoint;
 pub mod clock;
 pub mod codec;
 pub mod cold_key;
+#[doc(hidden)]
+pub mod compact;
 pub mod contact;
 pub mod decision;
 pub mod endpoint;

@@ -3,12 +3,13 @@
 use std::cell::{Cell, OnceCell, RefCell};
 use std::convert::Infallible;
 use std::io;
+use std::pin::Pin;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use http_body_util::Full;
-use hyper::body::{Body, Bytes, Incoming};
+use hyper::body::{Body, Buf, Bytes, Incoming};
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -198,15 +199,36 @@ pub async fn accept_or_refuse<'a, S, F: Future<Output = ()> + 'a>(
 /// Answers the HTTP/1 requests on a stream. A client has `head_timeout` to send each head, and
 /// `configure` sets the port's other limits.
 pub async fn serve_http1<B: Body<Error = Infallible> + 'static>(
-    stream: impl AsyncRead + AsyncWrite + Unpin,
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
     head_timeout: Duration,
     configure: fn(&mut http1::Builder) -> &mut http1::Builder,
     respond: impl AsyncFn(Request<Incoming>) -> Response<B>,
 ) -> hyper::Result<()> {
-    let service = service_fn(|request| async { Ok::<_, Infallible>(respond(request).await) });
+    let respond = &respond;
+    let respond = |request| -> AnyResponse<'_, B::Data> {
+        Box::pin(
+            async move { Ok(respond(request).await.map(|it| Box::pin(it) as AnyBody<B::Data>)) },
+        )
+    };
+    serve_erased(&mut stream, head_timeout, configure, &respond).await
+}
+
+trait AnyStream: AsyncRead + AsyncWrite + Unpin {}
+impl<S: AsyncRead + AsyncWrite + Unpin> AnyStream for S {}
+type AnyBody<D> = Pin<Box<dyn Body<Data = D, Error = Infallible>>>;
+type AnyResponse<'a, D> =
+    Pin<Box<dyn Future<Output = Result<Response<AnyBody<D>>, Infallible>> + 'a>>;
+
+/// Takes trait objects, so that ports share one copy of hyper's server.
+async fn serve_erased<'a, D: Buf + 'static>(
+    stream: &mut dyn AnyStream,
+    head_timeout: Duration,
+    configure: fn(&mut http1::Builder) -> &mut http1::Builder,
+    respond: &dyn Fn(Request<Incoming>) -> AnyResponse<'a, D>,
+) -> hyper::Result<()> {
     let mut http = http1::Builder::new();
     configure(http.timer(SmolTimer::new()).header_read_timeout(head_timeout));
-    http.serve_connection(FuturesIo::new(stream), service).await
+    http.serve_connection(FuturesIo::new(stream), service_fn(respond)).await
 }
 
 /// A response whose body is in memory.
