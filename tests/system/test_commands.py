@@ -115,6 +115,7 @@ def test_refusals_are_true_while_a_node_listens_and_without_a_quorum(network):
         node.stop()
     said = wait("the loss of the quorum", 30, lambda: "no write could be sealed" in (it := net[1].run("round")) and it)
     assert "idle: nothing" not in said
+    assert net[1].run("members").split().count("up") == 2
     said = net[1].attempt("kv", "get", "door").stderr
     assert "nothing was changed" in said and "if this was a write" not in said, said
 

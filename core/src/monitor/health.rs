@@ -168,15 +168,16 @@ pub fn judge(status: &Status) -> Verdict {
         }
     } else if !is_clock_wrong {
         // With a wrong clock these checks would blame others for being late or silent.
-        reasons.extend(check_shared_tip(status));
         let ahead =
             check_future_round_sealed(status).or_else(|| check_future_round_prepared(status));
-        reasons.extend(
-            ahead
-                .or_else(|| check_seal_progress(status))
-                .or_else(|| status.beats?.lacks_voters.then(|| too_few_voters(status)))
-                .or_else(|| check_first_vote(status)),
-        );
+        let mut sealing = ahead
+            .or_else(|| check_seal_progress(status))
+            .or_else(|| status.beats?.lacks_voters.then(|| too_few_voters(status)))
+            .or_else(|| check_first_vote(status));
+        // Frozen voters stay connected and lack our newest block, so their silence is the cause.
+        reasons.extend(sealing.take_if(|it| it.code == "votes_missing"));
+        reasons.extend(check_shared_tip(status));
+        reasons.extend(sealing);
     }
     reasons.extend(ReasonKind::all().iter().flat_map(|kind| kind.find(status)));
     let mut reasons: Vec<Reason> =

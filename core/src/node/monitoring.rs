@@ -226,15 +226,20 @@ impl Monitoring {
     /// a missing voter no time to come back. In a large network we have no connection with most
     /// voters, so there they count until we miss them.
     pub(super) fn reaches_quorum(&self, replica: &Replica, now: Monotonic) -> bool {
-        let (peers, presence) = (&replica.peers, &self.presence);
-        let answers = |key: &&PublicKey| match peers.with_key(key) {
-            Some(peer) => !peer.is_silent(now),
-            None if **key == peers.own_key() || presence.is_heard_through_others(key) => true,
-            None => !peers.is_small_network() && presence.not_up_since(key).is_none(),
-        };
+        let answers = |key: &&PublicKey| self.is_answering(replica, key, now);
         let voters = replica.blocks.certificates().electorate();
         let keys = voters.voters().iter().map(|voter| &voter.public_key);
         fresh::is_quorum(voters, keys.filter(answers)) && !self.lacks_online_quorum(replica)
+    }
+
+    /// Whether a member answers now, as far as this node can tell.
+    pub(super) fn is_answering(&self, replica: &Replica, key: &PublicKey, now: Monotonic) -> bool {
+        let (peers, presence) = (&replica.peers, &self.presence);
+        match peers.with_key(key) {
+            Some(peer) => !peer.is_silent(now),
+            None if *key == peers.own_key() || presence.is_heard_through_others(key) => true,
+            None => !peers.is_small_network() && presence.not_up_since(key).is_none(),
+        }
     }
 
     /// Whether so many voters are known to be missing that the others could not seal.

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::Node;
 use crate::monitor::health::{Reason, Verdict};
 use crate::p2p::peers::Peer;
+use crate::types::clock::Now;
 use crate::types::key::PublicKey;
 use crate::types::network::Source;
 
@@ -20,6 +21,9 @@ pub struct MemberConnectivity {
     pub unknown: Vec<String>,
     /// The members whose ports are known to be open, among this node and those connected to it.
     pub open_ports: Vec<String>,
+    /// The members that do not answer now, even if they do not count as away yet.
+    #[serde(default)]
+    pub silent: Vec<String>,
 }
 
 /// A member that is connected through another one.
@@ -33,7 +37,18 @@ pub struct RelayedMember {
 }
 
 impl Node {
-    /// How this node reaches the other members.
+    /// How this node reaches the other members, and which of them do not answer now.
+    pub fn member_connectivity_at(&self, now: Now) -> MemberConnectivity {
+        let Node { replica, monitoring, .. } = self;
+        let silent = self.member_names_where(|key| {
+            // An observer need not be connected to every member.
+            let is_expected = replica.is_masternode() || replica.peers.member(key).is_some();
+            is_expected && !monitoring.is_answering(replica, key, now.mono)
+        });
+        MemberConnectivity { silent, ..self.member_connectivity() }
+    }
+
+    /// How this node reaches the other members. `silent` stays empty, since it depends on the time.
     pub fn member_connectivity(&self) -> MemberConnectivity {
         let mut reach = MemberConnectivity::default();
         for peer in self.replica.member_peers() {

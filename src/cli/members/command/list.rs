@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use hypernode_core::node::MemberConnectivity;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::name::title;
 
@@ -40,13 +41,14 @@ pub(crate) fn render_member_list(
     }
     // Only a node of release 0.3.0 or older leaves the members' presence out.
     let month = work::MonthlyMemberStats::read(api, found.total == 0);
-    let mut text = members_table(&found, &answer.own, &reach.unknown, &month, out);
+    let mut text = members_table(&found, &answer.own, &reach, &month, out);
     if found.matching == 0 && found.total > 0 {
         text = format!("None of the {} members matches.", found.total);
     } else if found.members.len() < found.total {
         text += &format!("\n\n{} of {} members.", found.members.len(), found.total);
     } else if found.public {
-        let up = answer.members.iter().filter(|it| it.state == MemberState::Up).count();
+        let up = answer.members.iter().filter(|it| it.state == MemberState::Up);
+        let up = up.filter(|it| !reach.silent.contains(&title(it.name, &it.address))).count();
         text += &format!(
             "\n\nUp: {up} of {}. --search, --followed and --limit list fewer.",
             found.total
@@ -111,7 +113,7 @@ fn admit_commands(answer: &MembersDocument, config: Option<&Path>) -> String {
 fn members_table(
     found: &FoundMembers,
     own: &str,
-    unknown: &[String],
+    reach: &MemberConnectivity,
     month: &work::MonthlyMemberStats,
     out: &Output,
 ) -> String {
@@ -128,6 +130,8 @@ fn members_table(
             _ => "-",
         };
         let [present, blocks, tests, ping] = month.table_cells(address, *present);
+        let who = title(*name, address);
+        let is_silent = *state == MemberState::Up && reach.silent.contains(&who);
         table.add_row(vec![
             name.map_or_else(|| unnamed.to_owned(), |name| name.to_string()),
             // Whoever has searched for a stranger needs its whole address to follow it.
@@ -141,11 +145,12 @@ fn members_table(
             present,
             blocks,
             tests,
-            ping,
+            if is_silent { "-".to_owned() } else { ping },
             match (state, since) {
                 (MemberState::New, _) => "new".to_owned(),
+                (MemberState::Up, _) if is_silent => "not answering".to_owned(),
                 (MemberState::Up, _) => "up".to_owned(),
-                (MemberState::Away, Some(since)) if unknown.contains(&title(*name, address)) => {
+                (MemberState::Away, Some(since)) if reach.unknown.contains(&who) => {
                     format!("unknown for {}", time_since(*since))
                 }
                 (MemberState::Away, None) => "away".to_owned(),

@@ -58,7 +58,7 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
     members.select(&query);
     let document = WithReachability {
         document: Members { members, admissions, leave_warning },
-        reach: node.member_connectivity(),
+        reach: node.member_connectivity_at(now),
     };
     ok("hypernode.members/1", document)
 }

@@ -176,7 +176,7 @@ pub(crate) fn serve_peers(request: &ApiRequest<'_>) -> ApiResult {
     ended.sort_by_key(|end| end.ended_ms);
     let (peers, banned) = (node.peers(now), node.banned(now));
     let document = PeersDocument { peers, ended, banned, unreached: node.unreached() };
-    ok("hypernode.peers/1", WithReachability { document, reach: node.member_connectivity() })
+    ok("hypernode.peers/1", WithReachability { document, reach: node.member_connectivity_at(now) })
 }
 
 pub(crate) fn serve_status_history(request: &ApiRequest<'_>) -> ApiResult {
