@@ -174,6 +174,9 @@ def test_token_works_at_each_member_that_accepts_it(network):
     assert [ask(host, "/v3/kv/put", token, DOOR)[0] for host in hosts] == [200, 200, 401, 401]
 
     net[3].run(*accept)
+    net[3].run(*accept)  # A repeat succeeds, unless it would change the rights.
+    assert "revoke it first" in net[3].run(*accept[:-1], fails=True)
+    assert accept[3][:12] in net[3].run("token", "list")
     assert "neither" in net[4].run("token", "accept", "app", token[:-1], fails=True)
     net[4].run("token", "accept", "app", f' "{token}"\r\n', "--write-data")
     assert "already, as app" in net[4].run("token", "accept", "again", token, fails=True)

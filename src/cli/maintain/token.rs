@@ -132,7 +132,7 @@ impl Token {
                 }
             }
             (Action::List(_), true) => out.json("tokens", &store.list()?)?,
-            (Action::List(_), false) => print(&store.list()?.tokens, out)?,
+            (Action::List(_), false) => print(&store.list()?, out)?,
             (Action::Revoke(Revoke { name, .. }), _) => {
                 store.revoke(name)?;
                 match global.json {
@@ -165,7 +165,9 @@ impl TokenStore {
             TokenStore::Node(api) => api.fetch_json("/v1/tokens"),
             TokenStore::File(tokens, layers) => {
                 let http = layers.http()?.map(|port| port.at);
-                Ok(TokensDocument { tokens: tokens.list().map_err(|it| failure(&it))?, http })
+                let hashes = tokens.hashes().map_err(|it| failure(&it))?;
+                let tokens = tokens.list().map_err(|it| failure(&it))?;
+                Ok(TokensDocument { tokens, hashes, http })
             }
         }
     }
@@ -227,18 +229,19 @@ fn rights(token: &tokens::Token) -> &'static str {
     }
 }
 
-fn print(tokens: &[tokens::Token], out: &mut Output) -> Result<(), Failure> {
-    if tokens.is_empty() {
+fn print(list: &TokensDocument, out: &mut Output) -> Result<(), Failure> {
+    if list.tokens.is_empty() {
         print_stderr("there are no tokens: `hypernode token new NAME` makes one");
         return Ok(());
     }
-    let mut table = Table::new(&["name", "may", "made"]);
-    for token in tokens {
+    let mut table = Table::new(&["name", "may", "made", "hash begins"]);
+    for token in &list.tokens {
         let may = rights(token);
         table.add_row(vec![
             token.name.clone(),
             may.to_owned(),
             date::format_to_second(token.created),
+            list.hashes.get(&token.name).map_or("-".to_owned(), |hash| format!("{hash:.12}")),
         ]);
     }
     out.line(table.render())

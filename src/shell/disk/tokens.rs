@@ -1,6 +1,7 @@
 //! The tokens with which programs and browsers use the HTTP port. The file has their hashes only.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -93,6 +94,11 @@ impl TokenFile {
         Ok(self.read()?.into_iter().map(|stored| stored.token).collect())
     }
 
+    /// The hash of each token in hex, by the token's name.
+    pub(crate) fn hashes(&self) -> Result<BTreeMap<String, String>, TokenError> {
+        Ok(self.read()?.into_iter().map(|it| (it.token.name, it.hash.to_string())).collect())
+    }
+
     /// The token with this digest. The file is read each time, so a revoked one stops working at
     /// once.
     pub(crate) fn find(&self, digest: Hash) -> Result<Option<Token>, TokenError> {
@@ -123,6 +129,10 @@ impl TokenFile {
             true => TokenFile::digest(&given),
             false => given.parse().map_err(|_| TokenError::BadHash)?,
         };
+        let is_repeated = |known: Token| Token { created: token.created, ..known } == token;
+        if self.find(hash)?.is_some_and(is_repeated) {
+            return Ok(());
+        }
         self.change(|all| Stored { token, hash }.add_to(all))
     }
 

@@ -1,5 +1,7 @@
 //! The part of the API that makes and revokes tokens. It answers on the socket only.
 
+use std::collections::BTreeMap;
+
 use hypernode_core::types::endpoint::Endpoint;
 use serde::{Deserialize, Serialize};
 
@@ -37,6 +39,9 @@ pub(crate) enum TokenOrder {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct TokensDocument {
     pub tokens: Vec<Token>,
+    /// The hash of each token, by the token's name.
+    #[serde(default)]
+    pub hashes: BTreeMap<String, String>,
     /// The HTTP port on which the tokens can be used; null if the node has none.
     pub http: Option<Endpoint>,
 }
@@ -53,8 +58,9 @@ pub(crate) struct NewToken {
 /// Lists all tokens, without their secrets.
 pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
     let tokens = request.service.tokens()?.list()?;
+    let hashes = request.service.tokens()?.hashes()?;
     let http = request.service.port.borrow().as_ref().map(|port| port.at);
-    ok("hypernode.tokens/1", TokensDocument { tokens, http })
+    ok("hypernode.tokens/1", TokensDocument { tokens, hashes, http })
 }
 
 /// Creates, accepts or revokes a token.
