@@ -328,6 +328,9 @@ impl Driver {
             listener => Some(listener?),
         };
         log::info!("the page and the API are at http://{at}");
+        if port.requires_token {
+            log::info!("require_token is on: visitors on this machine need a token, too");
+        }
         self.api.open_port(port, listener);
         Ok(())
     }

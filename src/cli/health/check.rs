@@ -52,12 +52,15 @@ impl Check {
 }
 
 fn run_checks(global: &GlobalOptions) -> Vec<Finding> {
-    let config = match Layers::read(global.config()).and_then(|it| it.validate()) {
-        Ok(config) => config,
+    let read =
+        Layers::read(global.config()).and_then(|it| Ok((it.requires_token()?, it.validate()?)));
+    let (requires_token, config) = match read {
+        Ok(read) => read,
         Err(failure) => return vec![Finding::from_failure("configuration", &failure)],
     };
+    let tokens = if requires_token { "; require_token is on" } else { "" };
     let mut findings = vec![match config.network.founders.is_empty() {
-        false => Finding::good("configuration", format!("network {}", config.network.name)),
+        false => Finding::good("configuration", format!("network {}{tokens}", config.network.name)),
         true => Finding::critical(
             "configuration",
             format!("network {} is not launched yet", config.network.name),

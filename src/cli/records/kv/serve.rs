@@ -111,6 +111,9 @@ impl Serve {
             .map(|at| format!(", and answers the clients of etcd at http://{at}"))
             .unwrap_or_default();
         log::info!("the key space {} runs{clients}", service.space_name);
+        if !trusts_loopback {
+            log::info!("require_token is on: the store's port asks every client for a token");
+        }
         let listeners = Listeners { port, socket: Some(socket) };
         let serving = serve_with_limits(listeners, service, client_limits(config.memory));
         let stopped = async {
