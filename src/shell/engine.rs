@@ -372,7 +372,11 @@ impl Engine {
 
     /// The warning about a damaged journal. It lasts until the process ends.
     pub(crate) fn journal_problem(&self) -> Option<Reason> {
-        let damage = self.parts.store.journal_damage()?.describe();
+        let damage = self.parts.store.journal_damage()?;
+        let damage = match self.node().is_ok_and(|node| !node.has_quorum_alone()) {
+            true => damage.describe_with_other_voters(),
+            false => damage.describe(),
+        };
         let text = format!(
             "the journal of the database: {damage}. Check the disk; this warning ends with the next start"
         );

@@ -254,7 +254,7 @@ fn damaged_database_ends_with_65_and_names_the_place() {
     build(dir, &sample);
     let check = ["db", "check", "--data-dir", name];
     let with_json = [&check[..], &["--json"]].concat();
-    assert_eq!(good(&check), format!("{name}: valid: 126 records, height 30, sealed 30\n"));
+    assert_eq!(good(&check), format!("{name}: valid: 126 rows, height 30, sealed 30\n"));
     let said = json(&good(&with_json));
     assert_eq!((&said["schema"], &said["valid"]), (&"hypernode.db.check/1".into(), &true.into()));
     assert_eq!(said["network"], sample.network.id().to_string());

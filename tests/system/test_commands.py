@@ -117,7 +117,7 @@ def test_refusals_are_true_while_a_node_listens_and_without_a_quorum(network):
     assert "idle: nothing" not in said
     assert net[1].run("members").split().count("up") == 2
     said = net[1].attempt("kv", "get", "door").stderr
-    assert "nothing was changed" in said and "if this was a write" not in said, said
+    assert "--stale" in said and "nothing was changed" not in said and "if this was a write" not in said, said
 
 
 def test_key_from_key_new_writes_soon_after_its_start_with_one_member_off(network):

@@ -231,14 +231,18 @@ pub(crate) fn error_response(refusal: &Refusal) -> Response<ResponseBody> {
         Code::Unavailable if *refusal == quorum::write_interrupted() => (
             503,
             "unavailable",
-            "`hypernode members` shows within a minute who is missing; the write may still happen",
+            "`hypernode members` shows within a minute who is missing; the write may still happen: \
+             a node can add it to the log for up to 35 seconds and two rounds, a gateway at any time",
         ),
         Code::Unavailable if refusal.message.starts_with(Error::NOT_WRITTEN) => {
             (503, "unavailable", "try again later")
         }
-        Code::Unavailable => {
-            (503, "unavailable", "try again later; if this was a write, it may still happen")
-        }
+        Code::Unavailable => (
+            503,
+            "unavailable",
+            "try again later; if this was a write, it may still happen: \
+             a node can add it to the log for up to 35 seconds and two rounds, a gateway at any time",
+        ),
         Code::DataLoss => (500, "result_lost", "read the keys"),
         Code::Unauthenticated => (401, "no_token", "send one as `Authorization: Bearer TOKEN`"),
         _ if refusal.code == BAD_TOKEN_CODE => {

@@ -203,11 +203,10 @@ impl InspectedDb {
                 (config.data_dir, Some(config.network.id()))
             }
         };
-        if !file::exists(&dir.join("chain/data.mdb"))? {
+        if dir.is_file() || !file::exists(&dir.join("chain/data.mdb"))? {
             let message = format!("there is no database in {}", dir.display());
-            return Err(Failure::new(Exit::Missing, "database_missing", message).action(
-                "name the configuration of the node with --config, or the directory with --data-dir",
-            ));
+            let action = missing_database_advice(&dir);
+            return Err(Failure::new(Exit::Missing, "database_missing", message).action(action));
         }
         let (mut progress, mut shown) = (Progress::new(), None);
         let found = inspect(&dir, network, depth, &mut |done, all| {
@@ -290,7 +289,22 @@ impl InspectedDb {
         let (entries, height) = (verdict.entries, verdict.height);
         let sealed =
             verdict.sealed_height.map_or("nothing".to_owned(), |height| height.to_string());
-        out.line(format_args!("{dir}: valid: {entries} records, height {height}, sealed {sealed}"))
+        out.line(format_args!("{dir}: valid: {entries} rows, height {height}, sealed {sealed}"))
+    }
+}
+
+/// What to do if `dir` was given as a data directory, and has no `chain/data.mdb`.
+fn missing_database_advice(dir: &Path) -> &'static str {
+    if dir.is_file() {
+        "this is a file, and --data-dir takes the directory that contains `chain`; if it is an \
+         export, `hypernode db import` checks and restores it"
+    } else if !dir.join("data.mdb").is_file() {
+        "name the configuration of the node with --config, or the directory with --data-dir"
+    } else if dir.ends_with("chain") {
+        "give --data-dir the directory above it, which contains `chain`"
+    } else {
+        "it looks like a renamed `chain`: make a directory NEW, move this one to NEW/chain, and \
+         give --data-dir NEW"
     }
 }
 

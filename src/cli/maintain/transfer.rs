@@ -337,7 +337,7 @@ fn guess_file_type(start: &[u8]) -> (&'static str, &'static str) {
             ("packed with another program", "unpack it first")
         }
         _ => (
-            "something else",
+            "not an export of a database",
             "`db import` takes the file of `db export`, and `archive restore` the place of `archive push`",
         ),
     }

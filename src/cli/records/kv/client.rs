@@ -43,7 +43,12 @@ impl Client {
     ) -> Result<Value, Failure> {
         self.api.fetch_json(&self.path(route, options)).map_err(|failure| {
             // The store's own advice also speaks of writes.
-            match failure.advice().is_some_and(|it| it.contains("if this was a write")) {
+            let is_about_writes =
+                |it: &str| it.contains("if this was a write") || it.contains("nothing was changed");
+            match failure.advice().is_some_and(is_about_writes) {
+                true if options.contains(&("stale", None)) => failure.action(
+                    "see `hypernode status`; --stale shows what this node has, which may be older",
+                ),
                 true => failure.action("see `hypernode status`, and try again later"),
                 false => add_token_advice(failure),
             }

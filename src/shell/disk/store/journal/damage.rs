@@ -66,6 +66,17 @@ impl JournalDamage {
         }
     }
 
+    /// Like [`Self::describe`], for a node that seals together with others and so can catch up.
+    pub(crate) fn describe_with_other_voters(self) -> &'static str {
+        match self {
+            JournalDamage::OneCopy => self.describe(),
+            JournalDamage::Truncated | JournalDamage::EntriesLost => {
+                "up to 30 seconds of it could not be read. Once this node has caught up with the \
+                 others, it has every final write again. Only records that it had not sent yet are lost"
+            }
+        }
+    }
+
     /// Logs the damage, and copies the file before new entries overwrite it.
     pub(in crate::shell::disk::store) fn report(self, dir: &Path) {
         log::warn!("the journal in {}: {}", dir.display(), self.describe());
