@@ -21,6 +21,7 @@ use hypernode_core::contract::tables::{self, Reader};
 use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::block::genesis;
 use hypernode_core::types::clock::{Height, Round, Slot};
+use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::evidence::{Offence, OffenceKind};
 use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::hash::{BlockHash, TxId};
@@ -124,8 +125,8 @@ impl InvariantChecker {
         let oracle = Oracle::new(participants.network.clone(), participants.verifier.clone());
         let start = genesis(&participants.network);
         InvariantChecker {
-            honest: hosts.iter().filter(|host| host.honest).map(Host::public_key).collect(),
-            registered: participants.network.founders.iter().map(|it| it.public_key).collect(),
+            honest: hosts.iter().filter(|host| host.honest).map(Host::public_key).collect_tree(),
+            registered: participants.network.founders.iter().map(|it| it.public_key).collect_tree(),
             oracle,
             violations: Vec::new(),
             honest_blocks_by_slot: BTreeMap::new(),
@@ -478,7 +479,7 @@ impl InvariantChecker {
                 .flat_map(|block| block.keys.iter().copied())
                 .chain(pooled.map(|seen| seen.key))
                 .filter(|key| is_recent_statement_by(key, round, &self.honest))
-                .collect();
+                .collect_tree();
             for key in keys {
                 *self.expected_messages.entry(key).or_default() += 1;
             }

@@ -14,6 +14,7 @@ use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::rules::sealed::Anchor;
 use hypernode_core::rules::state::ChainState;
 use hypernode_core::types::clock::{Round, Slot};
+use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::hash::{BlockHash, hash};
 use hypernode_core::types::point::Point;
 use hypernode_core::types::tx::{Statement, Subject, TxKey};
@@ -106,7 +107,7 @@ impl World {
         };
         let settled = honest.iter().filter(|index| !waits(**index));
         let tips: BTreeSet<BlockHash> =
-            settled.map(|index| self.checks.tips[*index].hash).collect();
+            settled.map(|index| self.checks.tips[*index].hash).collect_tree();
         if tips.len() > 1 {
             let list = honest.iter().map(|index| {
                 let tip = self.checks.tips[*index].hash;
@@ -137,9 +138,9 @@ impl World {
         let Some(tip) = self.honest_tip() else { return };
         let chain = self.checks.oracle.chain(&tip.hash);
         let chained: BTreeSet<TxKey> =
-            chain.iter().flat_map(|block| block.keys.iter().copied()).collect();
+            chain.iter().flat_map(|block| block.keys.iter().copied()).collect_tree();
         let honest: BTreeSet<_> =
-            self.hosts.iter().filter(|host| host.honest).map(Host::public_key).collect();
+            self.hosts.iter().filter(|host| host.honest).map(Host::public_key).collect_tree();
         // A message of the last round may still be on its way.
         let later = self.checks.messages.values().filter(|seen| seen.time >= heal);
         // A host whose clock was ahead may have signed a message for a future round, and send it
@@ -159,13 +160,13 @@ impl World {
                     && !is_recent_statement_by(key, last.next(), &honest)
             })
             .filter(|key| !chained.contains(key))
-            .collect();
+            .collect_tree();
         // A clock that was ahead by a round may have filled all slots in which a message could
         // still come into a block.
         let forged = &self.checks.forged;
         let since = |hash: &BlockHash| forged.get(hash).is_some_and(|at| *at >= heal);
         let blocks = chain.iter().filter(|it| honest.contains(&it.forger) && since(&it.point.hash));
-        let rounds: BTreeSet<Round> = blocks.clone().map(|block| block.round).collect();
+        let rounds: BTreeSet<Round> = blocks.clone().map(|block| block.round).collect_tree();
         due.retain(|key| match key.statement() {
             Some(said) if said.subject == Subject::TestReports => {
                 // Reports are valid in one round only, and a host that is silent at its start sends
@@ -404,7 +405,7 @@ fn find_replay_mismatch(host: &Host, chain: &[&CheckedBlock], genesis: &Anchor) 
     let sealed: BTreeSet<BlockHash> = seals
         .filter_map(|(_, row)| tables::parse::<StoredSeal>(row))
         .map(|stored| stored.checkpoint().block)
-        .collect();
+        .collect_tree();
     let mut state = ChainState::genesis(genesis);
     for block in chain {
         let Point { height, hash } = block.point;

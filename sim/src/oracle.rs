@@ -28,6 +28,7 @@ use hypernode_core::types::address::Address;
 use hypernode_core::types::block::genesis;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::{Height, Round, Slot, Timestamp};
+use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::header::{Header, SignedHeader};
@@ -221,7 +222,7 @@ impl Oracle {
                     ),
                 is_in_beat_round,
                 keys: messages.iter().map(Tx::key).collect(),
-                senders: messages.iter().map(|message| message.sender).collect(),
+                senders: messages.iter().map(|message| message.sender).collect_tree(),
                 commitments: messages.iter().filter_map(commitment).filter_map(due).collect(),
                 ballots: messages.iter().filter_map(ballot).collect(),
                 records: messages.iter().filter_map(record_of).collect(),

@@ -10,6 +10,7 @@ mod clients;
 use std::fmt;
 
 use hypernode_core::monitor::health::{Health, judge};
+use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::network::Profile;
 use hypernode_core::types::rng::Rng;
 
@@ -140,7 +141,7 @@ fn draw_outages(hosts: usize, rng: &mut Rng) -> Vec<Outage> {
         Outage { host: host % hosts, kind, length_ms }
     });
     let mut outages: Vec<Outage> = outages.collect();
-    outages.sort_by_key(|it| it.length_ms);
+    outages.compact_sort_by_key(|it| it.length_ms);
     outages
 }
 

@@ -9,6 +9,7 @@ use std::path::Path;
 use hypernode_core::contract::status::Status;
 use hypernode_core::monitor::health::{self, Reason, Verdict};
 use hypernode_core::types::clock::{Now, Timestamp, words};
+use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::text::plain;
 
 use crate::shell::archive::state::ArchiveState;
@@ -45,7 +46,7 @@ pub(crate) fn judge_health(engine: &Engine, status: &Result<Status, &Failure>) -
             if let Some(leaving) = Leaving::of(engine, status) {
                 leaving.reword(&mut verdict);
             }
-            verdict.reasons.sort_by_key(|reason| std::cmp::Reverse(reason.health));
+            verdict.reasons.compact_sort_by_key(|reason| std::cmp::Reverse(reason.health));
             verdict.health =
                 verdict.reasons.iter().map(|it| it.health).fold(verdict.health, Ord::max);
             verdict

@@ -29,6 +29,7 @@ use crate::rules::refusal::Refusal;
 use crate::types::block::BODY_BYTES_MAX;
 use crate::types::clock::Monotonic;
 use crate::types::codec;
+use crate::types::compact::CollectTree;
 use crate::types::hash::{BlockHash, TxId};
 use crate::types::header::SignedHeader;
 use crate::types::message::{IDS_MAX, Message};
@@ -296,7 +297,7 @@ impl Relay {
             return None;
         }
         let missing: BTreeSet<TxId> =
-            ids.iter().filter(|id| !mempool.contains(id)).copied().collect();
+            ids.iter().filter(|id| !mempool.contains(id)).copied().collect_tree();
         if missing.is_empty() {
             return collect_messages(&ids, mempool, &BTreeMap::new());
         }

@@ -19,6 +19,7 @@ use crate::p2p::peers::Peers;
 use crate::rules::quorum::Electorate;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::Monotonic;
+use crate::types::compact::CollectTree;
 use crate::types::key::PublicKey;
 use crate::types::message::Message;
 use crate::types::message::space::SpaceMessage;
@@ -130,7 +131,7 @@ impl FreshReads {
         self.next_own_poll_at = self.next_own_poll_at.map(|_| now.plus(OWN_POLL_INTERVAL_MS));
         let members =
             peers.ready().filter(|it| it.masternode).filter_map(|it| Some((it.key?, it.id)));
-        let asked: BTreeMap<PublicKey, PeerId> = members.collect();
+        let asked: BTreeMap<PublicKey, PeerId> = members.collect_tree();
         let may_succeed = is_quorum(voters, asked.keys().chain([&own]));
         self.last_request_number = self.last_request_number.wrapping_add(1);
         let burst_start = Monotonic(now.0.saturating_sub(POLL_BURST_MS));
@@ -140,7 +141,7 @@ impl FreshReads {
             ctx.out.broadcast(asked.into_values().collect(), Message::Space(question));
         }
         let committed_indices =
-            committed_index(signed).map(|index| (own, index)).into_iter().collect();
+            committed_index(signed).map(|index| (own, index)).into_iter().collect_tree();
         let deadline = now.plus(if may_succeed { ANSWER_TIMEOUT_MS } else { 0 });
         let reads = std::mem::take(&mut self.waiting);
         self.open_poll = Some(ReadIndexPoll { reads, committed_indices, due: deadline, deadline });

@@ -16,6 +16,7 @@ use crate::rules::sealed::SealedState;
 use crate::types::address::Address;
 use crate::types::checkpoint::Voter;
 use crate::types::clock::{DAY_MS, Round, Timestamp, words};
+use crate::types::compact::{CollectTree, CompactSort};
 use crate::types::decision::{BALLOT_MAX, Decision};
 use crate::types::extension::join::{JoinReport, JoinStage, MEMBERS_PER_LIST_MAX};
 use crate::types::key::PublicKey;
@@ -84,7 +85,7 @@ impl AdmissionProgress {
     ) -> AdmissionProgress {
         let titles = |members: &[Address]| {
             let mut titles: Vec<String> = members.iter().map(&title).collect();
-            titles.sort();
+            titles.compact_sort();
             titles
         };
         AdmissionProgress {
@@ -143,7 +144,7 @@ impl<'a> AdmissionForecast<'a> {
         coming: &[UnsealedBallot],
     ) -> AdmissionForecast<'a> {
         let sealed: Ballots =
-            state.ballots.iter().map(|it| (it.member, it.choices.clone())).collect();
+            state.ballots.iter().map(|it| (it.member, it.choices.clone())).collect_tree();
         let mut ballots = sealed.clone();
         for it in coming {
             decisions::cast(&mut ballots, it.member, it.round, &it.decisions);
@@ -205,7 +206,7 @@ impl<'a> AdmissionForecast<'a> {
         let sealed = ballots.values().flatten().map(|choice| &choice.decision);
         let all = sealed.chain(coming.iter().flat_map(|it| &it.decisions));
         let mut newcomers: BTreeSet<Address> =
-            all.filter_map(admitted_member).filter(|it| !decided.is_registered(it)).collect();
+            all.filter_map(admitted_member).filter(|it| !decided.is_registered(it)).collect_tree();
         for round in (next.0..next.0.saturating_add(FORECAST_SEALS_MAX)).map(Round) {
             if newcomers.is_empty() {
                 return;
@@ -247,7 +248,7 @@ impl<'a> AdmissionForecast<'a> {
         let (yes, others): (Vec<&Voter>, Vec<&Voter>) = voters.partition(is_for);
         let (no, mut silent): (Vec<&Voter>, Vec<&Voter>) =
             others.into_iter().partition(|it| decliners.contains(&it.public_key));
-        silent.sort_by_key(|it| Reverse(it.weight));
+        silent.compact_sort_by_key(|it| Reverse(it.weight));
         let weight = |voters: &[&Voter]| voters.iter().map(|it| u64::from(it.weight)).sum::<u64>();
         let total = weight(&yes) + weight(&no) + weight(&silent);
         let (mut reached, mut needed) = (weight(&yes), 0);

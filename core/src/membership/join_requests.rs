@@ -29,6 +29,7 @@ use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
 use crate::p2p::peers::{Peer, Peers};
 use crate::rules::sealed::SealedState;
 use crate::types::clock::Timestamp;
+use crate::types::compact::{CollectTree, CompactSort};
 use crate::types::hash::Hash;
 use crate::types::invitation::{
     INVITATION_MS, JoinRequest, JoinVerdict, OpenInvitation, Revocation,
@@ -76,7 +77,7 @@ impl JoinRequests {
         let requests = tables::entries(db, Table::JoinRequests, Vec::new())
             .filter_map(|(_, value)| tables::parse::<Invited>(&value))
             .map(|invited| (invited.request.invitation, invited))
-            .collect();
+            .collect_tree();
         JoinRequests {
             requests,
             declining_voters: BTreeMap::new(),
@@ -300,7 +301,7 @@ impl JoinRequests {
     pub(crate) fn decliners(&self, applicant: &PublicKey, own: &PublicKey) -> BTreeSet<PublicKey> {
         let Some(request) = self.undecided_request(applicant) else { return BTreeSet::new() };
         let others = self.declining_voters.get(&request.invitation).into_iter().flatten();
-        others.chain(self.is_declined(&request.invitation).then_some(own)).copied().collect()
+        others.chain(self.is_declined(&request.invitation).then_some(own)).copied().collect_tree()
     }
 
     /// Remembers an invitation of ours, and forgets those that have expired or are too many.
@@ -310,7 +311,7 @@ impl JoinRequests {
         sealed_time: Timestamp,
     ) {
         let mut known = own_invitations(&ctx.db);
-        known.sort_by_key(|it| std::cmp::Reverse(it.until_hour));
+        known.compact_sort_by_key(|it| std::cmp::Reverse(it.until_hour));
         for (at, old) in known.iter().enumerate() {
             if at + 1 >= OWN_INVITATIONS_MAX || old.until() <= sealed_time {
                 ctx.db.delete(Table::OwnRecords, RowKind::Invitation.key(&old.key.0));

@@ -12,6 +12,7 @@ use crate::rules::sealed::genesis_state;
 use crate::types::address::Address;
 use crate::types::checkpoint::{Checkpoint, Registered};
 use crate::types::clock::{Height, Round};
+use crate::types::compact::{CollectTree, CompactSort};
 use crate::types::network::Network;
 use crate::types::point::Point;
 use crate::types::tx::Tx;
@@ -52,7 +53,7 @@ pub fn of_period(
     let start = if from <= network.first_round { 0 } else { seal_index_of(db, from.previous())? };
     let mut end = seal_index_of(db, to)?;
     let mut after = seals.counters_at(end)?;
-    let members = after.members.iter().map(|member| member.address).collect();
+    let members = after.members.iter().map(|member| member.address).collect_tree();
     let (entries, figures) = (seals.newest_registry_entries(end, members)?, after.since(before));
     let mut period = Period { entries, figures, leavers: Vec::new() };
     // Members join only when the registry changes. So the counters at those seals and at the start
@@ -89,7 +90,7 @@ impl Period {
     /// Gives each entry of a member that appears several times only the figures of its own part of
     /// the period.
     fn split_repeated_members(mut self) -> Period {
-        self.leavers.sort_by_key(|leaver| leaver.until);
+        self.leavers.compact_sort_by_key(|leaver| leaver.until);
         // Counters go on when the reward address changes. So each part is what was added since the
         // part before.
         let mut paid: BTreeMap<(Address, Round), MemberFigures> = BTreeMap::new();
@@ -169,7 +170,7 @@ impl StoredSeals<'_> {
         let earlier = self.counters_at(index - 1)?;
         let staying =
             earlier.members.iter().filter(|it| continues_counters(reading, it, index - 1));
-        let staying: BTreeSet<Address> = staying.map(|it| it.address).collect();
+        let staying: BTreeSet<Address> = staying.map(|it| it.address).collect_tree();
         let (old, new) = (
             self.newest_registry_entries(index - 1, staying.clone())?,
             self.newest_registry_entries(index, staying)?,
@@ -277,7 +278,7 @@ pub fn of_pruned_period(
             Some(index) => pruned::seal_and_registry(db, network, index)?.1,
             None => pruned::registry_of_day(db, round)?,
         };
-        let entries: BTreeMap<_, _> = by_address(registry).collect();
+        let entries: BTreeMap<_, _> = by_address(registry).collect_tree();
         let (done_earlier, done) = (earlier.since(before), reading.since(before));
         for member in &earlier.members {
             let (old, new) = (period.entries.get(&member.address), entries.get(&member.address));
@@ -306,7 +307,7 @@ pub fn of_pruned_period(
 /// in the pruned part, and after that the seals around each change of the registry.
 fn sample_rounds(db: &dyn Reader, start: Round, to: Round) -> BTreeMap<Round, Option<u64>> {
     let days = pruned::daily_figure_rounds(db, start).take_while(|round| *round <= to);
-    let mut stops: BTreeMap<_, _> = days.map(|round| (round, None)).collect();
+    let mut stops: BTreeMap<_, _> = days.map(|round| (round, None)).collect_tree();
     let lowest = Floor::of(db).seal.max(seal_index_of(db, start).unwrap_or(1));
     let mut next = seal_index_of(db, to).filter(|end| *end >= lowest);
     while let Some((index, stored)) = next.and_then(|it| Some((it, tables::seal(db, it)?))) {

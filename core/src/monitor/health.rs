@@ -26,6 +26,7 @@ use crate::contract::note::ClockDistrust;
 use crate::contract::status::{OpenSeal, Status};
 use crate::rules::beats::Beats;
 use crate::types::clock::{Round, Slot, words};
+use crate::types::compact::CompactSort;
 use crate::types::name::title;
 use crate::types::sign::UnprovenReason;
 
@@ -119,7 +120,7 @@ impl Reason {
 
 impl Verdict {
     fn new(mut reasons: Vec<Reason>) -> Verdict {
-        reasons.sort_by_key(|reason| std::cmp::Reverse(reason.health));
+        reasons.compact_sort_by_key(|reason| std::cmp::Reverse(reason.health));
         let health = reasons.first().map_or(Health::Healthy, |reason| reason.health);
         Verdict { health, reasons }
     }

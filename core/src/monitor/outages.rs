@@ -29,6 +29,7 @@ use crate::contract::tables::Reader;
 use crate::types::address::Address;
 use crate::types::clock::{DAY_MS, Monotonic, Now, Timestamp};
 use crate::types::codec;
+use crate::types::compact::CompactSort;
 use crate::types::extension::ExtensionMessage;
 use crate::types::extension::outage::{LOG_ENTRIES_MAX, Log, OutageMessage};
 use crate::types::hash::{Hash, hash};
@@ -205,7 +206,7 @@ impl Outages {
                 let Some(member) = member.filter(|_| is_wanted) else { return };
                 let mut log = log.clone();
                 // The database keeps equal entries only once.
-                log.entries.sort();
+                log.entries.compact_sort();
                 log.entries.dedup();
                 self.peer_logs.insert(
                     member,

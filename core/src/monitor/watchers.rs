@@ -33,6 +33,7 @@ use crate::p2p::peers::Peers;
 use crate::rules::names::Names;
 use crate::rules::sealed::SealedState;
 use crate::types::clock::{DAY_MS, Monotonic, Now, Timestamp};
+use crate::types::compact::{CollectTree, CompactSort};
 use crate::types::contact::Contact;
 use crate::types::hash::hash;
 use crate::types::key::PublicKey;
@@ -169,7 +170,7 @@ impl Watchers {
         let watched = stored.filter_map(|(key, value)| {
             Some((PublicKey(key.try_into().ok()?), tables::parse::<Watched>(&value)?))
         });
-        let mut watched: BTreeMap<PublicKey, Watched> = watched.collect();
+        let mut watched: BTreeMap<PublicKey, Watched> = watched.collect_tree();
         watched.entry(own_key).or_default().request.contact =
             owner_contact.clone().filter(Contact::is_public);
         Watchers {
@@ -466,19 +467,21 @@ impl Watchers {
             let able = connected
                 .filter(|key| self.can_alert_our_owner(key, presence) && !watchers.contains(key));
             let mut able: Vec<PublicKey> = able.collect();
-            able.sort_by_key(|key| hash("watcher", &[&self.own_key.0, &key.0]));
+            able.compact_sort_by_key(|key| hash("watcher", &[&self.own_key.0, &key.0]));
             watchers.extend(able);
             // Watchers that cannot reach our owner any more are replaced by others that can.
             // Relayed ones come after the others, since they know nothing about us while the relay
             // is down.
-            watchers.sort_by_key(|key| (!self.can_alert_our_owner(key, presence), is_relayed(key)));
+            watchers.compact_sort_by_key(|key| {
+                (!self.can_alert_our_owner(key, presence), is_relayed(key))
+            });
             watchers.truncate(WATCHERS_MAX);
         }
         if own.watchers == watchers {
             return;
         }
         let concerned: BTreeSet<PublicKey> =
-            own.watchers.iter().chain(&watchers).copied().collect();
+            own.watchers.iter().chain(&watchers).copied().collect_tree();
         let own = self.watched.entry(self.own_key).or_default();
         own.request.watchers = watchers;
         ctx.db.put(Table::Watched, self.own_key.0.to_vec(), own);

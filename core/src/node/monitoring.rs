@@ -24,6 +24,7 @@ use crate::rules::quorum::is_two_thirds;
 use crate::types::address::Address;
 use crate::types::checkpoint::{Registered, Voter};
 use crate::types::clock::{Monotonic, Now, Round, Slot, Timestamp};
+use crate::types::compact::CollectTree;
 use crate::types::contact::Contact;
 use crate::types::extension::outage::{LOG_ENTRIES_MAX, OutageMessage};
 use crate::types::key::PublicKey;
@@ -316,7 +317,7 @@ impl Monitoring {
             };
             (!is_crowded || active.is_some() || observed.is_some()).then_some((*address, sight))
         });
-        let mut sights: Observations = sights.collect();
+        let mut sights: Observations = sights.collect_tree();
         for (_, member) in connected {
             sights.entry(*member).and_modify(|sight| *sight = PresenceObservation::Online);
         }

@@ -28,6 +28,7 @@ use crate::records::index::RecordIndex;
 use crate::records::stored_bytes::StoredBytes;
 use crate::rules::quorum::is_two_thirds;
 use crate::types::clock::Monotonic;
+use crate::types::compact::CollectTree;
 use crate::types::extension::ExtensionMessage;
 use crate::types::extension::relay::FULL_MESH_MEMBERS_MAX;
 use crate::types::extension::reserve::Refused;
@@ -158,7 +159,7 @@ impl Reserve {
         self.announce_refused_writers(ctx, replica, own);
         let since = |it: Refused| (it, self.quorum_blocking_since.get(&it).copied().unwrap_or(now));
         self.quorum_blocking_since =
-            self.quorum_blocking_refusals(replica, own).into_iter().map(since).collect();
+            self.quorum_blocking_refusals(replica, own).into_iter().map(since).collect_tree();
         let binding = &self.quorum_blocking_since;
         let unforged = binding.keys().copied().chain([own]).filter(|it| *it != Refused::Nobody);
         // Blocks are declined only under rules 2. Without its late views, voters on different
@@ -168,7 +169,11 @@ impl Reserve {
                 && now.since(*since) >= replica.network.clock.slot_ms
         };
         let declined = binding.iter().filter(|(_, since)| has_waited(since)).map(|(it, _)| *it);
-        replica.blocks.set_refused_writers(unforged.collect(), declined.collect(), &ctx.db);
+        replica.blocks.set_refused_writers(
+            unforged.collect_tree(),
+            declined.collect_tree(),
+            &ctx.db,
+        );
     }
 
     fn announce_refused_writers(
@@ -195,7 +200,7 @@ impl Reserve {
         let peers = replica.peers.ready().filter_map(|peer| Some((peer.key?, heard(&peer.id))));
         let all = peers.chain([(replica.key.public(), self.locally_refused_writers())]);
         all.filter(|(key, _)| replica.blocks.certificates().electorate().position(key).is_some())
-            .collect()
+            .collect_tree()
     }
 
     /// The refusals that leave too few voters for a seal.
@@ -217,7 +222,12 @@ impl Reserve {
                 refusals.iter().filter(|(_, it)| ![*refused, Refused::Everybody].contains(it));
             !is_two_thirds(willing.map(|(key, _)| weight(key)).sum(), total)
         };
-        refusals.values().copied().filter(|it| *it != Refused::Nobody).filter(is_binding).collect()
+        refusals
+            .values()
+            .copied()
+            .filter(|it| *it != Refused::Nobody)
+            .filter(is_binding)
+            .collect_tree()
     }
 }
 

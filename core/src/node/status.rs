@@ -13,6 +13,7 @@ use crate::fetch::fresh;
 use crate::monitor::health::{self, Health, Verdict};
 use crate::rules::beats::Beats;
 use crate::types::clock::{Monotonic, Now, Slot};
+use crate::types::compact::CollectTree;
 use crate::types::key::PublicKey;
 use crate::types::name::{Name, title};
 use crate::validator::duty;
@@ -93,7 +94,7 @@ impl Node {
                 .refused_blocks()
                 .iter()
                 .map(|(code, count)| ((*code).to_owned(), *count))
-                .collect(),
+                .collect_tree(),
         }
     }
 
@@ -136,7 +137,7 @@ impl Node {
         let replica = &self.replica;
         let voters = replica.blocks.certificates().electorate();
         let members = replica.member_peers().filter_map(|peer| peer.key);
-        let connected: BTreeSet<PublicKey> = members.chain([replica.key.public()]).collect();
+        let connected: BTreeSet<PublicKey> = members.chain([replica.key.public()]).collect_tree();
         if fresh::is_quorum(voters, connected.iter()) {
             return FreshReadFailure::NoAnswer;
         }

@@ -27,6 +27,7 @@ use crate::rules::sealed::SealedState;
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
 use crate::types::clock::{Monotonic, Timestamp};
+use crate::types::compact::CollectTree;
 use crate::types::endpoint::Endpoint;
 use crate::types::hash::hash;
 use crate::types::host_port::HostPort;
@@ -78,11 +79,11 @@ impl AddressBook {
         let entries: BTreeMap<PublicKey, Entry> = tables::entries(db, Table::Endpoints, Vec::new())
             .filter_map(|(_, value)| tables::parse::<Entry>(&value))
             .map(|entry| (entry.record.key, entry))
-            .collect();
+            .collect_tree();
         let founders = network.founders.iter().filter_map(|it| Some((it.public_key, it.endpoint?)));
-        let founders: BTreeMap<PublicKey, Endpoint> = founders.collect();
+        let founders: BTreeMap<PublicKey, Endpoint> = founders.collect_tree();
         let keys = founders.keys().chain(entries.keys());
-        let keys = keys.map(|key| (network.address_of(key), *key)).collect();
+        let keys = keys.map(|key| (network.address_of(key), *key)).collect_tree();
         let bucket_digests = compute_bucket_digests(&entries);
         AddressBook {
             founders,

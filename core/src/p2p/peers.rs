@@ -33,6 +33,7 @@ use crate::rules::plan::{Plan, is_on_dial_list};
 use crate::rules::sealed::{Anchor, SealedState};
 use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Now};
+use crate::types::compact::{CollectTree, CompactSort};
 use crate::types::endpoint::{Endpoint, Family};
 use crate::types::hash::Hash;
 use crate::types::key::{PublicKey, SecretKey, Verifier};
@@ -590,8 +591,10 @@ impl Peers {
         self.round_plan = Some((anchor, plan));
         let masternodes = self.peers.values().filter(|peer| peer.masternode);
         let addresses = masternodes.filter_map(|peer| Some((peer.id, peer.address?)));
-        let dialling: BTreeSet<PeerId> =
-            addresses.filter(|(_, address)| self.is_dialled_by(address)).map(|it| it.0).collect();
+        let dialling: BTreeSet<PeerId> = addresses
+            .filter(|(_, address)| self.is_dialled_by(address))
+            .map(|it| it.0)
+            .collect_tree();
         for peer in self.peers.values_mut() {
             peer.dials_us = dialling.contains(&peer.id);
         }
@@ -679,7 +682,7 @@ impl Peers {
     pub fn clock_offset_ms(&self, now: Now) -> Option<i64> {
         let offsets = self.ready().filter_map(|peer| peer.clock_offset_ms(now));
         let mut offsets: Vec<i64> = offsets.collect();
-        offsets.sort_unstable();
+        offsets.compact_sort();
         offsets.get(offsets.len() / 2).copied()
     }
 
@@ -712,7 +715,7 @@ impl Peers {
     fn update_majority_clocks(&mut self) {
         let connected = self.peers.values().filter(|peer| peer.on_dial_list);
         let mut clocks: Vec<i128> = connected.filter_map(Peer::clock).collect();
-        clocks.sort_unstable();
+        clocks.compact_sort();
         let half = self.dialler.list.len() / 2;
         self.majority_clock_bounds =
             (clocks.get(half).copied(), clocks.iter().rev().nth(half).copied());

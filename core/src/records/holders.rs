@@ -12,6 +12,7 @@ use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
 use crate::rules::quorum::is_two_thirds;
 use crate::types::checkpoint::Registered;
 use crate::types::codec;
+use crate::types::compact::CollectTree;
 use crate::types::hash::hash;
 use crate::types::key::PublicKey;
 use crate::types::network::{Network, Source};
@@ -52,7 +53,7 @@ fn add_holder(
     if !holders.contains(&holder) {
         holders.push(holder);
     }
-    let addresses: BTreeSet<_> = holders.iter().map(|it| network.address_of(it)).collect();
+    let addresses: BTreeSet<_> = holders.iter().map(|it| network.address_of(it)).collect_tree();
     let weight = |it: &Registered| u64::from(it.weight);
     let held = registry.iter().filter(|it| addresses.contains(&it.address)).map(weight).sum();
     if is_two_thirds(held, registry.iter().map(weight).sum()) {

@@ -26,6 +26,7 @@ use crate::p2p::peers::{Lottery, Peer, Peers, answer_ms};
 use crate::rules::beats::Beats;
 use crate::rules::proof::{SignedSeal, Trusted};
 use crate::types::clock::{Monotonic, Now};
+use crate::types::compact::{CollectTree, CompactSort};
 use crate::types::key::{PublicKey, Verifier};
 use crate::types::message::past::{PastAnswer, PastQuestion};
 use crate::types::message::{ByeReason, Message};
@@ -244,10 +245,10 @@ impl Jump {
                 && peer.tip.is_some_and(|tip| tip.seal.index > adopted)
         };
         let mut asked: Vec<&Peer> = peers.ready().filter(is_of_use).collect();
-        asked.sort_by_key(|peer| (!peer.dialled, !peer.masternode));
+        asked.compact_sort_by_key(|peer| (!peer.dialled, !peer.masternode));
         let root = trusted_root(&ctx.db, chain);
         let search = |peer: &&Peer| (peer.id, SealChainSearch::new(root.clone(), &self.network));
-        let searches = asked.iter().take(PEERS_PER_ATTEMPT_MAX).map(search).collect();
+        let searches = asked.iter().take(PEERS_PER_ATTEMPT_MAX).map(search).collect_tree();
         self.attempt = Some(JumpAttempt {
             cause,
             searches,
@@ -357,7 +358,7 @@ impl Jump {
         }
         let holders = || proven().filter(|(_, it, _)| it.checkpoint == seal);
         let mut weights: Vec<u64> = holders().filter_map(|(_, _, search)| search.weight).collect();
-        weights.sort_unstable();
+        weights.compact_sort();
         let weight = weights.get(weights.len().saturating_sub(1) / 2).map(|it| (seal.height, *it));
         let holders: Vec<PeerId> = holders().map(|(id, ..)| id).collect();
         let source = self.peer_picker.draw(now, &holders, peers);

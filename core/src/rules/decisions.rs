@@ -27,6 +27,7 @@ use crate::rules::quorum::is_two_thirds;
 use crate::types::address::Address;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered, Voter};
 use crate::types::clock::{DAY_MS, Round};
+use crate::types::compact::CompactSort;
 use crate::types::decision::Decision;
 use crate::types::key::PublicKey;
 use crate::types::network::{
@@ -119,7 +120,7 @@ pub fn tally(
         }
     }
     let mut open: Vec<Tally> = open.into_values().collect();
-    open.sort_by_key(|tally| tally.since);
+    open.compact_sort_by_key(|tally| tally.since);
     open
 }
 
@@ -141,7 +142,7 @@ pub fn decide(
     let is_setting =
         |it: &Decision| rules.decides_settings_together() && matches!(it, Decision::Set(_));
     let (mut settings, others): (Vec<Decision>, Vec<Decision>) = enough.partition(is_setting);
-    settings.sort_unstable();
+    settings.compact_sort();
     let (mut decided, mut made) = (before, Vec::new());
     for choice in std::iter::once(&others[..]).chain(settings.chunks(1)) {
         let mut open = choice.iter().filter(|it| !decided.is_in_effect(it));

@@ -9,6 +9,7 @@ use crate::rules::plan::Plan;
 use crate::rules::test_results::{RoundTestReports, TestResult};
 use crate::types::address::Address;
 use crate::types::clock::Round;
+use crate::types::compact::{CollectTree, CompactSort};
 use crate::types::header::Header;
 use crate::types::key::PublicKey;
 use crate::types::network::{Network, TestKind};
@@ -29,7 +30,7 @@ pub(crate) struct MemberStatsCounter {
 impl MemberStatsCounter {
     /// Starts from the figures of the last seal, whose block is of `round`.
     pub(crate) fn new(last: &Figures, round: Round) -> MemberStatsCounter {
-        let members = last.members.iter().map(|it| (it.address, *it)).collect();
+        let members = last.members.iter().map(|it| (it.address, *it)).collect_tree();
         MemberStatsCounter {
             rounds_counted: last.rounds,
             members,
@@ -97,7 +98,7 @@ impl MemberStatsCounter {
         let mut all = self.clone();
         all.end_round(network, weight_of);
         let mut members: Vec<MemberFigures> = members.map(|it| *all.member(it)).collect();
-        members.sort_by_key(|member| member.address);
+        members.compact_sort_by_key(|member| member.address);
         Figures { rounds: all.rounds_counted, members }
     }
 

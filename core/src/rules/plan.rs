@@ -20,6 +20,7 @@ use crate::rules::sealed::{Anchor, SealedState};
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
 use crate::types::clock::{Height, Round, Slot};
+use crate::types::compact::CollectTree;
 use crate::types::hash::{BlockHash, Hash, Hasher};
 use crate::types::member_test::{TestId, TestRole};
 use crate::types::network::{Network, Source, TestKind};
@@ -194,7 +195,7 @@ pub fn dial_list(state: &SealedState, plan: &Plan, own: &Address) -> Vec<Address
     others.sort_unstable();
     let count = state.parameters.dial_count as usize;
     let mut list: BTreeSet<Address> =
-        others.into_iter().take(count).map(|(_, address)| address).collect();
+        others.into_iter().take(count).map(|(_, address)| address).collect_tree();
     if plan.jurors.contains(own) {
         list.extend(plan.jurors.iter().filter(|juror| *juror != own));
     }

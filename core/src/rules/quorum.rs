@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::types::checkpoint::{Voter, voters_digest};
+use crate::types::compact::CollectTree;
 use crate::types::hash::{Hash, hash};
 use crate::types::key::{PublicKey, Verifier};
 use crate::types::network::Network;
@@ -37,7 +38,7 @@ impl Electorate {
     pub fn new(voters: &[Voter]) -> Electorate {
         let voters: Vec<Voter> =
             voters.iter().take(crate::types::checkpoint::REGISTRY_MAX).copied().collect();
-        let positions = (0..).zip(&voters).map(|(at, voter)| (voter.public_key, at)).collect();
+        let positions = (0..).zip(&voters).map(|(at, voter)| (voter.public_key, at)).collect_tree();
         let total_weight = voters.iter().map(|voter| u64::from(voter.weight)).sum();
         Electorate { voters, positions, total_weight }
     }

@@ -52,6 +52,7 @@ use crate::rules::state::{EVIDENCE_AGE_MAX, commitment_of, is_within_evidence_ag
 use crate::types::address::Address;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered, Voter};
 use crate::types::clock::{Round, Slot};
+use crate::types::compact::{CollectTree, CompactSort};
 use crate::types::decision::Decision;
 use crate::types::evidence::Offence;
 use crate::types::hash::{BlockHash, Hash};
@@ -119,12 +120,18 @@ impl SealedStateBuilder {
             first_round: None,
             last_seen_rounds: BTreeMap::new(),
             beacon: Beacon::new(&state.beacon),
-            commitments: commitments.map(|it| ((it.round, it.public_key), it.commitment)).collect(),
-            included_message_keys: state.statements.iter().copied().collect(),
-            offences: state.offences.iter().copied().collect(),
+            commitments: commitments
+                .map(|it| ((it.round, it.public_key), it.commitment))
+                .collect_tree(),
+            included_message_keys: state.statements.iter().copied().collect_tree(),
+            offences: state.offences.iter().copied().collect_tree(),
             offenders: BTreeSet::new(),
-            ballots: state.ballots.iter().map(|it| (it.member, it.choices.clone())).collect(),
-            last_record_numbers: state.writers.iter().map(|it| (it.public_key, it.last)).collect(),
+            ballots: state.ballots.iter().map(|it| (it.member, it.choices.clone())).collect_tree(),
+            last_record_numbers: state
+                .writers
+                .iter()
+                .map(|it| (it.public_key, it.last))
+                .collect_tree(),
             figures: MemberStatsCounter::new(&state.figures, state.round),
             previous_seal: before,
         }
@@ -318,10 +325,10 @@ impl SealedStateBuilder {
             .map(|(key, last)| Writer { public_key: *key, last: *last });
         let is_member = |it: &Writer| state.member(&network.address_of(&it.public_key)).is_some();
         let (mut writers, mut former): (Vec<Writer>, Vec<Writer>) = writers.partition(is_member);
-        former.sort_by_key(|it| (Reverse(it.last), it.public_key));
+        former.compact_sort_by_key(|it| (Reverse(it.last), it.public_key));
         former.truncate(REGISTRY_MAX);
         writers.append(&mut former);
-        writers.sort();
+        writers.compact_sort();
         writers
     }
 
@@ -358,8 +365,13 @@ impl SealedStateBuilder {
 
     /// The members that the last seal lists as heard, updated with those heard since.
     fn last_heard_by_member(&self, network: &Network) -> BTreeMap<Address, Heard> {
-        let mut heard: BTreeMap<Address, Heard> =
-            self.previous_seal.state.heard.iter().map(|entry| (entry.address, *entry)).collect();
+        let mut heard: BTreeMap<Address, Heard> = self
+            .previous_seal
+            .state
+            .heard
+            .iter()
+            .map(|entry| (entry.address, *entry))
+            .collect_tree();
         for (public_key, last_round) in &self.last_seen_rounds {
             let (address, public_key) = (network.address_of(public_key), *public_key);
             heard.insert(address, Heard { address, public_key, last_round: *last_round });
@@ -417,7 +429,7 @@ impl SealedStateBuilder {
             .iter()
             .filter(|it| it.last_round > self.last_block_round);
         let mut last: BTreeMap<Address, Round> =
-            old.map(|it| (it.address, it.last_round)).collect();
+            old.map(|it| (it.address, it.last_round)).collect_tree();
         let span = EVIDENCE_AGE_MAX * Beats::of(&self.previous_seal.state, network).rounds();
         let until = Round(self.last_block_round.0.saturating_add(span));
         last.extend(self.offenders.iter().map(|key| (network.address_of(key), until)));

@@ -16,6 +16,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::clock::Round;
+use super::compact::CollectTree;
 use super::hash::{Hash, Hasher, hash};
 use super::hex;
 
@@ -381,7 +382,7 @@ impl Verifier {
     /// Starts a replay: signatures and secrets are looked up in `results` instead of computed.
     pub fn play_key_results(&self, results: &[KeyResult]) {
         self.0.borrow_mut().recorder =
-            KeyOperationRecorder::Playing(results.iter().map(|it| (it.0, it.1)).collect());
+            KeyOperationRecorder::Playing(results.iter().map(|it| (it.0, it.1)).collect_tree());
     }
 
     /// Like [`SecretKey::secret_of`], but the result is recorded or replayed.

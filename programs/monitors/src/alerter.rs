@@ -11,6 +11,7 @@ use hypernode_core::monitor::alert_limits::{
     DAILY_FOREIGN_ALERTS_MAX, MONITOR_RETRY_MS, SEND_MS_MAX,
 };
 use hypernode_core::types::clock::{DAY_MS, Timestamp};
+use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::key::PublicKey;
 
 use crate::announcement::{self, Announcement};
@@ -93,14 +94,14 @@ impl Alerter {
         {
             return None;
         }
-        news.announcements.sort_by_key(|it| (it.event(), &it.tracker.definition.name));
+        news.announcements.compact_sort_by_key(|it| (it.event(), &it.tracker.definition.name));
         let (first, rest) = news.announcements.split_first()?;
         let told = news.announcements.iter();
         let told = told.map(|it| (it.tracker.id, (it.tracker.definition.since, it.alerted(now))));
         // Alerts to two owners may begin in the same millisecond, and need different tickets.
         let position = node.recipients.range(..news.owner).count() as u64;
         let ticket = now.0.saturating_mul(1_000).saturating_add(position);
-        self.sending = Some(AlertInFlight { ticket, started_at: now, told: told.collect() });
+        self.sending = Some(AlertInFlight { ticket, started_at: now, told: told.collect_tree() });
         self.attempts_today.1 += 1;
         Some(Alert {
             ticket,

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::key::PublicKey;
 
 use crate::definition::{Definition, MONITORS_PER_MEMBER_MAX, MonitorId};
@@ -85,7 +86,7 @@ impl Catalog {
         let all = self.lists.iter().flat_map(|(owner, list)| {
             list.definitions().map(|(id, definition)| (id, (*owner, definition)))
         });
-        all.collect()
+        all.collect_tree()
     }
 
     /// Whether this member may add another monitor.

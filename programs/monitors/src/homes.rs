@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use hypernode_core::contract::event::PeerId;
 use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::key::PublicKey;
 
 use crate::surroundings::Surroundings;
@@ -145,9 +146,9 @@ impl Homes {
         let before = self.helpers_of(&self.own_key);
         let mut helpers = before.to_vec();
         helpers.extend(self.links.keys().filter(|key| is_willing(key) && !before.contains(key)));
-        helpers.sort_by_key(|key| (!is_willing(key), !watchers.contains(key)));
+        helpers.compact_sort_by_key(|key| (!is_willing(key), !watchers.contains(key)));
         helpers.truncate(HELPERS_MAX);
-        helpers.sort_unstable();
+        helpers.compact_sort();
         self.helpers.insert(self.own_key, helpers.clone());
         helpers
     }

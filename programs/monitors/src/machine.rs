@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hypernode_core::contract::event::PeerId;
 use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::watch::AHEAD_MS;
 
@@ -147,7 +148,7 @@ impl Monitors {
         self.is_catalog_changed |= self.catalog.retain_members(|it| (node.name_of)(it).is_some());
         self.match_trackers_with_catalog(now);
         self.watchers =
-            node.recipients.iter().map(|(key, it)| (*key, it.watchers.clone())).collect();
+            node.recipients.iter().map(|(key, it)| (*key, it.watchers.clone())).collect_tree();
         self.homes.update(now, node);
         // What we have told an owner goes out before the offer which says that we have finished.
         self.share_reports_and_alerts();
@@ -191,7 +192,7 @@ impl Monitors {
 
     /// The members that have monitors.
     pub fn owners(&self) -> BTreeSet<PublicKey> {
-        self.trackers.values().map(|tracker| tracker.owner).collect()
+        self.trackers.values().map(|tracker| tracker.owner).collect_tree()
     }
 
     /// Whether there are monitors for which this board could probe or alert.
@@ -359,7 +360,7 @@ impl Monitors {
             }
         }
         for trackers in by_host.into_values() {
-            let count = trackers.iter().map(|it| it.owner).collect::<BTreeSet<_>>().len();
+            let count = trackers.iter().map(|it| it.owner).collect_tree::<BTreeSet<_>>().len();
             trackers.into_iter().for_each(|it| it.host_owner_count = count as u64);
         }
     }

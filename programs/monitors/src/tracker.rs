@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::key::PublicKey;
 use serde::{Deserialize, Serialize};
 
@@ -207,7 +208,7 @@ impl Tracker {
                 && now.since(heard.at) <= lifetime_ms
                 && (heard.is_up() || heard.problem().is_some())
         });
-        self.findings = Findings(current.map(|(home, heard)| (*home, *heard)).collect());
+        self.findings = Findings(current.map(|(home, heard)| (*home, *heard)).collect_tree());
         let Some(incident) = &self.lasting.incident else {
             let timeout_ms = self.definition.timeout_ms();
             let incident = self.findings.proven_incident(self.probers.len(), timeout_ms)?;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::key::PublicKey;
 
 use crate::catalog::Catalog;
@@ -138,7 +139,7 @@ impl MonitorsView<'_> {
         };
         let mut helpers: Vec<_> =
             self.homes.helpers_of(&tracker.owner).iter().filter_map(describe).collect();
-        helpers.sort_by(|one, other| one.member.cmp(&other.member));
+        helpers.compact_sort_by(|one, other| one.member.cmp(&other.member));
         describe(&tracker.owner).into_iter().chain(helpers).collect()
     }
 

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use hypernode_core::contract::event::step::Input;
 use hypernode_core::contract::event::{Effect, Event, Fault, PeerId};
 use hypernode_core::contract::ledger_news::LedgerNews;
+use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::seal::Step;
 
@@ -89,7 +90,7 @@ impl World {
         self.trace.record_world_action(self.now, host, "thaw");
         let mut waiting = self.hosts[host].frozen_inputs.take().unwrap_or_default();
         let shuffle = self.rng.next_u64();
-        waiting.sort_by_key(|(input, _)| connection_of(input).map(|peer| peer.0 ^ shuffle));
+        waiting.compact_sort_by_key(|(input, _)| connection_of(input).map(|peer| peer.0 ^ shuffle));
         for (input, frame) in waiting {
             self.deliver(host, input, frame);
         }

@@ -7,6 +7,7 @@ use hypernode_core::contract::note::MissReason;
 use hypernode_core::contract::status::{Duties as Report, Duty, Status};
 use hypernode_core::monitor::health::{idle_ms_until_next_beat, why_unsigned};
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
+use hypernode_core::types::compact::CompactSort;
 use serde::Serialize;
 
 use crate::base::exit::Exit;
@@ -82,7 +83,7 @@ impl Duties {
             (why_unsigned(&schedule.status), idle_ms_until_next_beat(&schedule.status));
         let Report { forged, missed, mut recent, .. } = schedule.status.duties;
         recent.extend(schedule.rounds.iter().flat_map(missed_while_stopped));
-        recent.sort_by_key(|duty| (duty.round, duty.slot));
+        recent.compact_sort_by_key(|duty| (duty.round, duty.slot));
         recent.dedup_by_key(|duty| (duty.round, duty.slot));
         let answer =
             Answer { masternode, will_forge, forged, missed, recent, why_unsigned, idle_ms };

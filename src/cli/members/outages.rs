@@ -3,6 +3,7 @@
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::monitor::outages::{Outage, OutageCause};
 use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::name::title;
 
 use crate::base::exit::Exit;
@@ -63,7 +64,7 @@ impl Outages {
                 answer.left_out
             ));
         }
-        answer.members.sort_by_key(|member| member.name);
+        answer.members.compact_sort_by_key(|member| member.name);
         let text = if self.csv { csv(&answer) } else { report(&answer, out.columns()) };
         out.line(text).map(|()| Exit::Done)
     }

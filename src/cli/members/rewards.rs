@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Round;
+use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::name::{Name, title};
 use hypernode_core::types::pow::PowAddress;
 use serde::{Serialize, Serializer};
@@ -202,7 +203,7 @@ fn share(amount: u64, payees: Vec<FigureDocument>) -> Result<Vec<Reward>, Failur
         amount,
     });
     let mut rewards: Vec<Reward> = rewards.collect();
-    rewards.sort_by_key(|reward| (reward.name, reward.address.clone()));
+    rewards.compact_sort_by_key(|reward| (reward.name, reward.address.clone()));
     warn_of_missing_addresses(&mut rewards);
     Ok(rewards)
 }
@@ -285,7 +286,7 @@ fn split_proportionally(total: u64, shares: &[u64]) -> Vec<u64> {
     let mut parts: Vec<u64> = shares.iter().map(|share| small(product(share) / all)).collect();
     let left = total - parts.iter().sum::<u64>();
     let mut order: Vec<usize> = (0..shares.len()).collect();
-    order.sort_by_key(|at| (Reverse(product(&shares[*at]) % all), *at));
+    order.compact_sort_by_key(|at| (Reverse(product(&shares[*at]) % all), *at));
     for at in order.into_iter().take(usize::try_from(left).unwrap_or(usize::MAX)) {
         parts[at] += 1;
     }

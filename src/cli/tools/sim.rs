@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_core::types::compact::CollectTree;
 use hypernode_sim::{
     CLOSED_PORTS_NODES_MAX, ClosedPortsReport, Mix, NODES_MAX, Options, ROUNDS_MAX, Report,
     SwitchReport,
@@ -336,7 +337,11 @@ fn print_json(
         quick_seals: report.quick_seals,
         trace_hash: report.trace_hash.to_string(),
         violations: report.violations.len(),
-        faults: report.faults().into_iter().map(|(kind, count)| (kind.name(), count)).collect(),
+        faults: report
+            .faults()
+            .into_iter()
+            .map(|(kind, count)| (kind.name(), count))
+            .collect_tree(),
         elapsed_ms: u64::try_from(elapsed_ms).unwrap_or(u64::MAX),
         details,
     };

@@ -8,6 +8,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::hash::{Hash, hash};
 use hypernode_core::types::hex;
 use rustix::fs::{FlockOperation, flock};
@@ -96,7 +97,7 @@ impl TokenFile {
 
     /// The hash of each token in hex, by the token's name.
     pub(crate) fn hashes(&self) -> Result<BTreeMap<String, String>, TokenError> {
-        Ok(self.read()?.into_iter().map(|it| (it.token.name, it.hash.to_string())).collect())
+        Ok(self.read()?.into_iter().map(|it| (it.token.name, it.hash.to_string())).collect_tree())
     }
 
     /// The token with this digest. The file is read each time, so a revoked one stops working at

@@ -12,6 +12,7 @@ use hypernode_core::node::MemberConnectivity;
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::block::genesis;
 use hypernode_core::types::clock::{Height, Round, Slot, Timestamp};
+use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::hash::{BlockHash, Hash, TxId};
 use hypernode_core::types::key::{PublicKey, Signature};
 use hypernode_core::types::name::Name;
@@ -235,7 +236,7 @@ impl StatusDocument {
             refused_connections: refused
                 .iter()
                 .map(|(code, count)| ((*code).to_owned(), *count))
-                .collect(),
+                .collect_tree(),
             open_files_max: process::open_files_max(),
             bytes_written: process::bytes_written(),
             process_ms,

@@ -39,6 +39,7 @@ use crate::rules::refusal::Refusal;
 use crate::rules::sealed::Anchor;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Height, Monotonic};
+use crate::types::compact::CollectTree;
 use crate::types::hash::{BlockHash, Hash};
 use crate::types::header::SignedHeader;
 use crate::types::network::{Listed, Source};
@@ -469,7 +470,7 @@ impl Chain {
         let seal = *self.seals.adopted();
         let up_to = if self.awaits_seal() { seal.height } else { Height(u64::MAX) };
         // A round seal can be of the block of the quick seal before it.
-        let at_height = (from == seal.height).then_some(seal.block).into_iter().collect();
+        let at_height = (from == seal.height).then_some(seal.block).into_iter().collect_tree();
         let mut survivors =
             BlocksSurvivingSeal { height: from, at_previous_height: BTreeSet::new(), at_height };
         let mut key = tables::height_key(from.next());

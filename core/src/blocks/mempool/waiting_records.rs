@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::types::clock::Round;
+use crate::types::compact::CompactSort;
 use crate::types::extension::reserve::Refused;
 use crate::types::hash::TxId;
 use crate::types::key::PublicKey;
@@ -91,7 +92,7 @@ impl WaitingRecords {
             .unrefused_queues()
             .flat_map(|(_, queue)| queue.records.values().map(|(_, id)| *id).enumerate())
             .collect();
-        turns.sort_by_key(|(turn, _)| *turn);
+        turns.compact_sort_by_key(|(turn, _)| *turn);
         turns.into_iter().map(|(_, id)| id).collect()
     }
 

@@ -10,6 +10,7 @@ use crate::monitor::health::{self, SEAL_OVERDUE_ROUNDS};
 use crate::types::address::Address;
 use crate::types::checkpoint::Voter;
 use crate::types::clock::{Round, Slot, Timestamp, words};
+use crate::types::compact::CollectTree;
 use crate::types::key::PublicKey;
 
 /// The margin is thin when less than this part of the voters' weight may still fail.
@@ -244,7 +245,7 @@ impl HolderInputs<'_> {
             false => it.last_round >= state.round.previous() && has_run(&it.address),
         });
         let keys: BTreeSet<PublicKey> =
-            heard.map(|it| it.public_key).filter(|key| presence.away(key).is_none()).collect();
+            heard.map(|it| it.public_key).filter(|key| presence.away(key).is_none()).collect_tree();
         state.voters.iter().filter(move |voter| keys.contains(&voter.public_key))
     }
 }

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Now, Timestamp};
+use crate::types::compact::CompactSort;
 use crate::types::extension::outage::{
     Entry, LOG_ENTRIES_MAX, LOST_LINKS_MAX, Log, OutageObservation,
 };
@@ -275,7 +276,7 @@ impl OutageRecorder {
                 && from.since(loss.heard_at) <= SIMULTANEOUS_LOSS_WINDOW_MS
         };
         let mut links: Vec<_> = self.losses.iter().filter(is_last).map(|it| it.member).collect();
-        links.sort();
+        links.compact_sort();
         links.dedup();
         links.truncate(LOST_LINKS_MAX);
         self.add(from, None, OutageObservation::Alone { links });
@@ -343,7 +344,7 @@ impl OutageRecorder {
     /// would mean that all was well.
     fn compact(&mut self) {
         let entries = &mut self.log.entries;
-        entries.sort();
+        entries.compact_sort();
         entries.dedup();
         while entries.len() > LOG_ENTRIES_MAX {
             let mut indexes: BTreeMap<Option<Address>, Vec<usize>> = BTreeMap::new();
@@ -364,7 +365,7 @@ impl OutageRecorder {
                     self.log.since = self.log.since.max(oldest.to.unwrap_or(oldest.from));
                 }
             }
-            entries.sort();
+            entries.compact_sort();
         }
     }
 

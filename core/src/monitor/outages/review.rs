@@ -20,6 +20,7 @@ use super::retention_start;
 use super::timeline::{Span, Timeline};
 use crate::types::address::Address;
 use crate::types::clock::Timestamp;
+use crate::types::compact::CollectTree;
 use crate::types::extension::outage::{Entry, Log, OutageObservation};
 
 /// Two members date the same loss up to this far apart, because each has last heard the other at a
@@ -82,7 +83,7 @@ impl<'a> OutageLogReview<'a> {
         };
         let logs_by_writer = logs
             .map(|(member, log, complete_until)| (member, writer(log, complete_until)))
-            .collect();
+            .collect_tree();
         let mut review = OutageLogReview { own_address, logs_by_writer, now };
         let reports: Vec<_> = review
             .logs_by_writer
@@ -429,6 +430,6 @@ fn split_at_times(
     end: Timestamp,
 ) -> Vec<(Timestamp, Timestamp)> {
     let cuts: BTreeSet<_> =
-        cuts.filter(|at| start < *at && *at < end).chain([start, end]).collect();
+        cuts.filter(|at| start < *at && *at < end).chain([start, end]).collect_tree();
     cuts.iter().copied().zip(cuts.iter().copied().skip(1)).collect()
 }

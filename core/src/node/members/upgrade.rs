@@ -15,6 +15,7 @@ use crate::rules::refusal::Refusal;
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
 use crate::types::clock::{DAY_MS, Height, Monotonic, Now, Round};
+use crate::types::compact::CollectTree;
 use crate::types::name::title;
 use crate::types::version::{FIRST_WITH_RULES_2, FIRST_WITH_SWITCH};
 
@@ -166,7 +167,7 @@ impl Members {
         let since = |key| self.versions.runs_version_since(key, version);
         let heard = replica.sealed_state().heard.iter();
         let heard = heard.filter_map(|it| Some((it.address, Some(since(&it.public_key)?))));
-        let mut updated: BTreeMap<_, _> = heard.collect();
+        let mut updated: BTreeMap<_, _> = heard.collect_tree();
         for peer in replica.peers.ready() {
             let Some(address) = peer.address else { continue };
             if peer.version >= Some(version) {

@@ -50,6 +50,7 @@ use crate::contract::event::step::Output;
 use crate::contract::event::{Outbox, PeerId};
 use crate::contract::status::TriedHost;
 use crate::types::clock::{Monotonic, Timestamp};
+use crate::types::compact::CollectTree;
 use crate::types::endpoint::Endpoint;
 use crate::types::host_port::{HostName, HostPort};
 use crate::types::key::PublicKey;
@@ -565,7 +566,8 @@ impl Dialler {
             self.targets().flat_map(|target| &target.hosts).chain(&self.configured_entry_points);
         let hosts: Vec<HostPort> = hosts.cloned().collect();
         self.dns_cache.retain(&hosts);
-        let used: BTreeSet<Endpoint> = self.endpoints(&hosts).chain(self.entry_points()).collect();
+        let used: BTreeSet<Endpoint> =
+            self.endpoints(&hosts).chain(self.entry_points()).collect_tree();
         self.attempts.retain(|endpoint, it| used.contains(endpoint) || it.dialled_at.is_some());
     }
 }

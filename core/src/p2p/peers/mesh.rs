@@ -32,6 +32,7 @@ use crate::contract::event::PeerId;
 use crate::contract::event::step::{Output, RELAY_TICKET_LIFETIME_MS};
 use crate::contract::event_context::EventContext;
 use crate::types::clock::{Monotonic, Timestamp};
+use crate::types::compact::CollectTree;
 use crate::types::endpoint::Endpoint;
 use crate::types::extension::ExtensionMessage;
 use crate::types::extension::relay::{FULL_MESH_MEMBERS_MAX, RelayMessage, Ticket};
@@ -231,7 +232,8 @@ impl Peers {
         let missing = self.wanted_members().filter(|key| self.needs_relay(key));
         let trusted =
             missing.filter_map(|key| self.dialler.target(&key)).flat_map(|it| &it.trusted);
-        let ips: BTreeSet<_> = trusted.map(|it| it.ip).filter(|ip| !ip.is_loopback()).collect();
+        let ips: BTreeSet<_> =
+            trusted.map(|it| it.ip).filter(|ip| !ip.is_loopback()).collect_tree();
         if ips.is_empty() {
             return None;
         }
@@ -406,7 +408,7 @@ impl Peers {
                     self.dialler.dial_at_once(&relayed.member);
                     let port = punch_port(&peer.channel, relayed.hole_punch_attempts as u64);
                     let ips = self.dialler.endpoints_of(&relayed.member).map(|it| it.ip);
-                    for ip in ips.collect::<BTreeSet<_>>() {
+                    for ip in ips.collect_tree::<BTreeSet<_>>() {
                         ctx.out.push(Output::Punch { endpoint: Endpoint { ip, port } });
                     }
                 }

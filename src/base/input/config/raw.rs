@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 
 use toml::de::{DeTable, DeValue};
 
+use hypernode_core::types::compact::CompactSort;
+
 use super::fault::Fault;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
@@ -207,7 +209,7 @@ fn drop_in_files(beside: &Path) -> Result<Vec<PathBuf>, Failure> {
         return Err(Failure::new(Exit::Configuration, "configuration", message)
             .action("put their lines together"));
     }
-    files.sort();
+    files.compact_sort();
     Ok(files)
 }
 

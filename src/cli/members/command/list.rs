@@ -4,6 +4,7 @@ use std::path::Path;
 
 use hypernode_core::node::MemberConnectivity;
 use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::name::title;
 
 use super::work;
@@ -35,9 +36,9 @@ pub(crate) fn render_member_list(
     let WithReachability { document: mut answer, reach } =
         api::parse::<WithReachability<MembersDocument>>(json)?;
     let mut found: FoundMembers = api::parse(json)?;
-    answer.members.sort_by_key(|member| member.name);
+    answer.members.compact_sort_by_key(|member| member.name);
     if !is_sorted {
-        found.members.sort_by_key(|it| (it.member.name.is_none(), it.member.name));
+        found.members.compact_sort_by_key(|it| (it.member.name.is_none(), it.member.name));
     }
     // Only a node of release 0.3.0 or older leaves the members' presence out.
     let month = work::MonthlyMemberStats::read(api, found.total == 0);

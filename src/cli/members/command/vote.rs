@@ -2,6 +2,7 @@
 
 use hypernode_core::membership::admission::AdmissionProgress;
 use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::extension::join::JoinStage;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::{Name, is_called, title};
@@ -144,7 +145,7 @@ impl VoteClient<'_> {
         out.line(self.describe_outcome(&answer, is_for))?;
         let Admissions { mut admissions } = api::parse(&text)?;
         admissions.retain(|it| keys.contains(&it.public_key));
-        admissions.sort_by_key(|it| it.expected_at);
+        admissions.compact_sort_by_key(|it| it.expected_at);
         let now = SystemClock::start().now().wall;
         for line in admissions.iter().filter_map(|it| describe_admission(it, now)) {
             out.line(line)?;

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::rules::registration::Verdict;
 use hypernode_core::types::checkpoint::Registered;
+use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::pow::Order;
 use serde::Serialize;
 
@@ -108,7 +109,7 @@ fn report(replay: Replay, ip: Option<&str>) -> Report {
     let rows = replay.rows.into_iter().filter(|(order, _)| says(order));
     let dropped = replay.dropped.iter().filter(|(_, hn)| is_wanted(hn));
     let mut registry: Vec<&Registered> = replay.registry.by_owner().collect();
-    registry.sort_by_key(|hn| hn.address.to_string());
+    registry.compact_sort_by_key(|hn| hn.address.to_string());
     Report {
         rows: rows
             .map(|(order, verdict)| Row {

@@ -2,6 +2,7 @@
 //! needs, and its owner registers it on the PoW ledger afterwards.
 
 use hypernode_core::types::address::Address;
+use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::network::Network;
 use serde::Serialize;
 
@@ -106,7 +107,7 @@ fn update_network_file(node: &NewNode, given: &Network) -> Result<bool, Failure>
     let layers = Layers::read(Some(&node.config))?;
     let (present, mut merged) = (layers.network()?, given.clone());
     merged.checkpoints.extend(present.checkpoints.iter().cloned());
-    merged.checkpoints.sort_by_key(|listed| listed.checkpoint.index);
+    merged.checkpoints.compact_sort_by_key(|listed| listed.checkpoint.index);
     merged.checkpoints.dedup();
     let Some(path) = layers.network_file().filter(|_| merged != present) else { return Ok(false) };
     let text = merged.to_toml();

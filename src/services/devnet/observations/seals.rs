@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use hypernode_core::contract::status::SealStatus;
 use hypernode_core::types::clock::{Clock, Height, Round, Timestamp};
+use hypernode_core::types::compact::CompactSort;
 
 use crate::shell::http::document::HeaderDocument;
 
@@ -105,7 +106,7 @@ impl SealLog {
 }
 
 fn median(mut values: Vec<u64>) -> Option<u64> {
-    values.sort_unstable();
+    values.compact_sort();
     let (low, high) = (values.len().checked_sub(1)? / 2, values.len() / 2);
     Some(values[low].midpoint(values[high]))
 }

@@ -8,6 +8,7 @@ use hypernode_core::contract::pruned;
 use hypernode_core::node::Node;
 use hypernode_core::records::filter::Filter;
 use hypernode_core::types::clock::{Height, Monotonic, Now, Timestamp};
+use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::endpoint::is_public;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::title;
@@ -132,14 +133,14 @@ impl MonitorHost {
         own_ips.retain(|ip| is_public(*ip));
         let surroundings = Surroundings {
             member_count: node.sealed_state().members().count(),
-            connected: node.connected_members().map(|(peer, key)| (key, peer)).collect(),
+            connected: node.connected_members().map(|(peer, key)| (key, peer)).collect_tree(),
             has_worker: self.worker.is_present(now.mono),
             probes_for_others,
             recipients: recipients(node, &owners),
             own_ips,
             name_of: &name_of,
         };
-        let secrets = self.secrets_in_force().map(|it| (it.id, it.secrets.clone())).collect();
+        let secrets = self.secrets_in_force().map(|it| (it.id, it.secrets.clone())).collect_tree();
         let effects = self.machine.step(now.wall, &surroundings, &secrets);
         self.worker.queue(now.mono, effects.work);
         self.save_if_due(now.mono);
@@ -244,5 +245,5 @@ fn recipients(node: &Node, owners: &BTreeSet<PublicKey>) -> BTreeMap<PublicKey, 
         }),
         false => watchers.request_of(owner).filter(|it| it.contact.is_some()).cloned(),
     };
-    owners.iter().filter_map(|owner| Some((*owner, request_of(owner)?))).collect()
+    owners.iter().filter_map(|owner| Some((*owner, request_of(owner)?))).collect_tree()
 }

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use hypernode_core::contract::ledger_news::LedgerFault;
+use hypernode_core::types::compact::CollectTree;
 use rusqlite::Connection;
 use rusqlite::limits::Limit;
 
@@ -54,7 +55,7 @@ fn read_newest_lists(
     controller: &str,
 ) -> rusqlite::Result<HostListsByColor> {
     let mut colors: HostListsByColor =
-        KNOWN_COLORS.iter().map(|name| ((*name).to_owned(), Vec::new())).collect();
+        KNOWN_COLORS.iter().map(|name| ((*name).to_owned(), Vec::new())).collect_tree();
     connection.set_limit(Limit::SQLITE_LIMIT_LENGTH, LIST_BYTES_MAX)?;
     // The plus keeps SQLite on Bismuth's index of senders.
     let sql = "SELECT substr(operation, 7), CAST(coalesce(openfield, '') AS TEXT) FROM transactions \

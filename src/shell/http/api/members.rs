@@ -12,6 +12,7 @@ use hypernode_core::rules::quorum::is_two_thirds;
 use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::{Now, Timestamp};
+use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::network::{Listed, Network, Source};
 use serde::Serialize;
@@ -46,7 +47,8 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
         Some(WantedDecision::Admit { public_key, .. }) => Some(public_key),
         _ => None,
     });
-    let keys: BTreeSet<_> = members.requests.iter().map(|it| it.public_key).chain(voted).collect();
+    let keys: BTreeSet<_> =
+        members.requests.iter().map(|it| it.public_key).chain(voted).collect_tree();
     let admissions = node.admissions(&Vec::from_iter(keys), now);
     let leave_warning =
         members.removal_warning(&members.own, engine.network().source == Source::Members);

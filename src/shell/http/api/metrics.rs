@@ -10,6 +10,7 @@ use hypernode_core::monitor::health;
 use hypernode_core::monitor::health::{Health, Verdict};
 use hypernode_core::monitor::holder::Stage;
 use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::name::title;
 
 use super::answer::ApiResult;
@@ -99,7 +100,7 @@ impl MetricsWriter {
             HEALTH_STATES.map(|it| (label("state", it.name()), u8::from(it == verdict.health)));
         self.write_family("health", "1 for the health that the node has.", states);
         let mut codes: Vec<&str> = verdict.reasons.iter().map(|it| it.code.as_str()).collect();
-        codes.sort_unstable();
+        codes.compact_sort();
         codes.dedup();
         let help = "1 for each reason that status gives.";
         self.write_family("health_reason", help, codes.iter().map(|it| (label("code", it), 1)));

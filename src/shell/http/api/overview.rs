@@ -4,6 +4,7 @@
 use hypernode_core::membership::admission::AdmissionProgress;
 use hypernode_core::monitor::health::{Explanation, Health, Reason, Verdict};
 use hypernode_core::node::{Node, SwitchStatus};
+use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::network::Source;
 use serde::Serialize;
 
@@ -173,7 +174,7 @@ pub(crate) fn serve_peers(request: &ApiRequest<'_>) -> ApiResult {
     let now = request.now();
     let mut ended = node.ended(now);
     ended.extend(request.context.refused.ended(engine.network()));
-    ended.sort_by_key(|end| end.ended_ms);
+    ended.compact_sort_by_key(|end| end.ended_ms);
     let (peers, banned) = (node.peers(now), node.banned(now));
     let document = PeersDocument { peers, ended, banned, unreached: node.unreached() };
     ok("hypernode.peers/1", WithReachability { document, reach: node.member_connectivity_at(now) })

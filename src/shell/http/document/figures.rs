@@ -12,6 +12,7 @@ use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::Round;
+use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{Network, Source};
@@ -237,7 +238,7 @@ fn read_counters(
 }
 
 fn founders(network: &Network) -> BTreeSet<Address> {
-    network.founders.iter().map(|it| network.address_of(&it.public_key)).collect()
+    network.founders.iter().map(|it| network.address_of(&it.public_key)).collect_tree()
 }
 
 /// Where a member's rewards go. A founder's address is all zeros, and coins sent there would be

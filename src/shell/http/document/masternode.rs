@@ -8,6 +8,7 @@ use hypernode_core::contract::tables::Reader;
 use hypernode_core::monitor::holder::HolderStatus;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{DAY_MS, Round, Timestamp};
+use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::network::Network;
 use serde::{Deserialize, Serialize};
 
@@ -77,7 +78,7 @@ impl SharesDocument {
             read(start_of(first_day)).or_else(|| {
                 // A node that has jumped to a recent seal has no figures from before that.
                 let later: BTreeSet<Round> =
-                    (first_day..=day).map(start_of).chain(joined).collect();
+                    (first_day..=day).map(start_of).chain(joined).collect_tree();
                 let mut share =
                     later.range(start_of(first_day).next()..).copied().find_map(read)?;
                 share.message += &format!(" This counts only from round {}.", share.from);

@@ -12,6 +12,7 @@ use hypernode_core::contract::tables::Reader;
 use hypernode_core::node::Node;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::{DAY_MS, Now, Round, Timestamp};
+use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::name::is_called;
 use hypernode_core::types::network::{Network, Parameters, Source};
@@ -181,7 +182,7 @@ impl MemberList {
         let from = Round(state.round.next().0.saturating_sub(PERIOD_MS / network.clock.round_ms()));
         let period = FiguresDocument::read(db, (network, state), (from, state.round));
         let figures: BTreeMap<_, _> =
-            period.iter().flat_map(|it| &it.members).map(|it| (&it.address, it)).collect();
+            period.iter().flat_map(|it| &it.members).map(|it| (&it.address, it)).collect_tree();
         for listed in &mut self.found.members {
             let Some(it) = figures.get(&listed.member.address) else { continue };
             (listed.blocks, listed.slots) = (Some(it.blocks), Some(it.slots));
@@ -205,7 +206,7 @@ impl MemberList {
         members.retain(|it| search.is_empty() || it.matches(&search));
         *matching = members.len();
         if let Some(order) = query.order {
-            members.sort_unstable_by(|a, b| order.compare(a, b));
+            members.compact_sort_by(|a, b| order.compare(a, b));
         }
         members.drain(..query.offset.min(*matching));
         members.truncate(query.limit);

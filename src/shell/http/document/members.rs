@@ -14,6 +14,7 @@ use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::{Now, Round};
+use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::invitation::INVITATION_MS;
@@ -156,7 +157,8 @@ impl MembersDocument {
         let ballots = node.ballots(now);
         let open = tally(&ballots, &state.voters, &Decided::from(state), network);
         let versions = software_versions(node, now);
-        let voters = state.voters.iter().map(|it| network.address_of(&it.public_key)).collect();
+        let voters =
+            state.voters.iter().map(|it| network.address_of(&it.public_key)).collect_tree();
         let listed = |hn| member_document(hn, &versions, &voters, node, network);
         let leaving = state.leaving.iter().filter(|hn| !state.is_void(&hn.address));
         let mut document = MembersDocument {
@@ -167,7 +169,7 @@ impl MembersDocument {
                 .later_parameters
                 .iter()
                 .filter_map(|it| Some((it.name()?.to_owned(), it.value)))
-                .collect(),
+                .collect_tree(),
             rules: node.rules_status(now),
             own: node.address().to_string(),
             requests: node
@@ -258,7 +260,7 @@ fn indispensable_voters(voters: Vec<&MemberDocument>) -> Option<Vec<String>> {
     let present: u64 = running.iter().map(weight).sum();
     let needed = running.iter().filter(|it| !is_two_thirds(present - weight(it), all));
     let mut names: Vec<String> = needed.map(|it| name::title(it.name, &it.address)).collect();
-    names.sort();
+    names.compact_sort();
     is_two_thirds(present, all).then_some(names)
 }
 
@@ -282,7 +284,7 @@ fn join_request_document(
 fn software_versions(node: &Node, now: Now) -> BTreeMap<String, String> {
     let own = (node.address().to_string(), version::text(version::OWN));
     let peers = node.peers(now).into_iter().filter_map(|peer| peer.address.zip(peer.version));
-    peers.chain([own]).collect()
+    peers.chain([own]).collect_tree()
 }
 
 fn member_document(

@@ -6,6 +6,7 @@ use hypernode_core::monitor::outages::{History, Outage};
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::name::Name;
 use serde::{Deserialize, Serialize};
 
@@ -93,8 +94,8 @@ impl OutagesDocument {
                 unknown_ms: tally.unknown_ms,
             });
         }
-        outages.sort_by_key(|it| Reverse(it.outage.from));
-        undecided.sort_by_key(|it| Reverse(it.from));
+        outages.compact_sort_by_key(|it| Reverse(it.outage.from));
+        undecided.compact_sort_by_key(|it| Reverse(it.from));
         let left_out = outages.len().saturating_sub(OUTAGES_PER_ANSWER_MAX);
         outages.truncate(OUTAGES_PER_ANSWER_MAX);
         undecided.truncate(OUTAGES_PER_ANSWER_MAX);

@@ -6,6 +6,7 @@ use hypernode_core::contract::tables::Reader;
 use hypernode_core::monitor::health::{Verdict, idle_ms_until_next_beat};
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Height, Now, Round, Slot, Timestamp};
+use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::name::{Name, title};
 use hypernode_core::types::network::{Network, Source};
 use hypernode_core::types::record::{CONTENT_MAX, LONG_CONTENT_MAX};
@@ -154,9 +155,11 @@ impl OverviewDocument {
         let peer_of =
             |address: &str| peers.iter().find(|it| it.address.as_deref() == Some(address));
         // If not all members fit, prefer this node and its peers.
-        members.sort_by_key(|it| (it.address != status.address, peer_of(&it.address).is_none()));
+        members.compact_sort_by_key(|it| {
+            (it.address != status.address, peer_of(&it.address).is_none())
+        });
         members.truncate(SHOWN_MEMBERS_MAX);
-        members.sort_by_key(|it| name_or_short_address(it.name, &it.address));
+        members.compact_sort_by_key(|it| name_or_short_address(it.name, &it.address));
         let members = members.into_iter().map(|member| MemberView {
             name: name_or_short_address(member.name, &member.address),
             state: member.state,

@@ -8,6 +8,7 @@ use hypernode_core::node::Node;
 use hypernode_core::records::filter::{Filter, indexed_topics, is_program_topic};
 use hypernode_core::records::index::Selection;
 use hypernode_core::types::clock::Height;
+use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::record::Record;
 use serde::{Deserialize, Serialize};
@@ -166,7 +167,7 @@ impl<'a> RecordSearch<'a> {
         let (names, sealed) = (self.node.names(), self.node.sealed_height());
         let mut records = records_in_block(self.db, names, &point, sealed, messages, is_wanted);
         // A block orders messages by id, but readers expect each sender's records by number.
-        records.sort_by_key(|record| (record.sender, record.number));
+        records.compact_sort_by_key(|record| (record.sender, record.number));
         records
     }
 
