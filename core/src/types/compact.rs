@@ -37,7 +37,11 @@ impl<T> CompactSort<T> for [T] {
 /// Builds a B-tree from an iterator.
 pub trait CollectTree: Iterator + Sized {
     /// Like [`Iterator::collect`], but inserts the items one by one.
-    fn collect_tree<Tree: Default + Extend<Self::Item>>(self) -> Tree {
+    fn collect_tree<Tree>(self) -> Tree
+    where
+        // `FromIterator` only lets the compiler infer the item's type.
+        Tree: Default + Extend<Self::Item> + FromIterator<Self::Item>,
+    {
         let mut tree = Tree::default();
         tree.extend(self);
         tree

@@ -282,7 +282,9 @@ fn answer_text(answer: Answer) -> Result<String, Failure> {
 
 /// Parses the JSON text of a node's answer.
 pub(crate) fn parse<T: DeserializeOwned>(text: &str) -> Result<T, Failure> {
-    serde_json::from_str(text).map_err(|error| malformed_answer_failure().with_cause(&error))
+    // Others read the same types from bytes, and each kind of input has its own copy of the code.
+    serde_json::from_slice(text.as_bytes())
+        .map_err(|error| malformed_answer_failure().with_cause(&error))
 }
 
 fn malformed_answer_failure() -> Failure {

@@ -64,7 +64,8 @@ impl Mailbox {
         if self.has_wish() {
             return Progress::Working;
         }
-        let stored = self.read(PROGRESS_FILE).and_then(|it| serde_json::from_str(&it).ok());
+        let stored =
+            self.read(PROGRESS_FILE).and_then(|it| serde_json::from_slice(it.as_bytes()).ok());
         stored.unwrap_or(Progress::New)
     }
 

@@ -47,7 +47,8 @@ pub(crate) fn find_defect(deb: &Path, version: Version) -> Result<Option<String>
     }
     let program = place.join("usr/bin/hypernode");
     let said = run(with_timeout(QUERY_TIMEOUT_SECONDS, program).args(["version", "--json"]));
-    let said: Value = serde_json::from_str(&said.unwrap_or_default()).unwrap_or_default();
+    let said: Value =
+        serde_json::from_slice(said.unwrap_or_default().as_bytes()).unwrap_or_default();
     let is_right = said["version"] == version.to_string();
     Ok((!is_right).then(|| format!("its program says that it is version {}", said["version"])))
 }
@@ -78,7 +79,7 @@ fn unit_property(property: &str) -> String {
 pub(crate) fn members() -> Option<MembersDocument> {
     let answer =
         run(with_timeout(QUERY_TIMEOUT_SECONDS, PROGRAM).args(["members", "--json"])).ok()?;
-    serde_json::from_str(&answer).ok()
+    serde_json::from_slice(answer.as_bytes()).ok()
 }
 
 /// What `hypernode status --json` says; null if it says nothing.
@@ -88,7 +89,7 @@ pub(crate) fn node_status_json() -> Value {
     let answer =
         capture_output(with_timeout(QUERY_TIMEOUT_SECONDS, PROGRAM).args(["status", "--json"]));
     let answer = answer.map(|(_, stdout, _)| stdout).unwrap_or_default();
-    serde_json::from_str(&answer).unwrap_or_default()
+    serde_json::from_slice(answer.as_bytes()).unwrap_or_default()
 }
 
 /// Whether the node is connected with another member.
@@ -120,7 +121,7 @@ pub(crate) fn health(status: &Value, version: Version, needs_others: bool) -> He
 pub(crate) fn installed_version() -> Option<Version> {
     let said =
         run(with_timeout(QUERY_TIMEOUT_SECONDS, PROGRAM).args(["version", "--json"])).ok()?;
-    let said: Value = serde_json::from_str(&said).ok()?;
+    let said: Value = serde_json::from_slice(said.as_bytes()).ok()?;
     said["version"].as_str()?.parse().ok()
 }
 

@@ -65,7 +65,7 @@ impl Memory {
                 .action("give --remember another name"));
         }
         // With a damaged file we start anew, and report again what is still the case.
-        let memory: Memory = serde_json::from_str(&text).unwrap_or_default();
+        let memory: Memory = serde_json::from_slice(text.as_bytes()).unwrap_or_default();
         Ok(Memory { file: Some(path.to_owned()), written: text, ..memory })
     }
 

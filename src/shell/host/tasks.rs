@@ -9,6 +9,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use smol::future::FutureExt;
 use smol::{LocalExecutor, Task, Timer};
 
 use super::clock::SystemClock;
@@ -93,7 +94,7 @@ impl JobSupervisor {
         attempt: impl AsyncFnMut() -> String + 'static,
     ) -> Task<()> {
         let tasks = self.clone();
-        executor.spawn(async move { tasks.run(job, attempt).await })
+        executor.spawn(async move { tasks.run(job, attempt).await }.boxed_local())
     }
 
     /// Runs a job as its policy says. An attempt returns why it has ended.

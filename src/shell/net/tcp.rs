@@ -382,7 +382,7 @@ impl Tcp {
 
     fn spawn_attempt(&mut self, task: impl Future<Output = ()> + 'static) {
         self.connection_attempts.retain(|task| !task.is_finished());
-        self.connection_attempts.push(self.executor.spawn(task));
+        self.connection_attempts.push(self.executor.spawn(task.boxed_local()));
     }
 
     fn on_setup_event(&mut self, event: SetupEvent) -> Option<Input> {

@@ -25,7 +25,7 @@ pub(crate) fn find_in(json: &str) -> Option<MasternodeDocument> {
     struct Status {
         holder: MasternodeDocument,
     }
-    serde_json::from_str(json).ok().map(|Status { holder }| holder)
+    serde_json::from_slice(json.as_bytes()).ok().map(|Status { holder }| holder)
 }
 
 /// Formats all answers for the holder.

@@ -77,8 +77,8 @@ impl Document {
 
     /// Parses a document, and checks its schema.
     pub fn parse(text: &str) -> Result<Document, String> {
-        let document: Document =
-            serde_json::from_str(text).map_err(|error| format!("no sign state: {error}"))?;
+        let document: Document = serde_json::from_slice(text.as_bytes())
+            .map_err(|error| format!("no sign state: {error}"))?;
         match document.schema.as_str() {
             SCHEMA => Ok(document),
             other => Err(format!("schema {other:?} is not {SCHEMA}")),

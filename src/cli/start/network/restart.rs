@@ -216,7 +216,7 @@ fn read_key(path: &Path) -> Result<SecretKey, Failure> {
 
 fn read_document(path: &Path) -> Result<RestartDocument, Failure> {
     let text = file::read(path, FILE_BYTES_MAX, "restart")?;
-    serde_json::from_str(&text).map_err(|error| damaged(&error))
+    serde_json::from_slice(text.as_bytes()).map_err(|error| damaged(&error))
 }
 
 fn damaged(error: &dyn std::error::Error) -> Failure {

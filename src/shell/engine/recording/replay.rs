@@ -127,7 +127,9 @@ impl Replay {
                 {
                     return Ok(false);
                 }
-                Entry::Open(now, start) => self.open_core(now, serde_json::from_str(&start)?)?,
+                Entry::Open(now, start) => {
+                    self.open_core(now, serde_json::from_slice(start.as_bytes())?)?
+                }
                 Entry::Retention(retention, is_paused) => {
                     self.node.iter_mut().for_each(|it| it.0.set_retention(retention, is_paused));
                 }
@@ -193,7 +195,12 @@ impl Replay {
         };
         self.events += 1;
         self.recorded_ms += now.mono.since(std::mem::replace(before, now).mono);
-        let effects = node.step(now, decode(input)?, serde_json::from_str(requests)?, &self.disk);
+        let effects = node.step(
+            now,
+            decode(input)?,
+            serde_json::from_slice(requests.as_bytes())?,
+            &self.disk,
+        );
         let replayed: Vec<EffectDigest> = effects.iter().filter_map(digest).collect();
         if let Some(recorded) = recorded.filter(|it| **it != replayed) {
             let names = |all: &[EffectDigest]| all.iter().map(|it| it.0.clone()).collect();
@@ -218,8 +225,8 @@ impl Replay {
 fn decode(input: &RecordedInput) -> io::Result<Input> {
     Ok(match input {
         RecordedInput::Wake => Event::Wake.into(),
-        RecordedInput::Other(json) => Input::Event(serde_json::from_str(json)?),
-        RecordedInput::Input(json) => serde_json::from_str(json)?,
+        RecordedInput::Other(json) => Input::Event(serde_json::from_slice(json.as_bytes())?),
+        RecordedInput::Input(json) => serde_json::from_slice(json.as_bytes())?,
         RecordedInput::Received(peer, bytes, frame) => decode_frame(*peer, *bytes, frame)
             .ok_or_else(|| corruption_error("it has a message of a newer program"))?,
     })

@@ -53,7 +53,7 @@ impl ApiRequest<'_> {
     ) -> Result<T, ApiError> {
         let bad = |why: &dyn std::fmt::Display| ApiError::bad_request(code, why.to_string());
         let text = text_encoding::decode(self.body.to_vec()).map_err(|error| bad(&error))?;
-        serde_json::from_str(&text).map_err(|error| bad(&error))
+        serde_json::from_slice(text.as_bytes()).map_err(|error| bad(&error))
     }
 }
 
