@@ -100,7 +100,7 @@ pub enum HeaderVerdict {
     /// The header is already in the tree or in the database.
     Known,
     /// The header cannot be checked yet. Its parent is missing, or a sealed block with which it may
-    /// conflict is missing, or it needs a final parent (§19, §24). Or it is a proposer's block that
+    /// conflict is missing, or it needs a final parent (§22, §24). Or it is a proposer's block that
     /// the voting does not name.
     Orphan,
     /// The header's slot has not begun by our clock.

@@ -1,5 +1,5 @@
 //! What earlier instances tell us about how long to wait in the next one
-//! (`docs/protocol/24-proposers-blocks.md`).
+//! (`docs/protocol.md` §10, §24).
 //!
 //! The time-outs of the algorithm must be long enough for the worst network, and are a twelfth of
 //! a slot or more. A writer should not wait that long for a dead proposer. So early views use a

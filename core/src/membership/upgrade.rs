@@ -1,5 +1,4 @@
-//! Our votes for rules 2 (`docs/protocol/19-rules-2.md`), and for the switch that follows them
-//! (`docs/protocol/22-switch.md`).
+//! Our votes for rules 2, and for the switch that follows them (`docs/protocol/22-switch.md`).
 //!
 //! These votes are derived from the operator's yes or no and the sealed state. They are never among
 //! the stored votes of `ballot.rs`, which an older release would go on casting after a rollback.

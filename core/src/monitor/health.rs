@@ -563,7 +563,7 @@ fn describe_missing_voters(open: &OpenSeal, status: &Status) -> String {
 pub fn seal_age(status: &Status) -> Option<u64> {
     let age = status.round.and(status.seal.age_rounds)?;
     let age = age.saturating_sub(idle_rounds_after(status, status.seal.round));
-    // With a pace a round is sealed after its end (§19), so that seal is not late in the first slot
+    // With a pace a round is sealed after its end (§3), so that seal is not late in the first slot
     // of the next.
     let has_pace = status.rules.as_ref().is_some_and(|it| it.pace_ms.is_some());
     let is_on_its_way = has_pace && age == 2 && status.slot == Some(Slot(0));

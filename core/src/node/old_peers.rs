@@ -1,4 +1,4 @@
-//! Hides everything of rules 2 from peers that know only rules 1 (`docs/protocol/19-rules-2.md`).
+//! Hides everything of rules 2 from peers that know only rules 1 (`docs/protocol/appendix.md`).
 //!
 //! Such a peer would ban whoever shows it a quick seal, a further block or a long record. So for it
 //! our chain ends at the seal that began rules 2, from which it learns that it needs an update.

@@ -34,12 +34,12 @@ pub struct SignedHeader {
 }
 
 impl Header {
-    /// The value of `reveal` that marks a further block (§19) or a proposer's block (§24).
+    /// The value of `reveal` that marks a further block or a proposer's block (§24).
     pub(crate) const MARK: Option<Hash> = Some(Hash([0; 32]));
 
     /// Whether it is marked as a *further block*, which stands on a sealed block of its own slot
-    /// (§19). Where proposers forge, the mark is that of their blocks (§24). Under rules 1 it means
-    /// nothing.
+    /// (`docs/protocol/appendix.md`). Where proposers forge, the mark is that of their blocks
+    /// (§24). Under rules 1 it means nothing.
     pub fn is_further(&self) -> bool {
         self.reveal == Header::MARK
     }

@@ -447,7 +447,7 @@ impl DutyKeeper {
     }
 
     /// Forges another block in our slot, on our own sealed block, if the pace allows it and the
-    /// block would hold a record (`docs/protocol/19-rules-2.md`).
+    /// block would hold a record (`docs/protocol/appendix.md`).
     ///
     /// Further blocks are not written to the sign state. We remember our last block only in memory,
     /// so after a restart we forge no more in its slot, and never twice on one parent.

@@ -1,4 +1,4 @@
-//! Which rounds are beats, and when other rounds need blocks (`docs/protocol/19-rules-2.md`).
+//! Which rounds are beats, and when other rounds need blocks (`docs/protocol.md` §8, §19).
 
 use super::Chain;
 use crate::contract::tables::Reader;

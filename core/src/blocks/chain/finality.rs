@@ -45,7 +45,7 @@ use crate::types::header::SignedHeader;
 use crate::types::network::{Listed, Source};
 use crate::types::point::{Point, SealRef};
 
-/// How many final further blocks (§19) stay in memory, because peers may still announce them.
+/// How many final further blocks stay in memory, because peers may still announce them.
 const FURTHER_BLOCKS_KEPT: u64 = 4;
 
 /// Why this node must stop: two thirds of the voters have signed what its own rules contradict

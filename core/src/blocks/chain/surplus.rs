@@ -64,7 +64,7 @@ const UNVOUCHED_HEADERS_MAX: usize =
     SURPLUS_HEADERS_IN_ROW_MAX + SURPLUS_HEADERS_IN_ROW_MAX / SURPLUS_PER_OLD_VOUCHER;
 
 /// A slot, and the juror who has forged in it. On different forks that may be different jurors.
-/// Further blocks (§19) count by their heights.
+/// Further blocks (`docs/protocol/appendix.md`) count by their heights.
 type ForgedSlot = (Round, Slot, PublicKey, Option<Height>);
 
 /// The first two valid headers that we have taken for each slot and juror, from the last sealed

@@ -1,4 +1,4 @@
-//! How long each step waits (`docs/protocol.md` §10, §19, §24).
+//! How long each step waits (`docs/protocol.md` §10).
 //!
 //! Early views end sooner than the algorithm asks, so that a dead proposer costs writers little.
 //! Time-outs never affect safety, and late views keep their full length, so liveness does not

@@ -1,4 +1,4 @@
-//! Candidates and verdicts for quick seals and late views (`docs/protocol/19-rules-2.md`).
+//! Candidates and verdicts for quick seals and late views (`docs/protocol.md` §10, §19).
 //!
 //! In early views a voter prepares only what is on its best chain, so a seal needs the forks to
 //! converge. In late views it prepares any valid *step*, whatever its chain: a seal of one more

@@ -1,5 +1,5 @@
 //! Votes for new rules, and reports for whose update the network waits
-//! (`docs/protocol/19-rules-2.md`, `22-switch.md`).
+//! (`docs/protocol/22-switch.md`).
 
 use std::collections::BTreeMap;
 

@@ -16,7 +16,7 @@ use super::{Constants, Parameters};
 
 /// The most parameters of later versions that a sealed state holds.
 pub const LATER_PARAMETERS_MAX: usize = 64;
-/// Identifies the parameter `beat_rounds`. Rules 2 are in force once it is set (§19).
+/// Identifies the parameter `beat_rounds`. Rules 2 are in force once it is set (§22).
 pub const BEAT_ROUNDS: u16 = 6;
 /// Identifies the parameter `pace_ms`, the shortest time between two blocks of one slot.
 pub const PACE_MS: u16 = 7;

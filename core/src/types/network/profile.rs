@@ -1,5 +1,5 @@
 //! What a network is made for, and so which values its members vote for when it goes over to rules
-//! 2 (`docs/protocol/19-rules-2.md`).
+//! 2 (`docs/protocol/22-switch.md`).
 
 use super::{BEAT_ROUNDS, PACE_MS, PRIVATE, Parameter, Setting};
 use crate::types::clock::Clock;

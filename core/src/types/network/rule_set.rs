@@ -1,5 +1,5 @@
-//! Which rules hold on a network, and in what they differ. There are three sets: rules 1, rules 2
-//! (§19), and rules 2 after the switch (§22).
+//! Which rules hold on a network, and in what they differ. There are three sets: rules 1, rules 2,
+//! and rules 2 after the switch (§22).
 //!
 //! Only this file knows which version has brought which rule. Other code asks for the rule that it
 //! needs, and keeps no copy of the answer. The version itself matters only for voting on an
