@@ -264,14 +264,14 @@ const REASONS: &[ReasonKind] = &[
         .shown_as(Silent)
         .check(applicants_hint),
     task("upgrade_ready", "The network can switch to newer rules")
-        .when("the members could [upgrade the network](../use/rules-2.md#switch-a-running-network)")
+        .when("the members could [upgrade the network](../operate/upgrading.md#upgrade-to-rules-2)")
         .advice(
-            "With them, writes are final sooner and cards last longer. The switch is for good, \
+            "With them, writes are final sooner and cards last longer. The change is for good, \
              and the members vote on it.",
         )
         .among_strangers(
             "The network can switch to newer rules",
-            "With them, seals no longer wait for forks to come together. The switch is for good, \
+            "With them, seals no longer wait for forks to come together. The change is for good, \
              and the members vote on it.",
         )
         .event(DecisionOpen)
