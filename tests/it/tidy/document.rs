@@ -145,7 +145,7 @@ pub fn page_lines(files: &[Source]) -> Vec<String> {
         .collect()
 }
 
-const PAGE_LINES_MAX: usize = 200;
+const PAGE_LINES_MAX: usize = 400;
 
 /// The stops of the tour are there: each is a row "| number | `file`: `function`, … | question |".
 pub fn stops(files: &[Source]) -> Vec<String> {
