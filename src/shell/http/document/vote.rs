@@ -206,7 +206,7 @@ impl fmt::Display for VoteError {
             }
             VoteError::LeftBehind(who) => write!(
                 f,
-                "this node does not know that {who} has updated; after the switch a node that is too old stops until it is updated"
+                "this node does not know that {who} has updated; after the upgrade a node that is too old stops until it is updated"
             ),
             VoteError::NeedsRules2 => {
                 f.write_str("this parameter is one of rules 2, and the network has rules 1")
