@@ -438,8 +438,8 @@ const REASONS: &[ReasonKind] = &[
     // Beside the core
     warning("space_down", "A key space is down")
         .when(
-            "the program of [a key space](../operate/status.md#key-spaces) does not run. If it is the \
-             node's own store, the node is `degraded`",
+            "the program of [a key space](../operate/status.md#key-spaces) does not run. If it \
+             is the node's own store, the node is `degraded`",
         )
         .advice(
             "Its keys cannot be read or written here. Restart the board, or the program that runs \
@@ -475,7 +475,7 @@ const REASONS: &[ReasonKind] = &[
         .alerts()
         .local(),
     warning("archive_failing", "The backup of this board fails")
-        .when("the last push to [the archive](../operate/backup.md#exports-and-archives) has failed")
+        .when("the last push to [the archive](../operate/backup.md#push-and-restore) has failed")
         .alerts()
         .local(),
 ];
