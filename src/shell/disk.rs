@@ -6,6 +6,7 @@
 pub(crate) mod cold_key_file;
 pub mod directory;
 pub(crate) mod draft;
+pub(crate) mod file_io;
 pub mod file_permissions;
 pub(crate) mod json_file;
 pub mod key_file;

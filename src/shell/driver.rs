@@ -127,10 +127,9 @@ pub fn run(options: RunOptions, reload: Reload) -> Result<(), RunError> {
 
 /// Like [`run`], with the additional settings in [`ExtraOptions`].
 pub(crate) fn run_with(
-    settings: (RunOptions, ExtraOptions),
+    (options, extras): (RunOptions, ExtraOptions),
     reload: Reload,
 ) -> Result<(), RunError> {
-    let (options, extras) = settings;
     let tie = match options.lives_with {
         Some(process) => Tie::to(process).map_err(RunError::Tie)?,
         None => Tie::None,

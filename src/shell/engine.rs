@@ -164,9 +164,11 @@ pub(crate) struct StepOutcome {
 }
 
 /// Why a core cannot be opened.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum EngineError {
+    #[error("{0}")]
     Store(StoreError),
+    #[error("{0}")]
     Core(OpenError),
 }
 
@@ -673,17 +675,6 @@ impl EngineError {
         }
     }
 }
-
-impl fmt::Display for EngineError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            EngineError::Store(error) => error.fmt(f),
-            EngineError::Core(error) => error.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for EngineError {}
 
 #[cfg(test)]
 pub mod tests;

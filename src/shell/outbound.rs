@@ -11,15 +11,11 @@ use rustix::fs::{MemfdFlags, memfd_create};
 use smol::Timer;
 use smol::future::FutureExt;
 
+pub(crate) use crate::shell::net::token_bucket::now as instant;
+
 pub(crate) mod curl;
 pub(crate) mod guard;
 pub(crate) mod providers;
-
-/// The present moment on the monotonic clock.
-#[allow(clippy::disallowed_methods, reason = "calls have time limits")]
-pub(crate) fn instant() -> Instant {
-    Instant::now()
-}
 
 /// Waits for `work`. Returns `None` if the deadline comes first.
 pub(crate) async fn until<T>(deadline: Instant, work: impl Future<Output = T>) -> Option<T> {

@@ -58,18 +58,14 @@ impl ApiClient {
         api: Option<&Path>,
         config: Option<&Path>,
     ) -> Result<ApiClient, Failure> {
+        let local = |socket| ApiClient { socket, remote: None, timeout: client::DEFAULT_TIMEOUT };
         if let (Some(url), None) =
             (api.and_then(Path::to_str).filter(|it| it.contains("://")), config)
         {
             let remote = parse_remote("--api", url, non_empty_env_var(TOKEN_ENV_VAR))?;
             let socket = format!("http://{}", remote.host).into();
-            return Ok(ApiClient {
-                socket,
-                remote: Some(remote),
-                timeout: client::DEFAULT_TIMEOUT,
-            });
+            return Ok(ApiClient { remote: Some(remote), ..local(socket) });
         }
-        let local = |socket| ApiClient { socket, remote: None, timeout: client::DEFAULT_TIMEOUT };
         match (api, config) {
             (Some(_), Some(_)) => Err(Failure::usage("--api and --config exclude each other")),
             (Some(socket), None) if socket.as_os_str().len() > SOCKET_PATH_MAX => {

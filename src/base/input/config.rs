@@ -150,25 +150,21 @@ impl NodeSettings {
 
     /// All keys whose values differ and take effect only after a restart, not on SIGHUP.
     pub(crate) fn changes_needing_restart(&self, other: &NodeSettings) -> Vec<&'static str> {
-        let mut keys = self.config.changed(&other.config);
         let (ours, theirs) = (&self.registration, &other.registration);
-        keys.extend((ours.owner != theirs.owner).then(|| AnyKey::Owner.name()));
-        keys.extend((ours.reward != theirs.reward).then(|| AnyKey::Reward.name()));
-        keys.extend((self.http != other.http).then(|| Key::Http.name()));
-        keys.extend((self.keep != other.keep).then(|| Key::Keep.name()));
-        keys.extend((self.readers != other.readers).then(|| AnyKey::Readers.name()));
-        keys.extend((self.follow != other.follow).then(|| AnyKey::Follow.name()));
-        keys.extend((self.etcd_listen != other.etcd_listen).then(|| Key::Etcd.name()));
-        keys.extend(
-            (self.compact_after != other.compact_after).then(|| AnyKey::CompactAfter.name()),
-        );
-        if self.requires_token != other.requires_token {
-            keys.push(AnyKey::RequireToken.name());
-        }
-        if self.probes_for_others != other.probes_for_others {
-            keys.push(AnyKey::ProbeForOthers.name());
-        }
-        keys
+        let pairs = [
+            (AnyKey::Owner, ours.owner == theirs.owner),
+            (AnyKey::Reward, ours.reward == theirs.reward),
+            (Key::Http.into(), self.http == other.http),
+            (Key::Keep.into(), self.keep == other.keep),
+            (AnyKey::Readers, self.readers == other.readers),
+            (AnyKey::Follow, self.follow == other.follow),
+            (Key::Etcd.into(), self.etcd_listen == other.etcd_listen),
+            (AnyKey::CompactAfter, self.compact_after == other.compact_after),
+            (AnyKey::RequireToken, self.requires_token == other.requires_token),
+            (AnyKey::ProbeForOthers, self.probes_for_others == other.probes_for_others),
+        ];
+        let newer = pairs.into_iter().filter(|(_, is_same)| !is_same).map(|(key, _)| key.name());
+        self.config.changed(&other.config).into_iter().chain(newer).collect()
     }
 }
 
@@ -416,21 +412,7 @@ impl Layers {
                 Some(path(self.path(key)))
             }
             Key::Ledger => self.ledger().map(path),
-            Key::Listen
-            | Key::Http
-            | Key::HttpNames
-            | Key::Keep
-            | Key::Etcd
-            | Key::Peers
-            | Key::Public
-            | Key::PortMapping
-            | Key::LocalDiscovery
-            | Key::Contact
-            | Key::Line
-            | Key::Memory
-            | Key::MapSize
-            | Key::Log
-            | Key::LivesWith => self.text(key).map(str::to_owned),
+            _ => self.text(key).map(str::to_owned),
         };
         (value, source)
     }
@@ -481,11 +463,8 @@ impl Layers {
         keys.into_iter().filter_map(|key| {
             let setting = self.raw.setting(key)?;
             let why = home::expand_path(&setting.text, &self.base_dir).err()?;
-            Some(Fault::invalid_value(
-                setting.source.clone(),
-                key,
-                &Failure::new(Exit::Configuration, "configuration", why),
-            ))
+            let failure = Failure::new(Exit::Configuration, "configuration", why);
+            Some(Fault::invalid_value(setting.source.clone(), key, &failure))
         })
     }
 

@@ -1,13 +1,14 @@
 //! Reads files with a size limit and writes them safely, with errors that say what to do.
 
 use std::fs::{File, OpenOptions, Permissions};
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::shell::disk::draft::Draft;
+use crate::shell::disk::file_io::read_up_to;
 use crate::shell::disk::{directory, file_permissions, text_encoding};
 
 /// Reads a text file of at most `most` bytes. `what` names the file in error messages.
@@ -26,7 +27,7 @@ fn read_as(
     what: &str,
     decode: fn(Vec<u8>) -> io::Result<String>,
 ) -> Result<String, Failure> {
-    let read = File::open(path).and_then(|file| read_limited(file, most + 1));
+    let read = File::open(path).and_then(|file| read_up_to(file, most + 1));
     let is_long = read.as_ref().is_ok_and(|bytes| bytes.len() as u64 > most);
     if is_long {
         let message = format!("{what} {} is larger than {most} bytes", path.display());
@@ -47,11 +48,6 @@ fn read_as(
     })
 }
 
-fn read_limited(from: impl Read, most: u64) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    from.take(most).read_to_end(&mut bytes).map(|_| bytes)
-}
-
 /// Whether a file exists. Lacking the permission to find out is an error.
 pub(crate) fn exists(path: &Path) -> Result<bool, Failure> {
     path.try_exists().map_err(|error| {
@@ -67,7 +63,7 @@ pub(crate) fn read_stdin(most: u64) -> Result<String, Failure> {
 
 /// Reads standard input, and fails if it has more than `most` bytes.
 pub(crate) fn read_stdin_bytes(most: u64) -> Result<Vec<u8>, Failure> {
-    let bytes = read_limited(io::stdin(), most + 1).map_err(|error| stdin_failure(&error))?;
+    let bytes = read_up_to(io::stdin(), most + 1).map_err(|error| stdin_failure(&error))?;
     if bytes.len() as u64 > most {
         let message = format!("standard input has more than {most} bytes");
         return Err(

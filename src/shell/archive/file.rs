@@ -57,7 +57,7 @@ pub(crate) fn export(
             out.write_all(&stream.take_compressed())?;
         }
     }
-    out.write_all(&stream.finish()?.0)?;
+    out.write_all(&stream.finish().0)?;
     out.flush()?;
     Ok(BackupSummary {
         sealed,
@@ -66,7 +66,7 @@ pub(crate) fn export(
 }
 
 /// The unfinished stream, the newest seal in it, and the snapshots agreed up to that seal.
-type PartialExport = (Writer<Vec<u8>>, Checkpoint, Vec<NewestSnapshot>);
+type PartialExport = (Writer, Checkpoint, Vec<NewestSnapshot>);
 
 fn write_database(
     db: &dyn tables::Reader,
@@ -80,7 +80,7 @@ fn write_database(
     let (sealed, newest) = (*export.sealed(), NewestSnapshot::list(&export, db, source.data_dir));
     let mut head = source::head_items(&export)?;
     head.extend(export::private(db).take_while(|_| owner.is_some()));
-    let mut stream = Writer::new(Vec::new(), StreamKind::Export, network.id(), !newest.is_empty());
+    let mut stream = Writer::new(StreamKind::Export, network.id(), !newest.is_empty());
     stream.put(&Header { sealed, owner })?;
     source::visit_history(&export, Position::genesis(network), progress, |item| {
         stream.put(item)?;

@@ -1,12 +1,13 @@
 //! Where the objects of an archive are: in a directory, or in a bucket.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use super::error::ArchiveError;
 use super::s3::Bucket;
 use crate::shell::disk::directory;
+use crate::shell::disk::file_io::{if_found, read_up_to};
 
 /// The size limit of an object, which is held in memory as a whole.
 pub(crate) const OBJECT_BYTES_MAX: u64 = 96 * 1024 * 1024;
@@ -41,10 +42,7 @@ impl ObjectStore {
     /// Reads an object, or returns `None` if it does not exist.
     pub(crate) fn get(&self, name: &str) -> Result<Option<Vec<u8>>, ArchiveError> {
         match self {
-            ObjectStore::Directory(dir) => match read(&dir.join(name)) {
-                Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-                read => Ok(Some(read?)),
-            },
+            ObjectStore::Directory(dir) => Ok(if_found(read(&dir.join(name)))?),
             ObjectStore::S3(bucket) => bucket.get(name, OBJECT_BYTES_MAX),
         }
     }
@@ -68,10 +66,9 @@ impl ObjectStore {
     /// Whether an object exists. Fails if that cannot be determined.
     pub(crate) fn has(&self, name: &str) -> Result<bool, ArchiveError> {
         match self {
-            ObjectStore::Directory(dir) => match fs::metadata(dir.join(name)) {
-                Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
-                found => Ok(found?.is_file()),
-            },
+            ObjectStore::Directory(dir) => {
+                Ok(if_found(fs::metadata(dir.join(name)))?.is_some_and(|it| it.is_file()))
+            }
             ObjectStore::S3(bucket) => bucket.has(name),
         }
     }
@@ -88,12 +85,10 @@ impl ObjectStore {
     /// Lists the names in a folder. S3 returns only the first thousand.
     pub(crate) fn list(&self, folder: &str) -> Result<Vec<String>, ArchiveError> {
         match self {
-            ObjectStore::Directory(dir) => match fs::read_dir(dir.join(folder)) {
-                Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
-                all => {
-                    Ok(all?.flatten().filter_map(|it| it.file_name().into_string().ok()).collect())
-                }
-            },
+            ObjectStore::Directory(dir) => {
+                let entries = if_found(fs::read_dir(dir.join(folder)))?.into_iter().flatten();
+                Ok(entries.filter_map(|it| it.ok()?.file_name().into_string().ok()).collect())
+            }
             ObjectStore::S3(bucket) => bucket.list(folder),
         }
     }
@@ -141,6 +136,5 @@ fn read(path: &Path) -> io::Result<Vec<u8>> {
     if !fs::metadata(path)?.is_file() {
         return Err(io::Error::other(format!("{} is no file", path.display())));
     }
-    let mut bytes = Vec::new();
-    File::open(path)?.take(OBJECT_BYTES_MAX).read_to_end(&mut bytes).map(|_| bytes)
+    read_up_to(File::open(path)?, OBJECT_BYTES_MAX)
 }

@@ -165,14 +165,13 @@ fn write_segments(
         NewestSnapshot::list(&export, db, source.data_dir),
         Floor::of(db),
     );
-    let mut close = |open: Option<Writer<Vec<u8>>>| match open.map(Writer::finish).transpose()? {
+    let mut close = |open: Option<Writer>| match open.map(Writer::finish) {
         Some((bytes, digest)) => emit(Segment { bytes, digest }),
         None => Ok(()),
     };
     let (network, mut open) = (source.network.id(), None);
     let history_end = source::visit_history(&export, since, progress, |item| {
-        open.get_or_insert_with(|| Writer::new(Vec::new(), StreamKind::Segment, network, false))
-            .put(item)?;
+        open.get_or_insert_with(|| Writer::new(StreamKind::Segment, network, false)).put(item)?;
         close(open.take_if(|it| it.plain_bytes() >= segment_bytes))
     })?;
     close(open)?;
@@ -187,12 +186,11 @@ impl AsRef<[u8]> for Segment {
 
 impl ArchiveHead {
     fn encode(&self, network: Hash) -> io::Result<Vec<u8>> {
-        let mut stream =
-            Writer::new(Vec::new(), StreamKind::Head, network, !self.snapshots.is_empty());
+        let mut stream = Writer::new(StreamKind::Head, network, !self.snapshots.is_empty());
         stream.put(&self.index)?;
         self.state_items.iter().try_for_each(|item| stream.put(item))?;
         stream.put_snapshot_list(&self.snapshots)?;
-        Ok(stream.finish()?.0)
+        Ok(stream.finish().0)
     }
 
     fn decode(bytes: &[u8], network: Hash) -> Result<ArchiveHead, ArchiveError> {

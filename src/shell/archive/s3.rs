@@ -2,18 +2,19 @@
 //!
 //! Bodies go through files in memory, so that a push also works when the card is full or read-only.
 
-use std::fmt::Write as _;
 use std::fs::File;
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::os::fd::AsRawFd;
 
 use ct_codecs::{Base64, Encoder};
 use hypernode_core::types::hex;
 use md5::Md5;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use rustix::fs::{MemfdFlags, memfd_create};
 use sha2::{Digest, Sha256};
 
 use super::error::ArchiveError;
+use crate::shell::disk::file_io::read_up_to;
 use crate::shell::outbound::curl::Curl;
 
 /// The size limit of the response to an upload or a deletion.
@@ -126,9 +127,7 @@ impl Bucket {
             (status, None) => status,
             (_, Some(error)) => return Err(ArchiveError::Unreachable(error)),
         };
-        let mut bytes = Vec::new();
-        answer.take(max_bytes).read_to_end(&mut bytes)?;
-        Ok((status, bytes))
+        Ok((status, read_up_to(answer, max_bytes)?))
     }
 
     fn signed_request(&self, url: &str, body: &[u8]) -> Curl {
@@ -161,15 +160,11 @@ impl Bucket {
     }
 
     fn path(&self, object: &str) -> String {
-        let mut path = String::new();
         // curl signs the path as it is, and the server escapes it in just this way.
-        for byte in format!("{}/{object}", self.prefix).trim_start_matches('/').bytes() {
-            match byte.is_ascii_alphanumeric() || b"-._~/".contains(&byte) {
-                true => path.push(char::from(byte)),
-                false => write!(path, "%{byte:02X}").expect("a string takes all text"),
-            }
-        }
-        path
+        const ESCAPED: &AsciiSet =
+            &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');
+        let path = format!("{}/{object}", self.prefix);
+        utf8_percent_encode(path.trim_start_matches('/'), ESCAPED).to_string()
     }
 }
 

@@ -5,7 +5,7 @@
 //! its hash.
 
 use std::fs::File;
-use std::io::{self, Read, Seek, Write};
+use std::io::{self, Seek, Write};
 use std::path::{Path, PathBuf};
 
 use blake2::digest::consts::U32;
@@ -17,6 +17,7 @@ use hypernode_core::types::clock::Height;
 use serde::{Deserialize, Serialize};
 
 use super::error::ArchiveError;
+use crate::shell::disk::file_io::read_up_to;
 
 /// A snapshot is stored in parts of this size, so that memory does not grow with it. It belongs to
 /// the format.
@@ -110,9 +111,8 @@ pub(super) fn part_count(snapshot: &Snapshot) -> u64 {
 }
 
 pub(super) fn read_part(mut file: &File, number: u64) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
     file.seek(io::SeekFrom::Start(number * PART_BYTES))?;
-    file.take(PART_BYTES).read_to_end(&mut bytes).map(|_| bytes)
+    read_up_to(file, PART_BYTES)
 }
 
 /// Writes all parts of a snapshot to `out`, and fails if they do not match its hash.

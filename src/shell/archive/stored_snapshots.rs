@@ -42,10 +42,9 @@ pub(super) fn push(
         if !absent.is_empty() {
             match it.take_or_fetch_file(lacks_calls, source.data_dir, source.fetch_part) {
                 Some(file) => absent.into_iter().try_for_each(|number| {
-                    let mut part =
-                        Writer::new(Vec::new(), StreamKind::Part, source.network.id(), false);
+                    let mut part = Writer::new(StreamKind::Part, source.network.id(), false);
                     part.put(&snapshots::read_part(&file, number)?)?;
-                    upload.send(&part_name(&it.agreed, number), &part.finish()?.0)
+                    upload.send(&part_name(&it.agreed, number), &part.finish().0)
                 })?,
                 // An error of the server must not make us forget a snapshot that is there.
                 None => held = snapshot_if_still_stored(upload.store, was_held)?,

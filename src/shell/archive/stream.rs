@@ -5,7 +5,7 @@
 //! Format 2 has a second section, which begins with the list of snapshots. Without snapshots format
 //! 1 is written, which all versions read.
 
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, ErrorKind, Read};
 
 use blake2::digest::consts::U32;
 use blake2::{Blake2b, Digest};
@@ -18,6 +18,7 @@ use serde::de::DeserializeOwned;
 use super::compression::{self, Decompressor};
 use super::error::ArchiveError;
 use super::snapshots::Entry;
+use crate::shell::disk::file_io::read_up_to;
 
 const FORMAT: [u8; 2] = *b"1\n";
 const FORMAT_WITH_SNAPSHOTS: [u8; 2] = *b"2\n";
@@ -47,19 +48,19 @@ impl StreamKind {
 }
 
 /// Writes the compressed stream of an export or of an archive's object.
-pub(crate) struct Writer<W> {
-    out: W,
+pub(crate) struct Writer {
+    out: Vec<u8>,
     pending: Vec<u8>,
     digest: Blake2b<U32>,
     plain_bytes: usize,
 }
 
-impl<W: Write> Writer<W> {
+impl Writer {
     /// Begins a stream. With `has_snapshots`, the caller must add a non-empty list of snapshots.
-    pub(crate) fn new(out: W, kind: StreamKind, network: Hash, has_snapshots: bool) -> Writer<W> {
+    pub(crate) fn new(kind: StreamKind, network: Hash, has_snapshots: bool) -> Writer {
         let format = if has_snapshots { FORMAT_WITH_SNAPSHOTS } else { FORMAT };
         let mut writer =
-            Writer { out, pending: Vec::new(), digest: Blake2b::new(), plain_bytes: 0 };
+            Writer { out: Vec::new(), pending: Vec::new(), digest: Blake2b::new(), plain_bytes: 0 };
         writer.add(&[kind.name().as_bytes(), &format, &network.0].concat());
         writer
     }
@@ -69,7 +70,7 @@ impl<W: Write> Writer<W> {
         self.add(&u32::try_from(bytes.len()).map_err(io::Error::other)?.to_be_bytes());
         self.add(&bytes);
         if self.pending.len() >= FRAME_BYTES {
-            self.out.write_all(&compression::compress_frame(&std::mem::take(&mut self.pending)))?;
+            self.out.extend(compression::compress_frame(&std::mem::take(&mut self.pending)));
         }
         Ok(())
     }
@@ -89,12 +90,12 @@ impl<W: Write> Writer<W> {
     }
 
     /// Ends the stream, and returns the output and the digest.
-    pub(crate) fn finish(mut self) -> io::Result<(W, Hash)> {
+    pub(crate) fn finish(mut self) -> (Vec<u8>, Hash) {
         self.add(&[0; 4]);
         let digest = Hash(self.digest.finalize().into());
         self.pending.extend(digest.0);
-        self.out.write_all(&compression::compress_frame(&self.pending))?;
-        self.out.flush().map(|()| (self.out, digest))
+        self.out.extend(compression::compress_frame(&self.pending));
+        (self.out, digest)
     }
 
     fn add(&mut self, bytes: &[u8]) {
@@ -102,9 +103,7 @@ impl<W: Write> Writer<W> {
         self.pending.extend(bytes);
         self.plain_bytes = self.plain_bytes.saturating_add(bytes.len());
     }
-}
 
-impl Writer<Vec<u8>> {
     /// Removes and returns the frames that were compressed so far.
     pub(crate) fn take_compressed(&mut self) -> Vec<u8> {
         std::mem::take(&mut self.out)
@@ -245,8 +244,7 @@ fn corruption_error() -> ArchiveError {
 
 /// Returns the first four bytes of `source`, and all its content, decompressed if it is zstd.
 fn unpack_once<'a>(mut source: Box<dyn Read + 'a>) -> io::Result<(Vec<u8>, Box<dyn Read + 'a>)> {
-    let mut start = Vec::new();
-    source.by_ref().take(4).read_to_end(&mut start)?;
+    let start = read_up_to(&mut source, 4)?;
     let whole = io::Cursor::new(start.clone()).chain(source);
     Ok(match compression::is_compressed(&start) {
         true => (start, Box::new(Decompressor::new(whole))),
@@ -268,9 +266,9 @@ mod tests {
     #[test]
     fn no_changed_bit_and_no_cut_gives_other_values() {
         let values = vec!["one".repeat(50), "two".to_owned()];
-        let mut writer = Writer::new(Vec::new(), StreamKind::Export, NETWORK, false);
+        let mut writer = Writer::new(StreamKind::Export, NETWORK, false);
         values.iter().for_each(|value| writer.put(value).unwrap());
-        let (packed, mut plain) = (writer.finish().unwrap().0, Vec::new());
+        let (packed, mut plain) = (writer.finish().0, Vec::new());
         Decompressor::new(&packed[..]).read_to_end(&mut plain).unwrap();
         // This is how `pzstd` packs an export once more.
         let skippable = [0x50, 0x2a, 0x4d, 0x18, 4, 0, 0, 0, 1, 2, 3, 4];

@@ -1,7 +1,7 @@
 //! Small JSON files in the data directory, which are read whole and replaced atomically.
 
 use std::fs::File;
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
@@ -10,18 +10,15 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::directory;
+use crate::shell::disk::file_io::{if_found, read_up_to};
 
 /// The most that is read of a file. It is far more than any of ours holds.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
 /// Reads a file. A missing one has the default value.
 pub(crate) fn read<T: DeserializeOwned + Default>(path: &Path) -> io::Result<T> {
-    let mut bytes = Vec::new();
-    match File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)) {
-        Ok(_) => Ok(serde_json::from_slice(&bytes)?),
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(T::default()),
-        Err(error) => Err(error),
-    }
+    let Some(file) = if_found(File::open(path))? else { return Ok(T::default()) };
+    Ok(serde_json::from_slice(&read_up_to(file, FILE_BYTES_MAX)?)?)
 }
 
 /// Replaces a file, and makes its directory if needed. Only its owner may read it.

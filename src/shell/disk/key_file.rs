@@ -1,37 +1,30 @@
 //! The key file of a node: reads the secret key, and refuses a file that others may read or write.
 
-use std::fmt;
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use hypernode_core::types::key::{PemError, SecretKey};
 
 use super::{file_permissions, text_encoding};
+use crate::shell::disk::file_io::read_up_to;
 
 /// The most bytes that are read of a key file. A valid one has about 120.
 const KEY_FILE_BYTES_MAX: u64 = 4096;
 
 /// Why the key file cannot be used.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum KeyError {
-    Missing {
-        path: PathBuf,
-    },
+    #[error("there is no key {}", path.display())]
+    Missing { path: PathBuf },
     /// Users other than the owner have permissions on the file.
-    Wide {
-        path: PathBuf,
-        mode: u32,
-    },
-    Format {
-        path: PathBuf,
-        error: PemError,
-    },
-    Io {
-        path: PathBuf,
-        error: io::Error,
-    },
+    #[error("others have rights to the key {} (mode {mode:04o})", path.display())]
+    Wide { path: PathBuf, mode: u32 },
+    #[error("{}: {error}", path.display())]
+    Format { path: PathBuf, error: PemError },
+    #[error("cannot read the key {}: {error}", path.display())]
+    Io { path: PathBuf, error: io::Error },
 }
 
 /// Reads a key file; refused when anybody but its owner has rights to it.
@@ -40,14 +33,13 @@ pub fn read_key(path: &Path) -> Result<SecretKey, KeyError> {
         io::ErrorKind::NotFound => KeyError::Missing { path: path.to_owned() },
         _ => KeyError::Io { path: path.to_owned(), error },
     };
-    let mut file = File::open(path).map_err(failed)?;
+    let file = File::open(path).map_err(failed)?;
     // Check the open file, since the path may name another file a moment later.
     let mode = file.metadata().map_err(failed)?.mode() & 0o7777;
     if mode & 0o077 != 0 {
         return Err(KeyError::Wide { path: path.to_owned(), mode });
     }
-    let mut bytes = Vec::new();
-    (&mut file).take(KEY_FILE_BYTES_MAX).read_to_end(&mut bytes).map_err(failed)?;
+    let bytes = read_up_to(file, KEY_FILE_BYTES_MAX).map_err(failed)?;
     // Bytes that are not text become an empty string, which fails as a format error.
     let text = text_encoding::decode(bytes).unwrap_or_default();
     SecretKey::from_pem(&text).map_err(|error| KeyError::Format { path: path.to_owned(), error })
@@ -86,23 +78,6 @@ impl KeyError {
         }
     }
 }
-
-impl fmt::Display for KeyError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            KeyError::Missing { path } => write!(f, "there is no key {}", path.display()),
-            KeyError::Wide { path, mode } => {
-                write!(f, "others have rights to the key {} (mode {mode:04o})", path.display())
-            }
-            KeyError::Format { path, error } => write!(f, "{}: {error}", path.display()),
-            KeyError::Io { path, error } => {
-                write!(f, "cannot read the key {}: {error}", path.display())
-            }
-        }
-    }
-}
-
-impl std::error::Error for KeyError {}
 
 #[cfg(test)]
 mod tests {

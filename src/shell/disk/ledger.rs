@@ -9,7 +9,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use rusqlite::{Connection, ErrorCode, Rows, Statement, params, params_from_iter};
+use rusqlite::{
+    Connection, ErrorCode, OptionalExtension, Rows, Statement, params, params_from_iter,
+};
 
 use access::LedgerOpener;
 use gather::{BLOCK_ROWS_MAX, BlockBuilder, COMPRESSED_ROW_SENDERS, ParsedRow};
@@ -82,14 +84,12 @@ impl LedgerFile {
         self.opener.read(|connection, _| {
             let rest = format!("ORDER BY rowid DESC LIMIT {BLOCK_ROWS_MAX}");
             let mut statement = prepare_row_query(connection, &rest)?;
-            let mut rows = statement.query([]).map_err(|error| to_fault(&error))?;
+            let mut rows = statement.query([]).map_err(to_fault)?;
             let (mut times, mut height) = (BTreeMap::new(), 0);
             while times.len() < LedgerTip::SAMPLE_BLOCKS {
-                let Some(row) = rows.next().map_err(|error| to_fault(&error))? else { break };
-                if let Some(row) = ParsedRow::read(row).map_err(|error| to_fault(&error))? {
-                    height = row.height.unsigned_abs().max(height);
-                    times.extend(row.mined_at().map(|at| (row.height, at)));
-                }
+                let Some(row) = next_block_row(&mut rows)? else { break };
+                height = row.height.unsigned_abs().max(height);
+                times.extend(row.mined_at().map(|at| (row.height, at)));
             }
             Ok(LedgerTip::new(height, times.into_values().rev()))
         })
@@ -155,10 +155,10 @@ fn refuse_compressed(connection: &Connection) -> Result<(), LedgerFault> {
 }
 
 /// Classifies an SQLite error. Its text may quote the file, so control characters are escaped.
-fn to_fault(error: &rusqlite::Error) -> LedgerFault {
+fn to_fault(error: rusqlite::Error) -> LedgerFault {
     let shown = |text: &str| text.escape_debug().to_string();
     // No such table, or no such column.
-    if let rusqlite::Error::SqlInputError { msg, .. } = error {
+    if let rusqlite::Error::SqlInputError { msg, .. } = &error {
         return LedgerFault::Foreign(shown(msg));
     }
     match error.sqlite_error_code() {
@@ -182,7 +182,7 @@ fn prepare_row_query<'a>(
          iif(octet_length(openfield) > {FREE_TEXT_BYTES_MAX}, printf('%.{FREE_TEXT_BYTES_MAX}c', '?'), openfield) \
          FROM transactions {rest}"
     );
-    connection.prepare(&sql).map_err(|error| to_fault(&error))
+    connection.prepare(&sql).map_err(to_fault)
 }
 
 /// Reads the blocks after `tip` in the order of their row ids.
@@ -206,17 +206,17 @@ fn read_in_file_order(
     }
     let mut statement = prepare_row_query(connection, "WHERE rowid > ?1 ORDER BY rowid")?;
     let after = tip.map_or(i64::MIN, |tip| tip.last_row);
-    let mut rows = statement.query(params![after]).map_err(|error| to_fault(&error))?;
+    let mut rows = statement.query(params![after]).map_err(to_fault)?;
     let mut gather = BlockBuilder::default();
     let mut blocks = Vec::new();
     let (mut count, mut stray) = (0, 0);
     let mut highest = tip.map(|tip| tip.height);
     loop {
-        let Some(row) = rows.next().map_err(|error| to_fault(&error))? else {
+        let Some(row) = rows.next().map_err(to_fault)? else {
             blocks.extend(gather.finish());
             break;
         };
-        let Some(raw) = ParsedRow::read(row).map_err(|error| to_fault(&error))? else {
+        let Some(raw) = ParsedRow::read(row).map_err(to_fault)? else {
             count_heightless_row(&mut stray)?;
             continue;
         };
@@ -266,10 +266,10 @@ fn block_ending_at(
     last_row: i64,
 ) -> Result<Option<PowBlock>, LedgerFault> {
     let mut statement = prepare_row_query(connection, "WHERE rowid <= ?1 ORDER BY rowid DESC")?;
-    let mut rows = statement.query(params![last_row]).map_err(|error| to_fault(&error))?;
+    let mut rows = statement.query(params![last_row]).map_err(to_fault)?;
     let (mut of_block, mut stray): (Vec<ParsedRow>, usize) = (Vec::new(), 0);
-    while let Some(row) = rows.next().map_err(|error| to_fault(&error))? {
-        let Some(raw) = ParsedRow::read(row).map_err(|error| to_fault(&error))? else {
+    while let Some(row) = rows.next().map_err(to_fault)? {
+        let Some(raw) = ParsedRow::read(row).map_err(to_fault)? else {
             count_heightless_row(&mut stray)?;
             continue;
         };
@@ -368,13 +368,9 @@ fn query_integer<const N: usize>(
     sql: &str,
     parameters: [i64; N],
 ) -> Result<Option<i64>, LedgerFault> {
-    let mut statement = connection.prepare(sql).map_err(|error| to_fault(&error))?;
-    let mut rows =
-        statement.query(params_from_iter(parameters)).map_err(|error| to_fault(&error))?;
-    match rows.next().map_err(|error| to_fault(&error))? {
-        Some(row) => row.get(0).map_err(|error| to_fault(&error)),
-        None => Ok(None),
-    }
+    let mut statement = connection.prepare(sql).map_err(to_fault)?;
+    let first = statement.query_row(params_from_iter(parameters), |row| row.get(0));
+    first.optional().map(Option::flatten).map_err(to_fault)
 }
 
 fn height_to_sql(height: u64) -> i64 {
@@ -399,9 +395,8 @@ fn read_height_range(
         "WHERE block_height BETWEEN -?2 AND -max(?1, 1) AND +rowid <= ?3 ORDER BY block_height DESC",
     )?;
     let bounds = params![height_to_sql(from), height_to_sql(to), last_row];
-    let [own, mirrors] = [&mut own, &mut mirrors]
-        .map(|statement| statement.query(bounds).map_err(|error| to_fault(&error)));
-    let mut sides = [own?, mirrors?];
+    let mut sides =
+        [own.query(bounds).map_err(to_fault)?, mirrors.query(bounds).map_err(to_fault)?];
     let mut heads = [next_block_row(&mut sides[0])?, next_block_row(&mut sides[1])?];
     let (mut gather, mut blocks, mut count) = (BlockBuilder::default(), Vec::new(), 0);
     while let Some(height) = heads
@@ -429,8 +424,8 @@ fn read_height_range(
 }
 
 fn next_block_row(rows: &mut Rows<'_>) -> Result<Option<ParsedRow>, LedgerFault> {
-    while let Some(row) = rows.next().map_err(|error| to_fault(&error))? {
-        if let Some(raw) = ParsedRow::read(row).map_err(|error| to_fault(&error))? {
+    while let Some(row) = rows.next().map_err(to_fault)? {
+        if let Some(raw) = ParsedRow::read(row).map_err(to_fault)? {
             return Ok(Some(raw));
         }
     }

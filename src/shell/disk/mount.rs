@@ -10,12 +10,13 @@
 use std::ffi::OsStr;
 use std::fmt;
 use std::fs;
-use std::io::{self, Write};
+use std::io::Write;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use super::directory;
+use crate::shell::disk::file_io::if_found;
 
 /// The note in the directory of the sign state: the mount point, and `data_dir` as it was
 /// configured, a line each.
@@ -57,10 +58,7 @@ pub fn remember(sign_dir: &Path, data_dir: &Path) {
                 _ => directory::replace(&note, |file| file.write_all(&text)),
             }
         }
-        None => match fs::remove_file(&note) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            _ => Ok(()),
-        },
+        None => if_found(fs::remove_file(&note)).map(drop),
     };
     if let Err(error) = written {
         log::warn!("{} cannot be written: {error}", note.display());

@@ -2,12 +2,14 @@
 //! members.
 
 use std::fs::File;
-use std::io::{Read, Seek, SeekFrom};
+use std::io::{Seek, SeekFrom};
 use std::path::Path;
 
 use hypernode_core::contract::snapshot::is_topic_of_calls;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::message::space::{PART_BYTES, SnapshotPart};
+
+use crate::shell::disk::file_io::read_up_to;
 
 /// The length of a snapshot, if it is here.
 pub(crate) fn snapshot_size(data_dir: &Path, topic: &str, height: Height) -> Option<u64> {
@@ -16,9 +18,9 @@ pub(crate) fn snapshot_size(data_dir: &Path, topic: &str, height: Height) -> Opt
 
 /// Reads one part of a program's snapshot.
 pub(crate) fn read_part(data_dir: &Path, part: &SnapshotPart) -> Option<Vec<u8>> {
-    let (mut file, mut bytes) = (open(data_dir, &part.topic, part.height)?, Vec::new());
+    let mut file = open(data_dir, &part.topic, part.height)?;
     file.seek(SeekFrom::Start(u64::from(part.number) * PART_BYTES as u64)).ok()?;
-    file.take(PART_BYTES as u64).read_to_end(&mut bytes).ok().map(|_| bytes)
+    read_up_to(file, PART_BYTES as u64).ok()
 }
 
 /// The topic comes from a peer, and must not lead out of the directory.

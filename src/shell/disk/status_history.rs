@@ -5,7 +5,7 @@
 //! the newest row, and a checksum detects a torn one.
 
 use std::fs::{File, OpenOptions};
-use std::io::{self, ErrorKind};
+use std::io::{self};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
@@ -15,6 +15,7 @@ use hypernode_core::types::hash::hash;
 use serde::{Deserialize, Serialize};
 
 use super::file_permissions;
+use crate::shell::disk::file_io::if_found;
 
 /// The hours of a leap year.
 pub(crate) const HOURS_KEPT: u64 = 366 * 24;
@@ -110,10 +111,7 @@ impl HistoryFile {
 
     /// Reads the rows of the `hours` hours that end with that of `last`, the oldest first.
     pub(crate) fn read(&self, last: Timestamp, hours: u64) -> io::Result<Vec<Row>> {
-        let file = match File::open(&self.path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-            other => other?,
-        };
+        let Some(file) = if_found(File::open(&self.path))? else { return Ok(Vec::new()) };
         let next = last.0 / HOUR_MS + 1;
         let row = |hour: u64| {
             let mut entry = [0; ENTRY_BYTES];

@@ -2,7 +2,6 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::fmt;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -61,15 +60,22 @@ struct Stored {
 }
 
 /// Why tokens cannot be read or changed.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum TokenError {
+    #[error("a token's name has 1 to {NAME_LENGTH_MAX} letters, digits and . - _")]
     BadName,
+    #[error("this is neither a token nor the hash of one")]
     BadHash,
     /// The node has this token already, under the given name.
+    #[error("this node has that token already, as {0}")]
     Duplicate(String),
+    #[error("there is a token called {0} already")]
     Taken(String),
+    #[error("there is no token called {0:?}")]
     Unknown(String),
+    #[error("a node has at most {TOKENS_MAX} tokens")]
     TooMany,
+    #[error("{path}: {1}", path = .0.display())]
     Io(PathBuf, io::Error),
 }
 
@@ -270,22 +276,6 @@ impl TokenError {
             TokenError::Io(..) => {
                 "the node's user must be able to write it; if it is damaged, delete it and make new tokens"
             }
-        }
-    }
-}
-
-impl fmt::Display for TokenError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            TokenError::BadName => {
-                write!(f, "a token's name has 1 to {NAME_LENGTH_MAX} letters, digits and . - _")
-            }
-            TokenError::BadHash => write!(f, "this is neither a token nor the hash of one"),
-            TokenError::Duplicate(name) => write!(f, "this node has that token already, as {name}"),
-            TokenError::Taken(name) => write!(f, "there is a token called {name} already"),
-            TokenError::Unknown(name) => write!(f, "there is no token called {name:?}"),
-            TokenError::TooMany => write!(f, "a node has at most {TOKENS_MAX} tokens"),
-            TokenError::Io(path, error) => write!(f, "{}: {error}", path.display()),
         }
     }
 }

@@ -1,6 +1,5 @@
 //! Why a node does not start, or ends by itself, and the exit code that says so.
 
-use std::fmt;
 use std::io;
 
 use hypernode_core::contract::event::StopReason;
@@ -15,24 +14,31 @@ use crate::shell::engine::EngineError;
 use crate::shell::http::api::SocketError;
 
 /// Why a node does not start, or ends by itself.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum RunError {
+    #[error("{0}")]
     Key(KeyError),
+    #[error("{0}")]
     Store(StoreError),
     /// The disk with the database is not there.
+    #[error("{0}")]
     Unmounted(Unmounted),
+    #[error("{0}")]
     SignStateFile(SignStateError),
+    #[error("{0}")]
     Engine(EngineError),
+    #[error("{0}")]
     Socket(SocketError),
-    Listen {
-        at: Endpoint,
-        error: io::Error,
-    },
+    #[error("cannot listen on {at}: {error}")]
+    Listen { at: Endpoint, error: io::Error },
     /// The node could not be tied to the process in `lives_with`, usually because that has exited.
+    #[error("{0}")]
     Tie(io::Error),
     /// The core has stopped the node, which must not be restarted automatically.
+    #[error("somebody else signs with the key of this node")]
     Stopped(StopReason),
     /// The operating system refused a signal handler, socket or timer, or an essential task failed.
+    #[error("the system refuses: {0}")]
     System(io::Error),
 }
 
@@ -126,24 +132,3 @@ fn store_exit_code(error: &StoreError) -> u8 {
         StoreError::Io { source, .. } => file_permissions::exit_code(source),
     }
 }
-
-impl fmt::Display for RunError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            RunError::Key(error) => error.fmt(f),
-            RunError::Store(error) => error.fmt(f),
-            RunError::Unmounted(error) => error.fmt(f),
-            RunError::SignStateFile(error) => error.fmt(f),
-            RunError::Engine(error) => error.fmt(f),
-            RunError::Socket(error) => error.fmt(f),
-            RunError::Listen { at, error } => write!(f, "cannot listen on {at}: {error}"),
-            RunError::Tie(error) => error.fmt(f),
-            RunError::Stopped(StopReason::KeyElsewhere) => {
-                f.write_str("somebody else signs with the key of this node")
-            }
-            RunError::System(error) => write!(f, "the system refuses: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for RunError {}

@@ -25,9 +25,12 @@ impl Driver {
     /// Reloads the configuration. If it is invalid, the node logs why and keeps the old one.
     pub(super) fn reload(&mut self) {
         self.service_manager.reloading();
-        let fresh = (self.reload)().and_then(|fresh| match self.rejection_reason(&fresh.network) {
-            Some(why) => Err(why),
-            None => Ok(fresh),
+        let network_id = self.engine.borrow().network().id();
+        let fresh = (self.reload)().and_then(|fresh| match fresh.network.id() == network_id {
+            true => Ok(fresh),
+            false => {
+                Err("it is another network; stop the node, and give it another data_dir".into())
+            }
         });
         match fresh {
             Ok(fresh) => self.apply_config(fresh),
@@ -62,14 +65,5 @@ impl Driver {
             }
             Err(error) => log::error!("the new network file is not taken: {error}"),
         }
-    }
-
-    /// Returns why the node cannot switch to this network file, or `None` if it can.
-    fn rejection_reason(&self, network: &Network) -> Option<String> {
-        let engine = self.engine.borrow();
-        let held = engine.network();
-        (network.id() != held.id()).then(|| {
-            "it is another network; stop the node, and give it another data_dir".to_owned()
-        })
     }
 }

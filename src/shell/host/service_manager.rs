@@ -28,12 +28,11 @@ impl ServiceManager {
         let watched = sd_notify::watchdog_enabled(false, &mut watchdog_us);
         // Ping four times as often as required, since the loop may be busy for a while.
         let watchdog_interval_ms = watched.then_some(watchdog_us / 1000 / 4);
-        let last_status_line = String::new();
         ServiceManager {
             watchdog_interval_ms,
             last_watchdog_ping: None,
             last_status_update: None,
-            last_status_line,
+            last_status_line: String::new(),
             is_ready_sent: true,
         }
     }

@@ -27,18 +27,24 @@ pub struct Answer {
 }
 
 /// Why a request to a node got no answer.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum ClientError {
     /// The socket does not exist, or nobody listens on it.
+    #[error("no node answers there")]
     NotRunning,
     /// This user may not open the socket.
+    #[error("the node's socket is not for this user")]
     Permission,
     /// No answer in time, which is ten seconds for most requests.
+    #[error("the node did not answer in time")]
     Timeout,
     /// The answer is longer than 16 MiB.
+    #[error("the node's answer is longer than 16 MiB")]
     TooLong,
     /// The answer is not HTTP, or is cut off.
+    #[error("what answers there is not a node")]
     Malformed,
+    #[error("{0}")]
     Io(io::Error),
 }
 
@@ -170,21 +176,6 @@ impl From<io::Error> for ClientError {
         }
     }
 }
-
-impl fmt::Display for ClientError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            ClientError::NotRunning => f.write_str("no node answers there"),
-            ClientError::Permission => f.write_str("the node's socket is not for this user"),
-            ClientError::Timeout => f.write_str("the node did not answer in time"),
-            ClientError::TooLong => f.write_str("the node's answer is longer than 16 MiB"),
-            ClientError::Malformed => f.write_str("what answers there is not a node"),
-            ClientError::Io(error) => error.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for ClientError {}
 
 #[cfg(test)]
 mod tests {

@@ -298,12 +298,9 @@ impl BlockDocument {
     /// Reads the block at a height of the best chain, with its messages.
     pub fn at(db: &dyn Reader, names: Names<'_>, height: Height) -> Option<BlockDocument> {
         let header = HeaderDocument::at(db, names, height)?;
-        let messages = match header.hash {
-            Some(hash) if height > Height(0) => tables::body(db, &Point { height, hash })?,
-            Some(_) | None => Vec::new(),
-        };
-        let point = header.hash.map(|hash| Point { height, hash });
-        let stored = point.and_then(|point| tables::header(db, &point));
+        let point = Point { height, hash: header.hash? };
+        let messages = if height == Height(0) { Vec::new() } else { tables::body(db, &point)? };
+        let stored = tables::header(db, &point);
         let messages = messages
             .into_iter()
             .map(|tx| TxDocument::new(tx, db, names, stored.as_ref()))

@@ -8,8 +8,6 @@
 //! characters. It states its own length, so a reader finds its end in a text with broken lines, and
 //! can tell that it was cut off.
 
-use std::fmt;
-
 use bech32::{ByteIterExt, Fe32, Fe32IterExt};
 use hypernode_core::types::checkpoint::{Checkpoint, Voter};
 use hypernode_core::types::codec;
@@ -42,23 +40,30 @@ pub(crate) struct JoinLineDocument {
 }
 
 /// Why a network has no join line.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum LineError {
+    #[error("this network is not public: its members decide who may join")]
     NotPublic,
+    #[error("this network has no founders yet, so no node can run on it")]
     NoFounders,
+    #[error(
+        "with all founders and checkpoints the join line would have {chars} characters, \
+         and {CHARS_MAX} are possible"
+    )]
     TooLong { chars: usize },
 }
 
 /// Why the line in a text cannot be read.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ReadError {
-    CutOff {
-        chars: usize,
-        expected: usize,
-    },
+    #[error("the join line is cut off: it has {chars} of {expected} characters")]
+    CutOff { chars: usize, expected: usize },
+    #[error("a part of the join line is missing or wrong")]
     Damaged,
+    #[error("this text holds several join lines")]
     Several,
     /// The checksum is right, but this version does not understand the content.
+    #[error("this version cannot read that join line")]
     Unsupported,
 }
 
@@ -148,24 +153,6 @@ impl LineError {
     }
 }
 
-impl fmt::Display for LineError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            LineError::NotPublic => {
-                f.write_str("this network is not public: its members decide who may join")
-            }
-            LineError::NoFounders => {
-                f.write_str("this network has no founders yet, so no node can run on it")
-            }
-            LineError::TooLong { chars } => write!(
-                f,
-                "with all founders and checkpoints the join line would have {chars} characters, \
-                 and {CHARS_MAX} are possible"
-            ),
-        }
-    }
-}
-
 impl ReadError {
     pub(crate) fn action(self) -> &'static str {
         match self {
@@ -174,19 +161,6 @@ impl ReadError {
             }
             ReadError::Several => "give only the one that you mean",
             ReadError::Unsupported => "get the newest version of hypernode",
-        }
-    }
-}
-
-impl fmt::Display for ReadError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            ReadError::CutOff { chars, expected } => {
-                write!(f, "the join line is cut off: it has {chars} of {expected} characters")
-            }
-            ReadError::Damaged => f.write_str("a part of the join line is missing or wrong"),
-            ReadError::Several => f.write_str("this text holds several join lines"),
-            ReadError::Unsupported => f.write_str("this version cannot read that join line"),
         }
     }
 }

@@ -159,11 +159,8 @@ impl Connection {
             let rate_limit = Rc::clone(&rate_limit);
             executor.spawn(async move {
                 let decoder = FrameDecoder::new(owed);
-                inbox
-                    .report_disconnect(
-                        read_loop(stream, opener, decoder, &inbox, &rate_limit).await,
-                    )
-                    .await;
+                let fault = read_loop(stream, opener, decoder, &inbox, &rate_limit).await;
+                inbox.report_disconnect(fault).await;
             })
         };
         let writer = {
@@ -227,15 +224,7 @@ impl Connection {
 
     /// Stops receiving, sends what is queued for up to a second, and closes.
     pub async fn close(self) {
-        let Connection {
-            send_queue,
-            queued_bytes: _,
-            expected_responses: _,
-            rate_limit: _,
-            mut stream,
-            reader,
-            writer,
-        } = self;
+        let Connection { send_queue, mut stream, reader, writer, .. } = self;
         drop(reader);
         drop(send_queue);
         let last = async {

@@ -5,7 +5,6 @@
 //! and lists of messages, of up to 2 MiB, whose requests are not counted here.
 
 use std::cell::Cell;
-use std::fmt;
 use std::rc::Rc;
 
 use hypernode_core::types::extension::ExtensionMessage;
@@ -52,26 +51,27 @@ pub(super) enum DecodedFrame {
 }
 
 /// Why a peer's stream cannot be decoded. The connection is then closed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
+    #[error("{0}")]
     Frame(FrameError),
     /// The peer sent a response of this kind that we had not requested.
+    #[error("an answer of kind {0} to no question")]
     Unasked(u8),
 }
 
 impl Owed {
     /// If an outgoing message requests a large response, allows the peer to send one.
     pub fn asked(&self, message: &Message) {
-        match message {
-            Message::WantHeaders { .. } | Message::WantAncestors { .. } => {
-                increment(&self.0.headers)
-            }
-            Message::WantBodies { .. } => increment(&self.0.bodies),
-            Message::WantSeals { .. } => increment(&self.0.seals),
-            Message::WantState { .. } => increment(&self.0.states),
-            Message::WantPast { .. } => increment(&self.0.history_pages),
-            _ => {}
-        }
+        let count = match message {
+            Message::WantHeaders { .. } | Message::WantAncestors { .. } => &self.0.headers,
+            Message::WantBodies { .. } => &self.0.bodies,
+            Message::WantSeals { .. } => &self.0.seals,
+            Message::WantState { .. } => &self.0.states,
+            Message::WantPast { .. } => &self.0.history_pages,
+            _ => return,
+        };
+        count.set(count.get().saturating_add(1));
     }
 
     /// Counts a large response against our outstanding requests. Returns false if it is
@@ -89,10 +89,6 @@ impl Owed {
         count.set(owed.saturating_sub(1));
         owed > 0
     }
-}
-
-fn increment(count: &Cell<u32>) {
-    count.set(count.get().saturating_add(1));
 }
 
 impl FrameDecoder {
@@ -173,17 +169,6 @@ impl FrameDecoder {
         }
     }
 }
-
-impl fmt::Display for DecodeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            DecodeError::Frame(error) => error.fmt(f),
-            DecodeError::Unasked(kind) => write!(f, "an answer of kind {kind} to no question"),
-        }
-    }
-}
-
-impl std::error::Error for DecodeError {}
 
 #[cfg(test)]
 mod tests {

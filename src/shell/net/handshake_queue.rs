@@ -51,10 +51,9 @@ pub struct HandshakeQueue {
 
 impl Default for HandshakeQueue {
     fn default() -> HandshakeQueue {
-        let (waiting, had) = (RefCell::default(), RefCell::default());
         HandshakeQueue {
-            waiting,
-            recent_turns: had,
+            waiting: RefCell::default(),
+            recent_turns: RefCell::default(),
             tie_breaker: RandomState::new(),
             wakeup: smol::channel::bounded(1),
         }

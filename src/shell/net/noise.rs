@@ -8,7 +8,6 @@
 //! turns.
 
 use std::cmp::Ordering;
-use std::fmt;
 use std::rc::Rc;
 
 use hypernode_core::types::hash::Hash;
@@ -51,17 +50,24 @@ pub enum Role {
 }
 
 /// Why a handshake or an established channel has failed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum NoiseError {
     /// The peer is not a hypernode: its first four bytes are wrong.
+    #[error("no hypernode (it begins with {theirs:#010x})")]
     Magic { theirs: u32 },
     /// No version of the protocol in common.
+    #[error(
+        "speaks versions {lowest} to {highest} of the protocol, we {VERSION_LOWEST} to {VERSION_HIGHEST}"
+    )]
     Version { lowest: u16, highest: u16 },
     /// A node of another network.
+    #[error("a node of another network ({theirs:?}…)")]
     Network { theirs: Hash },
     /// A handshake message is invalid, or a preamble was altered on the way.
+    #[error("the handshake is not the one due")]
     Handshake,
     /// A record that is empty, changed, repeated or out of order.
+    #[error("a record is not the one due")]
     Record,
 }
 
@@ -386,25 +392,6 @@ impl NoiseError {
         }
     }
 }
-
-impl fmt::Display for NoiseError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            NoiseError::Magic { theirs } => {
-                write!(f, "no hypernode (it begins with {theirs:#010x})")
-            }
-            NoiseError::Version { lowest, highest } => write!(
-                f,
-                "speaks versions {lowest} to {highest} of the protocol, we {VERSION_LOWEST} to {VERSION_HIGHEST}"
-            ),
-            NoiseError::Network { theirs } => write!(f, "a node of another network ({theirs:?}…)"),
-            NoiseError::Handshake => f.write_str("the handshake is not the one due"),
-            NoiseError::Record => f.write_str("a record is not the one due"),
-        }
-    }
-}
-
-impl std::error::Error for NoiseError {}
 
 #[cfg(test)]
 mod tests;

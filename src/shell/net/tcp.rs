@@ -42,6 +42,7 @@ mod tests;
 pub(crate) use relay::BUFFER_MEMORY_BYTES_MAX as RELAY_BYTES;
 use relay::Relays;
 use setup::{DialSource, EncryptedSocket, HandshakeContext, SetupEvent};
+pub(super) use socket::begin_connecting;
 pub use socket::bind;
 
 /// The most connection events that may queue for the driver. When the queue is full, reading
@@ -194,16 +195,12 @@ impl Tcp {
                 return event;
             }
             let setup_events =
-                async { SetupOrConnectionEvent::Setup(self.setup_events.recv().await) };
-            let events = async { SetupOrConnectionEvent::Connection(self.events.recv().await) };
-            let event = match setup_events.or(events).await {
-                SetupOrConnectionEvent::Setup(Ok(event)) => self.on_setup_event(event),
-                SetupOrConnectionEvent::Connection(Ok((peer, event))) => {
+                async { self.setup_events.recv().await.map(SetupOrConnectionEvent::Setup) };
+            let events = async { self.events.recv().await.map(SetupOrConnectionEvent::Connection) };
+            let event = match setup_events.or(events).await.expect("we hold a sender of both") {
+                SetupOrConnectionEvent::Setup(event) => self.on_setup_event(event),
+                SetupOrConnectionEvent::Connection((peer, event)) => {
                     self.on_connection_event(peer, event)
-                }
-                SetupOrConnectionEvent::Setup(Err(_))
-                | SetupOrConnectionEvent::Connection(Err(_)) => {
-                    unreachable!("we hold a sender of both")
                 }
             };
             if let Some(event) = event {
@@ -336,7 +333,9 @@ impl Tcp {
     /// Sends what is queued for up to a second, and closes. No further event of this peer is
     /// reported.
     pub fn close(&mut self, peer: PeerId) {
-        self.pending_events.retain(|event| !concerns_peer(event, peer));
+        // Of the pending events, only a disconnect names a peer.
+        self.pending_events
+            .retain(|it| !matches!(it, Event::Disconnected { peer: of, .. } if *of == peer));
         if let Some((connection, slot)) = self.connections.remove(&peer) {
             self.closing_connections.retain(|task| !task.is_finished());
             if self.closing_connections.len() >= CLOSING_CONNECTIONS_MAX {
@@ -453,22 +452,8 @@ impl Tcp {
 }
 
 enum SetupOrConnectionEvent {
-    Setup(Result<SetupEvent, smol::channel::RecvError>),
-    Connection(Result<(PeerId, Input), smol::channel::RecvError>),
-}
-
-fn concerns_peer(event: &Event, of: PeerId) -> bool {
-    match event {
-        Event::Connected { peer, .. }
-        | Event::Received { peer, .. }
-        | Event::Disconnected { peer, .. } => *peer == of,
-        Event::Wake
-        | Event::DialFailed { .. }
-        | Event::Ledger(_)
-        | Event::LedgerSummary(_)
-        | Event::Discovery(_)
-        | Event::Request { .. } => false,
-    }
+    Setup(SetupEvent),
+    Connection((PeerId, Input)),
 }
 
 async fn close(connection: Connection, slot: Option<DialSlot>) {

@@ -8,11 +8,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use hypernode_core::contract::note::{Note, Ruling};
 use hypernode_core::rules::names::Names;
-use hypernode_core::types::clock::{Monotonic, Round};
-use hypernode_core::types::endpoint::Endpoint;
+use hypernode_core::types::clock::Monotonic;
 use hypernode_core::types::evidence::Offence;
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::message::ByeReason;
 use hypernode_core::types::name::{Name, title};
 use hypernode_core::types::point::Point;
 use hypernode_core::types::sign::{ProtectionState, SignRecord};
@@ -228,6 +226,7 @@ fn throttle_key(note: &Note) -> Option<&'static str> {
 }
 
 /// The log level and the text for a note of the core.
+#[allow(clippy::too_many_lines, reason = "one table with a row for each kind of note")]
 pub fn note_line(note: &Note, names: Names<'_>) -> (Level, String) {
     match note {
         Note::BlockStored { point, round, slot, forger, messages } => {
@@ -248,7 +247,9 @@ pub fn note_line(note: &Note, names: Names<'_>) -> (Level, String) {
         Note::SlotMissed { round, slot, why } => {
             (Level::Warn, format!("missed our slot {slot} of round {round}: {why}"))
         }
-        Note::SignatureRefused { asked } => (Level::Warn, refused_signature_line(asked)),
+        Note::SignatureRefused { asked } => {
+            (Level::Warn, format!("no second signature for {asked}"))
+        }
         Note::ViewEntered { index, view } => {
             // While a member is away, each seal that it should have proposed takes a second view.
             let level = if *view > 1 { Level::Info } else { Level::Debug };
@@ -258,20 +259,35 @@ pub fn note_line(note: &Note, names: Names<'_>) -> (Level, String) {
         Note::SealConflict { index, ruling } => (Level::Error, seal_conflict_line(*index, *ruling)),
         Note::SealDiscarded { seal } => (Level::Warn, discarded_seals_line(seal.index)),
         Note::Sealed { seal, point, round, delay_ms } => {
-            sealed_line(seal.index, *round, point, *delay_ms)
+            let line =
+                format!("seal {} of round {round}: block {}", seal.index, block_label(point));
+            match delay_ms {
+                Some(ms) => (Level::Info, format!("{line}, {ms} ms after its last slot")),
+                // A new node fetches all old seals, which would flood the log at a higher level.
+                None => (Level::Debug, line),
+            }
         }
         Note::SignState { protection, record } => sign_state_line(*protection, record.as_ref()),
         Note::KeyElsewhere { signature } => {
             (Level::Error, format!("somebody else signs with our key: {signature}"))
         }
-        Note::Halted { code: _, index } => (Level::Error, halted_line(*index)),
+        Note::Halted { code: _, index } => {
+            (Level::Error, format!("halted at seal {index}: see `hypernode halt show`"))
+        }
         Note::BlockRefused { point, why } => {
             (Level::Warn, format!("block {} refused: {why}", block_label(point)))
         }
-        Note::Equivocation(offence) => equivocation_line(offence),
+        Note::Equivocation(Offence { kind, offender }) => {
+            (Level::Warn, format!("{offender:?} signed {kind}"))
+        }
         Note::MessageAccepted { id } => (Level::Debug, format!("accepted message {id}")),
-        Note::MemberAway { member, is_leaving, .. } => offline_line(names, member, *is_leaving),
-        Note::MemberBack { member, .. } => member_back_online_line(names, member),
+        Note::MemberAway { member, is_leaving, .. } => {
+            let why = if *is_leaving { "was switched off" } else { "has vanished" };
+            (Level::Warn, format!("{} {why}", display_name(names, member)))
+        }
+        Note::MemberBack { member, .. } => {
+            (Level::Info, format!("{} is back", display_name(names, member)))
+        }
         Note::PeerReady { peer, key, endpoint } => {
             (Level::Debug, format!("connection {} with {endpoint} is {key:?}", peer.0))
         }
@@ -279,7 +295,12 @@ pub fn note_line(note: &Note, names: Names<'_>) -> (Level, String) {
             (Level::Debug, format!("connection {}{} closed: {reason}", peer.0, key_suffix(*key)))
         }
         Note::PeerBanned { key, endpoint, reason, for_ms } => {
-            banned_line(*key, endpoint, reason, *for_ms)
+            let fate = match key {
+                Some(_) => format!("banned for {} s", for_ms.div_ceil(1000)),
+                // The peer had not identified itself, so there is no key to ban.
+                None => "dropped".to_owned(),
+            };
+            (Level::Warn, format!("{endpoint}{} {fate}: {reason}", key_suffix(*key)))
         }
         Note::ClockStepped { ms } => (Level::Warn, format!("the clock was set by {ms} ms")),
         Note::ClockTrust { distrust: None } => {
@@ -290,85 +311,36 @@ pub fn note_line(note: &Note, names: Names<'_>) -> (Level, String) {
         }
         Note::SyncStarted { target } => (Level::Info, format!("fetching blocks up to {target}")),
         Note::SyncFinished => (Level::Info, "no blocks are being fetched any more".to_owned()),
-        Note::LedgerState { height, readable } => ledger_readability_line(*height, *readable),
-        Note::LedgerRolledBack { height, blocks } => ledger_rollback_line(*height, *blocks),
-        Note::Jumped { from, seal, point } => seal_jump_line(*from, seal.index, point),
-        Note::JumpDisputed { seal } => disputed_seal_line(seal.index),
-        Note::RecordsFetched { count } => records_fetched_line(*count),
-        Note::Pruned { below } => pruned_line(below.0),
+        Note::LedgerState { height, readable: true } => {
+            (Level::Info, format!("the PoW ledger is read again, block {height}"))
+        }
+        Note::LedgerState { height, readable: false } => (
+            Level::Warn,
+            format!("the PoW ledger cannot be read after block {height}; see `hypernode status`"),
+        ),
+        Note::LedgerRolledBack { height, blocks } => {
+            (Level::Info, format!("the PoW ledger rolled back {blocks} blocks, now block {height}"))
+        }
+        Note::Jumped { from, seal, point } => {
+            let (index, block) = (seal.index, block_label(point));
+            (Level::Info, format!("jumped from seal {from} to seal {index}, block {block}"))
+        }
+        Note::JumpDisputed { seal } => {
+            let why = "peers prove seals that do not follow from each other";
+            (Level::Warn, format!("no jump to seal {}: {why}; see `hypernode status`", seal.index))
+        }
+        Note::RecordsFetched { count } => {
+            (Level::Info, format!("all {count} older records are here"))
+        }
+        Note::Pruned { below } => {
+            (Level::Info, format!("pruned the blocks without records below height {}", below.0))
+        }
         Note::MessagesMoved { point, ids, is_undone } => {
-            best_chain_change_line(point, ids.len(), *is_undone)
+            let what = if *is_undone { "left" } else { "joined" };
+            let (block, count) = (block_label(point), ids.len());
+            (Level::Debug, format!("block {block} has {what} the best chain; messages: {count}"))
         }
     }
-}
-
-fn records_fetched_line(count: u64) -> (Level, String) {
-    (Level::Info, format!("all {count} older records are here"))
-}
-
-fn pruned_line(below: u64) -> (Level, String) {
-    (Level::Info, format!("pruned the blocks without records below height {below}"))
-}
-
-fn best_chain_change_line(point: &Point, count: usize, is_undone: bool) -> (Level, String) {
-    let what = if is_undone { "left" } else { "joined" };
-    (
-        Level::Debug,
-        format!("block {} has {what} the best chain; messages: {count}", block_label(point)),
-    )
-}
-
-fn sealed_line(index: u64, round: Round, point: &Point, delay_ms: Option<u64>) -> (Level, String) {
-    let line = format!("seal {index} of round {round}: block {}", block_label(point));
-    match delay_ms {
-        Some(ms) => (Level::Info, format!("{line}, {ms} ms after its last slot")),
-        // A new node fetches all old seals, which would flood the log at a higher level.
-        None => (Level::Debug, line),
-    }
-}
-
-fn banned_line(
-    key: Option<PublicKey>,
-    endpoint: &Endpoint,
-    reason: &ByeReason,
-    for_ms: u64,
-) -> (Level, String) {
-    let fate = match key {
-        Some(_) => format!("banned for {} s", for_ms.div_ceil(1000)),
-        // The peer had not identified itself, so there is no key to ban.
-        None => "dropped".to_owned(),
-    };
-    (Level::Warn, format!("{endpoint}{} {fate}: {reason}", key_suffix(key)))
-}
-
-fn seal_jump_line(from: u64, index: u64, point: &Point) -> (Level, String) {
-    (Level::Info, format!("jumped from seal {from} to seal {index}, block {}", block_label(point)))
-}
-
-fn disputed_seal_line(index: u64) -> (Level, String) {
-    let why = "peers prove seals that do not follow from each other";
-    (Level::Warn, format!("no jump to seal {index}: {why}; see `hypernode status`"))
-}
-
-fn halted_line(index: u64) -> String {
-    format!("halted at seal {index}: see `hypernode halt show`")
-}
-
-fn refused_signature_line(asked: &SignRecord) -> String {
-    format!("no second signature for {asked}")
-}
-
-fn ledger_rollback_line(height: u64, blocks: u32) -> (Level, String) {
-    (Level::Info, format!("the PoW ledger rolled back {blocks} blocks, now block {height}"))
-}
-
-fn ledger_readability_line(height: u64, readable: bool) -> (Level, String) {
-    if readable {
-        return (Level::Info, format!("the PoW ledger is read again, block {height}"));
-    }
-    let text =
-        format!("the PoW ledger cannot be read after block {height}; see `hypernode status`");
-    (Level::Warn, text)
 }
 
 fn join_request_line(name: Name, inviter: PublicKey) -> String {
@@ -409,19 +381,6 @@ fn sign_state_line(protection: ProtectionState, record: Option<&SignRecord>) -> 
 
 fn block_label(point: &Point) -> String {
     format!("{} {}", point.height, point.hash.0.short())
-}
-
-fn equivocation_line(Offence { kind, offender }: &Offence) -> (Level, String) {
-    (Level::Warn, format!("{offender:?} signed {kind}"))
-}
-
-fn offline_line(names: Names<'_>, member: &PublicKey, is_leaving: bool) -> (Level, String) {
-    let why = if is_leaving { "was switched off" } else { "has vanished" };
-    (Level::Warn, format!("{} {why}", display_name(names, member)))
-}
-
-fn member_back_online_line(names: Names<'_>, member: &PublicKey) -> (Level, String) {
-    (Level::Info, format!("{} is back", display_name(names, member)))
 }
 
 fn display_name(names: Names<'_>, key: &PublicKey) -> String {

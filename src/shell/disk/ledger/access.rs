@@ -5,7 +5,7 @@
 //! read the main file as one that nobody changes.
 
 use std::fs::{self, File, Metadata};
-use std::io::{self, Read};
+use std::io::{self};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -17,6 +17,7 @@ use rusqlite::{Connection, OpenFlags};
 use rustix::fs::{FlockOperation, fcntl_lock};
 
 use super::{plain, to_fault};
+use crate::shell::disk::file_io::read_up_to;
 
 /// SQLite's limit on the length of a row: enough for the two free texts and the other cells.
 const ROW_BYTES_MAX: i32 = 96 * 1024;
@@ -71,7 +72,7 @@ impl LedgerOpener {
         let inode = Some((found.dev(), found.ino()));
         let result = open(&path, is_at_rest).and_then(|connection| {
             // In one transaction, nobody can change the table between the check and the read.
-            let state = connection.unchecked_transaction().map_err(|error| to_fault(&error))?;
+            let state = connection.unchecked_transaction().map_err(to_fault)?;
             plain::check_columns_are_stored(&state)?;
             query(&state, inode != self.last_device_and_inode)
         });
@@ -102,8 +103,7 @@ fn missing_ledger_fault(why: impl ToString) -> LedgerFault {
 }
 
 fn is_wal(file: &mut File) -> io::Result<bool> {
-    let mut header = Vec::new();
-    file.take(JOURNAL_MODE_OFFSET as u64 + 1).read_to_end(&mut header)?;
+    let header = read_up_to(file, JOURNAL_MODE_OFFSET as u64 + 1)?;
     Ok(header.starts_with(b"SQLite format 3\0")
         && header.get(JOURNAL_MODE_OFFSET) == Some(&JOURNAL_MODE_WAL))
 }
@@ -133,10 +133,8 @@ fn open(path: &Path, is_at_rest: bool) -> Result<Connection, LedgerFault> {
         | OpenFlags::SQLITE_OPEN_URI;
     let connection = Connection::open_with_flags(format!("file:{name}?{how}=1"), flags)
         .map_err(missing_ledger_fault)?;
-    connection.busy_timeout(Duration::ZERO).map_err(|error| to_fault(&error))?;
-    connection
-        .set_limit(Limit::SQLITE_LIMIT_LENGTH, ROW_BYTES_MAX)
-        .map_err(|error| to_fault(&error))?;
+    connection.busy_timeout(Duration::ZERO).map_err(to_fault)?;
+    connection.set_limit(Limit::SQLITE_LIMIT_LENGTH, ROW_BYTES_MAX).map_err(to_fault)?;
     plain::refuse_views(&connection)?;
     Ok(connection)
 }

@@ -40,7 +40,7 @@ impl LedgerFile {
     ) -> Result<HostListsByColor, LedgerFault> {
         self.opener.read(|connection, _| {
             refuse_compressed(connection)?;
-            read_newest_lists(connection, controller).map_err(|error| to_fault(&error))
+            read_newest_lists(connection, controller).map_err(to_fault)
         })
     }
 

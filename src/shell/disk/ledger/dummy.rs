@@ -3,7 +3,6 @@
 //! Transactions wait in a second table until a block is mined. They are not validated, so that the
 //! rules of registration can be tested on any ledger.
 
-use std::fmt;
 use std::path::Path;
 use std::time::Duration;
 
@@ -47,16 +46,21 @@ pub struct DummyLedger {
 }
 
 /// Why a dummy ledger cannot be created, opened or written.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum DummyError {
     /// There is something at this path already.
+    #[error("something is there already")]
     Exists,
     /// The file does not exist.
+    #[error("there is no such file")]
     Missing,
     /// The file is not a dummy ledger: it lacks the table `waiting` or `transactions`.
+    #[error("it was not made by `hypernode pow-ledger new`")]
     Foreign,
     /// The disk is full, or fails.
+    #[error("{0}")]
     Disk(rusqlite::Error),
+    #[error("{0}")]
     Database(rusqlite::Error),
 }
 
@@ -181,19 +185,6 @@ impl From<rusqlite::Error> for DummyError {
         }
     }
 }
-
-impl fmt::Display for DummyError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            DummyError::Exists => f.write_str("something is there already"),
-            DummyError::Missing => f.write_str("there is no such file"),
-            DummyError::Foreign => f.write_str("it was not made by `hypernode pow-ledger new`"),
-            DummyError::Disk(error) | DummyError::Database(error) => error.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for DummyError {}
 
 #[cfg(test)]
 mod tests {

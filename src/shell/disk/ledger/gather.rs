@@ -57,18 +57,18 @@ impl ParsedRow {
         if height == i64::MIN {
             return Ok(None);
         }
-        let number: i64 = row.get(0)?;
+        let row_id: i64 = row.get(0)?;
         let mut parse_error = None;
         let mut units = |column: usize, name: &str| -> rusqlite::Result<i128> {
             Ok(cell::parse_coin_amount(row.get_ref(column)?).unwrap_or_else(|shown| {
-                parse_error.get_or_insert(format!("row {number}: {name} is {shown}"));
+                parse_error.get_or_insert(format!("row {row_id}: {name} is {shown}"));
                 0
             }))
         };
         let amount = units(5, "amount")?;
         let fee = units(6, "fee")?;
         let reward = units(7, "reward")?;
-        let kind = OrderKind::parse(text(row.get_ref(9)?).unwrap_or_default());
+        let kind = OrderKind::parse(row.get_ref(9)?.as_str().unwrap_or_default());
         let order = match kind {
             Some(kind) => Some(Box::new(Order {
                 height,
@@ -86,7 +86,7 @@ impl ParsedRow {
             false => None,
         };
         let address = |column| -> rusqlite::Result<Option<PowAddress>> {
-            Ok(text(row.get_ref(column)?).and_then(|text| AddressForms::All.read(text)))
+            Ok(row.get_ref(column)?.as_str().ok().and_then(|text| AddressForms::All.read(text)))
         };
         let content = PowRow {
             sender: address(3)?,
@@ -96,22 +96,8 @@ impl ParsedRow {
             order,
         };
         let is_compressed_sum =
-            text(row.get_ref(3)?).is_some_and(|sender| COMPRESSED_ROW_SENDERS.contains(&sender));
-        Ok(Some(ParsedRow {
-            row_id: number,
-            height,
-            content,
-            parse_error,
-            mined,
-            is_compressed_sum,
-        }))
-    }
-}
-
-fn text(cell: ValueRef<'_>) -> Option<&str> {
-    match cell {
-        ValueRef::Text(bytes) => std::str::from_utf8(bytes).ok(),
-        ValueRef::Null | ValueRef::Integer(_) | ValueRef::Real(_) | ValueRef::Blob(_) => None,
+            row.get_ref(3)?.as_str().is_ok_and(|sender| COMPRESSED_ROW_SENDERS.contains(&sender));
+        Ok(Some(ParsedRow { row_id, height, content, parse_error, mined, is_compressed_sum }))
     }
 }
 

@@ -22,7 +22,7 @@ const COMPUTING_OPCODES: [&str; 3] = ["VOpen", "Function", "PureFunc"];
 /// Has SQLite refuse views on this connection, also when the schema changes later.
 pub(crate) fn refuse_views(connection: &Connection) -> Result<(), LedgerFault> {
     let set = connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_VIEW, false);
-    set.map(|_| ()).map_err(|error| to_fault(&error))
+    set.map(|_| ()).map_err(to_fault)
 }
 
 /// Checks that all columns that we read are stored data. It also fails if the table or a column is
@@ -30,10 +30,10 @@ pub(crate) fn refuse_views(connection: &Connection) -> Result<(), LedgerFault> {
 /// time, so call this in the transaction that reads the rows.
 pub(crate) fn check_columns_are_stored(connection: &Connection) -> Result<(), LedgerFault> {
     let steps = format!("EXPLAIN SELECT {COLUMNS}, operation, openfield FROM transactions");
-    let mut statement = connection.prepare(&steps).map_err(|error| to_fault(&error))?;
-    let mut rows = statement.query([]).map_err(|error| to_fault(&error))?;
-    while let Some(row) = rows.next().map_err(|error| to_fault(&error))? {
-        let step: String = row.get("opcode").map_err(|error| to_fault(&error))?;
+    let mut statement = connection.prepare(&steps).map_err(to_fault)?;
+    let mut rows = statement.query([]).map_err(to_fault)?;
+    while let Some(row) = rows.next().map_err(to_fault)? {
+        let step: String = row.get("opcode").map_err(to_fault)?;
         if COMPUTING_OPCODES.contains(&step.as_str()) {
             return Err(LedgerFault::Foreign("its `transactions` is not a plain table".to_owned()));
         }

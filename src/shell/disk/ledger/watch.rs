@@ -3,7 +3,7 @@
 //! The summary is only a cache. If it is lost or of another ledger, the whole ledger is read again.
 
 use std::fs::File;
-use std::io::{ErrorKind, Read, Write};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -14,6 +14,7 @@ use smol::Timer;
 
 use super::{LedgerFile, now};
 use crate::shell::disk::directory;
+use crate::shell::disk::file_io::{if_found, read_up_to};
 
 /// The name of the summary in the data directory.
 const SUMMARY_FILE: &str = "ledger.summary";
@@ -82,17 +83,11 @@ impl Watch {
     }
 
     fn read_summary(&self) -> Option<Vec<u8>> {
-        let mut bytes = Vec::new();
-        let read = File::open(&self.summary_path)
-            .and_then(|file| file.take(SUMMARY_BYTES_MAX as u64).read_to_end(&mut bytes));
-        match read {
-            Ok(_) => Some(bytes),
-            Err(error) if error.kind() == ErrorKind::NotFound => None,
-            Err(error) => {
-                log::warn!("the ledger is read anew: {}: {error}", self.summary_path.display());
-                None
-            }
-        }
+        let read = |file| read_up_to(file, SUMMARY_BYTES_MAX as u64);
+        if_found(File::open(&self.summary_path).and_then(read)).unwrap_or_else(|error| {
+            log::warn!("the ledger is read anew: {}: {error}", self.summary_path.display());
+            None
+        })
     }
 
     /// Saves the follower's state for the next start. This blocks for 100 ms or more, so call it

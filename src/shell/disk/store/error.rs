@@ -1,6 +1,5 @@
 //! The database's errors, divided by what the owner has to do about them.
 
-use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -15,22 +14,30 @@ use crate::shell::disk::file_permissions;
 const DISK_FULL_THRESHOLD_BYTES: u64 = 1024 * 1024;
 
 /// Why the database cannot be opened, read or written. Each names the directory.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// Another process uses the database. `by` is its process id, if known.
+    #[error("the database in {} is {}", dir.display(), LockError::Held { by: *by })]
     Locked { dir: PathBuf, by: Option<u32> },
     /// The database belongs to another network, with the id `found`.
+    #[error("the database in {} is of another network, {found}", dir.display())]
     OtherNetwork { dir: PathBuf, found: Hash },
     /// A later version of this software wrote the database.
+    #[error("the database in {} has the newer format {found}", dir.display())]
     NewerFormat { dir: PathBuf, found: u32 },
     /// The database is corrupt.
+    #[error("the database in {} is damaged: {what}", dir.display())]
     Damaged { dir: PathBuf, what: String },
     /// The disk is full, or the user's quota is used up.
+    #[error("no space is left for the database in {}", dir.display())]
     DiskFull { dir: PathBuf },
     /// The memory map has reached its size limit on this machine.
+    #[error("the database in {} is full at {} MiB", dir.display(), bytes >> 20)]
     MapFull { dir: PathBuf, bytes: u64 },
     /// The operating system reported an error.
-    Io { dir: PathBuf, doing: &'static str, source: io::Error },
+    // `r#` keeps the field out of `Error::source`, so that the cause is not printed twice.
+    #[error("cannot {doing} the database in {}: {source}", dir.display())]
+    Io { dir: PathBuf, doing: &'static str, r#source: io::Error },
 }
 
 impl StoreError {
@@ -95,37 +102,3 @@ fn is_disk_full(dir: &Path) -> bool {
     rustix::fs::statvfs(dir)
         .is_ok_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) < DISK_FULL_THRESHOLD_BYTES)
 }
-
-impl fmt::Display for StoreError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            StoreError::Locked { dir, by: Some(process) } => {
-                write!(f, "the database in {} is in use by process {process}", dir.display())
-            }
-            StoreError::Locked { dir, by: None } => {
-                write!(f, "the database in {} is in use by another process", dir.display())
-            }
-            StoreError::OtherNetwork { dir, found } => {
-                write!(f, "the database in {} is of another network, {found}", dir.display())
-            }
-            StoreError::NewerFormat { dir, found } => {
-                write!(f, "the database in {} has the newer format {found}", dir.display())
-            }
-            StoreError::Damaged { dir, what } => {
-                write!(f, "the database in {} is damaged: {what}", dir.display())
-            }
-            StoreError::DiskFull { dir } => {
-                write!(f, "no space is left for the database in {}", dir.display())
-            }
-            StoreError::MapFull { dir, bytes } => {
-                let mebibytes = bytes / (1024 * 1024);
-                write!(f, "the database in {} is full at {mebibytes} MiB", dir.display())
-            }
-            StoreError::Io { dir, doing, source } => {
-                write!(f, "cannot {doing} the database in {}: {source}", dir.display())
-            }
-        }
-    }
-}
-
-impl std::error::Error for StoreError {}

@@ -180,41 +180,35 @@ fn stored_network_id(marks: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<Hash> {
 
 /// Checks the metadata records: format, network, clean flag and mirror of the sign state.
 fn check_metadata(marks: &BTreeMap<Vec<u8>, Vec<u8>>, network: Option<Hash>, flaws: &mut Flaws) {
-    let name = |name: &str| Some(name.to_owned());
+    let mut add = |name: &str, why: &str| flaws.add(METADATA_TABLE_NAME, Some(name.into()), why);
     let mark = |name: &str| marks.get(name.as_bytes()).map(Vec::as_slice);
     match mark(FORMAT_KEY).and_then(|bytes| bytes.try_into().ok()).map(u32::from_be_bytes) {
         Some(FORMAT) => {}
         Some(found) => {
             let why =
                 format!("{found}: this version reads {FORMAT}; a later one may have written it");
-            flaws.add(METADATA_TABLE_NAME, name(FORMAT_KEY), why);
+            add(FORMAT_KEY, &why);
         }
-        None => flaws.add(METADATA_TABLE_NAME, name(FORMAT_KEY), "there is no record of it"),
+        None => add(FORMAT_KEY, "there is no record of it"),
     }
     match (stored_network_id(marks), network) {
-        (None, _) => {
-            flaws.add(METADATA_TABLE_NAME, name(NETWORK_ID_KEY), "there is no record of it")
-        }
+        (None, _) => add(NETWORK_ID_KEY, "there is no record of it"),
         (Some(found), Some(expected)) if found != expected => {
             let why = format!("it is of network {found}, the configuration of {expected}");
-            flaws.add(METADATA_TABLE_NAME, name(NETWORK_ID_KEY), why);
+            add(NETWORK_ID_KEY, &why);
         }
         (Some(_), _) => {}
     }
     if !matches!(mark(CLEAN_SHUTDOWN_KEY), Some([0 | 1])) {
-        flaws.add(METADATA_TABLE_NAME, name(CLEAN_SHUTDOWN_KEY), "it is neither yes nor no");
+        add(CLEAN_SHUTDOWN_KEY, "it is neither yes nor no");
     }
     if mark(SIGN_STATE_MIRROR_KEY).is_some_and(|bytes| !sign_state_mirror::is_whole(bytes)) {
-        flaws.add(METADATA_TABLE_NAME, name(SIGN_STATE_MIRROR_KEY), "it is damaged");
+        add(SIGN_STATE_MIRROR_KEY, "it is damaged");
     }
     let known =
         [FORMAT_KEY, NETWORK_ID_KEY, CLEAN_SHUTDOWN_KEY, SIGN_STATE_MIRROR_KEY, JOURNAL_SALT_KEY]
             .map(str::as_bytes);
     for other in marks.keys().filter(|other| !known.contains(&other.as_slice())) {
-        flaws.add(
-            METADATA_TABLE_NAME,
-            Some(String::from_utf8_lossy(other).into_owned()),
-            "nobody knows it",
-        );
+        add(&String::from_utf8_lossy(other), "nobody knows it");
     }
 }

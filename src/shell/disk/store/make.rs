@@ -9,6 +9,7 @@ use std::path::Path;
 use rustix::fs::{FlockOperation, flock};
 
 use super::{DATA_FILE, OpenStore, StoreError, ZEROS};
+use crate::shell::disk::file_io::if_found;
 use crate::shell::disk::{directory, file_permissions};
 
 /// The subdirectory in which a new database is built.
@@ -23,11 +24,8 @@ pub(crate) fn create_if_missing(dir: &Path, map_bytes: u64) -> Result<(), StoreE
     let failed = |error| StoreError::io(dir, "make", error);
     let (data, draft) = (dir.join(DATA_FILE), dir.join(DRAFT_DIR));
     remove_draft(&draft).map_err(failed)?;
-    match fs::metadata(&data) {
-        Ok(file) if file.len() > 0 => return Ok(()),
-        Ok(_) => {}
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-        Err(error) => return Err(failed(error)),
+    if if_found(fs::metadata(&data)).map_err(failed)?.is_some_and(|file| file.len() > 0) {
+        return Ok(());
     }
     directory::make(&draft).map_err(failed)?;
     // Keep only the file, so that the environment is closed before the file is moved.
@@ -66,12 +64,8 @@ pub(crate) fn run_if_no_readers<T>(data: &File, work: impl FnOnce() -> T) -> Opt
 }
 
 fn remove_draft(draft: &Path) -> io::Result<()> {
-    let gone = |result: io::Result<()>| match result {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    };
     for name in [DATA_FILE, READERS_FILE] {
-        gone(fs::remove_file(draft.join(name)))?;
+        if_found(fs::remove_file(draft.join(name)))?;
     }
-    gone(fs::remove_dir(draft))
+    if_found(fs::remove_dir(draft)).map(drop)
 }

@@ -59,14 +59,7 @@ impl<'a> StoreReader<'a> {
         get(self.view.as_ref()?).unwrap_or_else(|error| {
             let failure = match error {
                 ReadError::Heed(error) => StoreError::from_lmdb(self.dir, "read", error),
-                ReadError::BadChecksum(table) => StoreError::damaged(
-                    self.dir,
-                    format!("a value of table {} is not what was written", table.name()),
-                ),
-                ReadError::OutOfOrder(table) => StoreError::damaged(
-                    self.dir,
-                    format!("the records of table {} are not in their order", table.name()),
-                ),
+                damage => StoreError::damaged(self.dir, damage.to_string()),
             };
             self.failure.borrow_mut().get_or_insert(failure);
             None
@@ -77,11 +70,9 @@ impl<'a> StoreReader<'a> {
 impl Reader for StoreReader<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
         let tree_key = TableLayout::for_table(table).tree_key(key)?;
-        self.read(|read| match read.get(&tree_key)? {
-            Some(stored) => {
-                read.verified_entry(table, key.to_vec(), stored).map(|entry| Some(entry.1))
-            }
-            None => Ok(None),
+        self.read(|view| {
+            let Some(stored) = view.get(&tree_key)? else { return Ok(None) };
+            Ok(Some(verified_entry(table, key.to_vec(), stored)?.1))
         })
     }
 
@@ -98,16 +89,14 @@ impl Reader for StoreReader<'_> {
     }
 }
 
+#[derive(Debug, thiserror::Error)]
 enum ReadError {
-    Heed(heed::Error),
+    #[error("{0}")]
+    Heed(#[from] heed::Error),
+    #[error("a value of table {} is not what was written", .0.name())]
     BadChecksum(Table),
+    #[error("the records of table {} are not in their order", .0.name())]
     OutOfOrder(Table),
-}
-
-impl From<heed::Error> for ReadError {
-    fn from(error: heed::Error) -> ReadError {
-        ReadError::Heed(error)
-    }
 }
 
 /// One state of LMDB's tree, and the changes that the journal holds for that state.
@@ -135,7 +124,7 @@ impl TreeView<'_> {
             }
             tree_key = match (part.step_forward(found), stored) {
                 (SearchStep::Found(key), Some(stored)) => {
-                    return self.verified_entry(table, key, stored).map(Some);
+                    return verified_entry(table, key, stored).map(Some);
                 }
                 (SearchStep::Found(_), None) => [found, &[0]].concat(),
                 (SearchStep::Seek(next), _) => next,
@@ -154,7 +143,7 @@ impl TreeView<'_> {
             }
             bound = match (part.step_backward(found), stored) {
                 (SearchStep::Found(key), Some(stored)) => {
-                    return self.verified_entry(table, key, stored).map(Some);
+                    return verified_entry(table, key, stored).map(Some);
                 }
                 (SearchStep::Found(_), None) => found.to_vec(),
                 (SearchStep::Seek(next), _) => next,
@@ -179,16 +168,9 @@ impl TreeView<'_> {
         // Of equal keys `max_by_key` takes the last, which is the journal's.
         Ok(rows.into_iter().flatten().max_by_key(|(key, _)| *key))
     }
+}
 
-    fn verified_entry(
-        &self,
-        table: Table,
-        key: Vec<u8>,
-        stored: &[u8],
-    ) -> Result<Entry, ReadError> {
-        let value =
-            value::strip_checksum(table, &key, stored).ok_or(ReadError::BadChecksum(table))?;
-        let value = value.to_vec();
-        Ok((key, value))
-    }
+fn verified_entry(table: Table, key: Vec<u8>, stored: &[u8]) -> Result<Entry, ReadError> {
+    let value = value::strip_checksum(table, &key, stored).ok_or(ReadError::BadChecksum(table))?;
+    Ok((key, value.to_vec()))
 }

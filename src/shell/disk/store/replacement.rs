@@ -1,7 +1,7 @@
 //! A database that is built beside the node's, and takes its place in one step when it is whole.
 
 use std::fs;
-use std::io::{self, ErrorKind};
+use std::io::{self};
 use std::path::{Path, PathBuf};
 
 use hypernode_core::types::hash::Hash;
@@ -9,6 +9,7 @@ use hypernode_core::types::hash::Hash;
 use super::journal::JOURNAL_FILE;
 use super::{DATA_FILE, Store, StoreError, make, raw};
 use crate::shell::disk::directory::{self, Lock};
+use crate::shell::disk::file_io::if_found;
 use crate::shell::host::crash;
 
 /// The subdirectory of the database's directory in which the replacement is built.
@@ -53,7 +54,7 @@ impl ReplacementDatabase {
         let replace = || {
             let kept = keep_old.then(|| keep_old_database(dir)).transpose()?;
             // A reader of the old file may still use the table of readers, so do not reuse it.
-            ignore_not_found(fs::remove_file(dir.join(make::READERS_FILE)))?;
+            if_found(fs::remove_file(dir.join(make::READERS_FILE)))?;
             crash::point();
             fs::rename(new, dir.join(DATA_FILE))?;
             crash::point();
@@ -87,11 +88,7 @@ fn keep_old_database(dir: &Path) -> io::Result<PathBuf> {
         // The node was not stopped in order, so its newest writes are only in the journal.
         let mut copy = name.clone().into_os_string();
         copy.push(".journal");
-        ignore_not_found(fs::copy(dir.join(JOURNAL_FILE), copy).map(drop))?;
+        if_found(fs::copy(dir.join(JOURNAL_FILE), copy))?;
     }
     fs::hard_link(&data, &name).or_else(|_| fs::rename(&data, &name)).map(|()| name)
-}
-
-fn ignore_not_found(result: io::Result<()>) -> io::Result<()> {
-    result.or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
 }

@@ -258,26 +258,17 @@ impl RecordChecker {
         let Some(hash) = self.main.take() else { return };
         let point = at(hash);
         let key = || Some(describe_key(Table::Main, &point.height.0.to_be_bytes()));
+        let mut add = |why: &str| flaws.add(Table::Main.name(), key(), why);
         let genesis = self.network.map(|network| genesis_of(&network));
         let expected = self.tip.map_or(1, |tip| tip.height.0 + 1);
         let first_lost = expected.max(self.pruning_floor.height.0);
+        let parent = self.tip.or(genesis).filter(|_| self.height == expected);
         if self.height > first_lost {
-            flaws.add(
-                Table::Main.name(),
-                key(),
-                format!("height {first_lost} is missing before it"),
-            );
-        } else {
-            match headers.get(&hash) {
-                None => flaws.add(Table::Main.name(), key(), "its header is missing"),
-                Some(links) => {
-                    let parent = self.tip.or(genesis).filter(|_| self.height == expected);
-                    if parent.is_some_and(|parent| parent.hash != links.previous) {
-                        let why = "its parent is not the block before it";
-                        flaws.add(Table::Main.name(), key(), why);
-                    }
-                }
-            }
+            add(&format!("height {first_lost} is missing before it"));
+        } else if !headers.contains_key(&hash) {
+            add("its header is missing");
+        } else if parent.is_some_and(|parent| parent.hash != headers[&hash].previous) {
+            add("its parent is not the block before it");
         }
         self.tip = Some(point);
         self.compare_with_seals(point, flaws);

@@ -11,10 +11,7 @@ const CHECKSUM_BYTES: usize = 8;
 
 /// Returns `value` followed by a checksum of the table, the key and the value.
 pub(super) fn add_checksum(table: Table, key: &[u8], value: &[u8]) -> Vec<u8> {
-    let mut stored = Vec::with_capacity(value.len() + CHECKSUM_BYTES);
-    stored.extend_from_slice(value);
-    stored.extend_from_slice(&checksum(table, key, value));
-    stored
+    [value, &checksum(table, key, value)].concat()
 }
 
 /// Returns the value without its checksum, or `None` if the checksum does not match.

@@ -241,9 +241,9 @@ impl<'a> PageWalk<'a> {
         bounds: KeyRange<'_>,
         flaws: &mut Flaws,
     ) -> io::Result<()> {
-        let mut before: Option<Vec<u8>> = None;
+        let mut before: Option<&[u8]> = None;
         for number in 0..page.node_count() {
-            let at = before.as_deref().or(bounds.low);
+            let at = before.or(bounds.low);
             let node = match page.node(number, true) {
                 Ok(node) => node,
                 Err(PageError::Io(error)) => return Err(error),
@@ -253,9 +253,8 @@ impl<'a> PageWalk<'a> {
                 }
             };
             let order = |other: &[u8]| (tree.compare)(node.key, other);
-            let is_above_low =
-                before.as_deref().is_none_or(|before| order(before) == Ordering::Greater)
-                    && bounds.low.is_none_or(|low| order(low) != Ordering::Less);
+            let is_above_low = before.is_none_or(|before| order(before) == Ordering::Greater)
+                && bounds.low.is_none_or(|low| order(low) != Ordering::Less);
             let is_below_high = bounds.high.is_none_or(|high| order(high) == Ordering::Less);
             if !is_above_low || !is_below_high {
                 tree.report_flaw(flaws, at, describe_disorder(page));
@@ -273,7 +272,7 @@ impl<'a> PageWalk<'a> {
                 },
                 PageNodeValue::Child(_) => {}
             }
-            before = Some(node.key.to_vec());
+            before = Some(node.key);
         }
         Ok(())
     }

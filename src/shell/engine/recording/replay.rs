@@ -25,6 +25,7 @@ use serde::Serialize;
 use super::{
     EffectDigest, Entry, FIRST_LINE, RecordedInput, Start, checksum, digest, list_recording_files,
 };
+use crate::shell::disk::file_io::read_up_to;
 
 /// The most characters of an event that a [`Difference`] shows.
 const SHOWN_EVENT_CHARS_MAX: usize = 400;
@@ -247,7 +248,7 @@ fn decode_frame(peer: PeerId, bytes: u32, frame: &[u8]) -> Option<Input> {
 /// Reads the next entry. Returns `None` at the end of the file, and also at a partial entry or
 /// zeros left by a crash, which set `is_cut_off`.
 fn read_entry(file: &mut impl Read, is_cut_off: &mut bool) -> io::Result<Option<Entry>> {
-    let head = if *is_cut_off { Vec::new() } else { read_up_to(file, 12)? };
+    let head = if *is_cut_off { Vec::new() } else { read_up_to(&mut *file, 12)? };
     *is_cut_off |= !head.is_empty();
     let Some((length, sums)) = head.split_first_chunk::<4>().filter(|it| it.1.len() == 8) else {
         return Ok(None);
@@ -268,12 +269,6 @@ fn read_entry(file: &mut impl Read, is_cut_off: &mut bool) -> io::Result<Option<
             codec::decode_start(&body).map(Some).map_err(corruption_error)
         }
     }
-}
-
-/// Reads `count` bytes, or fewer at the end of the file.
-fn read_up_to(file: &mut impl Read, count: u64) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    file.take(count).read_to_end(&mut bytes).map(|_| bytes)
 }
 
 fn corruption_error(why: impl ToString) -> io::Error {

@@ -259,12 +259,7 @@ impl From<TokenError> for ApiError {
             TokenError::BadName | TokenError::BadHash => {
                 ApiError::bad_request(error.code(), error.to_string()).with_advice(error.advice())
             }
-            TokenError::Taken(_)
-            | TokenError::Duplicate(_)
-            | TokenError::Unknown(_)
-            | TokenError::TooMany => {
-                ApiError::unprocessable(error.code(), error.to_string(), error.advice())
-            }
+            _ => ApiError::unprocessable(error.code(), error.to_string(), error.advice()),
         }
     }
 }

@@ -279,13 +279,11 @@ impl HttpExchange<'_> {
             ("connection", "close"),
             ("x-accel-buffering", "no"),
         ];
-        let fields: Vec<String> = SECURITY_HEADERS
-            .iter()
-            .chain(&own)
-            .map(|(name, value)| format!("{name}: {value}\r\n"))
-            .collect();
-        let mut piece = format!("HTTP/1.1 200 OK\r\n{}\r\n", fields.concat()).into_bytes();
-        drop(fields);
+        let mut piece = b"HTTP/1.1 200 OK\r\n".to_vec();
+        for (name, value) in SECURITY_HEADERS.into_iter().chain(own) {
+            piece.extend(format!("{name}: {value}\r\n").bytes());
+        }
+        piece.extend(b"\r\n");
         let writing = async {
             loop {
                 self.close_after(stream::CLIENT_STALL_TIMEOUT_MS);

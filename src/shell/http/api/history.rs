@@ -176,11 +176,10 @@ impl StatusHistory {
 
 impl Counters {
     fn now(at: Monotonic, slots_forged_and_missed: (u64, u64), delays: SealDelays) -> Counters {
-        let written_bytes = process::bytes_written().unwrap_or(0);
         Counters {
             at,
             cpu_ms: process::cpu_ms(),
-            written_bytes,
+            written_bytes: process::bytes_written().unwrap_or(0),
             bytes_received_and_sent: byte_count::total_received_and_sent(),
             slots_forged_and_missed,
             delays,

@@ -151,7 +151,7 @@ impl Login {
         require_open()?;
         check_new_password(password)?;
         self.count_attempt(visitor)?;
-        let hash = self.hash(password).await?;
+        let hash = self.hasher.hash(password, random::bytes()?).await;
         self.attempts.borrow_mut().refund(visitor.id);
         // Another visitor may have been faster.
         require_open()?;
@@ -176,7 +176,7 @@ impl Login {
     ) -> Result<SessionDocument, ApiError> {
         check_new_password(new)?;
         let checked = self.check_password(visitor, old).await?;
-        let hash = self.hash(new).await?;
+        let hash = self.hasher.hash(new, random::bytes()?).await;
         if self.stored_hash()? != checked {
             return Err(wrong_password_error());
         }
@@ -217,10 +217,6 @@ impl Login {
             let error = ApiError::new(status, "too_many_attempts", message, action);
             ApiError { retry_after: Some(seconds), ..error }
         })
-    }
-
-    async fn hash(&self, password: &str) -> Result<String, ApiError> {
-        Ok(self.hasher.hash(password, random::bytes()?).await)
     }
 
     fn replace_password(&self, hash: String) -> Result<SessionDocument, ApiError> {

@@ -14,6 +14,7 @@ use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::{Now, Timestamp};
 use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::decision::Decision;
+use hypernode_core::types::name::title;
 use hypernode_core::types::network::{Listed, Network, Source};
 use serde::Serialize;
 
@@ -132,10 +133,9 @@ pub(crate) async fn vote(request: &ApiRequest<'_>) -> ApiResult {
         let vote = match order.decision {
             WantedDecision::Upgrade { force } => {
                 let status = node.status(request.now());
-                status
-                    .rules
-                    .as_ref()
-                    .ok_or_else(|| ApiError::refused_vote(Refusal::Unregistered))?;
+                if status.rules.is_none() {
+                    return Err(ApiError::refused_vote(Refusal::Unregistered));
+                }
                 check_upgrade(&status, node.rule_switch_status(request.now()), is_for && !force)
                     .map(|()| Request::Upgrade { is_for })
             }
@@ -288,11 +288,7 @@ fn check_remaining_voters(
         let is_seen = presence.cut_off().is_none() && presence.is_there(key);
         match is_seen || is_connected(node, &heard.address, now) {
             true => here += weight,
-            false => missing.push(
-                state
-                    .name_of(&heard.address)
-                    .map_or(heard.address.to_string(), |it| it.to_string()),
-            ),
+            false => missing.push(title(state.name_of(&heard.address), &heard.address.to_string())),
         }
     }
     if !is_two_thirds(here, all) {

@@ -1,6 +1,5 @@
 //! Makes the Unix socket of the API.
 
-use std::fmt;
 use std::fs::Permissions;
 use std::io;
 use std::os::unix::fs::{FileTypeExt, PermissionsExt};
@@ -21,24 +20,22 @@ const SOCKET_MODE: u32 = 0o660;
 const BACKLOG: i32 = 256;
 
 /// Why the API's socket could not be created.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum SocketError {
     /// A socket's path has at most 107 bytes.
-    TooLong {
-        path: PathBuf,
-    },
+    #[error(
+        "the path of the API's socket is longer than {SOCKET_PATH_MAX} bytes: {}",
+        path.display()
+    )]
+    TooLong { path: PathBuf },
     /// The path exists, and is not a socket.
-    NoSocket {
-        path: PathBuf,
-    },
+    #[error("{} is there and is no socket", path.display())]
+    NoSocket { path: PathBuf },
     /// Another process listens on the socket.
-    InUse {
-        path: PathBuf,
-    },
-    Io {
-        path: PathBuf,
-        error: io::Error,
-    },
+    #[error("another node answers on {}", path.display())]
+    InUse { path: PathBuf },
+    #[error("cannot make the API's socket {}: {error}", path.display())]
+    Io { path: PathBuf, error: io::Error },
 }
 
 /// Creates the API's socket. The caller has locked the data directory, so an existing socket on
@@ -76,26 +73,3 @@ fn create_socket(path: &Path) -> io::Result<std::os::unix::net::UnixListener> {
     net::listen(&socket, BACKLOG)?;
     Ok(socket.into())
 }
-
-impl fmt::Display for SocketError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            SocketError::TooLong { path } => write!(
-                f,
-                "the path of the API's socket is longer than {SOCKET_PATH_MAX} bytes: {}",
-                path.display()
-            ),
-            SocketError::NoSocket { path } => {
-                write!(f, "{} is there and is no socket", path.display())
-            }
-            SocketError::InUse { path } => {
-                write!(f, "another node answers on {}", path.display())
-            }
-            SocketError::Io { path, error } => {
-                write!(f, "cannot make the API's socket {}: {error}", path.display())
-            }
-        }
-    }
-}
-
-impl std::error::Error for SocketError {}

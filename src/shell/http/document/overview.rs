@@ -205,10 +205,7 @@ impl OverviewDocument {
 
 impl From<RoundWithOutcomes> for RoundView {
     fn from(judged: RoundWithOutcomes) -> RoundView {
-        let RoundWithOutcomes { round, starts_at, forged_until, ends_at, voting_starts_at, .. } =
-            judged;
-        let RoundWithOutcomes { sealed, is_final, slots, .. } = judged;
-        let slots = slots.into_iter().map(|slot| SlotView {
+        let slots = judged.slots.into_iter().map(|slot| SlotView {
             outcome: slot.outcome(),
             slot: slot.facts.slot,
             starts_at: slot.facts.starts_at,
@@ -221,16 +218,15 @@ impl From<RoundWithOutcomes> for RoundView {
             height: slot.facts.height,
             messages: slot.facts.messages,
         });
-        let slots = slots.collect();
         RoundView {
-            round,
-            starts_at,
-            forged_until,
-            ends_at,
-            voting_starts_at,
-            sealed,
-            is_final,
-            slots,
+            round: judged.round,
+            starts_at: judged.starts_at,
+            forged_until: judged.forged_until,
+            ends_at: judged.ends_at,
+            voting_starts_at: judged.voting_starts_at,
+            sealed: judged.sealed,
+            is_final: judged.is_final,
+            slots: slots.collect(),
         }
     }
 }

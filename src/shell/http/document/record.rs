@@ -128,7 +128,6 @@ impl RecordDocument {
     fn new(names: Names<'_>, sender: PublicKey, record: Record) -> RecordDocument {
         let (sender_address, sender_name) = names.of(&sender);
         let Record { number, topic, content } = record;
-        let (id, height, timestamp, sealed) = (None, None, None, false);
         RecordDocument {
             sender,
             sender_address,
@@ -136,10 +135,10 @@ impl RecordDocument {
             number,
             topic,
             content,
-            id,
-            height,
-            timestamp,
-            sealed,
+            id: None,
+            height: None,
+            timestamp: None,
+            sealed: false,
         }
     }
 }

@@ -152,19 +152,16 @@ impl RoundDocument {
         round: Round,
     ) -> RoundDocument {
         let judged = RoundWithOutcomes::describe(db, (node, network), now, round);
-        let RoundWithOutcomes { starts_at, forged_until, ends_at, drawn_from, .. } = judged;
-        let RoundWithOutcomes { sealed, blocks, missed, slots, .. } = judged;
-        let slots = slots.into_iter().map(|slot| slot.facts).collect();
         RoundDocument {
             round,
-            starts_at,
-            forged_until,
-            ends_at,
-            drawn_from,
-            sealed,
-            blocks,
-            missed,
-            slots,
+            starts_at: judged.starts_at,
+            forged_until: judged.forged_until,
+            ends_at: judged.ends_at,
+            drawn_from: judged.drawn_from,
+            sealed: judged.sealed,
+            blocks: judged.blocks,
+            missed: judged.missed,
+            slots: judged.slots.into_iter().map(|slot| slot.facts).collect(),
         }
     }
 }

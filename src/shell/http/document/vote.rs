@@ -1,7 +1,5 @@
 //! Parses and validates a client's request that this node vote for a decision.
 
-use std::fmt;
-
 use hypernode_core::rules::beats::Beats;
 use hypernode_core::rules::decisions::Decided;
 use hypernode_core::rules::sealed::SealedState;
@@ -57,25 +55,40 @@ pub enum WantedDecision {
 }
 
 /// Why a requested vote is refused.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum VoteError {
     /// This is neither name nor address of a member.
+    #[error("no member has the name or address {0}")]
     NoMember(String),
     /// Another member has the new name.
+    #[error("another member is called {0}")]
     NameTaken(Name),
     /// The decision would change nothing.
+    #[error("it is so already")]
     IsSo,
     /// Nobody who can decide would be left.
+    #[error("nobody would be left who can decide anything on this network")]
     LastVoter,
     /// This version knows no such parameter.
+    #[error(
+        "there is no parameter {0}; there are {names}, and under rules 2 {later}",
+        names = Parameter::ALL.map(Parameter::name).join(", "),
+        later = Setting::OF_RULES_2.map(|it| it.0).join(", ")
+    )]
     NoParameter(String),
     /// The parameter cannot have this value.
+    #[error("{name} can be {least} to {most} on this network at present")]
     OutOfBounds { name: &'static str, least: u64, most: u64 },
     /// These members are not known to run a version with rules 2.
+    #[error(
+        "this node does not know that {0} has updated; after the upgrade a node that is too old stops until it is updated"
+    )]
     LeftBehind(String),
     /// The parameter is one of rules 2, which do not hold yet.
+    #[error("this parameter is one of rules 2, and the network has rules 1")]
     NeedsRules2,
     /// The network already has the newest rules.
+    #[error("the network has the newest rules already, and there is no way back")]
     HasRules2,
 }
 
@@ -157,10 +170,7 @@ fn parse_setting(
 fn why_impossible(decision: &Decision, state: &SealedState, network: &Network) -> VoteError {
     let parameter = match decision {
         Decision::Set(setting) => Parameter::of(setting.parameter),
-        Decision::Admit { .. }
-        | Decision::Drop { .. }
-        | Decision::Void { .. }
-        | Decision::Unvoid { .. } => None,
+        _ => None,
     };
     parameter.map_or(VoteError::LastVoter, |parameter| {
         let (least, most) = Decided::from(state).range(parameter, network).into_inner();
@@ -180,40 +190,6 @@ impl VoteError {
             VoteError::OutOfBounds { .. } => "out_of_bounds",
             VoteError::LeftBehind(_) => "left_behind",
             VoteError::NeedsRules2 => "needs_rules_2",
-        }
-    }
-}
-
-impl fmt::Display for VoteError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            VoteError::NoMember(who) => write!(f, "no member has the name or address {who}"),
-            VoteError::NameTaken(name) => write!(f, "another member is called {name}"),
-            VoteError::HasRules2 => {
-                f.write_str("the network has the newest rules already, and there is no way back")
-            }
-            VoteError::IsSo => f.write_str("it is so already"),
-            VoteError::LastVoter => {
-                f.write_str("nobody would be left who can decide anything on this network")
-            }
-            VoteError::NoParameter(name) => {
-                let names = Parameter::ALL.map(Parameter::name).join(", ");
-                let later = Setting::OF_RULES_2.map(|it| it.0).join(", ");
-                write!(
-                    f,
-                    "there is no parameter {name}; there are {names}, and under rules 2 {later}"
-                )
-            }
-            VoteError::LeftBehind(who) => write!(
-                f,
-                "this node does not know that {who} has updated; after the upgrade a node that is too old stops until it is updated"
-            ),
-            VoteError::NeedsRules2 => {
-                f.write_str("this parameter is one of rules 2, and the network has rules 1")
-            }
-            VoteError::OutOfBounds { name, least, most } => {
-                write!(f, "{name} can be {least} to {most} on this network at present")
-            }
         }
     }
 }

@@ -18,6 +18,7 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_http::timeout;
 use smol::Async;
 
+use crate::shell::net::token_bucket::now;
 use lease::Lease;
 use upnp::Upnp;
 pub(super) use upnp::UpnpMapping;
@@ -237,14 +238,6 @@ fn mapping_from_grant(outer: Endpoint, lifetime: [u8; 4]) -> Mapping {
 
 fn read_lifetime_seconds(bytes: &[u8], at: usize) -> u32 {
     bytes_at(bytes, at).map_or(0, u32::from_be_bytes)
-}
-
-#[allow(
-    clippy::disallowed_methods,
-    reason = "a mapping ends by the router's clock, not by the network's"
-)]
-fn now() -> Instant {
-    Instant::now()
 }
 
 fn bytes_at<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {

@@ -1,18 +1,22 @@
 //! The ways in which a handshake fails.
 
-use std::{fmt, io};
+use std::io;
 
 use hypernode_core::contract::discovery::DialFailure;
 
 use crate::shell::net::noise::NoiseError;
 
 /// Why a handshake has failed.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum SetupError {
+    #[error("{0}")]
     Noise(NoiseError),
+    #[error("{0}")]
     Io(io::Error),
+    #[error("no handshake in time")]
     Timeout,
     /// Too many handshakes were under way.
+    #[error("too many handshakes at once")]
     Evicted,
 }
 
@@ -34,17 +38,6 @@ impl SetupError {
             SetupError::Io(_) => "io",
             SetupError::Timeout => "timeout",
             SetupError::Evicted => "full",
-        }
-    }
-}
-
-impl fmt::Display for SetupError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            SetupError::Noise(error) => error.fmt(f),
-            SetupError::Io(error) => error.fmt(f),
-            SetupError::Timeout => f.write_str("no handshake in time"),
-            SetupError::Evicted => f.write_str("too many handshakes at once"),
         }
     }
 }

@@ -122,7 +122,7 @@ async fn connect_from(
     }
 }
 
-fn begin_connecting(from: Option<SocketAddr>, to: Endpoint) -> Result<OwnedFd, Errno> {
+pub(crate) fn begin_connecting(from: Option<SocketAddr>, to: Endpoint) -> Result<OwnedFd, Errno> {
     let socket = socket(to.family())?;
     if let Some(from) = from {
         if from.port() != 0 {

@@ -24,14 +24,11 @@ impl RecentTraffic {
         is_sent: bool,
         message: &Message,
     ) {
-        let kind = if matches!(message, Message::NewBlock { .. }) {
-            TrafficKind::Block
-        } else if matches!(message, Message::Proposal(_) | Message::Vote(_) | Message::Votes(_)) {
-            TrafficKind::Vote
-        } else if matches!(message, Message::Seals { .. }) {
-            TrafficKind::Seal
-        } else {
-            return;
+        let kind = match message {
+            Message::NewBlock { .. } => TrafficKind::Block,
+            Message::Proposal(_) | Message::Vote(_) | Message::Votes(_) => TrafficKind::Vote,
+            Message::Seals { .. } => TrafficKind::Seal,
+            _ => return,
         };
         let id = self.last_id() + 1;
         if self.0.len() == TRAFFIC_EVENTS_MAX {

@@ -5,11 +5,11 @@ use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::time::Duration;
 
 use hypernode_http::client::{Framing, encode_request, read_response};
-use rustix::io::Errno;
-use rustix::net::{self, AddressFamily, SocketFlags, SocketType};
 use smol::future::FutureExt;
 use smol::io::{AsyncReadExt, AsyncWriteExt};
 use smol::{Async, Timer};
+
+use crate::shell::net::tcp::begin_connecting;
 
 /// The time limit of one request, from connecting to the last byte.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
@@ -117,12 +117,7 @@ pub(crate) async fn with_timeout<T>(
 /// Connects from the address `local`. Routers forward a port only to the address that asks for it,
 /// and a machine may have several.
 async fn connect(local: IpAddr, server: SocketAddr) -> io::Result<Async<TcpStream>> {
-    let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
-    let socket = net::socket_with(AddressFamily::INET, SocketType::STREAM, flags, None)?;
-    net::bind(&socket, &SocketAddr::new(local, 0))?;
-    match net::connect(&socket, &server) {
-        // The first write waits for the connection, and fails if that does.
-        Ok(()) | Err(Errno::INPROGRESS) => Async::new_nonblocking(TcpStream::from(socket)),
-        Err(error) => Err(error.into()),
-    }
+    let socket = begin_connecting(Some(SocketAddr::new(local, 0)), server.into())?;
+    // The first write waits for the connection, and fails if that does.
+    Async::new_nonblocking(TcpStream::from(socket))
 }
