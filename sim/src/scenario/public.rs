@@ -2,7 +2,7 @@
 //! without one. Owners register, sell and vanish, readers fail, and the restart keys step in
 //! (`docs/protocol.md` §2, §5).
 //!
-//! `PUBLIC_SEEDS=1..300 cargo test --workspace --lib drawn_public` runs a campaign.
+//! `PUBLIC_SEEDS=1..300 cargo test -p hypernode-sim --lib drawn_public` runs a campaign.
 //!
 //! May import: `membership`.
 
