@@ -326,7 +326,7 @@ impl Monitoring {
 
     /// The logs call a member present whenever nobody has missed it. On a public network nobody may
     /// have looked. There it counts only up to its last sign of life, and for no longer than the
-    /// chain has heard it.
+    /// chain has heard it. Among friends, nobody misses a member that has never run.
     pub(super) fn discard_unproven_presence(
         &self,
         replica: &Replica,
@@ -334,12 +334,15 @@ impl Monitoring {
         now: Now,
         history: &mut History,
     ) {
-        if replica.network.source != Source::Ledger || *address == replica.own_address {
+        if *address == replica.own_address {
             return;
         }
         let (state, clock) = (replica.sealed_state(), &replica.network.clock);
         let rounds = state.figures.of(address).map_or(0, |it| it.rounds);
         let at = state.heard.binary_search_by_key(address, |it| it.address).ok();
+        if replica.network.source != Source::Ledger && (at.is_some() || rounds > 0) {
+            return;
+        }
         let Some(heard) = at.map(|at| state.heard[at]).filter(|_| rounds > 0) else {
             return history.limit_presence(now.wall, 0);
         };

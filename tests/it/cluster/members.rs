@@ -81,6 +81,12 @@ fn newcomer_forges_when_it_is_admitted_and_leaves_when_it_is_dropped() {
     let refused =
         hypernode(&["members", "--json", "--config", &newcomer.config, "admit", "dan", KEY]);
     assert_eq!(json(&refused)["error"]["code"], "unregistered");
+
+    members(&["admit", "dan", KEY]);
+    let dan = net.wait("a member that has never run", |_| {
+        members(&[])["members"].as_array()?.iter().find(|it| it["name"] == "dan").cloned()
+    });
+    assert_eq!((&dan["state"], &dan["present"]), (&"new".into(), &Value::Null));
 }
 
 #[test]
