@@ -48,6 +48,14 @@ impl Finding {
         Finding { subject, level: Level::Good, message: message.into(), action: None }
     }
 
+    pub(crate) fn note(subject: &'static str, message: impl Into<String>) -> Finding {
+        Finding { level: Level::Note, ..Finding::good(subject, message) }
+    }
+
+    pub(crate) fn with_action(self, action: &str) -> Finding {
+        Finding { action: Some(action.to_owned()), ..self }
+    }
+
     pub(crate) fn warning(
         subject: &'static str,
         message: impl Into<String>,

@@ -18,8 +18,6 @@ use std::path::{Path, PathBuf};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::file;
-use crate::shell::disk::sign_state_file::page;
-use crate::shell::disk::store;
 use crate::shell::host::clock::SystemClock;
 use machine::Machine;
 use memory::Memory;
@@ -76,10 +74,9 @@ impl VerifiedRelease {
         let text = source.text(release::FILE, release::FILE_MAX)?;
         let signatures = source.text(release::SIGNATURES, release::SIGNATURES_MAX)?;
         let release = Release::read(&text, &signatures, &settings.keys).map_err(refusal_failure)?;
-        let formats = [page::FORMAT, store::FORMAT];
         let (now, installed) =
             (SystemClock::start().now().wall, Memory::read().unwrap_or_default().sequence);
-        let machine = Machine::local(settings.channel.clone(), formats, now, installed);
+        let machine = Machine::local(settings.channel.clone(), now, installed);
         let settings = settings.clone();
         Ok(VerifiedRelease {
             release,

@@ -126,6 +126,16 @@ pub(crate) fn replace(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Failur
     written.map_err(|error| write_failure(path, &error))
 }
 
+/// Deletes a file if it is there.
+pub(crate) fn remove(path: &Path) -> Result<(), Failure> {
+    match std::fs::remove_file(path) {
+        Err(error) if error.kind() != ErrorKind::NotFound => {
+            Err(io_failure("file", format!("{} cannot be deleted", path.display()), &error))
+        }
+        _ => Ok(()),
+    }
+}
+
 fn create_failure(path: &Path, what: &str, error: &io::Error) -> Failure {
     let name = path.display();
     match error.kind() {

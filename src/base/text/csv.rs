@@ -29,8 +29,8 @@ mod tests {
 
     #[test]
     fn no_cell_becomes_a_formula_or_two_cells() {
-        let row = ["=1+1", "a,\"b\"", "", "http://a/;=1;b"].map(str::to_owned);
-        let expected = "head\n'=1+1,\"a,\"\"b\"\"\",,\"http://a/;'=1;b\"";
+        let row = ["-a1", "\t@x", "=1+1", "a,\"b\"", "", "http://a/;=1;b"].map(str::to_owned);
+        let expected = "head\n'-a1,\"'\t@x\",'=1+1,\"a,\"\"b\"\"\",,\"http://a/;'=1;b\"";
         assert_eq!(render("head", [row].into_iter()), expected);
     }
 }

@@ -13,7 +13,7 @@ use serde::Serialize;
 
 use super::style::Style;
 use crate::base::exit::Exit;
-use crate::base::failure::Failure;
+use crate::base::failure::{CommandResult, Failure};
 use crate::shell::telemetry::logging;
 use crate::shell::telemetry::nonblocking_writer::has_room;
 
@@ -110,6 +110,17 @@ impl Output {
         let document = Document { schema: format!("hypernode.{command}/1"), body };
         let text = serde_json::to_string(&document).expect("our output types are plain data");
         self.line(text)
+    }
+
+    /// Prints the result of a command: `body` with `--json`, or else `text`.
+    pub(crate) fn report(
+        &mut self,
+        json: bool,
+        command: &str,
+        body: &impl Serialize,
+        text: &str,
+    ) -> CommandResult {
+        if json { self.json(command, body) } else { self.line(text) }.map(|()| Exit::Done)
     }
 
     pub(crate) fn flush(&mut self) -> Result<(), Failure> {

@@ -61,12 +61,8 @@ impl Address {
                 return Err(Failure::usage(message));
             }
         };
-        if global.json {
-            out.json("address", &Report { network: network.name, address })?;
-        } else {
-            out.line(verdict.unwrap_or(&address))?;
-        }
-        Ok(Exit::Done)
+        let report = Report { network: network.name, address };
+        out.report(global.json, "address", &report, verdict.unwrap_or(&report.address))
     }
 
     fn query_node(&self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
@@ -83,8 +79,12 @@ impl Address {
             return Err(Failure::new(Exit::Usage, "character", "this is neither name nor address")
                 .action("an address has letters and digits only"));
         }
-        let api = global.client()?;
-        fetch_and_print_account(&api, address, self.from, global.json, out)
+        let account = fetch_account(&global.client()?, address, self.from)?;
+        match global.json {
+            true => out.json("account", &account)?,
+            false => print(&account, out)?,
+        }
+        Ok(Exit::Done)
     }
 }
 
@@ -113,14 +113,12 @@ fn validate_address(text: &str, network: &Network) -> Result<String, Failure> {
     Ok(address.to_string())
 }
 
-/// Asks for all blocks from a height on, and prints them as one answer.
-fn fetch_and_print_account(
+/// Asks for all blocks from a height on, and joins the answers.
+fn fetch_account(
     api: &ApiClient,
     address: &str,
     from: Option<u64>,
-    json: bool,
-    out: &mut Output,
-) -> CommandResult {
+) -> Result<AccountDocument, Failure> {
     let ask = |from: Option<Height>| -> Result<AccountDocument, Failure> {
         let query = from.map(|from| format!("?from={from}")).unwrap_or_default();
         api.fetch_json(&format!("/v1/addresses/{address}{query}"))
@@ -136,12 +134,7 @@ fn fetch_and_print_account(
     if let Some(floor) = whole.searched.pruned_below {
         print_stderr(format_args!("below {floor} this node has only blocks with records"));
     }
-    if json {
-        out.json("account", &whole)?;
-    } else {
-        print(&whole, out)?;
-    }
-    Ok(Exit::Done)
+    Ok(whole)
 }
 
 fn print(account: &AccountDocument, out: &mut Output) -> Result<(), Failure> {

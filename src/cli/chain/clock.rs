@@ -60,17 +60,13 @@ impl Clock {
             starts_at: clock.start_of(round, slot).0 / 1000,
             ends_at: ends.0 / 1000,
         };
-        if global.json {
-            out.json("clock", &report)?;
-            return Ok(Exit::Done);
-        }
         let kind = if report.seal_slot { "seal" } else { "forging" };
         let left = words(ends.since(time));
-        out.line(format_args!(
+        let text = format!(
             "{}: round {round}, slot {slot} of {} ({kind}), ends in {left}",
             report.network,
             clock.slots + clock.seal_slots,
-        ))?;
-        Ok(Exit::Done)
+        );
+        out.report(global.json, "clock", &report, &text)
     }
 }

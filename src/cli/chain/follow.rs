@@ -6,7 +6,6 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::point::Point;
 use serde::Serialize;
-use smol::Timer;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
@@ -14,6 +13,7 @@ use crate::base::input::api::ApiClient;
 use crate::base::text::number::parse_unsigned;
 use crate::base::text::output::{Output, print_stderr};
 use crate::cli::global_options::GlobalOptions;
+use crate::shell::host::clock::sleep;
 use crate::shell::http::document::{BlockDocument, BlocksDocument};
 
 /// The time between two polls of the node.
@@ -55,29 +55,26 @@ impl Follow {
             None => api.status()?.tip.point.height.next(),
         };
         let mut printed = PrintedBlocks { points: Vec::new(), next };
-        let follow = async {
-            let mut is_gone = false;
-            loop {
-                match printed.print_new(&api, out) {
-                    Ok(true) => is_gone = false,
-                    Ok(false) => {
-                        is_gone = false;
-                        Timer::after(POLL_INTERVAL).await;
-                    }
-                    // The node may be restarting.
-                    Err(failure) if failure.exit() == Exit::Unreachable => {
-                        if !is_gone {
-                            print_stderr(format_args!("{}; waiting for it", failure.line()));
-                        }
-                        is_gone = true;
-                        Timer::after(POLL_INTERVAL).await;
-                    }
-                    Err(failure) => return Err(failure),
-                }
-            }
-        };
         // No signal handler is installed, so Ctrl-C works even while the output is blocked.
-        smol::block_on(follow)
+        let mut is_gone = false;
+        loop {
+            match printed.print_new(&api, out) {
+                Ok(true) => is_gone = false,
+                Ok(false) => {
+                    is_gone = false;
+                    sleep(POLL_INTERVAL);
+                }
+                // The node may be restarting.
+                Err(failure) if failure.exit() == Exit::Unreachable => {
+                    if !is_gone {
+                        print_stderr(format_args!("{}; waiting for it", failure.line()));
+                    }
+                    is_gone = true;
+                    sleep(POLL_INTERVAL);
+                }
+                Err(failure) => return Err(failure),
+            }
+        }
     }
 }
 

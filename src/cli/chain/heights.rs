@@ -8,7 +8,6 @@ use hypernode_core::types::clock::Height;
 use hypernode_core::types::point::Point;
 use serde::Serialize;
 
-use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::text::number::format_count;
 use crate::base::text::output::Output;
@@ -67,12 +66,7 @@ impl Heights {
         // for a fork.
         let own = api.status()?.tip.point;
         let answer = Answer::new(own, &peers.peers, |height| api.point_at(height))?;
-        if global.json {
-            out.json("heights", &answer)?;
-        } else {
-            out.line(answer.text())?;
-        }
-        Ok(Exit::Done)
+        out.report(global.json, "heights", &answer, &answer.text())
     }
 }
 
@@ -110,17 +104,15 @@ impl Answer {
 
     fn text(&self) -> String {
         let mut table = Table::new(&[">height", "tip", ">members", ">observers", ""]);
-        for Tip { height, hash, place, ours, masternodes, observers } in &self.tips {
-            let place = match (place, ours) {
-                (_, true) => "this node",
-                (Place::Behind, _) => "behind, on the same chain",
-                (Place::Ahead, _) => "ahead of this node",
-                (Place::Pruned, _) => "behind, where this node has pruned",
-                (Place::Fork, _) => "another chain",
-                (Place::Tip, false) => "",
+        for Tip { height, hash, place, masternodes, observers, .. } in &self.tips {
+            let place = match place {
+                Place::Tip => "this node",
+                Place::Behind => "behind, on the same chain",
+                Place::Ahead => "ahead of this node",
+                Place::Pruned => "behind, where this node has pruned",
+                Place::Fork => "another chain",
             };
-            let counts = [masternodes, observers].map(usize::to_string);
-            let [masternodes, observers] = counts;
+            let [masternodes, observers] = [masternodes, observers].map(usize::to_string);
             let hash = hash.chars().take(16).collect();
             table.add_row(vec![height.to_string(), hash, masternodes, observers, place.to_owned()]);
         }

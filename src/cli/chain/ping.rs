@@ -1,6 +1,6 @@
 //! `ping`: measures a node over the peer protocol, as an anonymous observer.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::compact::CompactSort;
@@ -22,6 +22,7 @@ use crate::base::text::output::Output;
 use crate::cli::global_options::GlobalOptions;
 use crate::cli::input::peer_client::{PeerClient, with_peer};
 use crate::shell::host::clock::SystemClock;
+use crate::shell::outbound::instant;
 
 /// The time between two pings.
 const PING_INTERVAL: Duration = Duration::from_millis(100);
@@ -93,12 +94,7 @@ impl Ping {
             Ok(Answer::new(&network, client.endpoint, &client.hello, &replies))
         };
         let answer = with_peer(network.id(), &host, ping)?;
-        if global.json {
-            out.json("ping", &answer)?;
-        } else {
-            out.line(answer.text(&network))?;
-        }
-        Ok(Exit::Done)
+        out.report(global.json, "ping", &answer, &answer.text(&network))
     }
 }
 
@@ -109,7 +105,7 @@ async fn send_pings(client: &mut PeerClient<'_>, count: u64) -> Result<Replies, 
         if nonce > 1 {
             Timer::after(PING_INTERVAL).await;
         }
-        let asked = now();
+        let asked = instant();
         client.send(&Message::Ping { nonce });
         loop {
             let message = client.receive().await?;
@@ -119,11 +115,6 @@ async fn send_pings(client: &mut PeerClient<'_>, count: u64) -> Result<Replies, 
         }
     }
     Ok(replies)
-}
-
-#[allow(clippy::disallowed_methods, reason = "a round trip is measured")]
-fn now() -> Instant {
-    Instant::now()
 }
 
 impl Replies {
@@ -144,7 +135,8 @@ impl Replies {
 
 impl Answer {
     fn new(network: &Network, endpoint: Endpoint, hello: &Hello, replies: &Replies) -> Answer {
-        let fastest = replies.rtts_and_clock_offsets.iter().min_by_key(|(elapsed, _)| *elapsed);
+        let pongs = &replies.rtts_and_clock_offsets;
+        let fastest = pongs.iter().min_by_key(|(elapsed, _)| *elapsed);
         let us = |elapsed: &Duration| u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX);
         Answer {
             endpoint: endpoint.to_string(),
@@ -153,11 +145,7 @@ impl Answer {
             public_key: hello.key,
             height: replies.tip.map(|tip| tip.point.height.0),
             seal: replies.tip.map(|tip| tip.seal.index),
-            round_trip_us: replies
-                .rtts_and_clock_offsets
-                .iter()
-                .map(|(elapsed, _)| us(elapsed))
-                .collect(),
+            round_trip_us: pongs.iter().map(|(elapsed, _)| us(elapsed)).collect(),
             clock_offset_ms: fastest.map(|(_, offset)| *offset),
         }
     }

@@ -87,13 +87,7 @@ impl Duties {
         recent.dedup_by_key(|duty| (duty.round, duty.slot));
         let answer =
             Answer { masternode, will_forge, forged, missed, recent, why_unsigned, idle_ms };
-        if global.json {
-            out.json("duties", &answer)?;
-        } else {
-            let text = answer.text(time, out.style());
-            out.line(text)?;
-        }
-        Ok(Exit::Done)
+        out.report(global.json, "duties", &answer, &answer.text(time, out.style()))
     }
 }
 

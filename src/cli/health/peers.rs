@@ -71,16 +71,13 @@ impl Peers {
         }
         out.line(table.render())?;
         if !answer.unreached.is_empty() {
-            let text = describe_unreached(&answer.unreached, out);
-            out.line(format_args!("\n{text}"))?;
+            out.line(format_args!("\n{}", describe_unreached(&answer.unreached, out)))?;
         }
         if !answer.ended.is_empty() {
-            let text = closed_connections_table(&answer.ended, out);
-            out.line(format_args!("\n{text}"))?;
+            out.line(format_args!("\n{}", closed_connections_table(&answer.ended, out)))?;
         }
         if !answer.banned.is_empty() {
-            let text = banned_peers_table(&answer.banned, out);
-            out.line(format_args!("\n{text}"))?;
+            out.line(format_args!("\n{}", banned_peers_table(&answer.banned, out)))?;
         }
         Ok(Exit::Done)
     }

@@ -10,7 +10,7 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::text::plain;
 use serde_json::json;
 
-use super::status::format_status;
+use super::status::{Lines, add_status};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::text::date::format_to_millisecond;
@@ -66,20 +66,13 @@ impl Replay {
             Failure::new(Exit::Missing, "recording", message)
                 .action("`hypernode run --record DIRECTORY` makes files such as 000001.recording")
         })?;
+        let end = format_to_millisecond(at);
         if self.until.is_some_and(|it| it < at) {
-            return Err(Failure::usage(format!(
-                "the recording begins later, at {}",
-                format_to_millisecond(at)
-            )));
+            return Err(Failure::usage(format!("the recording begins later, at {end}")));
         }
-        if !has_stopped
-            && replay.difference.is_none()
-            && (self.until.is_some() || self.until_event.is_some())
-        {
-            print_stderr(format_args!(
-                "the recording ends before that, at {}",
-                format_to_millisecond(at)
-            ));
+        let was_to_stop = self.until.is_some() || self.until_event.is_some();
+        if was_to_stop && !has_stopped && replay.difference.is_none() {
+            print_stderr(format_args!("the recording ends before that, at {end}"));
         }
         let status = StatusDocument {
             // These two would describe the replaying process, not the recorded one.
@@ -90,21 +83,23 @@ impl Replay {
         let recording::Replay {
             events,
             unchecked_events,
-            core_starts: starts,
+            core_starts,
             recorded_ms,
             difference,
             ..
         } = replay;
         if global.json {
             let answer = json!({
-                "events": events, "unchecked": unchecked_events, "starts": starts, "recorded_ms": recorded_ms,
+                "events": events, "unchecked": unchecked_events, "starts": core_starts, "recorded_ms": recorded_ms,
                 "at": at, "difference": difference, "status": status,
             });
             out.json("replay", &answer)?;
         } else {
-            out.line(format_status(&status, out.style()))?;
+            let mut lines = Lines::new(out.style());
+            add_status(&mut lines, &status);
+            out.line(lines.render())?;
             let (all, time) = (format_count(events, "event"), format_precise(recorded_ms));
-            let (starts, end) = (format_count(starts, "start"), format_to_millisecond(at));
+            let starts = format_count(core_starts, "start");
             out.line(format_args!("\nreplayed {all} ({time}, {starts}), up to {end}"))?;
             out.line(
                 difference

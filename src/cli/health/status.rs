@@ -1,5 +1,6 @@
 //! `status`: how a node is, on one screen.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
@@ -10,9 +11,10 @@ use hypernode_core::contract::status::{
 };
 use hypernode_core::monitor::health::{Health, Verdict, idle_ms_until_next_beat, seal_age};
 use hypernode_core::types::name::title;
+use hypernode_core::types::text::plain;
 
-use super::alerts::{self, Severity};
-use super::monitor;
+use super::{alerts, monitor};
+use crate::base::check::{Finding, Level};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::{self, ApiClient};
@@ -60,6 +62,35 @@ pub(crate) struct Status {
     pub last: Option<Duration>,
 }
 
+/// The text of a status: lines that each begin with a column for a label.
+pub(crate) struct Lines {
+    lines: Vec<String>,
+    style: Style,
+}
+
+impl Lines {
+    pub(crate) fn new(style: Style) -> Lines {
+        Lines { lines: Vec::new(), style }
+    }
+
+    /// Adds a line as it is.
+    fn put(&mut self, label: &str, text: impl Display) {
+        self.lines.push(format!("{label:<9} {text}"));
+    }
+
+    /// Adds a text that wraps, in the colour of a warning unless all `is_well`.
+    fn add(&mut self, mut label: &str, text: &str, is_well: bool) {
+        for line in wrapped(&plain(text)) {
+            let line = if is_well { line } else { self.style.warn(line) };
+            self.put(std::mem::take(&mut label), line);
+        }
+    }
+
+    pub(crate) fn render(&self) -> String {
+        self.lines.join("\n")
+    }
+}
+
 impl Status {
     /// Prints the status once, or each second with `--watch`.
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
@@ -95,13 +126,14 @@ fn render(
     if global.json {
         return Ok((text, exit));
     }
-    let extra = beside::format_extra_status(&text, monitor::summarise_own(api), style)?;
-    let mut first = String::new();
+    let mut lines = Lines::new(style);
     if let (Some(document), Some(status)) = (holder::find_in(&text), &answer.status) {
-        first = holder::format_holder(&document, status.time, style);
+        holder::add_holder(&mut lines, &document, status.time);
         holder::remove_repeated_reasons(&document.status, &mut answer.verdict);
     }
-    Ok((first + &format_status(&answer, style) + &extra, exit))
+    add_status(&mut lines, &answer);
+    beside::add_extra_status(&mut lines, &text, monitor::summarise_own(api))?;
+    Ok((lines.render(), exit))
 }
 
 /// Maps the node's health to the command's exit code.
@@ -113,13 +145,13 @@ fn exit_code_for(health: Health) -> Exit {
     }
 }
 
-/// Formats a node's status as labelled lines.
-pub(super) fn format_status(answer: &StatusDocument, style: Style) -> String {
-    let mut lines = health_lines(&answer.verdict, style);
-    let Some(report) = &answer.status else { return lines.join("\n") };
-    let mut put = |name: &str, text: String| lines.push(format!("{name:<9} {text}"));
-    put("node", describe_identity(report, style));
-    put("now", round_and_slot(report));
+/// Adds the node's health, and all that its core reports.
+pub(super) fn add_status(lines: &mut Lines, answer: &StatusDocument) {
+    let style = lines.style;
+    add_health(lines, &answer.verdict);
+    let Some(report) = &answer.status else { return };
+    lines.put("node", describe_identity(report, style));
+    lines.put("now", round_and_slot(report));
     let tip = report.tip;
     let hash = tip.point.hash.0.short();
     let place = match (tip.round, tip.slot) {
@@ -127,63 +159,56 @@ pub(super) fn format_status(answer: &StatusDocument, style: Style) -> String {
         _ => "genesis".to_owned(),
     };
     let height = style.bold(format_args!("height {}", tip.point.height));
-    put("tip", format!("{height} {hash}  {place}"));
-    put("seal", describe_seal(&report.seal, seal_age(report) >= Some(2)));
+    lines.put("tip", format!("{height} {hash}  {place}"));
+    lines.put("seal", describe_seal(&report.seal, seal_age(report) >= Some(2)));
     if let Some(quick) = report.seal.quick {
-        put("", format!("quick seal {}, height {}", quick.index, quick.height));
+        lines.put("", format!("quick seal {}, height {}", quick.index, quick.height));
     }
     if let Some(open) = report.seal.open.as_ref().filter(|open| open.late) {
-        put("", style.warn(describe_late(open)));
+        lines.put("", style.warn(describe_late(open)));
         let voters = open.missing_members().take(MISSING_SHOWN);
         let voters: Vec<String> =
             voters.map(|(name, address)| title(name, &shorten_address(address))).collect();
-        for line in describe_missing_voters(open, &voters).iter().flat_map(|text| wrapped(text)) {
-            put("", style.warn(line));
-        }
+        describe_missing_voters(open, &voters).iter().for_each(|text| lines.add("", text, false));
     }
-    let rules =
-        report.rules.iter().flat_map(|it| wrapped(&rules::describe(it, beat_interval_ms(report))));
-    for (at, line) in rules.enumerate() {
-        put(if at == 0 { "rules" } else { "" }, line);
+    if let Some(rules) = &report.rules {
+        lines.add("rules", &rules::describe(rules, beat_interval_ms(report)), true);
     }
     let ledger = report.ledger.as_ref().map(|ledger| ledger::lines(ledger, style));
     for (at, line) in ledger.unwrap_or_default().into_iter().enumerate() {
-        put(if at == 0 { "ledger" } else { "" }, line);
+        lines.put(if at == 0 { "ledger" } else { "" }, line);
     }
     if report.sync.behind {
-        put("sync", describe_sync(&report.sync));
+        lines.put("sync", describe_sync(&report.sync));
     }
-    put("duties", describe_duties(report, style));
+    lines.put("duties", describe_duties(report, style));
     for duty in report.duties.recent.iter().rev().take(DUTIES_SHOWN) {
-        put("", super::duties::duty_line(duty, style));
+        lines.put("", super::duties::duty_line(duty, style));
     }
-    add_connection_lines(report, style, &mut put);
+    add_connections(lines, report);
     let pool = report.mempool;
     let messages = format_count(u64::from(pool.messages), "message");
-    put("mempool", format!("{messages}, {}", format_count(pool.bytes, "byte")));
-    for (at, line) in
-        storage::describe_storage(report).iter().flat_map(|it| wrapped(it)).enumerate()
-    {
-        put(if at == 0 { "database" } else { "" }, line);
+    lines.put("mempool", format!("{messages}, {}", format_count(pool.bytes, "byte")));
+    for (at, text) in storage::describe_storage(report).iter().enumerate() {
+        lines.add(if at == 0 { "database" } else { "" }, text, true);
     }
-    put("clock", describe_clock(&report.clock, style));
-    add_alert_lines(report, style, &mut put);
+    lines.put("clock", describe_clock(&report.clock, style));
+    add_alerts(lines, report);
     if report.refused_signature > 0 {
         let refused = format_count(report.refused_signature, "conflicting signature");
-        put("signing", style.warn(format_args!("{refused} refused")));
+        lines.put("signing", style.warn(format_args!("{refused} refused")));
     }
     for (code, refused) in &report.refused_blocks {
-        put("refused", format!("{}: {code}", format_count(*refused, "block")));
+        lines.put("refused", format!("{}: {code}", format_count(*refused, "block")));
     }
     for conflict in report.seal_conflicts.iter().take(OFFENCES_SHOWN_MAX) {
-        put("seals", style.bad(conflict_line(conflict)));
+        lines.put("seals", style.bad(conflict_line(conflict)));
     }
     for text in offence_lines(&report.evidence, report.evidence_count) {
-        put("evidence", style.warn(text));
+        lines.put("evidence", style.warn(text));
     }
     let writes = describe_daily_disk_writes(answer.bytes_written, answer.process_ms);
-    put("uptime", words(report.uptime_ms) + &writes);
-    lines.join("\n")
+    lines.put("uptime", words(report.uptime_ms) + &writes);
 }
 
 fn beat_interval_ms(report: &Report) -> Option<u64> {
@@ -192,51 +217,37 @@ fn beat_interval_ms(report: &Report) -> Option<u64> {
 }
 
 /// The lines about peers, about members that are missing among them, and about our own port.
-fn add_connection_lines(report: &Report, style: Style, put: &mut impl FnMut(&str, String)) {
+fn add_connections(lines: &mut Lines, report: &Report) {
     let peers = report.peers;
-    put("peers", format!("{} dialled, {} accepted", peers.dialled, peers.accepted));
+    lines.put("peers", format!("{} dialled, {} accepted", peers.dialled, peers.accepted));
     let banned = match peers.banned {
         0 => String::new(),
-        banned => style.warn(format_args!(", {banned} banned")),
+        banned => lines.style.warn(format_args!(", {banned} banned")),
     };
     let PeerCounts { to_dial, dial_list, sharing_tip, .. } = peers;
-    put(
+    lines.put(
         "",
         format!("{dial_list} of {to_dial} to dial connected, {sharing_tip} share our tip{banned}"),
     );
-    let members = reach::notable_unreached(report).iter().map(|member| {
-        format!(
-            "{}: {}",
-            title(member.name, &shorten_address(&member.address)),
-            reach::unreached_reasons(member).join("; ")
-        )
-    });
-    let named = report
-        .unreached_peers
-        .iter()
-        .map(|it| format!("in `peers`: {}", reach::describe_host_failure(it)));
-    for text in members.chain(named) {
-        for (at, line) in wrapped(&text).iter().enumerate() {
-            put(if at == 0 { "unreached" } else { "" }, style.warn(line));
-        }
+    for member in reach::notable_unreached(report) {
+        let who = title(member.name, &shorten_address(&member.address));
+        let why = reach::unreached_reasons(member).join("; ");
+        lines.add("unreached", &format!("{who}: {why}"), false);
+    }
+    for why in report.unreached_peers.iter().map(reach::describe_host_failure) {
+        lines.add("unreached", &format!("in `peers`: {why}"), false);
     }
     for port in &report.ports {
-        for (at, line) in wrapped(&reach::describe_port(port)).into_iter().enumerate() {
-            put(if at == 0 { "port" } else { "" }, line);
-        }
+        lines.add("port", &reach::describe_port(port), true);
     }
 }
 
 /// Adds the lines that say who would alert the owner.
-fn add_alert_lines(report: &Report, style: Style, put: &mut impl FnMut(&str, String)) {
-    let mut name = "alerts";
-    for (weight, text, action) in alerts::describe(report) {
-        for line in wrapped(&action.map_or_else(|| text.clone(), |it| format!("{text}; {it}"))) {
-            put(
-                std::mem::take(&mut name),
-                if weight == Severity::Good { line } else { style.warn(line) },
-            );
-        }
+fn add_alerts(lines: &mut Lines, report: &Report) {
+    let mut label = "alerts";
+    for Finding { level, message, action, .. } in alerts::describe(report) {
+        let text = action.map(|it| format!("{message}; {it}")).unwrap_or(message);
+        lines.add(std::mem::take(&mut label), &text, level == Level::Good);
     }
 }
 
@@ -277,14 +288,13 @@ fn offence_lines(evidence: &[EvidenceStatus], count: u64) -> Vec<String> {
 }
 
 /// Health, and a paragraph for each reason.
-fn health_lines(verdict: &Verdict, style: Style) -> Vec<String> {
-    let word = paint(verdict.health, verdict.health.name(), style);
-    let mut lines = vec![format!("{:<9} {word}", "health")];
+fn add_health(lines: &mut Lines, verdict: &Verdict) {
+    lines.put("health", paint(verdict.health, verdict.health.name(), lines.style));
     for reason in &verdict.reasons {
-        let text = wrapped(&reason.text).into_iter();
-        lines.extend(text.map(|line| format!("{:<9} {}", "", paint(reason.health, &line, style))));
+        for line in wrapped(&reason.text) {
+            lines.put("", paint(reason.health, &line, lines.style));
+        }
     }
-    lines
 }
 
 /// Wraps a text into lines that fit after the labels.

@@ -6,7 +6,6 @@ use std::time::Duration;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::name::title;
-use smol::Timer;
 
 use super::alerts;
 use crate::base::exit::Exit;
@@ -19,6 +18,7 @@ use crate::base::text::{date, duration};
 use crate::cli::global_options::GlobalOptions;
 use crate::services::alerts::sender::{self, Sender};
 use crate::services::watch::{POLL_INTERVAL, WatchService, now};
+use crate::shell::host::clock::sleep;
 use crate::shell::http::document::{WatchDocument, WatchOrder};
 
 /// The latest Unix time until which alerts can be muted: the end of the year 9999.
@@ -184,7 +184,7 @@ fn request_test_alert(api: &ApiClient, json: bool, out: &mut Output) -> CommandR
             }
             return Ok(Exit::Done);
         }
-        smol::block_on(Timer::after(POLL_INTERVAL));
+        sleep(POLL_INTERVAL);
         text = api.fetch_text("/v1/watch")?;
     }
     let message = format!("{} could not send a message to {contact}", watchers.join(", "));

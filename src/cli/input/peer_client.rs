@@ -116,11 +116,7 @@ async fn exchange_hello<'a>(
                 fail_if_bye(name, &message)?;
             }
             Event::Disconnected { .. } => return Err(closed_failure(name)),
-            Event::Wake
-            | Event::Ledger(_)
-            | Event::LedgerSummary(_)
-            | Event::Discovery(_)
-            | Event::Request { .. } => {}
+            _ => {}
         }
     }
 }
@@ -139,13 +135,7 @@ impl PeerClient<'_> {
                     return Ok(message);
                 }
                 Event::Disconnected { .. } => return Err(closed_failure(self.host_name)),
-                Event::Connected { .. }
-                | Event::DialFailed { .. }
-                | Event::Wake
-                | Event::Ledger(_)
-                | Event::LedgerSummary(_)
-                | Event::Discovery(_)
-                | Event::Request { .. } => {}
+                _ => {}
             }
         }
     }

@@ -121,13 +121,8 @@ impl Check {
         let contents = checked.map_err(|error| failure(url, error))?;
         require_snapshots(url, &contents.spaces_lacking_snapshot)?;
         let Checkpoint { index, height, .. } = contents.sealed;
-        match global.json {
-            true => out.json("archive.check", &json!({"seal": index, "height": height}))?,
-            false => out.line(format_args!(
-                "{url} is whole, and reaches to seal {index}, height {height}"
-            ))?,
-        }
-        Ok(Exit::Done)
+        let text = format!("{url} is whole, and reaches to seal {index}, height {height}");
+        out.report(global.json, "archive.check", &json!({"seal": index, "height": height}), &text)
     }
 }
 

@@ -7,7 +7,7 @@ use argh::{ArgsInfo, FromArgs};
 use serde::Serialize;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
+use crate::base::failure::CommandResult;
 use crate::base::input::config::fault::Fault;
 use crate::base::input::config::raw::{AnyKey, Source};
 use crate::base::input::config::{FILE, Layers};
@@ -167,25 +167,20 @@ fn check(out: &mut Output, json: bool, file: Option<&Path>) -> CommandResult {
         out.json("config.check", &verdict)?;
         return Ok(exit);
     }
-    print(out, layers.raw.files(), &faults)?;
-    Ok(exit)
-}
-
-fn print(out: &mut Output, files: &[PathBuf], faults: &[Fault]) -> Result<(), Failure> {
     let error = out.style().bad("error");
-    for fault in faults {
+    for fault in &faults {
         out.line(format_args!("{}: {error}: {}; {}", fault.source, fault.message(), fault.action))?;
     }
     if !faults.is_empty() {
-        return Ok(());
+        return Ok(exit);
     }
-    for file in files {
+    for file in layers.raw.files() {
         out.line(format_args!("{}: valid", file.display()))?;
     }
-    match files.is_empty() {
-        true => out.line(format_args!("valid: there is no {FILE}, what is built in counts")),
-        false => Ok(()),
+    if layers.raw.files().is_empty() {
+        out.line(format_args!("valid: there is no {FILE}, what is built in counts"))?;
     }
+    Ok(exit)
 }
 
 fn finding(fault: Fault) -> Finding {

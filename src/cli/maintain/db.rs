@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::contract::tables;
+use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::hash::Hash;
 use serde::Serialize;
@@ -25,9 +26,8 @@ use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
 use crate::shell::archive::disks;
 use crate::shell::archive::file::{export, import};
-use crate::shell::archive::source::BackupSummary;
 use crate::shell::disk::draft::Draft;
-use crate::shell::disk::store::{Depth, Flaws, Inspection, StoreError, inspect};
+use crate::shell::disk::store::{Depth, Flaw, Flaws, Inspection, StoreError, inspect};
 use crate::shell::driver::RunError;
 
 /// Show what is in the database of a stopped node, check it, export, import or migrate it.
@@ -104,7 +104,7 @@ struct Exported<'a> {
     seal: u64,
     height: Height,
     /// The topics of the key spaces that cannot be rebuilt from the export.
-    missing_snapshots: Vec<String>,
+    missing_snapshots: &'a [String],
 }
 
 #[derive(Serialize)]
@@ -245,11 +245,7 @@ impl InspectedDb {
     fn verdict(self) -> Verdict {
         let InspectedDb { dir, inspection: found } = self;
         let Flaws { kept, count } = found.flaws;
-        let finding = |flaw: crate::shell::disk::store::Flaw| Finding {
-            table: flaw.table,
-            key: flaw.key,
-            message: flaw.why,
-        };
+        let finding = |Flaw { table, key, why }| Finding { table, key, message: why };
         Verdict {
             dir,
             network: found.network,
@@ -379,32 +375,21 @@ impl Export {
         disks::check_mounted(&node.config.data_dir, path)
             .map_err(|error| failure(&escape_path(path), error))?;
         file::check_creatable(path, "export")?;
-        let done = node.with_database_snapshot(&escape_path(path), |source| {
+        let (done, bytes) = node.with_database_snapshot(&escape_path(path), |source| {
             let mut draft = Draft::create_beside(path)?;
-            let BackupSummary { sealed, spaces_lacking_snapshot: missing_snapshots } =
-                export(source, owner, draft.file(), &mut progress_printer("exported"))?;
+            let done = export(source, owner, draft.file(), &mut progress_printer("exported"))?;
             let bytes = draft.file().metadata()?.len();
             draft.persist_noclobber(path)?;
-            Ok(Exported {
-                file: path,
-                bytes,
-                seal: sealed.index,
-                height: sealed.height,
-                missing_snapshots,
-            })
+            Ok((done, bytes))
         })?;
-        match global.json {
-            true => out.json("db.export", &done)?,
-            false => out.line(format_args!(
-                "{}: {}, up to seal {}, height {}",
-                escape_path(path),
-                format_bytes(done.bytes),
-                done.seal,
-                done.height
-            ))?,
-        }
+        let Checkpoint { index: seal, height, .. } = done.sealed;
+        let missing_snapshots = &done.spaces_lacking_snapshot;
+        let report = Exported { file: path, bytes, seal, height, missing_snapshots };
+        let (name, size) = (escape_path(path), format_bytes(bytes));
+        let text = format!("{name}: {size}, up to seal {seal}, height {height}");
+        out.report(global.json, "db.export", &report, &text)?;
         out.flush()?;
-        warn_of_missing_snapshots(&done.missing_snapshots);
+        warn_of_missing_snapshots(missing_snapshots);
         Ok(Exit::Done)
     }
 }

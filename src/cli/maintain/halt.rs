@@ -86,11 +86,16 @@ impl Show {
 
 impl Clear {
     fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let mut store = open(&Layers::read(global.config())?.validate()?)?;
+        let config = Layers::read(global.config())?.validate()?;
+        let store = Store::open(data_dir(&config)?, config.network.id(), config.bounds.map_bytes);
+        let mut store = store.map_err(store_failure)?;
         let document = read_halt_document(store.reader())?;
         // This also clears a halt record that cannot be decoded.
         store.persist(&halt::clear()).map_err(store_failure)?;
-        close(store)?;
+        // A database that was not closed cleanly must stay so, or the node would not check it.
+        if store.was_clean() {
+            store.close().map_err(store_failure)?;
+        }
         if global.json {
             out.line(to_json(&document))?;
         } else if document.unreadable {
@@ -128,11 +133,6 @@ fn print(evidence: &Evidence, out: &mut Output) -> Result<(), Failure> {
     out.line("the other members before you do anything. What to do: docs/operating.md#halt")
 }
 
-fn open(config: &Config) -> Result<Store, Failure> {
-    Store::open(data_dir(config)?, config.network.id(), config.bounds.map_bytes)
-        .map_err(store_failure)
-}
-
 /// The node's data directory, if it has a database.
 fn data_dir(config: &Config) -> Result<&Path, Failure> {
     let dir = config.data_dir.join("chain");
@@ -151,12 +151,6 @@ fn read_halt_document(reader: StoreReader<'_>) -> Result<HaltDocument, Failure> 
     };
     reader.finish().map_err(store_failure)?;
     Ok(document)
-}
-
-/// Marks the database as cleanly closed only if it was so before. Otherwise the node must still
-/// check it.
-fn close(store: Store) -> Result<(), Failure> {
-    if store.was_clean() { store.close().map_err(store_failure) } else { Ok(()) }
 }
 
 fn to_json(document: &HaltDocument) -> String {

@@ -1,7 +1,7 @@
 //! `key new|show|export|import|cold`: manages the key that identifies a node.
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::address::Address;
@@ -98,83 +98,62 @@ struct NetworkAddress {
 
 impl Key {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        match self.action {
+        let key_path = |file: Option<PathBuf>| match file {
+            Some(file) => Ok(file),
+            None => Layers::read(global.config()).map(|it| it.key()),
+        };
+        let mut networks = vec![Network::main(), Network::test()];
+        let (command, file, key) = match self.action {
             Action::New(New { file }) => {
-                let file = resolve_key_path(file, global.config())?;
+                let file = key_path(file)?;
                 let key = secret::generate()?;
                 secret::create(&file, &key)?;
-                show(out, "key.new", global.json, file, key.public(), built_in_networks())
+                ("key.new", file, key)
             }
             Action::Show(Show { network, file }) => {
-                let file = resolve_key_path(file, global.config())?;
-                let networks = match network {
-                    Some(network) => vec![network_file::load(&network)?],
-                    None => built_in_networks(),
-                };
+                let file = key_path(file)?;
+                if let Some(network) = network {
+                    networks = vec![network_file::load(&network)?];
+                }
                 let key = secret::read(&file)?;
-                show(out, "key.show", global.json, file, key.public(), networks)
+                ("key.show", file, key)
             }
             Action::Export(Export { secret: true, file }) => {
-                let key = secret::read(&resolve_key_path(file, global.config())?)?;
+                let key = secret::read(&key_path(file)?)?;
                 secret::restrict_to_owner(io::stdout());
                 out.text(key.to_pem())?;
-                Ok(Exit::Done)
+                return Ok(Exit::Done);
             }
             Action::Export(Export { secret: false, .. }) => {
                 let message = "whoever reads an exported key can sign as this node";
-                Err(Failure::usage(message)
-                    .action("say --secret when you want it, and run it on one machine at a time"))
+                return Err(Failure::usage(message)
+                    .action("say --secret when you want it, and run it on one machine at a time"));
             }
-            Action::Cold(cold) => cold.run(global, out),
+            Action::Cold(cold) => return cold.run(global, out),
             Action::Import(Import { file }) => {
-                let file = resolve_key_path(file, global.config())?;
+                let file = key_path(file)?;
                 let text = file::read_stdin(STDIN_BYTES_MAX)?;
                 let key = secret::parse(&text, "standard input")?;
                 secret::create(&file, &key)?;
                 print_stderr(
                     "stop the node that used this key before: two that sign with one key are punished",
                 );
-                show(out, "key.import", global.json, file, key.public(), built_in_networks())
+                ("key.import", file, key)
             }
+        };
+        let public_key = key.public();
+        let on =
+            |it: Network| NetworkAddress { address: it.address_of(&public_key), network: it.name };
+        let report = Report { file, public_key, addresses: networks.into_iter().map(on).collect() };
+        if global.json {
+            out.json(command, &report)?;
+            return Ok(Exit::Done);
         }
+        out.line(format_args!("key file    {}", report.file.display()))?;
+        out.line(format_args!("public key  {}", report.public_key))?;
+        for NetworkAddress { network, address } in &report.addresses {
+            out.line(format_args!("address     {address} ({network})"))?;
+        }
+        Ok(Exit::Done)
     }
-}
-
-fn resolve_key_path(file: Option<PathBuf>, config: Option<&Path>) -> Result<PathBuf, Failure> {
-    match file {
-        Some(file) => Ok(file),
-        None => Ok(Layers::read(config)?.key()),
-    }
-}
-
-fn built_in_networks() -> Vec<Network> {
-    vec![Network::main(), Network::test()]
-}
-
-fn show(
-    out: &mut Output,
-    command: &str,
-    json: bool,
-    file: PathBuf,
-    public_key: PublicKey,
-    networks: Vec<Network>,
-) -> CommandResult {
-    let addresses = networks
-        .into_iter()
-        .map(|network| NetworkAddress {
-            address: network.address_of(&public_key),
-            network: network.name,
-        })
-        .collect();
-    let report = Report { file, public_key, addresses };
-    if json {
-        out.json(command, &report)?;
-        return Ok(Exit::Done);
-    }
-    out.line(format_args!("key file    {}", report.file.display()))?;
-    out.line(format_args!("public key  {}", report.public_key))?;
-    for NetworkAddress { network, address } in &report.addresses {
-        out.line(format_args!("address     {address} ({network})"))?;
-    }
-    Ok(Exit::Done)
 }

@@ -8,13 +8,12 @@ use std::path::{Path, PathBuf};
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::monitor::health::advice;
 use hypernode_core::types::clock::DAY_MS;
-use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::sign::{self, ProtectionState, SignRecord, UnprovenReason, VoteRecord};
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::config::{Config, Layers};
+use crate::base::input::config::Layers;
 use crate::base::input::sign_state::sign_state_failure;
 use crate::base::input::{file, secret};
 use crate::base::text::output::{Output, print_stderr};
@@ -201,8 +200,9 @@ fn import(
             true => sign::SignState { protection: ProtectionState::Proven, ..merged },
             false => merged.waiting(),
         };
-    save_state(&mut guard, state)?;
-    show_updated_state(out, json, &guard, &config, key)
+    guard.record(SignRecord::Correction(state)).map_err(sign_state_failure)?;
+    let look = Look { network_id: config.network.id(), public_key: key, state: guard.state() };
+    show(out, json, &look, &config.network)
 }
 
 /// An import never takes anything back, and a key never signs before its last signature. So a
@@ -252,22 +252,8 @@ fn wait(out: &mut Output, json: bool, config: Option<&Path>) -> CommandResult {
     }
     .map_err(sign_state_failure)?;
     let state = guard.state().waiting();
-    save_state(&mut guard, state)?;
-    show_updated_state(out, json, &guard, &config, key)
-}
-
-fn save_state(guard: &mut SignStateFile, state: sign::SignState) -> Result<(), Failure> {
-    guard.record(SignRecord::Correction(state)).map_err(sign_state_failure)
-}
-
-fn show_updated_state(
-    out: &mut Output,
-    json: bool,
-    guard: &SignStateFile,
-    config: &Config,
-    public_key: PublicKey,
-) -> CommandResult {
-    let look = Look { network_id: config.network.id(), public_key, state: guard.state() };
+    guard.record(SignRecord::Correction(state)).map_err(sign_state_failure)?;
+    let look = Look { network_id: config.network.id(), public_key: key, state: guard.state() };
     show(out, json, &look, &config.network)
 }
 

@@ -185,12 +185,8 @@ impl TokenStore {
                 api::parse(&api.post("/v1/tokens", &TokenOrder::New { name, write, write_data })?)
             }
             TokenStore::File(tokens, _) => {
-                let known = tokens::Token {
-                    name,
-                    write,
-                    write_data,
-                    created: SystemClock::start().now().wall,
-                };
+                let created = SystemClock::start().now().wall;
+                let known = tokens::Token { name, write, write_data, created };
                 Ok(NewToken { token: tokens.add(known.clone()).map_err(|it| failure(&it))?, known })
             }
         }

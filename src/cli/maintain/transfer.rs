@@ -134,22 +134,16 @@ impl Node {
             now: SystemClock::start().now(),
         };
         let loaded = load(&target, &mut progress_printer("checked"));
-        let ImportOutcome {
-            sealed,
-            first_height,
-            old_database_path: replaced,
-            old_program_states_path: replaced_states,
-            spaces_awaiting_snapshot: missing_snapshots,
-        } = loaded.map_err(|error| failure(source, error))?;
+        let loaded = loaded.map_err(|error| failure(source, error))?;
         let vote = SignStateFile::look(sign_dir).ok().and_then(|look| look.state.vote);
-        let voted_on = vote.map(|vote| vote.index).filter(|index| *index > sealed.index + 1);
+        let voted_on = vote.map(|vote| vote.index).filter(|index| *index > loaded.sealed.index + 1);
         Ok(Filled {
-            seal: sealed.index,
-            height: sealed.height,
-            first_height,
-            replaced,
-            replaced_states,
-            missing_snapshots,
+            seal: loaded.sealed.index,
+            height: loaded.sealed.height,
+            first_height: loaded.first_height,
+            replaced: loaded.old_database_path,
+            replaced_states: loaded.old_program_states_path,
+            missing_snapshots: loaded.spaces_awaiting_snapshot,
             voted_on,
         })
     }

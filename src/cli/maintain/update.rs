@@ -220,11 +220,8 @@ impl Download {
         let found = VerifiedRelease::fetch(&Settings::read(self.config.as_deref())?, self.source)?;
 
         let Some(path) = found.download(&self.dir)? else {
-            match self.json {
-                true => out.json("update.download", &report(&found, false, None))?,
-                false => out.line(found.up_to_date_message())?,
-            }
-            return Ok(Exit::Done);
+            let text = found.up_to_date_message();
+            return out.report(self.json, "update.download", &report(&found, false, None), &text);
         };
         if self.json {
             out.json("update.download", &report(&found, true, Some(path)))?;
@@ -240,15 +237,9 @@ impl Download {
 impl Status {
     fn run(self, out: &mut Output) -> CommandResult {
         let report = status::Report::collect(self.config.as_deref())?;
-        match self.json {
-            true => out.json("update.status", &report)?,
-            false => out.line(status_text(&report))?,
-        }
-        Ok(if report.problem.is_some() || report.is_source_stale() {
-            Exit::Failed
-        } else {
-            Exit::Done
-        })
+        out.report(self.json, "update.status", &report, &status_text(&report))?;
+        let is_well = report.problem.is_none() && !report.is_source_stale();
+        Ok(if is_well { Exit::Done } else { Exit::Failed })
     }
 }
 

@@ -8,6 +8,7 @@ use hypernode_core::types::name::title;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::text::csv;
 use crate::base::text::date::{self, format_to_second};
 use crate::base::text::duration::{self, words};
 use crate::base::text::output::{Output, print_stderr};
@@ -180,7 +181,7 @@ fn describe_cause(outage: &Outage) -> String {
 fn csv(answer: &OutagesDocument) -> String {
     let lines = answer.outages.iter().map(|OutageDocument { name, address, outage }| {
         let length = |to: Timestamp| seconds(to.since(outage.from)).to_string();
-        let cells = [
+        [
             name.map(|name| name.to_string()).unwrap_or_default(),
             address.clone(),
             format_to_second(outage.from),
@@ -190,21 +191,9 @@ fn csv(answer: &OutagesDocument) -> String {
             outage.from_known.to_string(),
             outage.to_known.to_string(),
             outage.confirmed.to_string(),
-        ];
-        format!("\n{}", cells.map(csv_cell).join(","))
+        ]
     });
-    std::iter::once(CSV_HEAD.to_owned()).chain(lines).collect()
-}
-
-/// Members choose their own names, and a spreadsheet runs a cell as a formula if it begins with
-/// `=`, `+`, `-` or `@`. An apostrophe in front makes it text.
-fn csv_cell(text: String) -> String {
-    let is_safe = text.chars().next().is_none_or(char::is_alphanumeric);
-    let text = if is_safe { text } else { format!("'{text}") };
-    match text.contains([',', ';', '"', '\t', '\n', '\r']) {
-        true => format!("\"{}\"", text.replace('"', "\"\"")),
-        false => text,
-    }
+    csv::render(CSV_HEAD, lines)
 }
 
 #[cfg(test)]
@@ -239,15 +228,13 @@ anna     62.9 %  10 min 29 s  6 min 11 s        -";
     }
 
     #[test]
-    fn csv_has_a_line_for_each_outage_and_no_formula() {
+    fn csv_has_a_line_for_each_outage() {
         let lines = [
             CSV_HEAD,
             "bob,tAddress,1970-01-01 00:15:00Z,,,unknown,false,true,false",
             "anna,tAddress,1970-01-01 00:00:01Z,1970-01-01 00:06:12Z,371,off,true,true,true",
         ];
         assert_eq!(csv(&answer()), lines.join("\n"));
-        let cells = ["-a1", "=1+1", "\t@x", "a,\"b\""].map(|text| csv_cell(text.to_owned()));
-        assert_eq!(cells, ["'-a1", "'=1+1", "\"'\t@x\"", "\"a,\"\"b\"\"\""]);
     }
 
     #[test]

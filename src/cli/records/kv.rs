@@ -214,10 +214,7 @@ impl List {
             }
         }
         if global.json {
-            out.json(
-                "keys",
-                &serde_json::json!({ "revision": at, "count": all.len(), "keys": all }),
-            )?;
+            out.json("keys", &json!({ "revision": at, "count": all.len(), "keys": all }))?;
         }
         Ok(Exit::Done)
     }
@@ -298,11 +295,8 @@ impl Put {
             "/put",
             &json!({ "key": self.key, "value_base64": value, "if_revision": self.if_revision }),
         )?;
-        match global.json {
-            true => out.json("revision", &done)?,
-            false => out.line(format_args!("written in revision {}", done["revision"]))?,
-        }
-        Ok(Exit::Done)
+        let text = format!("written in revision {}", done["revision"]);
+        out.report(global.json, "revision", &done, &text)
     }
 }
 
@@ -316,15 +310,11 @@ impl Delete {
         let kind = if self.prefix { "prefix" } else { "key" };
         let done =
             client.post("/delete", &json!({ kind: self.key, "if_revision": self.if_revision }))?;
-        match done["deleted"].as_u64().unwrap_or(0) {
-            _ if global.json => out.json("revision", &done)?,
-            0 => out.line("there was no such key")?,
-            keys => out.line(format_args!(
-                "{} deleted in revision {}",
-                format_count(keys, "key"),
-                done["revision"]
-            ))?,
-        }
-        Ok(Exit::Done)
+        let revision = &done["revision"];
+        let text = match done["deleted"].as_u64().unwrap_or(0) {
+            0 => "there was no such key".to_owned(),
+            keys => format!("{} deleted in revision {revision}", format_count(keys, "key")),
+        };
+        out.report(global.json, "revision", &done, &text)
     }
 }

@@ -57,25 +57,21 @@ pub(crate) struct Read {
 }
 
 /// How far the chain has been read.
+#[derive(Default)]
 struct Cursor {
     /// The height of the next block to read.
     next: Height,
     /// How many records at the beginning are left out.
     records_to_skip: usize,
-    /// Whether no record has been printed yet.
-    has_printed_nothing: bool,
+    /// Whether a record has been printed.
+    has_printed: bool,
     /// The topics of programs whose records were left out.
     hidden_topics: BTreeSet<String>,
 }
 
 impl Cursor {
     fn at(next: Height) -> Cursor {
-        Cursor {
-            next,
-            records_to_skip: 0,
-            has_printed_nothing: true,
-            hidden_topics: BTreeSet::new(),
-        }
+        Cursor { next, ..Cursor::default() }
     }
 
     /// Says which records are not shown, unless it has said so before.
@@ -127,9 +123,7 @@ impl Read {
             match self.print_page(global, &api, &mut cursor, out) {
                 Ok(true) => is_gone = false,
                 Ok(false) if !self.follow => {
-                    if let (true, None, false) =
-                        (cursor.has_printed_nothing, self.from, global.json)
-                    {
+                    if !cursor.has_printed && self.from.is_none() && !global.json {
                         print_stderr(if self.topic.is_some() {
                             "no record has this topic"
                         } else if self.prefix.is_some() || self.sender.is_some() {
@@ -236,11 +230,9 @@ impl Read {
     fn fetch(&self, api: &ApiClient, path: &str) -> Result<RecordsPage, Failure> {
         let (mut answer, mut progress) = (api.fetch_json(path), Progress::new());
         let is_early = |it: &&Failure| self.follow && it.has_code("fetching_records");
-        answer
-            .as_ref()
-            .err()
-            .filter(is_early)
-            .inspect(|it| print_stderr(format_args!("{}; waiting for them", it.message())));
+        if let Some(it) = answer.as_ref().err().filter(is_early) {
+            print_stderr(format_args!("{}; waiting for them", it.message()));
+        }
         while let Some(failure) = answer.as_ref().err().filter(is_early) {
             progress.show(failure.message());
             sleep(POLL_INTERVAL);
@@ -264,7 +256,7 @@ impl Read {
         answer.records.drain(..skip);
         let end = if self.follow { answer.follow_from } else { answer.searched.to.next() };
         for record in answer.records.into_iter().filter(|record| record.sealed || !self.follow) {
-            cursor.has_printed_nothing = false;
+            cursor.has_printed = true;
             if global.json {
                 out.json("record", &record)?;
             } else {

@@ -3,11 +3,10 @@
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::rules::proof::{ProofError, Proven, Root};
+use hypernode_core::rules::proof::{ProofError, Root};
 use hypernode_core::types::clock::words;
 use hypernode_core::types::key::Verifier;
 use hypernode_core::types::name::title;
-use hypernode_core::types::network::Network;
 
 use super::stamp;
 use crate::base::exit::Exit;
@@ -65,19 +64,8 @@ impl Verify {
             let message = format!("the proof is of another file than {file}, or that was changed");
             return Err(Failure::new(Exit::Failed, "other_file", message));
         }
-        self.print(global, &network, &proven, out)?;
-        Ok(Exit::Done)
-    }
-
-    fn print(
-        &self,
-        global: &GlobalOptions,
-        network: &Network,
-        proven: &Proven,
-        out: &mut Output,
-    ) -> Result<(), Failure> {
         if global.json {
-            return out.json("verified", &Verified::new(network, proven));
+            return out.json("verified", &Verified::new(&network, &proven)).map(|()| Exit::Done);
         }
         let address = network.address_of(&proven.writer).to_string();
         let seal = match proven.signed {
@@ -94,6 +82,7 @@ impl Verify {
         let (index, id) = (proven.seal.index, proven.seal.id());
         out.line(format_args!(
             "Old keys may have been stolen since. To be sure, ask a member whom you trust what `hypernode seal {index}` shows: the id must be {id}"
-        ))
+        ))?;
+        Ok(Exit::Done)
     }
 }

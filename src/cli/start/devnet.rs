@@ -75,7 +75,7 @@ impl Devnet {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let options = self.network_options()?;
         let directory = Directory::open(&self.dir)?;
-        let kept = self.keep && directory.contains(NETWORK_FILE);
+        let kept = self.keep && directory.path().join(NETWORK_FILE).exists();
         let mut runner = match kept {
             true => {
                 let files = DevnetFiles::read(&directory)?;

@@ -109,24 +109,6 @@ impl Invite {
         Invitation::piped()
     }
 
-    /// Prints the join line. If the network has none, `refusal` says why the node cannot invite.
-    fn print_join_line(
-        &self,
-        global: &GlobalOptions,
-        api: &ApiClient,
-        refusal: Failure,
-        out: &mut Output,
-    ) -> CommandResult {
-        let query = self.address.as_ref().map(|it| format!("?address={it}")).unwrap_or_default();
-        match api.fetch_json(&format!("/v1/join-line{query}")) {
-            // Nodes up to 0.3.0 do not have the route.
-            Err(failure) if failure.has_code("not_public") || failure.has_code("not_found") => {
-                Err(refusal)
-            }
-            document => line::print(&document?, global.json, out),
-        }
-    }
-
     fn create_invitation(
         &self,
         global: &GlobalOptions,
@@ -137,7 +119,15 @@ impl Invite {
         let change = InvitationChange::Make { key: one_time_key(&secret).public() };
         let answer: InvitationDocument = match api.post("/v1/invitations", &change) {
             Err(refusal) if refusal.has_code("cannot_invite") => {
-                return self.print_join_line(global, api, refusal, out);
+                // A public network has a join line instead. Nodes up to 0.3.0 lack its route.
+                let query = self.address.as_ref().map(|it| format!("?address={it}"));
+                let path = format!("/v1/join-line{}", query.unwrap_or_default());
+                return match api.fetch_json(&path) {
+                    Err(it) if it.has_code("not_public") || it.has_code("not_found") => {
+                        Err(refusal)
+                    }
+                    document => line::print(&document?, global.json, out),
+                };
             }
             answer => api::parse(&answer?)?,
         };

@@ -193,15 +193,8 @@ impl Join {
             self.peer.iter().chain(&file.peers).take(PEERS_MAX).cloned().collect();
         let founders = network.founders.iter().filter_map(|it| it.endpoint).map(HostPort::Ip);
         let mut hosts = peers.clone();
-        hosts.extend(
-            network
-                .peers
-                .iter()
-                .cloned()
-                .chain(founders)
-                .filter(|it| !peers.contains(it))
-                .take(PEERS_MAX),
-        );
+        let listed = network.peers.iter().cloned().chain(founders);
+        hosts.extend(listed.filter(|it| !peers.contains(it)).take(PEERS_MAX));
         let ColdAnswer { cold, is_needed, .. } =
             reclaim_membership(&file, &hosts, &secret::read(&node.key)?, self.force)?;
         let is_member = cold.board == node.public_key;
@@ -360,12 +353,8 @@ async fn request_join(
         let first = seals.first().map(|seal| seal.certificate.checkpoint);
         checkpoint = first.filter(|checkpoint| checkpoint.seal() == seal);
         if checkpoint.is_none() {
-            return Err(Failure::new(
-                Exit::Failed,
-                "other_history",
-                "the member shows another history than the one to which you were invited",
-            )
-            .action("ask your friend for a new invitation"));
+            let message = "the member shows another history than the one to which you were invited";
+            return Err(invitation_failure("other_history", message));
         }
     }
     let (id, verifier) = (invitation.network_id, Verifier::default());
@@ -398,10 +387,7 @@ fn build_invited_network(
     checkpoint: Option<Checkpoint>,
     recoveries: &str,
 ) -> Result<Network, Failure> {
-    let other = || {
-        Failure::new(Exit::Failed, "other_network", "the member describes another network")
-            .action("ask your friend for a new invitation")
-    };
+    let other = || invitation_failure("other_network", "the member describes another network");
     if hash("network", &[definition]) != invitation.network_id {
         return Err(other());
     }
@@ -416,13 +402,16 @@ fn build_invited_network(
         if last.is_some_and(|last| last.index >= invitation.seal.index) {
             let message =
                 "since this invitation was made, the network has gone on without some members";
-            return Err(Failure::new(Exit::Failed, "other_history", message)
-                .action("ask your friend for a new invitation"));
+            return Err(invitation_failure("other_history", message));
         }
         network.checkpoints.extend(checkpoint.map(Listed::new));
     }
     // Read again as the node will read it, which checks the listed seal, too.
     Network::parse(&network.to_toml()).map_err(|error| other().with_cause(&error))
+}
+
+fn invitation_failure(code: &'static str, message: &str) -> Failure {
+    Failure::new(Exit::Failed, code, message).action("ask your friend for a new invitation")
 }
 
 /// The name under which our request stands, and whether a member has it already. `None` if we are a

@@ -4,7 +4,6 @@
 //! interrupted gives the same command again. Nothing that existed before is deleted.
 
 use std::fmt::Write;
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use hypernode_core::types::contact::Contact;
@@ -192,15 +191,7 @@ impl NewNode {
 
     /// From now on the key counts as one that may have signed.
     pub(super) fn mark_key_as_used(&self) -> Result<(), Failure> {
-        let mark = self.sign_state_dir.join(UNUSED_KEY_MARKER_FILE);
-        match std::fs::remove_file(&mark) {
-            Err(error) if error.kind() != ErrorKind::NotFound => Err(file::io_failure(
-                "file",
-                format!("{} cannot be deleted", escape_path(&mark)),
-                &error,
-            )),
-            _ => Ok(()),
-        }
+        file::remove(&self.sign_state_dir.join(UNUSED_KEY_MARKER_FILE))
     }
 
     /// Warns the owner of a new node who has no contact, or one that other members do not write to.

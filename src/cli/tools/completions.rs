@@ -1,8 +1,6 @@
 //! `completions SHELL`: what a shell needs to complete our commands and their options, made of the
 //! same tables as the help.
 
-use std::str::FromStr;
-
 use argh::{ArgsInfo, FromArgs};
 
 use super::tree;
@@ -20,39 +18,25 @@ mod zsh;
 #[argh(subcommand, name = "completions")]
 pub(crate) struct Completions {
     /// bash, zsh or fish
-    #[argh(positional)]
-    pub shell: Shell,
+    #[argh(positional, from_str_fn(parse_shell))]
+    pub shell: Generator,
 }
 
-/// A shell for which completions can be generated.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Shell {
-    Bash,
-    Zsh,
-    Fish,
-}
+/// Generates the script for one shell.
+type Generator = fn(&[tree::CommandEntry]) -> String;
 
-impl FromStr for Shell {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Shell, String> {
-        match text {
-            "bash" => Ok(Shell::Bash),
-            "zsh" => Ok(Shell::Zsh),
-            "fish" => Ok(Shell::Fish),
-            _ => Err(format!("{text:?} is not bash, zsh or fish")),
-        }
+fn parse_shell(text: &str) -> Result<Generator, String> {
+    match text {
+        "bash" => Ok(bash::script),
+        "zsh" => Ok(zsh::script),
+        "fish" => Ok(fish::script),
+        _ => Err(format!("{text:?} is not bash, zsh or fish")),
     }
 }
 
 impl Completions {
     pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        let entries = tree::entries();
-        out.text(match self.shell {
-            Shell::Bash => bash::script(&entries),
-            Shell::Zsh => zsh::script(&entries),
-            Shell::Fish => fish::script(&entries),
-        })?;
+        out.text((self.shell)(&tree::entries()))?;
         Ok(Exit::Done)
     }
 }

@@ -9,14 +9,13 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::pow::{OrderKind, units_of_decimal};
 use serde::Serialize;
 
-use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::text::duration;
 use crate::base::text::number::{format_count, parse_positive, parse_seconds_as_ms};
 use crate::base::text::output::Output;
 use crate::cli::global_options::GlobalOptions;
 use crate::services::devnet::ledger::{FEE, ledger_failure, registry_transaction};
-use crate::shell::disk::ledger::{DummyLedger, Sent};
+use crate::shell::disk::ledger::{DummyError, DummyLedger, Sent};
 use crate::shell::host::clock::SystemClock;
 
 /// The most blocks that one command may mine.
@@ -157,105 +156,69 @@ struct Report {
 
 impl PowLedger {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        match self.action {
-            Action::New(new) => new.run(global, out),
-            Action::Mine(mine) => mine.run(global, out),
-            Action::Pay(pay) => pay.run(global, out),
-            Action::Register(register) => register.run(global, out),
-            Action::Unregister(unregister) => unregister.run(global, out),
-            Action::Rollback(rollback) => rollback.run(global, out),
+        let (ledger, file) = match self.action {
+            Action::New(New { at, file }) => (DummyLedger::create(&file, time_or_now(at)), file),
+            Action::Mine(mine) if mine.blocks > POW_BLOCKS_PER_COMMAND_MAX => {
+                let message = format!("--blocks: at most {POW_BLOCKS_PER_COMMAND_MAX} at once");
+                return Err(Failure::usage(message));
+            }
+            Action::Mine(mine) => (mine.run(), mine.file),
+            Action::Pay(Pay { from, to, amount, file }) => {
+                (send(&file, &payment(from, to, &amount)?), file)
+            }
+            Action::Register(Register { owner, data, file }) => {
+                (send(&file, &registry_transaction(owner, OrderKind::Register, data)), file)
+            }
+            Action::Unregister(Unregister { sender, data, file }) => {
+                (send(&file, &registry_transaction(sender, OrderKind::Unregister, data)), file)
+            }
+            Action::Rollback(Rollback { blocks, file }) => (roll_back(&file, blocks), file),
+        };
+        let report = ledger
+            .and_then(|it| Ok(Report { height: it.height()?, waiting: it.waiting()? }))
+            .map_err(|error| ledger_failure(&file, &error))?;
+        let mut text = format!("{}: block {}", file.display(), report.height);
+        if report.waiting > 0 {
+            text +=
+                &format!(", {} for the next block", format_count(report.waiting, "transaction"));
         }
-    }
-}
-
-impl New {
-    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let made = DummyLedger::create(&self.file, time_or_now(self.at));
-        let ledger = made.map_err(|error| ledger_failure(&self.file, &error))?;
-        print_state(&self.file, &ledger, global.json, out)
+        out.report(global.json, "pow-ledger", &report, &text)
     }
 }
 
 impl Mine {
-    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        if self.blocks > POW_BLOCKS_PER_COMMAND_MAX {
-            let message = format!("--blocks: at most {POW_BLOCKS_PER_COMMAND_MAX} at once");
-            return Err(Failure::usage(message));
-        }
-        let mut ledger = open(&self.file)?;
+    fn run(&self) -> Result<DummyLedger, DummyError> {
+        let mut ledger = DummyLedger::open(&self.file)?;
         let mut at = time_or_now(self.at);
         let spacing = self.spacing.unwrap_or_default().as_millis();
         let spacing = u64::try_from(spacing).unwrap_or(u64::MAX);
         for _ in 0..self.blocks {
-            ledger.mine(&self.miner, at).map_err(|error| ledger_failure(&self.file, &error))?;
+            ledger.mine(&self.miner, at)?;
             at = at.plus(spacing);
         }
-        print_state(&self.file, &ledger, global.json, out)
+        Ok(ledger)
     }
 }
 
-impl Rollback {
-    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let mut ledger = open(&self.file)?;
-        ledger.roll_back(self.blocks).map_err(|error| ledger_failure(&self.file, &error))?;
-        print_state(&self.file, &ledger, global.json, out)
-    }
+fn roll_back(file: &Path, blocks: u64) -> Result<DummyLedger, DummyError> {
+    let mut ledger = DummyLedger::open(file)?;
+    ledger.roll_back(blocks)?;
+    Ok(ledger)
+}
+
+fn send(file: &Path, sent: &Sent) -> Result<DummyLedger, DummyError> {
+    let ledger = DummyLedger::open(file)?;
+    ledger.send(sent)?;
+    Ok(ledger)
+}
+
+fn payment(sender: String, recipient: String, coins: &str) -> Result<Sent, Failure> {
+    let amount = units_of_decimal(coins).filter(|units| *units >= 0).ok_or_else(|| {
+        Failure::usage(format!("--amount: {coins:?} is no amount of coins, such as 12.5"))
+    })?;
+    Ok(Sent { sender, recipient, amount, fee: FEE, operation: String::new(), data: String::new() })
 }
 
 fn time_or_now(at: Option<u64>) -> Timestamp {
     at.map_or_else(|| SystemClock::start().now().wall, Timestamp)
-}
-
-fn open(file: &Path) -> Result<DummyLedger, Failure> {
-    DummyLedger::open(file).map_err(|error| ledger_failure(file, &error))
-}
-
-fn print_state(file: &Path, ledger: &DummyLedger, json: bool, out: &mut Output) -> CommandResult {
-    let height = ledger.height().map_err(|error| ledger_failure(file, &error))?;
-    let waiting = ledger.waiting().map_err(|error| ledger_failure(file, &error))?;
-    if json {
-        out.json("pow-ledger", &Report { height, waiting })?;
-    } else {
-        let waits = match waiting {
-            0 => String::new(),
-            _ => format!(", {} for the next block", format_count(waiting, "transaction")),
-        };
-        out.line(format_args!("{}: block {height}{waits}", file.display()))?;
-    }
-    Ok(Exit::Done)
-}
-
-impl Pay {
-    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let amount =
-            units_of_decimal(&self.amount).filter(|units| *units >= 0).ok_or_else(|| {
-                let message =
-                    format!("--amount: {:?} is no amount of coins, such as 12.5", self.amount);
-                Failure::usage(message)
-            })?;
-        let (operation, data) = (String::new(), String::new());
-        let sent =
-            Sent { sender: self.from, recipient: self.to, amount, fee: FEE, operation, data };
-        send_transaction(&self.file, &sent, global.json, out)
-    }
-}
-
-impl Register {
-    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let sent = registry_transaction(self.owner, OrderKind::Register, self.data);
-        send_transaction(&self.file, &sent, global.json, out)
-    }
-}
-
-impl Unregister {
-    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let sent = registry_transaction(self.sender, OrderKind::Unregister, self.data);
-        send_transaction(&self.file, &sent, global.json, out)
-    }
-}
-
-fn send_transaction(file: &Path, sent: &Sent, json: bool, out: &mut Output) -> CommandResult {
-    let ledger = open(file)?;
-    ledger.send(sent).map_err(|error| ledger_failure(file, &error))?;
-    print_state(file, &ledger, json, out)
 }

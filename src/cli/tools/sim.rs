@@ -1,13 +1,11 @@
 //! `sim`: a network in one process and in virtual time, with faults drawn from a seed.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::compact::CollectTree;
 use hypernode_sim::{
-    CLOSED_PORTS_NODES_MAX, ClosedPortsReport, Mix, NODES_MAX, Options, ROUNDS_MAX, Report,
-    SwitchReport,
+    CLOSED_PORTS_NODES_MAX, Mix, NODES_MAX, Options, ROUNDS_MAX, Report, SwitchReport,
 };
 use serde::Serialize;
 
@@ -16,10 +14,11 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::text::number::{format_count, parse_positive};
 use crate::base::text::output::{Output, print_stderr};
 use crate::cli::global_options::GlobalOptions;
+use crate::shell::host::clock::SystemClock;
 
 /// The time budget for shrinking a failed run to the faults that matter.
-const SHRINK_BUDGET_MS: u128 = 30_000;
-const SHRINK_RUNS_MAX: u128 = 200;
+const SHRINK_BUDGET_MS: u64 = 30_000;
+const SHRINK_RUNS_MAX: u64 = 200;
 
 /// Simulate a network in virtual time, with faults; the same seed gives the same run.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -123,16 +122,23 @@ struct ClosedPortsSummary {
     messages: usize,
 }
 
+/// Prints the result of a run, and how long it has taken by `clock`.
+struct Printer<'a> {
+    json: bool,
+    clock: SystemClock,
+    out: &'a mut Output,
+}
+
 impl Sim {
     /// Runs the simulation. Exits with 1 if an invariant was violated.
-    #[allow(clippy::disallowed_methods, reason = "how long it takes is part of the answer")]
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let usage =
-            |name: &str, most: u32| Failure::usage(format!("--{name}: 1 to {most} are possible"));
-        let within =
-            |number: u64, most: u32| u32::try_from(number).ok().filter(|number| *number <= most);
+        let mut printer = Printer { json: global.json, clock: SystemClock::start(), out };
         if self.recovery {
-            return self.run_recovery(global, out);
+            let is_shaped = self.nodes.or(self.rounds).is_some() || self.faults.is_some();
+            if is_shaped || self.switch || self.retries || self.closed_ports {
+                return Err(Failure::usage("--recovery draws its own network; give only --seed"));
+            }
+            return run_recovery(&self.seed, printer);
         }
         if self.switch && self.closed_ports {
             return Err(Failure::usage("--switch draws its own routers; leave --closed-ports out"));
@@ -146,15 +152,15 @@ impl Sim {
             true => Options::drawn(self.seed),
             false => Options { seed: self.seed, ..Options::default() },
         };
-        if let Some(nodes) = self.nodes {
-            options.nodes = within(nodes, NODES_MAX).ok_or_else(|| usage("nodes", NODES_MAX))?;
-        }
-        if let Some(rounds) = self.rounds {
-            options.rounds =
-                within(rounds, ROUNDS_MAX).ok_or_else(|| usage("rounds", ROUNDS_MAX))?;
-        }
+        let nodes = check_at_most("nodes", self.nodes, NODES_MAX)?;
+        let rounds = check_at_most("rounds", self.rounds, ROUNDS_MAX)?;
+        options.nodes = nodes.unwrap_or(options.nodes);
+        options.rounds = rounds.unwrap_or(options.rounds);
         if self.retries {
-            return run_retries(&options, global.json, out);
+            let run = hypernode_sim::run_retries(&options);
+            printer.line(&list(run.counts.clone().into_iter().collect()))?;
+            let details = Details::Retries(&run.counts);
+            return printer.finish(&run.report, Some(details), &run.command());
         }
         if self.closed_ports {
             if self.faults.is_some() {
@@ -162,72 +168,43 @@ impl Sim {
                     "--closed-ports draws its own outages; leave --faults out",
                 ));
             }
-            let (nodes, rounds) =
-                (self.nodes.map(|_| options.nodes), self.rounds.map(|_| options.rounds));
-            return run_closed_ports(&options.seed, nodes, rounds, global.json, out);
+            return run_closed_ports(&options.seed, nodes, rounds, printer);
         }
         options.faults = self.faults.unwrap_or(options.faults);
         if self.switch {
-            return run_switch(&options, global.json, out);
+            return run_switch(&options, printer);
         }
-        let start = Instant::now();
-        let report = hypernode_sim::run(&options);
-        let elapsed = start.elapsed().as_millis();
-        if global.json {
-            print_json(&report, None, elapsed, out)?;
-        } else {
-            print_report(&report, elapsed, out)?;
-        }
-        if report.violations.is_empty() {
-            return Ok(Exit::Done);
-        }
-        out.flush()?;
-        // With `--json` the failed run is not shrunk, since scripts need only the result.
-        let runs =
-            if global.json { 0 } else { (SHRINK_BUDGET_MS / elapsed.max(1)).min(SHRINK_RUNS_MAX) };
-        print_minimal_faults(&report, u32::try_from(runs).unwrap_or(0));
-        Ok(Exit::Failed)
-    }
-
-    #[allow(clippy::disallowed_methods, reason = "how long it takes is part of the answer")]
-    fn run_recovery(&self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let is_shaped = self.nodes.or(self.rounds).is_some() || self.faults.is_some();
-        if is_shaped || self.switch || self.retries || self.closed_ports {
-            return Err(Failure::usage("--recovery draws its own network; give only --seed"));
-        }
-        let start = Instant::now();
-        let run = hypernode_sim::run_recovery(&self.seed);
-        let elapsed = start.elapsed().as_millis();
-        if global.json {
-            let recovery_ms = run.recoveries.iter().map(|it| it.took_ms).collect();
-            print_json(&run.report, Some(Details::Recovery { recovery_ms }), elapsed, out)?;
-        } else {
-            let routers: Vec<&str> = run.routers.iter().map(|router| router.name()).collect();
-            let (profile, routers) = (run.profile.name(), routers.join(", "));
-            out.line(format_args!("a network for {profile}, behind these routers: {routers}"))?;
-            run.recoveries.iter().try_for_each(|it| out.line(format_args!("  {it}")))?;
-            print_report(&run.report, elapsed, out)?;
-        }
-        finish(&run.report, &run.command(), out)
+        printer.finish(&hypernode_sim::run(&options), None, &options.command())
     }
 }
 
-#[allow(clippy::disallowed_methods, reason = "how long it takes is part of the answer")]
+fn check_at_most(option: &str, number: Option<u64>, most: u32) -> Result<Option<u32>, Failure> {
+    let usage = || Failure::usage(format!("--{option}: 1 to {most} are possible"));
+    number.map(|it| u32::try_from(it).ok().filter(|it| *it <= most).ok_or_else(usage)).transpose()
+}
+
+fn run_recovery(seed: &str, mut printer: Printer) -> CommandResult {
+    let run = hypernode_sim::run_recovery(seed);
+    let routers: Vec<&str> = run.routers.iter().map(|router| router.name()).collect();
+    let (profile, routers) = (run.profile.name(), routers.join(", "));
+    printer.line(&format!("a network for {profile}, behind these routers: {routers}"))?;
+    run.recoveries.iter().try_for_each(|it| printer.line(&format!("  {it}")))?;
+    let recovery_ms = run.recoveries.iter().map(|it| it.took_ms).collect();
+    printer.finish(&run.report, Some(Details::Recovery { recovery_ms }), &run.command())
+}
+
 fn run_closed_ports(
     seed: &str,
     nodes: Option<u32>,
     rounds: Option<u32>,
-    json: bool,
-    out: &mut Output,
+    mut printer: Printer,
 ) -> CommandResult {
     if nodes.is_some_and(|nodes| !(2..=CLOSED_PORTS_NODES_MAX).contains(&nodes)) {
         let message =
             format!("--nodes: with --closed-ports, 2 to {CLOSED_PORTS_NODES_MAX} are possible");
         return Err(Failure::usage(message));
     }
-    let start = Instant::now();
     let run = hypernode_sim::run_closed_ports(seed, nodes, rounds);
-    let elapsed = start.elapsed().as_millis();
     let summary = ClosedPortsSummary {
         for_friends: run.uses_friends_preset,
         routers: run.routers.iter().map(|router| router.name()).collect(),
@@ -235,60 +212,61 @@ fn run_closed_ports(
         outages_checked: run.outages_requiring_alert,
         messages: run.mails.len(),
     };
-    if json {
-        print_json(&run.report, Some(Details::ClosedPorts(summary)), elapsed, out)?;
-    } else {
-        print_outages(&run, &summary, out)?;
-        print_report(&run.report, elapsed, out)?;
-    }
-    finish(&run.report, &run.command(), out)
+    let rules = if summary.for_friends { "a network for friends" } else { "a network of rules 1" };
+    printer.line(&format!("{rules}, behind these routers: {}", summary.routers.join(", ")))?;
+    printer.line(&format!(
+        "{}, of which {} had to be told; {} to owners",
+        format_count(summary.outages as u64, "outage"),
+        summary.outages_checked,
+        format_count(summary.messages as u64, "message"),
+    ))?;
+    run.outages.iter().try_for_each(|outage| printer.line(&format!("  {outage}")))?;
+    let mut alerts = run.mails.iter().filter(|mail| mail.to == mail.subject_host);
+    alerts.try_for_each(|mail| printer.line(&format!("  {mail}")))?;
+    printer.finish(&run.report, Some(Details::ClosedPorts(summary)), &run.command())
 }
 
-#[allow(clippy::disallowed_methods, reason = "how long it takes is part of the answer")]
-fn run_switch(options: &Options, json: bool, out: &mut Output) -> CommandResult {
-    let start = Instant::now();
+fn run_switch(options: &Options, mut printer: Printer) -> CommandResult {
     let run = hypernode_sim::run_switch(options);
-    let elapsed = start.elapsed().as_millis();
     let SwitchReport { proposers_blocks, ref attacks, closed_ports, blackouts, .. } = run;
-    if json {
-        let summary = SwitchSummary { proposers_blocks, attacks, closed_ports, blackouts };
-        print_json(&run.report, Some(Details::Switch(summary)), elapsed, out)?;
-    } else {
-        out.line(format_args!(
-            "{} forged by proposers; {}, {}",
-            format_count(proposers_blocks, "final block"),
-            format_count(closed_ports, "closed port"),
-            format_count(blackouts, "blackout"),
-        ))?;
-        let made = attacks.iter().map(|(name, count)| (*name, *count)).filter(|it| it.1 > 0);
-        out.line(format_args!("attacks of proposers: {}", list(made.collect())))?;
-        print_report(&run.report, elapsed, out)?;
-    }
-    finish(&run.report, &run.command(), out)
+    printer.line(&format!(
+        "{} forged by proposers; {}, {}",
+        format_count(proposers_blocks, "final block"),
+        format_count(closed_ports, "closed port"),
+        format_count(blackouts, "blackout"),
+    ))?;
+    let made = attacks.iter().map(|(name, count)| (*name, *count)).filter(|it| it.1 > 0);
+    printer.line(&format!("attacks of proposers: {}", list(made.collect())))?;
+    let summary = SwitchSummary { proposers_blocks, attacks, closed_ports, blackouts };
+    printer.finish(&run.report, Some(Details::Switch(summary)), &run.command())
 }
 
-#[allow(clippy::disallowed_methods, reason = "how long it takes is part of the answer")]
-fn run_retries(options: &Options, json: bool, out: &mut Output) -> CommandResult {
-    let start = Instant::now();
-    let run = hypernode_sim::run_retries(options);
-    let elapsed = start.elapsed().as_millis();
-    if json {
-        print_json(&run.report, Some(Details::Retries(&run.counts)), elapsed, out)?;
-    } else {
-        out.line(list(run.counts.clone().into_iter().collect()))?;
-        print_report(&run.report, elapsed, out)?;
+impl Printer<'_> {
+    /// Prints a line, unless the output is JSON.
+    fn line(&mut self, text: &str) -> Result<(), Failure> {
+        if self.json { Ok(()) } else { self.out.line(text) }
     }
-    finish(&run.report, &run.command(), out)
-}
 
-/// The exit code of a run. If it has failed, prints the command that replays it.
-fn finish(report: &Report, command: &str, out: &mut Output) -> CommandResult {
-    if report.violations.is_empty() {
-        return Ok(Exit::Done);
+    /// Prints the report. If the run has failed, also prints the `command` that replays it.
+    fn finish(self, report: &Report, details: Option<Details>, command: &str) -> CommandResult {
+        let elapsed_ms = self.clock.now().mono.0;
+        // Only an ordinary run can be shrunk, and scripts need only the result.
+        let shrinks = details.is_none() && !self.json;
+        match self.json {
+            true => self.out.json("sim", &summarise(report, details, elapsed_ms))?,
+            false => print_report(report, elapsed_ms, self.out)?,
+        }
+        if report.violations.is_empty() {
+            return Ok(Exit::Done);
+        }
+        self.out.flush()?;
+        if shrinks {
+            let runs = (SHRINK_BUDGET_MS / elapsed_ms.max(1)).min(SHRINK_RUNS_MAX);
+            print_minimal_faults(report, u32::try_from(runs).unwrap_or(0));
+        }
+        print_stderr(format_args!("replay: {command}"));
+        Ok(Exit::Failed)
     }
-    out.flush()?;
-    print_stderr(format_args!("replay: {command}"));
-    Ok(Exit::Failed)
 }
 
 /// Names with their counts, or "none".
@@ -298,31 +276,8 @@ fn list(counts: Vec<(&str, u64)>) -> String {
     if words.is_empty() { "none".to_owned() } else { words.join(", ") }
 }
 
-fn print_outages(
-    run: &ClosedPortsReport,
-    summary: &ClosedPortsSummary,
-    out: &mut Output,
-) -> Result<(), Failure> {
-    let rules = if summary.for_friends { "a network for friends" } else { "a network of rules 1" };
-    out.line(format_args!("{rules}, behind these routers: {}", summary.routers.join(", ")))?;
-    out.line(format_args!(
-        "{}, of which {} had to be told; {} to owners",
-        format_count(summary.outages as u64, "outage"),
-        summary.outages_checked,
-        format_count(summary.messages as u64, "message"),
-    ))?;
-    run.outages.iter().try_for_each(|outage| out.line(format_args!("  {outage}")))?;
-    let mut alerts = run.mails.iter().filter(|mail| mail.to == mail.subject_host);
-    alerts.try_for_each(|mail| out.line(format_args!("  {mail}")))
-}
-
-fn print_json(
-    report: &Report,
-    details: Option<Details>,
-    elapsed_ms: u128,
-    out: &mut Output,
-) -> Result<(), Failure> {
-    let summary = Summary {
+fn summarise<'a>(report: &'a Report, details: Option<Details<'a>>, elapsed_ms: u64) -> Summary<'a> {
+    Summary {
         seed: &report.options.seed,
         nodes: report.options.nodes,
         rounds: report.options.rounds,
@@ -342,13 +297,12 @@ fn print_json(
             .into_iter()
             .map(|(kind, count)| (kind.name(), count))
             .collect_tree(),
-        elapsed_ms: u64::try_from(elapsed_ms).unwrap_or(u64::MAX),
+        elapsed_ms,
         details,
-    };
-    out.json("sim", &summary)
+    }
 }
 
-fn print_report(report: &Report, elapsed_ms: u128, out: &mut Output) -> Result<(), Failure> {
+fn print_report(report: &Report, elapsed_ms: u64, out: &mut Output) -> Result<(), Failure> {
     let style = out.style();
     let options = &report.options;
     let network = format!(
@@ -410,8 +364,7 @@ fn print_report(report: &Report, elapsed_ms: u128, out: &mut Output) -> Result<(
     Ok(())
 }
 
-/// Prints a reduced set of faults that still causes a violation, and the command that replays the
-/// run.
+/// Prints a reduced set of faults that still causes a violation.
 fn print_minimal_faults(report: &Report, runs_max: u32) {
     if runs_max > 0 && !report.plan.is_empty() {
         let least = hypernode_sim::shrink(report, runs_max);
@@ -421,5 +374,4 @@ fn print_minimal_faults(report: &Report, runs_max: u32) {
             print_stderr(format_args!("  {fault}"));
         }
     }
-    print_stderr(format_args!("replay: {}", report.options.command()));
 }

@@ -3,7 +3,6 @@
 use argh::{ArgsInfo, FromArgs};
 use serde::Serialize;
 
-use crate::base::exit::Exit;
 use crate::base::failure::CommandResult;
 use crate::base::text::output::Output;
 use crate::cli::global_options::GlobalOptions;
@@ -27,13 +26,8 @@ impl Version {
             target: env!("HYPERNODE_TARGET"),
             commit: option_env!("HYPERNODE_COMMIT"),
         };
-        if global.json {
-            out.json("version", &report)?;
-        } else {
-            let commit = report.commit.map(|commit| format!(", commit {commit}"));
-            let commit = commit.unwrap_or_default();
-            out.line(format_args!("hypernode {} ({}{commit})", report.version, report.target))?;
-        }
-        Ok(Exit::Done)
+        let commit = report.commit.map(|commit| format!(", commit {commit}")).unwrap_or_default();
+        let text = format!("hypernode {} ({}{commit})", report.version, report.target);
+        out.report(global.json, "version", &report, &text)
     }
 }

@@ -149,18 +149,7 @@ fn daily_max(event: Event) -> u32 {
         // All-clear messages have no limit. Each follows an alert that was counted, and without it
         // the owner would think that the problem goes on.
         Event::MemberBack | Event::Over => u32::MAX,
-        Event::MemberAway
-        | Event::CutOff
-        | Event::SealLate
-        | Event::DecisionOpen
-        | Event::Disk
-        | Event::Clock
-        | Event::Update
-        | Event::Trouble
-        | Event::MonitorDown
-        | Event::MonitorUp
-        | Event::Certificate
-        | Event::Test => DAILY_ALARMS_MAX.into(),
+        _ => DAILY_ALARMS_MAX.into(),
     }
 }
 

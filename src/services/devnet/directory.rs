@@ -33,18 +33,14 @@ impl Directory {
     pub(crate) fn open(path: &Path) -> Result<Directory, Failure> {
         let path = std::path::absolute(path)
             .map_err(|error| failure(path, "has no absolute path", &error))?;
-        match contents(&path)? {
-            Contents::Ours => {}
-            Contents::Nothing => {
-                let made = DirBuilder::new().recursive(true).mode(0o755).create(&path);
-                made.map_err(|error| failure(&path, "cannot be made", &error))?;
-                file::create(&path.join(MARKER_FILE), MARKER_TEXT, 0o644, "marker")?;
-            }
-            Contents::Foreign => {
-                let message = format!("{} is not empty and no devnet made it", path.display());
-                return Err(Failure::new(Exit::Failed, "directory_foreign", message)
-                    .action("choose another with --dir; it has not been touched"));
-            }
+        if is_missing_or_empty(&path)? {
+            let made = DirBuilder::new().recursive(true).mode(0o755).create(&path);
+            made.map_err(|error| failure(&path, "cannot be made", &error))?;
+            file::create(&path.join(MARKER_FILE), MARKER_TEXT, 0o644, "marker")?;
+        } else if !fs::read(path.join(MARKER_FILE)).is_ok_and(|it| it == MARKER_TEXT.as_bytes()) {
+            let message = format!("{} is not empty and no devnet made it", path.display());
+            return Err(Failure::new(Exit::Failed, "directory_foreign", message)
+                .action("choose another with --dir; it has not been touched"));
         }
         let lock = Lock::acquire(&path.join(LOCK_FILE)).map_err(|error| match error {
             LockError::Held { .. } => {
@@ -61,11 +57,6 @@ impl Directory {
     /// The absolute path of the directory.
     pub(crate) fn path(&self) -> &Path {
         &self.path
-    }
-
-    /// Whether the directory has an entry with this name.
-    pub(crate) fn contains(&self, name: &str) -> bool {
-        self.path.join(name).exists()
     }
 
     /// Deletes the entries whose names `is_ours` accepts, and leaves the user's own files alone.
@@ -104,23 +95,12 @@ impl Directory {
     }
 }
 
-enum Contents {
-    Nothing,
-    Ours,
-    Foreign,
-}
-
-fn contents(path: &Path) -> Result<Contents, Failure> {
-    let entries = match fs::read_dir(path) {
-        Ok(entries) => entries,
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Contents::Nothing),
-        Err(error) => return Err(failure(path, "cannot be read", &error)),
-    };
-    if fs::read(path.join(MARKER_FILE)).is_ok_and(|text| text == MARKER_TEXT.as_bytes()) {
-        return Ok(Contents::Ours);
+fn is_missing_or_empty(path: &Path) -> Result<bool, Failure> {
+    match fs::read_dir(path) {
+        Ok(mut entries) => Ok(entries.next().is_none()),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(true),
+        Err(error) => Err(failure(path, "cannot be read", &error)),
     }
-    let empty = entries.into_iter().next().is_none();
-    Ok(if empty { Contents::Nothing } else { Contents::Foreign })
 }
 
 fn failure(path: &Path, what: &str, error: &io::Error) -> Failure {

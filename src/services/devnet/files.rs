@@ -1,7 +1,6 @@
 //! The files of a devnet: keys, a network file, and a configuration for each node, all below one
 //! directory.
 
-use std::fmt::Write;
 use std::fs;
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
@@ -145,8 +144,7 @@ impl DevnetFiles {
         write(&root.join(NETWORK_FILE), &text)?;
         let files = DevnetFiles::read(directory)?;
         if options.ledger {
-            let nodes: Vec<_> = files.nodes.iter().map(|it| (it.endpoint, it.address)).collect();
-            ledger::create_ledger(&root.join(LEDGER_FILE), &files.network, &nodes)?;
+            ledger::create_ledger(&root.join(LEDGER_FILE), &files)?;
         }
         for (member, founder) in files.nodes.iter().zip(&files.network.founders) {
             sign_state::begin(&member.sign_state_dir(), &files.network, founder.public_key)?;
@@ -220,20 +218,16 @@ forge_peers_min = 0
     } else {
         // The controller's address is random, since a devnet never signs with its key.
         let controller = hex::encode(&secret::random::<28>()?);
-        write!(
-            text,
+        text += &format!(
             "\n[ledger]\ndepth = 2\nstep = 1\nfirst_height = 1\ncontroller = \"{controller}\"\n\
              addresses = \"all\"\n"
-        )
-        .expect("a string takes all text");
+        );
     }
     for (number, (key, endpoint)) in founders.iter().enumerate() {
         let name = node_name(number);
-        write!(
-            text,
+        text += &format!(
             "\n[[founders]]\nname = \"{name}\"\npublic_key = \"{key}\"\nendpoint = \"{endpoint}\"\n"
-        )
-        .expect("a string takes all text");
+        );
     }
     Ok(text)
 }

@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use async_signal::{Signal, Signals};
-use hypernode_core::types::clock::{Clock, Round, Slot, Timestamp};
+use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::network::Source;
 use hypernode_core::types::point::Point;
 use smol::Timer;
@@ -155,7 +155,8 @@ impl Runner {
         };
         let (rounds, since, until) = match (stopped, last) {
             (false, Some(last)) => {
-                let (seal, end) = seal_slots_time_span(clock, last);
+                let seal = clock.end_of_forging(last);
+                let end = clock.start_of(last.next(), Slot(0));
                 let wait_ms = TIP_AGREEMENT_TIMEOUT_MS.max(end.since(seal));
                 (last.0 - base.0 + 1, seal, self.now().plus(wait_ms))
             }
@@ -327,7 +328,7 @@ impl Runner {
         let clock = self.files.network.clock;
         let snapshot =
             FrameInput { now: self.clock.now().wall, clock, process_states: &self.process_states };
-        self.view.draw(&snapshot, &mut self.observed);
+        self.view.draw(&snapshot, &self.observed);
         // Stop if the output is closed (`| head`), unless a JSON summary is still expected.
         if self.view.is_closed() && !self.options.json { Wakeup::Interrupted } else { pause }
     }
@@ -425,9 +426,4 @@ fn hints(files: &DevnetFiles, options: RunOptions, victim: usize, process_id: u3
         Some(format!("log in there: {}", command("page"))),
     ];
     hints.into_iter().flatten().map(|line| line + "\n").collect()
-}
-
-/// Start and end of the seal slots of a round.
-fn seal_slots_time_span(clock: Clock, round: Round) -> (Timestamp, Timestamp) {
-    (clock.start_of(round, Slot(clock.slots)), clock.start_of(round.next(), Slot(0)))
 }

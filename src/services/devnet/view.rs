@@ -188,7 +188,7 @@ impl DevnetView {
     }
 
     /// Draws a new frame over the previous one.
-    pub(crate) fn draw(&mut self, snapshot: &FrameInput<'_>, observed: &mut Observations) {
+    pub(crate) fn draw(&mut self, snapshot: &FrameInput<'_>, observed: &Observations) {
         if !self.is_terminal {
             return;
         }
@@ -243,7 +243,7 @@ impl DevnetView {
     fn lines(
         &self,
         snapshot: &FrameInput<'_>,
-        observed: &mut Observations,
+        observed: &Observations,
         height: usize,
     ) -> Vec<String> {
         let style = self.style;
@@ -293,7 +293,7 @@ impl DevnetView {
     }
 
     /// The round as a bar of slots: filled, empty, now, to come; then the seal slots.
-    fn round_line(&self, snapshot: &FrameInput<'_>, observed: &mut Observations) -> String {
+    fn round_line(&self, snapshot: &FrameInput<'_>, observed: &Observations) -> String {
         let (clock, style) = (snapshot.clock, self.style);
         let Some((round, now)) = clock.at(snapshot.now) else {
             return format!("round 0 starts in {}", countdown(clock.origin.since(snapshot.now)));
@@ -386,10 +386,8 @@ fn node_row(
     observed: &Observations,
 ) -> Vec<String> {
     let name = observed.name(node).to_owned();
-    let empty = || String::new();
     let Some(status) = observed.status(node) else {
-        let cells = [empty(), empty(), empty(), empty(), empty(), empty(), state.to_string()];
-        return std::iter::once(name).chain(cells).collect();
+        return [vec![name], vec![String::new(); 6], vec![state.to_string()]].concat();
     };
     let peers = status.peers.dialled + status.peers.accepted;
     let health = judge(status).health;

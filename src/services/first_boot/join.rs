@@ -14,7 +14,7 @@ use std::process::{Child, Output};
 use serde::Deserialize;
 
 use super::change::{SystemChange, spawn_with_input};
-use super::mailbox::{self, Mailbox, Progress};
+use super::mailbox::{Mailbox, Progress};
 use super::wish::{WISH_BYTES_MAX, Wish};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
@@ -177,12 +177,12 @@ impl NodeMaker {
             }
             _ => self.mailbox.clear()?,
         }
-        if is_final { mailbox::remove(&self.pending) } else { Ok(()) }
+        if is_final { file::remove(&self.pending) } else { Ok(()) }
     }
 
     /// Deletes the wish and its progress, when the node exists.
     pub(crate) fn clean_up(&self) -> Result<(), Failure> {
-        self.mailbox.clear().and_then(|()| mailbox::remove(&self.pending))
+        self.mailbox.clear().and_then(|()| file::remove(&self.pending))
     }
 }
 

@@ -5,7 +5,7 @@
 //! validates the text again, and never repeats a text that it refuses.
 
 use std::fs::{self, File};
-use std::io::{ErrorKind, Read};
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags};
@@ -92,12 +92,13 @@ impl Mailbox {
             self.report(&Progress::Working)?;
         }
         // The page may have left a newer wish while we wrote.
-        if self.read(WISH_FILE) == text { remove(&self.data_dir.join(WISH_FILE)) } else { Ok(()) }
+        let is_same = self.read(WISH_FILE) == text;
+        if is_same { file::remove(&self.data_dir.join(WISH_FILE)) } else { Ok(()) }
     }
 
     /// Deletes both files, when the node exists.
     pub(super) fn clear(&self) -> Result<(), Failure> {
-        [WISH_FILE, PROGRESS_FILE].iter().try_for_each(|it| remove(&self.data_dir.join(it)))
+        [WISH_FILE, PROGRESS_FILE].iter().try_for_each(|it| file::remove(&self.data_dir.join(it)))
     }
 
     fn read(&self, name: &str) -> Option<String> {
@@ -107,16 +108,6 @@ impl Mailbox {
             File::from(rustix::fs::open(self.data_dir.join(name), flags, Mode::empty()).ok()?);
         let mut text = String::new();
         file.take(WISH_BYTES_MAX).read_to_string(&mut text).ok().map(|_| text)
-    }
-}
-
-/// Deletes a file if it is there.
-pub(super) fn remove(path: &Path) -> Result<(), Failure> {
-    match fs::remove_file(path) {
-        Err(error) if error.kind() != ErrorKind::NotFound => {
-            Err(file::io_failure("file", format!("{} cannot be deleted", path.display()), &error))
-        }
-        _ => Ok(()),
     }
 }
 

@@ -154,7 +154,7 @@ mod tests {
             release: Release::parse(text).unwrap(),
             manifest_and_signatures: Default::default(),
             source: source.clone(),
-            machine: Machine::local(channel.clone(), [1, 1], Timestamp(0), 0),
+            machine: Machine::local(channel.clone(), Timestamp(0), 0),
             settings: Settings { source, keys, channel, policy, window: None, trial },
         }
     }

@@ -6,16 +6,15 @@ use time::OffsetDateTime;
 use super::release::{Package, Refusal, Release};
 use super::version::Version;
 use crate::base::text::date::date_time;
+use crate::shell::disk::sign_state_file::page;
+use crate::shell::disk::store;
 
 /// The facts about this machine that decide whether it can install a release.
 #[derive(Debug)]
 pub(crate) struct Machine {
     /// The version of the running program.
     pub version: Version,
-    architecture: &'static str,
     channel: String,
-    /// The newest formats of the sign state and of the database that this program reads.
-    newest_storage_formats: [u32; 2],
     /// The current time, which may be wrong. A board without a battery starts in the past, so no
     /// release has expired for it and it still gets updates.
     now: OffsetDateTime,
@@ -27,15 +26,12 @@ impl Machine {
     /// Describes the machine on which this program runs.
     pub(crate) fn local(
         channel: String,
-        newest_storage_formats: [u32; 2],
         now: Timestamp,
         installed_release_sequence: u64,
     ) -> Machine {
         Machine {
             version: Version::of_this_program(),
-            architecture: architecture(),
             channel,
-            newest_storage_formats,
             now: date_time(now),
             installed_release_sequence,
         }
@@ -64,16 +60,17 @@ impl Machine {
         if self.version < release.oldest {
             return Err(Refusal::TooNew { oldest: release.oldest, ours: self.version });
         }
-        let written =
-            [("sign state", release.sign_state_format), ("database", release.database_format)];
-        for ((of, theirs), ours) in written.into_iter().zip(self.newest_storage_formats) {
+        for (of, theirs, ours) in [
+            ("sign state", release.sign_state_format, page::FORMAT),
+            ("database", release.database_format, store::FORMAT),
+        ] {
             if theirs > ours {
                 return Err(Refusal::Format { of, theirs, ours });
             }
         }
         let mut packages = release.packages.iter();
-        let package = packages.find(|package| package.architecture == self.architecture);
-        package.map(Some).ok_or(Refusal::NoPackage(self.architecture))
+        let package = packages.find(|package| package.architecture == architecture());
+        package.map(Some).ok_or(Refusal::NoPackage(architecture()))
     }
 }
 
@@ -117,7 +114,7 @@ blake2b = """#,
     fn board_whose_clock_has_stopped_takes_an_update_and_one_that_is_shown_an_old_release_does_not()
     {
         let day: u64 = 24 * 3_600_000;
-        let now = |days| Machine::local("stable".to_owned(), [1, 1], Timestamp(days * day), 0);
+        let now = |days| Machine::local("stable".to_owned(), Timestamp(days * day), 0);
         // Without a battery a clock starts in 1970.
         assert!(matches!(now(0).package(&release()), Ok(Some(_))));
         assert!(matches!(now(20_819).package(&release()), Ok(Some(_))), "its last day");

@@ -70,20 +70,10 @@ pub struct Window {
 struct RawSettings {
     source: Source,
     keys: Vec<String>,
-    #[serde(default = "stable")]
-    channel: String,
-    #[serde(default = "auto")]
-    policy: Policy,
+    channel: Option<String>,
+    policy: Option<Policy>,
     window: Option<Window>,
     trial: Option<String>,
-}
-
-fn stable() -> String {
-    "stable".to_owned()
-}
-
-fn auto() -> Policy {
-    Policy::Auto
 }
 
 impl TryFrom<String> for Window {
@@ -174,6 +164,8 @@ impl Settings {
         if let Some(twice) = (1..keys.len()).find(|at| (0..*at).any(|it| key(it) == key(*at))) {
             return Err(format!("keys: {} stands there twice", keys[twice]));
         }
+        let channel = channel.unwrap_or_else(|| "stable".to_owned());
+        let policy = policy.unwrap_or(Policy::Auto);
         Ok(Settings { source, keys: parsed, channel, policy, window, trial })
     }
 }

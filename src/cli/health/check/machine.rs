@@ -251,8 +251,7 @@ fn check_port_is_free(listen: Endpoint) -> Finding {
 
 fn check_ledger(path: Option<&Path>, round_ms: u64) -> Finding {
     let Some(path) = path else {
-        let message = "none is configured: the node relies on readers and seals".to_owned();
-        return Finding { subject: "ledger", level: Level::Note, message, action: None };
+        return Finding::note("ledger", "none is configured: the node relies on readers and seals");
     };
     let (mut file, shown) = (LedgerFile::new(path), path.display());
     let newest = match file.read(None, LEDGER_READ_TIME) {

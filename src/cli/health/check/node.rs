@@ -10,7 +10,7 @@ use crate::base::check::{Finding, Level};
 use crate::base::failure::Failure;
 use crate::base::text::duration::words;
 use crate::base::text::number::format_count;
-use crate::cli::health::alerts::{self, AlertStatement, Severity};
+use crate::cli::health::alerts;
 use crate::cli::health::status::{reach, storage};
 use crate::shell::http::document::StatusDocument;
 
@@ -38,7 +38,7 @@ pub(crate) fn check(status: &Result<StatusDocument, Failure>, is_ready: bool) ->
         findings.extend(read_access_finding(status));
         findings.extend(check_clock_offset(status));
         findings.extend(check_duties(status));
-        findings.extend(alerts::describe(status).into_iter().map(alert_finding));
+        findings.extend(alerts::describe(status));
     }
     findings
 }
@@ -57,10 +57,8 @@ pub(crate) fn missing_members(status: Option<Status>, mut messages: Vec<String>)
     }
     let is_public = status.is_some_and(|it| it.ledger.is_some());
     let tell = if is_public { "" } else { "tell its owner; " };
-    let action = || Some(format!("{tell}`hypernode members` shows all"));
-    let note =
-        |message| Finding { subject: "members", level: Level::Note, message, action: action() };
-    messages.into_iter().map(note).collect()
+    let action = format!("{tell}`hypernode members` shows all");
+    messages.into_iter().map(|it| Finding::note("members", it).with_action(&action)).collect()
 }
 
 /// Reports a registration that is in force. The other stages are among the reasons of the health.
@@ -70,12 +68,7 @@ pub(crate) fn registration_finding(holder: &HolderStatus) -> Option<Finding> {
         Stage::Active | Stage::Counted | Stage::Founder => Level::Note,
         _ => return None,
     };
-    Some(Finding {
-        subject: "registration",
-        level,
-        message: holder.registration.text(),
-        action: None,
-    })
+    Some(Finding { level, ..Finding::note("registration", holder.registration.text()) })
 }
 
 /// The reasons that the node gives for its health, one finding each.
@@ -109,7 +102,7 @@ fn open_ports(status: &Status) -> impl Iterator<Item = Finding> {
 /// A note on the database's size. The warning about a nearly full one comes from the node's health.
 fn database_size_finding(status: &Status) -> Option<Finding> {
     let message = Some(storage::describe_storage(status).join("; ")).filter(|it| !it.is_empty())?;
-    Some(Finding { subject: "size", level: Level::Note, message, action: None })
+    Some(Finding::note("size", message))
 }
 
 /// Reports who can read records. A network with a PoW ledger is public on purpose, and gets no
@@ -123,23 +116,8 @@ fn read_access_finding(status: &Status) -> Option<Finding> {
         Some(_) => "to end that: `hypernode members upgrade`",
         None => "to end that: `hypernode members parameter private=1`",
     };
-    let message =
-        "anybody who has the network file and reaches a member can read all records".to_owned();
-    Some(Finding {
-        subject: "readers",
-        level: Level::Note,
-        message,
-        action: Some(action.to_owned()),
-    })
-}
-
-fn alert_finding((weight, message, action): AlertStatement) -> Finding {
-    let level = match weight {
-        Severity::Good => Level::Good,
-        Severity::Note => Level::Note,
-        Severity::Warning => Level::Warning,
-    };
-    Finding { subject: "alerts", level, message, action: action.map(str::to_owned) }
+    let message = "anybody who has the network file and reaches a member can read all records";
+    Some(Finding::note("readers", message).with_action(action))
 }
 
 fn check_clock_offset(status: &Status) -> Option<Finding> {

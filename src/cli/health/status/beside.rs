@@ -5,13 +5,12 @@ use hypernode_core::types::text::plain;
 use hypernode_runner::Phase;
 use serde::Deserialize;
 
-use super::wrapped;
+use super::Lines;
 use crate::base::failure::Failure;
 use crate::base::input::api;
 use crate::base::text::date;
 use crate::base::text::number::format_bytes;
 use crate::base::text::rules::describe_switch;
-use crate::base::text::style::Style;
 use crate::cli::health::system_support::{OS_UPGRADE_ADVICE, OsSupport};
 use crate::shell::host::clock::SystemClock;
 use crate::shell::host::tasks::TaskReport;
@@ -32,33 +31,28 @@ pub(crate) fn describe_away_members(json: &str) -> Vec<String> {
     api::parse::<ExtraStatus>(json).unwrap_or_default().away.iter().map(away_sentence).collect()
 }
 
-/// Formats upgrade, absent members, monitors, key spaces, tasks and system support. Each line
-/// starts with a newline. `monitors` is their summary, and whether all is well with them.
-pub(crate) fn format_extra_status(
+/// Adds upgrade, absent members, monitors, key spaces, tasks and system support. `monitors` is
+/// their summary, and whether all is well with them.
+pub(super) fn add_extra_status(
+    lines: &mut Lines,
     json: &str,
     monitors: Option<(String, bool)>,
-    style: Style,
-) -> Result<String, Failure> {
-    let (ExtraStatus { spaces, tasks, switch, away }, mut lines) =
-        (api::parse(json)?, String::new());
-    let mut add = |mut name: &str, (text, is_well): (String, bool)| {
-        for line in wrapped(&plain(&text)) {
-            let line = if is_well { line } else { style.warn(line) };
-            lines += &format!("\n{:<9} {line}", std::mem::take(&mut name));
-        }
-    };
-    switch.iter().filter_map(describe_switch).for_each(|it| add("upgrade", (it, true)));
-    away.iter().for_each(|member| add("away", (away_sentence(member), false)));
-    monitors.into_iter().for_each(|summary| add("monitors", summary));
-    spaces.iter().for_each(|space| add("space", describe_key_space(space)));
+) -> Result<(), Failure> {
+    let ExtraStatus { spaces, tasks, switch, away } = api::parse(json)?;
+    switch.iter().filter_map(describe_switch).for_each(|it| lines.add("upgrade", &it, true));
+    away.iter().for_each(|member| lines.add("away", &away_sentence(member), false));
+    monitors.iter().for_each(|(text, is_well)| lines.add("monitors", text, *is_well));
+    for (text, is_well) in spaces.iter().map(describe_key_space) {
+        lines.add("space", &text, is_well);
+    }
     for task in tasks {
-        task.describe().into_iter().for_each(|it| add("task", (it, task.down.is_none())));
+        task.describe().iter().for_each(|it| lines.add("task", it, task.down.is_none()));
     }
     let now = SystemClock::start().now().wall;
     if let Some(support) = OsSupport::of_machine().filter(|support| support.ends_soon(now)) {
-        add("system", (format!("{}: {OS_UPGRADE_ADVICE}", support.sentence()), false));
+        lines.add("system", &format!("{}: {OS_UPGRADE_ADVICE}", support.sentence()), false);
     }
-    Ok(lines)
+    Ok(())
 }
 
 fn away_sentence(AwayDocument { member, since, switched_off }: &AwayDocument) -> String {

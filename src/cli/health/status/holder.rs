@@ -8,16 +8,9 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::text::plain;
 use serde::Deserialize;
 
-use super::wrapped;
+use super::Lines;
 use crate::base::text::duration::words;
-use crate::base::text::style::Style;
 use crate::shell::http::document::MasternodeDocument;
-
-/// Labelled lines, each with its line end.
-struct Lines {
-    text: String,
-    style: Style,
-}
 
 /// The answers for the holder in the JSON of a status. Older nodes have none.
 pub(crate) fn find_in(json: &str) -> Option<MasternodeDocument> {
@@ -28,10 +21,10 @@ pub(crate) fn find_in(json: &str) -> Option<MasternodeDocument> {
     serde_json::from_slice(json.as_bytes()).ok().map(|Status { holder }| holder)
 }
 
-/// Formats all answers for the holder.
-pub(super) fn format_holder(document: &MasternodeDocument, now: Timestamp, style: Style) -> String {
+/// Adds all answers for the holder.
+pub(super) fn add_holder(lines: &mut Lines, document: &MasternodeDocument, now: Timestamp) {
     let HolderStatus { turn, ledger, quorum, registration, registry, .. } = &document.status;
-    let mut lines = Lines { text: format_registration(&document.status, now, style), style };
+    add_registration(lines, &document.status, now);
     if registration.voting || turn.every_ms.is_some() || registration.stage == Stage::Active {
         lines.add("turn", &turn.message, true);
     }
@@ -46,19 +39,18 @@ pub(super) fn format_holder(document: &MasternodeDocument, now: Timestamp, style
         lines.add("", &trouble, false);
     }
     lines.add("quorum", &quorum.message, quorum.state == QuorumState::Safe);
-    lines.text
 }
 
-/// Formats where the registration stands, and what to send.
-pub(crate) fn format_registration(holder: &HolderStatus, now: Timestamp, style: Style) -> String {
-    let registration = &holder.registration;
+/// Adds where the registration stands, and what to send.
+pub(crate) fn add_registration(lines: &mut Lines, holder: &HolderStatus, now: Timestamp) {
+    let (registration, style) = (&holder.registration, lines.style);
     let title = plain(&registration.title);
     let title = match registration.stage {
         Stage::Active => style.good(title),
         Stage::Refused | Stage::Ending | Stage::Ended => style.bad(title),
         _ => style.warn(title),
     };
-    let mut lines = Lines { text: format!("standing  {title}\n"), style };
+    lines.put("standing", title);
     lines.add("", &registration.message, true);
     registration.data.iter().for_each(|data| lines.add_unwrapped("was sent", data));
     if let Some(next) = &registration.next {
@@ -75,7 +67,6 @@ pub(crate) fn format_registration(holder: &HolderStatus, now: Timestamp, style: 
     }
     holder.transaction.iter().for_each(|transaction| lines.add_transaction(transaction));
     holder.warnings.iter().for_each(|warning| lines.add("warning", &warning.text(), false));
-    lines.text
 }
 
 /// Removes the reasons that the holder's lines have given already.
@@ -109,15 +100,8 @@ impl Lines {
         }
     }
 
-    fn add(&mut self, mut label: &str, text: &str, is_well: bool) {
-        for line in wrapped(&plain(text)) {
-            let line = if is_well { line } else { self.style.warn(line) };
-            self.text += &format!("{:<9} {line}\n", std::mem::take(&mut label));
-        }
-    }
-
     /// Adds a text that is meant to be copied.
     fn add_unwrapped(&mut self, label: &str, text: &str) {
-        self.text += &format!("{label:<9} {}\n", plain(text));
+        self.put(label, plain(text));
     }
 }

@@ -78,8 +78,7 @@ struct Dropped {
 
 impl Explain {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let extent =
-            ReplayExtent::from_args(self.height, self.round)?.unwrap_or(ReplayExtent::Everything);
+        let extent = ReplayExtent::from_args(self.height, self.round)?;
         let (path, network) = ledger_and_network(self.ledger.as_deref(), self.network.as_deref())?;
         let replay = fetch_or_replay(&path, &network, extent, Wanted::AllRows)?;
         if let (Some(round), true) = (self.round, replay.registry_may_change) {
@@ -108,7 +107,7 @@ fn report(replay: Replay, ip: Option<&str>) -> Report {
     };
     let rows = replay.rows.into_iter().filter(|(order, _)| says(order));
     let dropped = replay.dropped.iter().filter(|(_, hn)| is_wanted(hn));
-    let mut registry: Vec<&Registered> = replay.registry.by_owner().collect();
+    let mut registry: Vec<_> = replay.registry.by_owner().filter(|hn| is_wanted(hn)).collect();
     registry.compact_sort_by_key(|hn| hn.address.to_string());
     Report {
         rows: rows
@@ -129,11 +128,7 @@ fn report(replay: Replay, ip: Option<&str>) -> Report {
                 code: "collateral_dropped",
             })
             .collect(),
-        registry: registry
-            .into_iter()
-            .filter(|hn| is_wanted(hn))
-            .map(|hn| RegisteredRow::new(hn, &replay.registry))
-            .collect(),
+        registry: registry.into_iter().map(|hn| RegisteredRow::new(hn, &replay.registry)).collect(),
     }
 }
 

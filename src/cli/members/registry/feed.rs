@@ -11,7 +11,6 @@ use hypernode_core::rules::registration::Verdict;
 use hypernode_core::rules::registry::Applied;
 use hypernode_core::types::pow::PowBlock;
 use serde::Serialize;
-use smol::Timer;
 
 use super::{failure, ledger_and_network};
 use crate::base::failure::{CommandResult, Failure};
@@ -19,6 +18,7 @@ use crate::base::text::number::parse_unsigned;
 use crate::base::text::output::{Output, print_stderr};
 use crate::cli::global_options::GlobalOptions;
 use crate::shell::disk::ledger::LedgerFile;
+use crate::shell::host::clock::sleep;
 
 /// The time to wait after reaching the end of the ledger.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -74,33 +74,27 @@ impl Feed {
         let mut follower = LedgerFollower::new(Rc::new(network));
         let mut printer =
             Printer { json: global.json, ip: self.ip, print_above_height: self.height };
-        let mut last_fault = None;
-        let follow = async {
-            loop {
-                let news = file.read(follower.tip(), READ_TIME_LIMIT);
-                let pause = match &news {
-                    LedgerNews::Blocks { end, .. } => *end,
-                    LedgerNews::Gone { .. } | LedgerNews::Anew => false,
-                    LedgerNews::Fault(fault) => {
-                        // A lock is temporary. Any other fault would not go away by waiting.
-                        if *fault != LedgerFault::Locked {
-                            return Err(failure(&path, fault));
-                        }
-                        if last_fault.as_ref() != Some(fault) {
-                            print_stderr(format_args!("{}: {fault}", path.display()));
-                        }
-                        last_fault = Some(fault.clone());
-                        true
-                    }
-                };
-                printer.handle_news(&mut follower, &news, out)?;
-                if pause {
-                    Timer::after(POLL_INTERVAL).await;
-                }
-            }
-        };
+        let mut was_locked = false;
         // No signal handler is installed, so Ctrl-C works even while the output is blocked.
-        smol::block_on(follow)
+        loop {
+            let news = file.read(follower.tip(), READ_TIME_LIMIT);
+            let pause = match &news {
+                LedgerNews::Blocks { end, .. } => *end,
+                LedgerNews::Gone { .. } | LedgerNews::Anew => false,
+                LedgerNews::Fault(fault @ LedgerFault::Locked) => {
+                    if !std::mem::replace(&mut was_locked, true) {
+                        print_stderr(format_args!("{}: {fault}", path.display()));
+                    }
+                    true
+                }
+                // Unlike a lock, these would not go away by waiting.
+                LedgerNews::Fault(fault) => return Err(failure(&path, fault)),
+            };
+            printer.handle_news(&mut follower, &news, out)?;
+            if pause {
+                sleep(POLL_INTERVAL);
+            }
+        }
     }
 }
 
@@ -127,12 +121,8 @@ impl Printer {
             print_stderr(format_args!("the ledger is damaged from block {height} on: {what}"));
         }
         let after = follower.tip().map_or(0, |tip| tip.height);
-        if let Some(above) =
-            self.print_above_height.filter(|above| after < before && after < *above)
-        {
-            self.print_above_height = Some(after.min(above));
-        }
         if after < before {
+            self.print_above_height = self.print_above_height.map(|above| above.min(after));
             let code = "rolled_back";
             let (sender, accepted) = (String::new(), false);
             let entry =

@@ -60,16 +60,11 @@ struct Report {
 impl List {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let (path, network) = ledger_and_network(self.ledger.as_deref(), self.network.as_deref())?;
-        let (extent, round) = match ReplayExtent::from_args(self.height, self.round)? {
-            Some(extent) => (extent, self.round),
-            None => {
-                let round = present_round(&network)?;
-                (
-                    ReplayExtent::from_args(None, Some(round))?.expect("a round is given"),
-                    Some(round),
-                )
-            }
+        let round = match (self.height, self.round) {
+            (None, None) => Some(present_round(&network)?),
+            (_, round) => round,
         };
+        let extent = ReplayExtent::from_args(self.height, round)?;
         let replay = fetch_or_replay(&path, &network, extent, Wanted::Registry)?;
         let registered = sealable(replay.registry.by_owner());
         let is_wanted = |ip: String| self.ip.as_ref().is_none_or(|wanted| *wanted == ip);

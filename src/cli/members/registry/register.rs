@@ -100,12 +100,12 @@ impl Register {
         texts.into_iter().flatten().for_each(|text| *text = text.trim().to_owned());
         let extent = ReplayExtent::from_args(self.height, self.round)?;
         let is_offline = [&self.address, &self.port, &self.network].iter().any(|it| it.is_some());
-        if !is_offline && self.ledger.is_none() && extent.is_none() {
+        if !is_offline && self.ledger.is_none() && matches!(extent, ReplayExtent::Everything) {
             let api = global.client()?;
             let change = GivenChange { owner: self.owner, reward: self.reward, ip: self.ip };
             return prepare_registration(&api, &change, global.json, out);
         }
-        let report = self.check_offline(global, extent.unwrap_or(ReplayExtent::Everything))?;
+        let report = self.check_offline(global, extent)?;
         if global.json {
             out.json("registry.register", &report)?;
         } else {

@@ -54,18 +54,12 @@ pub(crate) struct Replay {
 
 impl ReplayExtent {
     /// What `--height` and `--round` mean together.
-    pub(crate) fn from_args(
-        height: Option<u64>,
-        round: Option<u64>,
-    ) -> Result<Option<ReplayExtent>, Failure> {
+    pub(crate) fn from_args(height: Option<u64>, round: Option<u64>) -> Result<Self, Failure> {
         match (height, round) {
-            (Some(_), Some(_)) => {
-                let message = "--height and --round exclude each other";
-                Err(Failure::usage(message))
-            }
-            (Some(height), None) => Ok(Some(ReplayExtent::Height(height))),
-            (None, Some(round)) => Ok(Some(ReplayExtent::Round(Round(round)))),
-            (None, None) => Ok(None),
+            (Some(_), Some(_)) => Err(Failure::usage("--height and --round exclude each other")),
+            (Some(height), None) => Ok(ReplayExtent::Height(height)),
+            (None, Some(round)) => Ok(ReplayExtent::Round(Round(round))),
+            (None, None) => Ok(ReplayExtent::Everything),
         }
     }
 }
@@ -157,12 +151,8 @@ fn try_replay(
             "the ledger is damaged from block {at} on, which does not count: {what}"
         ));
     }
-    if is_read
-        && last > 0
-        && last < network.ledger.first_height
-        && height >= network.ledger.first_height
-    {
-        let (name, first) = (&network.name, network.ledger.first_height);
+    let (name, first) = (&network.name, network.ledger.first_height);
+    if is_read && (1..first).contains(&last) && height >= first {
         print_stderr(format_args!(
             "network {name} counts registrations from block {first} on; is --network missing?"
         ));
@@ -198,9 +188,7 @@ fn read_blocks_while(
     loop {
         let news = retry_while_locked(|| match file.read(tip, PROGRESS_INTERVAL) {
             LedgerNews::Fault(fault) => Err(fault),
-            news @ (LedgerNews::Blocks { .. } | LedgerNews::Anew | LedgerNews::Gone { .. }) => {
-                Ok(news)
-            }
+            news => Ok(news),
         });
         match news.unwrap_or_else(LedgerNews::Fault) {
             LedgerNews::Blocks { blocks, end, .. } => {

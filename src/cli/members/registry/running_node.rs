@@ -18,7 +18,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::{self, ApiClient};
 use crate::base::input::config::Layers;
 use crate::base::text::output::Output;
-use crate::cli::health::status::holder::format_registration;
+use crate::cli::health::status::{Lines, holder};
 use crate::shell::host::clock::{SystemClock, sleep};
 use crate::shell::http::document::{GivenChange, MasternodeDocument};
 
@@ -106,8 +106,9 @@ pub(super) fn prepare_registration(
     if is_json {
         out.line(text)?;
     } else {
-        let now = SystemClock::start().now().wall;
-        out.line(format_registration(&holder, now, out.style()).trim_end())?;
+        let mut lines = Lines::new(out.style());
+        holder::add_registration(&mut lines, &holder, SystemClock::start().now().wall);
+        out.line(lines.render().trim_end())?;
         if let Some(leave) = &holder.leave {
             let [operation, data] = [&leave.operation, &leave.data].map(|it| plain(it));
             out.line(format_args!("to leave  send {operation} from the owner, with the data"))?;

@@ -2,7 +2,6 @@
 
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;
-use std::str::FromStr;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
@@ -72,8 +71,8 @@ pub(crate) struct New {
     pub clock: Option<ClockSource>,
 
     /// one more member from the beginning, as NAME=PUBLIC-KEY[@IP[:PORT]]; may be given again
-    #[argh(option, long = "member")]
-    pub members: Vec<RemoteFounder>,
+    #[argh(option, long = "member", from_str_fn(parse_founder))]
+    pub members: Vec<Founder>,
     /// where others reach this machine, as IP[:PORT]; its own address by default
     #[argh(option)]
     pub public: Option<String>,
@@ -130,14 +129,6 @@ pub(crate) struct New {
     /// only write the files
     #[argh(switch)]
     pub no_start: bool,
-}
-
-/// A founder on another machine.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct RemoteFounder {
-    name: Name,
-    public_key: PublicKey,
-    endpoint: Option<Endpoint>,
 }
 
 #[derive(Serialize)]
@@ -285,14 +276,8 @@ impl New {
         let ip = listen.listening_families().find_map(|family| local_ip(listen, family));
         let endpoint = self.public_endpoint(listen)?.or(ip.map(|ip| Endpoint { ip, ..listen }));
         let own = Founder { public_key, name: Some(member), weight: 1, endpoint };
-        let others = self.members.iter().map(|other| Founder {
-            public_key: other.public_key,
-            name: Some(other.name),
-            weight: 1,
-            endpoint: other.endpoint,
-        });
-        let founders = std::iter::once(own).chain(others);
-        let founders: Vec<String> = founders.map(|it| text(&List { founders: [it] })).collect();
+        let founders = [&[own], &self.members[..]].concat();
+        let founders = toml::to_string(&FounderList { founders }).expect("they are plain data");
         let clock = match self.clock {
             Some(ClockSource::Synchronised) | None => "synchronised",
             Some(ClockSource::Local) => "local",
@@ -304,11 +289,10 @@ impl New {
         };
         let text = format!(
             "{}name = {}\norigin = {origin}\nslot_seconds = {slot_seconds}\nslots = {slots}\nseal_slots = 1\n\
-             source = \"{source}\"\n[constants]\nclock = \"{clock}\"\nprefix = {}\n{tables}{}",
+             source = \"{source}\"\n[constants]\nclock = \"{clock}\"\nprefix = {}\n{tables}{founders}",
             self.profile.map(Profile::line).unwrap_or_default(),
             toml::Value::String(self.name.clone()),
             self.prefix.unwrap_or(Constants::default().prefix),
-            founders.concat()
         );
         let mut network = Network::parse(&text).map_err(|error| invalid_network(&error))?;
         if self.is_public() {
@@ -322,14 +306,10 @@ fn invalid_network(error: &NetworkError) -> Failure {
     Failure::usage("this makes no network").with_cause(error)
 }
 
-/// A part of a network file with one founder.
+/// A part of a network file with its founders.
 #[derive(Serialize)]
-struct List {
-    founders: [Founder; 1],
-}
-
-fn text(list: &List) -> String {
-    toml::to_string(list).expect("a founder is plain data")
+struct FounderList {
+    founders: Vec<Founder>,
 }
 
 fn ms(duration: Duration) -> u64 {
@@ -384,16 +364,12 @@ pub(crate) fn parse_clock_source(text: &str) -> Result<ClockSource, String> {
     }
 }
 
-impl FromStr for RemoteFounder {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<RemoteFounder, String> {
-        let (name, key) = text.split_once('=').ok_or("expected NAME=PUBLIC-KEY")?;
-        let name = parse_name(name).map_err(|error| format!("{name:?}: {error}"))?;
-        let (key, host) = key.split_once('@').map_or((key, None), |(key, host)| (key, Some(host)));
-        let endpoint = host.map(|host| parse_endpoint(host, PORT)).transpose()?;
-        Ok(RemoteFounder { name, public_key: parse_public_key(key)?, endpoint })
-    }
+fn parse_founder(text: &str) -> Result<Founder, String> {
+    let (name, key) = text.split_once('=').ok_or("expected NAME=PUBLIC-KEY")?;
+    let name = parse_name(name).map_err(|error| format!("{name:?}: {error}"))?;
+    let (key, host) = key.split_once('@').map_or((key, None), |(key, host)| (key, Some(host)));
+    let endpoint = host.map(|host| parse_endpoint(host, PORT)).transpose()?;
+    Ok(Founder { name: Some(name), public_key: parse_public_key(key)?, weight: 1, endpoint })
 }
 
 fn parse_public_key(text: &str) -> Result<PublicKey, String> {

@@ -1,8 +1,6 @@
 //! bash: one function that looks which command stands on the line, then at the option before the
 //! cursor.
 
-use std::fmt::Write;
-
 use crate::cli::tools::tree::{CommandEntry, ValueKind, option_value_kind};
 
 /// The script's template. Placeholders such as `@COMMANDS@` are filled in from the commands.
@@ -48,8 +46,7 @@ pub(crate) fn script(entries: &[CommandEntry]) -> String {
             options.push(flag.long);
             if let Some(value) = option_value_kind(flag) {
                 let set = value_completion_code(value);
-                writeln!(values, "        \"{place} {}\") {set}options=\"\" ;;", flag.long)
-                    .expect("a string takes all text");
+                values += &format!("        \"{place} {}\") {set}options=\"\" ;;\n", flag.long);
             }
         }
         let words = entry.subcommand_names().join(" ");
@@ -58,8 +55,7 @@ pub(crate) fn script(entries: &[CommandEntry]) -> String {
             words => format!("words=\"{words}\" "),
         };
         let options = options.join(" ");
-        writeln!(choices, "                \"{place}\") {words}options=\"{options}\" ;;")
-            .expect("a string takes all text");
+        choices += &format!("                \"{place}\") {words}options=\"{options}\" ;;\n");
     }
     SCRIPT
         .replace("@COMMANDS@", &commands.join("|\\\n            "))

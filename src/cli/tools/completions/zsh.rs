@@ -1,7 +1,5 @@
 //! zsh: like bash, with a word of explanation beside each choice.
 
-use std::fmt::Write;
-
 use crate::cli::tools::tree::{CommandEntry, ValueKind, one_line_description, option_value_kind};
 
 /// The script; works sourced, and as `_hypernode` in a directory of `fpath`.
@@ -47,8 +45,7 @@ pub(crate) fn script(entries: &[CommandEntry]) -> String {
                     }
                     value => value_completion_action(value),
                 };
-                writeln!(values, "        (\"{place} {}\") {act}return ;;", flag.long)
-                    .expect("a string takes all text");
+                values += &format!("        (\"{place} {}\") {act}return ;;\n", flag.long);
             }
         }
         let pairs = entry.info.commands.iter();
@@ -64,8 +61,7 @@ pub(crate) fn script(entries: &[CommandEntry]) -> String {
         let options: Vec<String> =
             entry.options().map(|flag| described_choice(flag.long, flag.description)).collect();
         let options = options.join(" ");
-        writeln!(choices, "        (\"{place}\") options=({options}); {act};;")
-            .expect("a string takes all text");
+        choices += &format!("        (\"{place}\") options=({options}); {act};;\n");
     }
     SCRIPT
         .replace("@COMMANDS@", &commands.join("|\\\n            "))

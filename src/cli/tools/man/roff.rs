@@ -1,7 +1,5 @@
 //! A manual page in roff with the macros of man(7). Text in backticks is set in bold.
 
-use std::fmt::Write;
-
 use hypernode_core::types::clock::Timestamp;
 
 use crate::base::text::date;
@@ -100,7 +98,7 @@ impl Page {
 
     fn line(&mut self, line: &str) {
         self.is_after_heading = false;
-        writeln!(self.text, "{line}").expect("a string takes all text");
+        self.text.extend([line, "\n"]);
     }
 }
 
@@ -132,9 +130,7 @@ fn escape(text: &str) -> String {
             '~' => escaped.push_str("\\(ti"),
             '`' => escaped.push_str("\\(ga"),
             letter if letter.is_ascii() => escaped.push(letter),
-            letter => {
-                write!(escaped, "\\[u{:04X}]", u32::from(letter)).expect("a string takes all text");
-            }
+            letter => escaped += &format!("\\[u{:04X}]", u32::from(letter)),
         }
     }
     escaped
