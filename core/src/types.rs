@@ -8,7 +8,6 @@ pub mod checkpoint;
 pub mod clock;
 pub mod codec;
 pub mod cold_key;
-#[doc(hidden)]
 pub mod compact;
 pub mod contact;
 pub mod decision;

@@ -6,6 +6,8 @@
 //!
 //! This module is for the packages of this repository, and may change with any version.
 
+#![doc(hidden)]
+
 use std::cmp::Ordering;
 
 /// Stable sorts that all types share.

@@ -20,6 +20,7 @@ fn keep_alives_of_one_stream_share_records_and_each_gets_its_answer() {
     for id in 1..=50 {
         post("/v3/lease/grant", json!({ "ID": id, "TTL": 600 }).to_string());
     }
+    member.slow_down();
     let ids = || (1..=51).cycle().take(3 * 51);
     let answers =
         post("/v3/lease/keepalive", ids().map(|id| json!({ "ID": id }).to_string()).collect());

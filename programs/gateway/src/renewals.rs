@@ -13,9 +13,9 @@ use hypernode_kv::messages::LeaseResponse;
 use hypernode_runner::ranges::{self, GROUP_MAX, Outcome};
 use prost::Message;
 use smol::Timer;
-use smol::channel::{self, Sender};
+use smol::channel::{self, Receiver, Sender};
 
-use crate::sender::{ANSWER_TIMEOUT, MemberClient, Signal};
+use crate::servers::FailoverServers;
 
 /// How long renewals wait for their turn before they overtake, and the pause between two attempts.
 const OVERTAKE_DELAY: Duration = Duration::from_millis(250);
@@ -25,7 +25,7 @@ pub(crate) struct WaitingRenewals {
     /// The lease and the client of each, by call number. The size of the journal bounds it.
     by_call: RefCell<BTreeMap<u64, (i64, Sender<Outcome>)>>,
     is_held_up: Cell<bool>,
-    added: Signal,
+    added: (Sender<()>, Receiver<()>),
 }
 
 impl WaitingRenewals {
@@ -52,14 +52,19 @@ impl WaitingRenewals {
     }
 
     /// Sends the renewals that are held up. Never returns.
-    pub(crate) async fn overtake<T>(&self, members: &MemberClient) -> T {
+    pub(crate) async fn overtake<T>(
+        &self,
+        servers: &FailoverServers,
+        path: &str,
+        timeout: Duration,
+    ) -> T {
         // A member that refuses these requests may still be the best one for all others.
-        let (servers, path) = (members.servers.duplicate(), members.url_path("renewals"));
+        let servers = servers.duplicate();
         loop {
             let calls = self.next_held_up().await;
             let leases: Vec<i64> = calls.iter().map(|(_, lease)| *lease).collect();
             let body = Some(ranges::encode(&leases).into());
-            let Ok((_, answer)) = servers.ask(&path, body, ANSWER_TIMEOUT).await else { continue };
+            let Ok((_, answer)) = servers.ask(path, body, timeout).await else { continue };
             let responses: Vec<Vec<u8>> = ranges::decode(&answer).unwrap_or_default();
             for ((number, _), response) in calls.into_iter().zip(responses) {
                 let Some((_, client)) = self.by_call.borrow_mut().remove(&number) else { continue };

@@ -133,7 +133,11 @@ impl<'a> Worker<'a> {
         let unchecked = may_be_old.then(|| self.journal.borrow().head.clone());
         self.send_journaled_calls(unchecked)
             .or(self.publish_epochs())
-            .or(self.renewals.overtake(self.nodes))
+            .or(self.renewals.overtake(
+                &self.nodes.servers,
+                &self.nodes.url_path("renewals"),
+                ANSWER_TIMEOUT,
+            ))
             .or(self.journal_submissions(submissions))
             .await
     }

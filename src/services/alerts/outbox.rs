@@ -144,13 +144,16 @@ fn rate_limit_key(message: &Message) -> String {
 }
 
 fn daily_max(event: Event) -> u32 {
-    match event {
-        Event::SlotMissed => DAILY_MISSED_SLOT_ALERTS_MAX.into(),
-        // All-clear messages have no limit. Each follows an alert that was counted, and without it
-        // the owner would think that the problem goes on.
-        Event::MemberBack | Event::Over => u32::MAX,
-        _ => DAILY_ALARMS_MAX.into(),
+    // All-clear messages have no limit. Each follows an alert that was counted, and without it the
+    // owner would think that the problem goes on.
+    if matches!(event, Event::MemberBack | Event::Over) {
+        return u32::MAX;
     }
+    u32::from(if event == Event::SlotMissed {
+        DAILY_MISSED_SLOT_ALERTS_MAX
+    } else {
+        DAILY_ALARMS_MAX
+    })
 }
 
 #[cfg(test)]

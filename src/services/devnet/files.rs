@@ -144,7 +144,8 @@ impl DevnetFiles {
         write(&root.join(NETWORK_FILE), &text)?;
         let files = DevnetFiles::read(directory)?;
         if options.ledger {
-            ledger::create_ledger(&root.join(LEDGER_FILE), &files)?;
+            let nodes: Vec<_> = files.nodes.iter().map(|it| (it.endpoint, it.address)).collect();
+            ledger::create_ledger(&root.join(LEDGER_FILE), &files.network, &nodes)?;
         }
         for (member, founder) in files.nodes.iter().zip(&files.network.founders) {
             sign_state::begin(&member.sign_state_dir(), &files.network, founder.public_key)?;

@@ -105,26 +105,32 @@ impl MemoryNetwork<'_> {
     }
 
     fn perform(&mut self, node: usize, output: Output) {
-        match output {
-            Output::DialMember { endpoint } | Output::Effect(Effect::Dial { endpoint }) => {
-                self.connect(node, endpoint);
-            }
-            Output::Effect(Effect::Send { peers, message }) => self.send(&peers, &|peer| {
+        if let Output::Send { peers, message } = &output {
+            self.send(peers, &|peer| Input::Received {
+                peer,
+                message: Rc::clone(message),
+                bytes: 0,
+            });
+        }
+        let Some(effect) = output.into_effect() else { return };
+        match effect {
+            Effect::Dial { endpoint } => self.connect(node, endpoint),
+            Effect::Send { peers, message } => self.send(&peers, &|peer| {
                 Event::Received { peer, message: Rc::clone(&message), bytes: 0 }.into()
             }),
-            Output::Send { peers, message } => self.send(&peers, &|peer| Input::Received {
-                peer,
-                message: Rc::clone(&message),
-                bytes: 0,
-            }),
-            Output::Effect(Effect::Close { peer, .. }) => {
+            Effect::Close { peer, .. } => {
                 self.send(&[peer], &|peer| Event::Disconnected { peer, fault: Fault::None }.into());
                 if let Some((_, far_end)) = self.far_ends.remove(&peer) {
                     self.far_ends.remove(&far_end);
                 }
             }
             // The node has done its writes, and there are no clients, names or routers here.
-            _ => {}
+            Effect::Guard(_)
+            | Effect::Persist(_)
+            | Effect::Resolve { .. }
+            | Effect::Reply { .. }
+            | Effect::Note(_)
+            | Effect::Stop(_) => {}
         }
     }
 
@@ -183,12 +189,12 @@ impl<'a> MemoryNode<'a> {
     fn step(&mut self, now: Now, input: Input) -> Vec<Output> {
         let mut outward = Vec::new();
         for output in self.core.step(now, input, Vec::new(), &self.database) {
-            match output {
-                Output::Effect(Effect::Guard(record)) => {
-                    self.signed = self.signed.admit(record).expect("the core has checked it");
-                }
-                Output::Effect(Effect::Persist(_)) => self.database.apply_writes(output),
-                _ => outward.push(output),
+            if let Output::Effect(Effect::Guard(record)) = output {
+                self.signed = self.signed.admit(record).expect("the core has checked it");
+            } else if let Output::Effect(Effect::Persist(_)) = output {
+                self.database.apply_writes(output);
+            } else {
+                outward.push(output);
             }
         }
         outward

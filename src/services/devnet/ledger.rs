@@ -2,12 +2,13 @@
 
 use std::path::Path;
 
+use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::{COIN, OrderKind, PowAddress};
 
-use super::files::{DevnetFiles, DevnetNode};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::text::output::print_stderr;
@@ -40,8 +41,11 @@ pub(crate) fn owner_address(network: &Network, number: usize) -> PowAddress {
 }
 
 /// Makes the ledger of a devnet: all its nodes are registered well before round 0.
-pub(crate) fn create_ledger(path: &Path, files: &DevnetFiles) -> Result<(), Failure> {
-    let DevnetFiles { network, nodes } = files;
+pub(crate) fn create_ledger(
+    path: &Path,
+    network: &Network,
+    nodes: &[(Endpoint, Address)],
+) -> Result<(), Failure> {
     let begin = || -> Result<(), DummyError> {
         let mut at =
             Timestamp(network.clock.origin.0 - (CONFIRMATIONS + 4) * PREMINED_BLOCK_GAP_MS);
@@ -61,7 +65,7 @@ pub(crate) fn create_ledger(path: &Path, files: &DevnetFiles) -> Result<(), Fail
             })?;
         }
         mine(&mut ledger)?;
-        for (number, DevnetNode { endpoint, address, .. }) in nodes.iter().enumerate() {
+        for (number, (endpoint, address)) in nodes.iter().enumerate() {
             let data = format!("{endpoint}:{address}");
             let sender = owner_address(network, number).to_string();
             ledger.send(&registry_transaction(sender, OrderKind::Register, data))?;

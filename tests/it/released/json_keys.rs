@@ -80,7 +80,8 @@ fn json_keys_of_each_release_keep_their_names() {
         // Several types have the same name, so each key counts as often as it is listed.
         let mut take =
             |key: &&String| left.iter().position(|it| it == *key).map(|at| left.remove(at));
-        let gone: Vec<&String> = released.iter().filter(|key| take(key).is_none()).collect();
+        let written = released.iter().filter(|key| !key.ends_with("(skip)"));
+        let gone: Vec<&String> = written.filter(|key| take(key).is_none()).collect();
         assert!(gone.is_empty(), "renamed or removed since {release}: {gone:#?}");
     }
 }

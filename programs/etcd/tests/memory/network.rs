@@ -4,6 +4,7 @@
 use std::net::{SocketAddr, TcpListener};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
+use std::time::Duration;
 
 use hypernode_etcd::{Access, ClientLimits, Listeners, LocalStore, Service, serve_with_limits};
 use hypernode_kv::Store;
@@ -17,7 +18,7 @@ use tempfile::TempDir;
 /// Few enough that a test can open both ends of all of them.
 pub const CONNECTIONS_MAX: usize = 100;
 
-/// The records of one topic. Each is final at once, in a block of its own.
+/// The records of one topic. Each is final in a block of its own.
 #[derive(Default)]
 struct Chain {
     records: Vec<Sealed>,
@@ -27,6 +28,8 @@ struct Chain {
     lacks_quorum: bool,
     /// The height of a switch that was made while the network ran.
     switch_height: Option<u64>,
+    /// How long each write takes.
+    seal_time: Duration,
 }
 
 /// By which rules a network runs its calls.
@@ -58,6 +61,8 @@ impl MemoryLog {
 
 impl Log for MemoryLog {
     async fn write(&self, _: &str, _: &str, texts: &[String]) -> Result<(), Error> {
+        let seal_time = self.chain.lock().unwrap().seal_time;
+        smol::Timer::after(seal_time).await;
         self.wait_for_quorum().await;
         let mut chain = self.chain.lock().unwrap();
         for text in texts {
@@ -166,6 +171,12 @@ impl Member {
     pub fn switch(&self) {
         let mut chain = self.chain.lock().unwrap();
         chain.switch_height = Some(chain.records.len() as u64);
+    }
+
+    /// Lets writes take time, as real ones do. Only then do calls wait, and share records.
+    #[allow(dead_code, reason = "not every test needs it")]
+    pub fn slow_down(&self) {
+        self.chain.lock().unwrap().seal_time = Duration::from_millis(200);
     }
 
     /// Gives the whole network a quorum, or takes it away.

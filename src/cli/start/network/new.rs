@@ -277,7 +277,7 @@ impl New {
         let endpoint = self.public_endpoint(listen)?.or(ip.map(|ip| Endpoint { ip, ..listen }));
         let own = Founder { public_key, name: Some(member), weight: 1, endpoint };
         let founders = [&[own], &self.members[..]].concat();
-        let founders = toml::to_string(&FounderList { founders }).expect("they are plain data");
+        let founders = toml::to_string(&List { founders }).expect("they are plain data");
         let clock = match self.clock {
             Some(ClockSource::Synchronised) | None => "synchronised",
             Some(ClockSource::Local) => "local",
@@ -308,7 +308,7 @@ fn invalid_network(error: &NetworkError) -> Failure {
 
 /// A part of a network file with its founders.
 #[derive(Serialize)]
-struct FounderList {
+struct List {
     founders: Vec<Founder>,
 }
 
