@@ -41,8 +41,9 @@ fn main() {
     println!("cargo:rustc-env=HYPERNODE_BUILT={built}");
 }
 
-/// Merges identical functions, and drops the tables for unwinding: a panic ends the program before
-/// anything unwinds (`src/main.rs`). `boards/build` sets both for its own linker.
+/// Merges identical functions, packs relocations, and drops the tables for unwinding: a panic ends
+/// the program before anything unwinds (`src/main.rs`). Each option is first tried on an empty
+/// program. `boards/build` sets them for its own linker.
 fn shrink_program(target: &str) {
     let variable = |name| std::env::var(name).unwrap_or_default();
     let is_plain_build = variable("HOST") == target
@@ -57,7 +58,8 @@ fn shrink_program(target: &str) {
         return;
     }
     let script = format!("{}/boards/no-unwinding.ld", variable("CARGO_MANIFEST_DIR"));
-    for option in ["-Wl,--icf=all".to_owned(), format!("-Wl,--no-eh-frame-hdr,-T,{script}")] {
+    let without_unwinding = format!("-Wl,--no-eh-frame-hdr,-T,{script}");
+    for option in ["-Wl,--icf=all", "-Wl,-z,pack-relative-relocs", &without_unwinding] {
         let mut link = Command::new(variable("RUSTC"));
         link.current_dir(&directory).arg(source).arg(format!("-Clink-arg={option}"));
         let run = Command::new(format!("{directory}/empty"));
