@@ -26,7 +26,6 @@ mod store;
 
 /// The most frames that may wait for the driver. An application waits while there are more.
 const QUEUED_FRAMES_MAX: usize = 16;
-const _: () = assert!(store::MEMORY_BYTES + monitors::MEMORY_BYTES <= APPS_MEMORY_BYTES);
 
 /// A frame of an application, with the peer that it is for.
 pub(crate) type AppFrame = (PeerId, ExtensionMessage);
@@ -42,6 +41,7 @@ pub(crate) struct Apps {
 
 impl Apps {
     pub(crate) fn new() -> Apps {
+        const { assert!(store::MEMORY_BYTES + monitors::MEMORY_BYTES <= APPS_MEMORY_BYTES) };
         let (frames, outbox) = smol::channel::bounded(QUEUED_FRAMES_MAX);
         let (store, monitors) = (Rc::new(StoreApp::new()), Rc::new(MonitorsApp::new(frames)));
         Apps { outbox, store, monitors, tasks: Vec::new() }

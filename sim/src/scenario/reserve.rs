@@ -231,7 +231,10 @@ fn one_small_disk_evicts_old_records_goes_on_and_can_fetch_them_back() {
     restart_with(&mut world, 0, Keep::All, Room::Ample);
     run_rounds(&mut world, 3);
     assert!(!has_evicted(&world, 0));
-    assert_no_violations(world);
+    // Sealed blocks come back without the data to undo them, which a replay would look for.
+    let chain = world.checks.oracle.chain(&world.checks.tips[0].hash);
+    assert_eq!(world.check_pruned(0, &chain), Ok(()));
+    assert_eq!(world.checks.violations, []);
 }
 
 #[test]
