@@ -178,7 +178,7 @@ fn request_test_alert(api: &ApiClient, json: bool, out: &mut Output) -> CommandR
             match json {
                 true => out.line(text)?,
                 false => out.line(format_args!(
-                    "{} has sent a message to {contact}. Look whether it is there.",
+                    "{} has sent a message to {contact}. Check that it has arrived.",
                     sent.by
                 ))?,
             }

@@ -10,6 +10,10 @@ use crate::shell::outbound::providers::Webhook;
 /// `mailto:` and `https://` may be left out. An error never repeats a web address, which is a
 /// secret.
 pub(crate) fn parse_contact(text: &str) -> Result<Contact, String> {
+    let first_part = text.trim().split('/').next().unwrap_or_default().to_ascii_lowercase();
+    if matches!(first_part.as_str(), "https" | "http") {
+        return Err(format!("a colon is missing: the address must begin with {first_part}://"));
+    }
     Webhook::new(&normalise(text)).check()?;
     parse_contact_leniently(text)
 }
@@ -100,6 +104,7 @@ mod tests {
     fn address_that_cannot_work_is_refused_with_its_reason_and_without_its_secret() {
         for (typed, reason) in [
             ("ntfy.sh", "no topic"),
+            ("https//ntfy.sh/secret", "a colon is missing"),
             ("ntfy.sh/secret.village", "only the letters"),
             ("ntfy.sh/jürgen", "only the letters"),
             ("ntfy.sh/app", "own pages"),

@@ -3,6 +3,9 @@
 //! A wrong contact would show only when an alert is lost, so each provider checks an address
 //! against the form that its service documents. And a text may quote a monitored server, so nothing
 //! in it may become markup, mention somebody, or load a preview.
+//!
+//! The address must fit the core's `Contact`, and a member with an older release posts plain text
+//! to it. Addresses are tested in `http/contact.rs`, and requests in `tests/package/tell`.
 
 use serde_json::{Value, json};
 
