@@ -183,11 +183,12 @@ pub(crate) struct Unvoid {
     pub member: String,
 }
 
-/// Vote for rules 2: writes are final in about a second, texts may have 60 KiB, an idle network
-/// forges only every half hour, and only members can read. With a PoW ledger only the way of
-/// sealing changes. There is no way back once more than two thirds have voted. Under rules 2 it
-/// votes for the rules of version 0.3 now, which nodes otherwise do by themselves a day after all
-/// are updated.
+/// Vote for the network's next set of rules. With rules 2, seals resume sooner after an outage, a
+/// record may have 60 KiB, and the key-value store and other programs work. A network without a PoW
+/// ledger also makes writes final in about a second, forges only every half hour when it is idle,
+/// and lets only members read. If the network has rules 2 already, this votes for the rules of
+/// version 0.3, which nodes otherwise do by themselves a day after all are updated. There is no way
+/// back once more than two thirds have voted.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "upgrade")]
 pub(crate) struct Upgrade {
