@@ -19,7 +19,7 @@ use source::{Source, repository};
 
 type Rule = fn(&[Source]) -> Vec<String>;
 
-const RULES: [(&str, Rule); 17] = [
+const RULES: [(&str, Rule); 18] = [
     ("circles", circle::circles),
     ("layers", layer::layers),
     ("old_paths", layer::old_paths),
@@ -36,6 +36,7 @@ const RULES: [(&str, Rule); 17] = [
     ("links", document::links),
     ("cited_pages", document::cited_pages),
     ("page_lines", document::page_lines),
+    ("history", document::history),
     ("stops", document::stops),
 ];
 
@@ -106,6 +107,11 @@ fn samples(long: &str) -> Vec<(&str, &str, &str, &str)> {
         ("links", "docs/x.md", "[a](../README.md#nowhere)", "[a](../README.md)"),
         ("cited_pages", "docs/x.md", "See docs/y.md.", "See docs/x.md."),
         ("page_lines", "docs/x.md", long, "# X"),
+        ("history", "docs/use/x.md", "It needs 0.2.0.", "0.2 ms to 10.0.2.0, with Imager 2.0.11"),
+        ("history", "docs/start/x.md", "hypernode_0.3.0-1.deb", env!("CARGO_PKG_VERSION")),
+        ("history", "docs/use/x.md", "the rules of version 0.3", "the rules of registration"),
+        ("history", "docs/use/x.md", "Rules\n2 allow it.", "It rules out 2."),
+        ("history", "README.md", "after *the switch*", "after you switch it on"),
         (
             "stops",
             "docs/internals/tour.md",

@@ -148,6 +148,40 @@ pub fn page_lines(files: &[Source]) -> Vec<String> {
 
 const PAGE_LINES_MAX: usize = 400;
 
+/// The pages for newcomers describe today's product. They name no other release than this one, and
+/// no set of rules.
+pub fn history(files: &[Source]) -> Vec<String> {
+    const PLACES: [&str; 3] = ["README.md", "docs/start/", "docs/use/"];
+    let mut complaints = Vec::new();
+    for page in files.iter().filter(|it| PLACES.iter().any(|place| it.path.starts_with(place))) {
+        let text = page.text.to_lowercase();
+        let words = text.split(|it: char| !it.is_alphanumeric() && it != '.');
+        let mut previous = "";
+        for word in words.filter(|word| !word.is_empty()) {
+            if names_release_or_rules(previous, word.trim_matches('.')) {
+                let path = &page.path;
+                complaints.push(format!("{path}: move `{previous} {word}` to {UPGRADING}"));
+            }
+            previous = word;
+        }
+    }
+    complaints
+}
+
+const UPGRADING: &str = "docs/operate/upgrading.md";
+
+fn names_release_or_rules(previous: &str, word: &str) -> bool {
+    let version = word.trim_start_matches('v');
+    let numbers: Vec<u32> = version.split('.').map_while(|it| it.parse().ok()).collect();
+    match numbers[..] {
+        [] => (previous, word) == ("the", "switch"),
+        [_] => previous == "rules",
+        [0, _] => ["hypernode", "release", "version"].contains(&previous),
+        [0, _, _] => version != env!("CARGO_PKG_VERSION"),
+        _ => false,
+    }
+}
+
 /// The stops of the tour are there: each is a row "| number | `file`: `function`, … | question |".
 pub fn stops(files: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();
