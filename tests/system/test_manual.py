@@ -1,0 +1,274 @@
+"""Follows the README and the pages of `docs/start/`, and types their shell examples as they stand there.
+
+A page's story says who types which example, and does what the text between them asks for. It replaces only what a
+reader has to replace, such as `KEY`. An example that is neither in its page's story nor in `EXEMPT` fails the test.
+"""
+
+import json
+import os
+import re
+import shutil
+import socket
+import time
+
+import pytest
+from lib.boards import entered
+from lib.commands import REPOSITORY, attempt
+from lib.computer import Computer
+from lib.manual import Page, hypernode_arguments
+from lib.waiting import wait
+
+PAGES = ["README.md", *sorted(f"docs/start/{it.name}" for it in REPOSITORY.glob("docs/start/*.md"))]
+NEEDS_DOCKER = "needs Docker; tests/package/container runs the image's files"
+NEEDS_APT = "needs Debian's servers and an arm64 board; boards/boot-test installs the package"
+# For each page, the examples that cannot run here, and why.
+EXEMPT = {
+    "README.md": {
+        "hypernode status": "shows a coin's network of twelve; `launch` compares its rows with a real status",
+        "cargo test": "is a step of .ci/run",
+    },
+    "docs/start/card.md": {
+        "scp hypernode_": "needs a board with Raspberry Pi OS",
+        "ssh anna@anna.local": "needs a board with Raspberry Pi OS",
+        "apt install": NEEDS_APT,
+    },
+    "docs/start/container.md": {
+        "docker load": NEEDS_DOCKER,
+        "compose up": NEEDS_DOCKER,
+        "hypernode status": NEEDS_DOCKER,
+        "hypernode page": NEEDS_DOCKER,
+        "compose logs": NEEDS_DOCKER,
+        "compose stop": NEEDS_DOCKER,
+        "hypernode db check": NEEDS_DOCKER,
+        "compose start": NEEDS_DOCKER,
+    },
+    "docs/start/install.md": {
+        "cargo install": "builds for ten minutes; tests/package/install installs with cargo",
+        "apt full-upgrade": NEEDS_APT,
+        "apt install": NEEDS_APT,
+        "timedatectl  ": "needs systemd and a time server",
+        "timedatectl set-ntp": "needs systemd and a time server",
+    },
+}
+INVITATION, PUBLIC_KEY = r"hn1\S+", r"\b[0-9a-f]{64}\b"
+NETWORK_FILE, LEDGER = "/etc/hypernode/network.toml", "/srv/coin/ledger.db"
+
+
+class Computers:
+    """Hands out computers with the addresses that the manual uses: 203.0.113.1 and so on."""
+
+    def __init__(self, network):
+        self.network, self.all = network, []
+
+    def bare(self, name):
+        self.all.append(Computer(self.network, name, f"203.0.113.{len(self.all) + 1}"))
+        return self.all[-1]
+
+    def with_program(self, name):
+        computer = self.bare(name)
+        computer.copy_program(computer.root / "usr/local/bin")
+        return computer
+
+    def with_package(self, name):
+        computer = self.bare(name)
+        computer.install_package()
+        computer.type(Page("docs/start/install.md").take("usermod"))
+        return computer
+
+
+@pytest.fixture
+def computers(network):
+    computers = Computers(network)
+    yield computers
+    for computer in computers.all:
+        computer.stop_service()
+
+
+def readme(page, computers):
+    pc = computers.bare("pc")
+    pc.copy_program(pc.home / "target/debug")
+    shutil.copy(REPOSITORY / "README.md", pc.home)
+    # The program is built already.
+    nodes = pc.start(page.take("cargo run"), ("cargo run --", "target/debug/hypernode"))
+    nodes.wait_for("ready")
+    pc.type(page.take("PATH="))
+    pc.type(page.take("hypernode write"))
+    # A reader types more slowly than a seal travels.
+    pc.wait_for("rain again", "hypernode read --config devnet/node-3")
+    for words in "hypernode read", "hypernode stamp", "hypernode verify":
+        pc.type(page.take(words))
+    with entered(pc.machine):
+        ssh_server = socket.create_server(("127.0.0.1", 22))
+    with ssh_server:
+        pc.type(page.take("monitor add"))
+        pid = re.search(r"(\d+) +# node-2", nodes.output())[1]
+        pc.type(page.take("kill"), ("4242", pid))
+        watch = page.take("hypernode watch")
+        terminal = pc.start(watch)
+        terminal.wait_for("node-2's board", 180)
+        watch.assert_output(terminal.output())
+    nodes.press_ctrl_c()
+
+
+def devnet(page, computers):
+    pc = computers.with_program("pc")
+    nodes = pc.start(Page("README.md").take("cargo run"), ("cargo run --", "hypernode"))
+    nodes.wait_for("ready")
+    pc.type(page.take("hypernode status"))
+    pc.type(page.take("hypernode write"))
+    pc.wait_for("hello", page.take("hypernode read").command)
+    pid = pc.type(page.take("pgrep")).split()[0]
+    pc.type(page.take("kill"), ("PID", pid))
+    wait("node-2 to stop", 60, lambda: not os.path.exists(f"/proc/{pid}/exe"))
+    pc.start(page.take("hypernode run"))
+    pc.wait_for("healthy", "hypernode status --config devnet/node-2")
+    assert "flaky" in pc.type(page.take("monitor list"))
+    nodes.press_ctrl_c()
+
+
+def friends(page, computers):
+    anna, ben = computers.with_package("anna"), computers.with_package("ben")
+    anna.type(page.take("sudo hypernode network new"))
+    wait_for_first_block(anna)
+    invitation = re.search(INVITATION, anna.type(page.take("hypernode invite")))[0]
+    ben.type(page.take("hypernode join"), (INVITATION, invitation))
+    anna.wait_for(" ben", "hypernode members")
+    anna.type(page.take("members admit"))
+    assert re.search(INVITATION, anna.type(page.take("invite --address")))
+
+    pc = computers.with_program("pc")
+    pc.start(page.take("--dir")).wait_for("until Ctrl-C")
+    pc.wait_for("anna", "cd village; hypernode members")
+
+    def is_ben_a_member():
+        return "ben" in [it["name"] for it in json.loads(ben.sh("hypernode members --json"))["members"]]
+
+    wait("ben to be in", 240, is_ben_a_member, pause=5)
+
+
+def card(page, computers):
+    friend, board = computers.with_package("friend"), computers.bare("board")
+    friend.sh("sudo hypernode network new --for friends --name village --as ben")
+    wait_for_first_block(friend)
+    board.install_package()
+    board.type(page.take("usermod"))
+    board.type(page.take("hypernode join"), (INVITATION, re.search(INVITATION, friend.sh("hypernode invite"))[0]))
+    friend.wait_for(" anna", "hypernode members")
+
+
+def install(page, computers):
+    founder, pc, board = computers.with_package("founder"), computers.bare("pc"), computers.bare("board")
+    founder.sh("sudo hypernode network new --name village --as anna --slot 2s --slots 2 --start 2s")
+    for computer in pc, board:
+        (computer.home / "network.toml").write_text(founder.sh(f"cat {NETWORK_FILE}"))
+
+    # The download, as boards/dist lays it out.
+    pc.copy_program(pc.root / "opt/hypernode-1.2.3-amd64")
+    pc.sh("tar -c -C /opt hypernode-1.2.3-amd64 | gzip -1 >hypernode-1.2.3-amd64.tar.gz")
+    for words in "tar -xf", "/usr/local/bin", "hypernode version", "hypernode version":
+        pc.type(page.take(words))
+
+    board.install_package()
+    for words in "usermod", "install -m", "network check", "hypernode init", "systemctl start":
+        board.type(page.take(words))
+    status = board.start(page.take("status --watch"))
+    status.wait_for("healthy")
+    status.press_ctrl_c()
+    assert "no member" in board.type(page.take("hypernode check"), exit_code=1)
+
+    pc.type(page.take("hypernode init"))
+    pc.start(page.take("hypernode run"))
+    pc.wait_for("healthy", page.take("hypernode status").command)
+
+
+def launch(page, computers):
+    servers = one, *others = [computers.with_package(name) for name in ("one", "two", "three")]
+    keeper = computers.with_program("keeper")
+    server_key, restart_key = page.take("key new"), page.take("key new restart.pem")
+    printed = [server.type(server_key) for server in others]
+    for _ in range(3):
+        printed.append(keeper.type(restart_key))
+        keeper.sh("rm restart.pem")
+    now = int(time.time())
+    write_ledgers(servers, f"new --at {now - 7260}")
+    keys = [("KEY", re.search(PUBLIC_KEY, it)[0]) for it in printed]
+    # The page asks for the coin's present height.
+    made = one.type(page.take("network new"), *keys, ("2900000", "1"))
+    for letter, data in zip("abc", re.findall(r"hypernode:register, data (\S+)", made), strict=True):
+        write_ledgers(servers, f"pay --to {letter * 56} --amount 1001")
+        write_ledgers(servers, f"register --owner {letter * 56} --data {data}")
+    write_ledgers(servers, f"mine --blocks 120 --at {now - 7200} --spacing 1m")
+    assert "warning" not in one.type(page.take("network check")).lower()
+
+    # The file may be edited until a node has run on it. The first payout would otherwise take 25 hours.
+    for key, value in {"origin": int(time.time()) + 10, "slot_seconds": 2, "slots": 3}.items():
+        one.sh(f"sudo sed -i 's/^{key} = .*/{key} = {value}/' {NETWORK_FILE}")
+    init, start = page.take("hypernode init"), page.take("systemctl start")
+    for server in others:
+        (server.root / "etc/hypernode/coin.toml").write_text(one.sh(f"cat {NETWORK_FILE}"))
+        server.type(init)
+    for server in servers:
+        server.type(start)
+
+    def sealed_round():
+        write_ledgers(servers, "mine")
+        rewards = one.sh("hypernode rewards --from 0 --json")
+        assert "a" * 56 in rewards, "the registrations do not count yet"
+        return json.loads(rewards)["to"]
+
+    wait("rewards", 180, sealed_round, pause=3)
+    one.type(page.take("--from 0"))
+    paid = sealed_round()
+    wait("further seals", 180, lambda: sealed_round() > paid + 2, pause=3)
+    one.type(page.take("--payout"))
+    assert len(list(one.home.glob("payouts/payout-*.csv"))) == 2
+
+    shown = "\n".join(Page("README.md").take("hypernode status").output)
+    row_name = re.compile(r"^(\w+)  ", re.MULTILINE)
+    assert set(row_name.findall(shown)) <= set(row_name.findall(one.sh("hypernode status")))
+
+
+def wait_for_first_block(founder):
+    """The manual goes on once the new network runs."""
+    wait("the network to run", 120, lambda: founder.sh("hypernode block 1"))
+
+
+def write_ledgers(servers, words):
+    """Stands in for the coin's node on each server."""
+    for server in servers:
+        server.as_root(f"mkdir -p {os.path.dirname(LEDGER)}; hypernode pow-ledger {words} {LEDGER}")
+
+
+STORIES = {
+    "README.md": readme,
+    "docs/start/card.md": card,
+    "docs/start/devnet.md": devnet,
+    "docs/start/friends.md": friends,
+    "docs/start/install.md": install,
+    "docs/start/launch.md": launch,
+}
+
+
+@pytest.mark.parametrize("path", PAGES)
+def test_each_example_runs_or_is_exempt(path, computers):
+    page = Page(path)
+    for words in EXEMPT.get(path, {}):
+        page.take(words)
+    if story := STORIES.get(path):
+        story(page, computers)
+    assert not page.remaining, f"add these to the story of {path}, or to EXEMPT: {page.remaining}"
+
+
+def test_program_knows_all_commands_and_flags():
+    """This covers the exempt examples too, and the commands that a sentence quotes."""
+
+    def refusal(*arguments):
+        # The program parses all that stands before --help, and then does nothing.
+        done = attempt(os.environ["HYPERNODE"], *arguments, "--help")
+        return done.stderr if done.returncode else None
+
+    assert refusal("status", "--wach") and refusal("db", "chek") and refusal("staus")
+    for page in map(Page, PAGES):
+        commands = [it.command for it in page.examples] + page.quoted_in_prose()
+        calls = [call for it in commands for call in hypernode_arguments(it.replace("KEY", "11" * 32))]
+        assert not [(call, why) for call in calls if (why := refusal(*call))], page.path
