@@ -19,6 +19,7 @@ mod halt;
 mod history;
 mod hostile;
 mod input;
+mod limits;
 mod mesh;
 mod migrate;
 mod monitor_commands;
