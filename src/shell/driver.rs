@@ -70,8 +70,6 @@ const QUEUED_SUBMISSIONS_MAX: usize = 32;
 /// The most client requests that may wait for the core's reply. The core replies within the same
 /// event, so only a bug can reach this limit.
 const PENDING_REPLIES_MAX: usize = 256;
-/// The longest that the loop sleeps, so that it pings systemd's watchdog in time.
-const SLEEP_MAX: Duration = Duration::from_secs(1);
 /// The most inputs handled before the loop yields to other tasks. A task switch costs more than
 /// most events, and the messages that a batch sends to a peer leave in one write.
 const INPUTS_PER_YIELD_MAX: u32 = 16;
@@ -274,6 +272,16 @@ enum LoopEvent {
     Input(Input),
 }
 
+impl LoopEvent {
+    /// These frames are all that an idle node receives, and no task needs to know of them soon.
+    fn is_ping_or_pong(&self) -> bool {
+        let LoopEvent::Input(Input::Event(Event::Received { message, .. })) = self else {
+            return false;
+        };
+        matches!(**message, Message::Ping { .. } | Message::Pong { .. })
+    }
+}
+
 impl Driver {
     fn start(
         options: RunOptions,
@@ -378,7 +386,9 @@ impl Driver {
     async fn run_until_stopped(&mut self) -> Result<&'static str, RunError> {
         loop {
             debug_assert!(self.inputs_since_yield < INPUTS_PER_YIELD_MAX);
-            match self.next_input().await {
+            let event = self.next_input().await;
+            let may_have_changed = !event.is_ping_or_pong();
+            match event {
                 LoopEvent::Asked(Control::Stop(who)) => return Ok(who),
                 LoopEvent::Asked(Control::Reload) => self.reload(),
                 LoopEvent::Asked(Control::Report) => self.log_status(),
@@ -396,15 +406,7 @@ impl Driver {
             if self.api.service.change.is_restart_due.get() {
                 return Ok(RESTART);
             }
-            if let Some(why) = self.tasks.fatal_failure() {
-                return Err(RunError::System(std::io::Error::other(why)));
-            }
-            let now = self.clock.now();
-            logging::catch_up();
-            self.update_job_states();
-            self.api.keep();
-            let (reporter, engine) = (&mut self.reporter, &self.engine);
-            self.service_manager.turn(now.mono, || reporter.status_line(&engine.borrow(), now));
+            self.finish_turn(may_have_changed)?;
             self.inputs_since_yield += 1;
             if self.inputs_since_yield >= INPUTS_PER_YIELD_MAX {
                 // Yield, so that connections and the API run even under constant load.
@@ -414,9 +416,31 @@ impl Driver {
         }
     }
 
+    /// Tells the clients, the tasks and the service manager what they need to know after an input.
+    fn finish_turn(&mut self, may_have_changed: bool) -> Result<(), RunError> {
+        let now = self.clock.now();
+        if self.api.service.ticker.turn(now.mono, may_have_changed) {
+            if let Some(why) = self.tasks.fatal_failure() {
+                return Err(RunError::System(std::io::Error::other(why)));
+            }
+        }
+        logging::catch_up();
+        if logging::is_losing_lines() {
+            self.api.service.ticker.request(now.mono);
+        }
+        self.update_job_states();
+        self.api.keep();
+        let (reporter, engine) = (&mut self.reporter, &self.engine);
+        self.service_manager.turn(now.mono, || reporter.status_line(&engine.borrow(), now));
+        Ok(())
+    }
+
     async fn next_input(&mut self) -> LoopEvent {
         let now = self.clock.now().mono;
-        let wait = Duration::from_millis(self.engine.borrow().next_wake().since(now));
+        let wake_at = self.engine.borrow().next_wake();
+        let wake_at =
+            self.service_manager.next_watchdog_ping().map_or(wake_at, |at| at.min(wake_at));
+        let wait = Duration::from_millis(wake_at.since(now));
         let may_be_next = self.last_input_was_timer || !wait.is_zero();
         let is_asked = !self.control.is_empty()
             || !self.submissions.is_empty()
@@ -442,7 +466,8 @@ impl Driver {
             LoopEvent::AppFrame(self.apps.outbox.recv().await.expect("the apps hold a sender"))
         };
         let wake = async {
-            self.alarm.wait(now, wait.min(SLEEP_MAX)).await;
+            // A tick wakes the core too, which then learns what tasks have changed in the engine.
+            self.alarm.wait(now, wait).or(self.api.service.ticker.due()).await;
             LoopEvent::Input(Event::Wake.into())
         };
         let ledger = async {

@@ -8,6 +8,7 @@ use std::path::Path;
 
 use hypernode_core::contract::status::Status;
 use hypernode_core::monitor::health::{self, Reason, Verdict};
+use hypernode_core::monitor::holder::HolderStatus;
 use hypernode_core::types::clock::{Now, Timestamp, words};
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::text::plain;
@@ -34,12 +35,21 @@ pub fn verdict(status: Result<&Status, &Failure>) -> Verdict {
 /// Like [`verdict`], but also judges what [`Status`] has no field for: a newcomer's admission, open
 /// ports, the disk's reserve, and the tasks that run beside the core.
 pub(crate) fn judge_health(engine: &Engine, status: &Result<Status, &Failure>) -> Verdict {
+    judge_with_holder(engine, status).0
+}
+
+/// Like [`judge_health`], and also returns the answers for the holder, which it has to build anyway.
+pub(crate) fn judge_with_holder(
+    engine: &Engine,
+    status: &Result<Status, &Failure>,
+) -> (Verdict, Option<HolderStatus>) {
     match (status, engine.node()) {
         (Ok(status), Ok(node)) => {
             let mut verdict =
                 health::judge(status).with_admission(status, node.own_admission().as_ref());
             node.explain_missing_quorum(status, &mut verdict);
-            if let Some(holder) = node.holder_status(status) {
+            let holder = node.holder_status(status);
+            if let Some(holder) = &holder {
                 holder.explain_health(&mut verdict);
             }
             node.add_open_port_hints(&mut verdict);
@@ -53,9 +63,9 @@ pub(crate) fn judge_health(engine: &Engine, status: &Result<Status, &Failure>) -
             verdict.reasons.compact_sort_by_key(|reason| std::cmp::Reverse(reason.health));
             verdict.health =
                 verdict.reasons.iter().map(|it| it.health).fold(verdict.health, Ord::max);
-            verdict
+            (verdict, holder)
         }
-        _ => verdict(status.as_ref().map_err(|failure| *failure)),
+        _ => (verdict(status.as_ref().map_err(|failure| *failure)), None),
     }
 }
 

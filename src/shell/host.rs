@@ -1,5 +1,5 @@
 //! The machine and the process. It owns the clocks, signals, what systemd is told, the supervisor
-//! of tasks, the bounds on memory, and the points at which tests crash a node.
+//! of tasks and their ticks, the bounds on memory, and the points at which tests crash a node.
 //!
 //! May import: nothing else of the program.
 
@@ -11,6 +11,8 @@ pub(crate) mod key_derivation;
 pub mod process;
 pub(crate) mod random;
 pub mod service_manager;
+pub(crate) mod signal;
 pub(crate) mod tasks;
+pub(crate) mod ticker;
 pub(crate) mod time_zone;
 pub(crate) mod worker;

@@ -175,6 +175,20 @@ impl Line {
         effects
     }
 
+    /// When the next step is needed even if the facts stay the same. During any trouble that is
+    /// `now`, since many of its rules depend on the time.
+    pub(crate) fn next_step(&self, now: Monotonic, facts: &Facts) -> Option<Monotonic> {
+        let has_trouble = self.is_isolated()
+            || !self.is_settled(now)
+            || !facts.suspects.is_empty()
+            || facts.is_clock_right && self.downtime.is_some();
+        if has_trouble {
+            Some(now)
+        } else {
+            self.last_mark.map(|(at, promised_ms)| at.plus(promised_ms))
+        }
+    }
+
     pub(crate) fn on_test_result(&mut self, now: Monotonic, result: TestResult) {
         self.tester.on_result(now, result);
     }

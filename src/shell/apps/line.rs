@@ -4,7 +4,6 @@
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
-use std::time::Duration;
 
 use hypernode_core::contract::event::PeerId;
 use hypernode_core::node::Node;
@@ -19,18 +18,17 @@ use smol::future;
 
 use super::AppFrame;
 use crate::shell::engine::Engine;
+use crate::shell::host::ticker::period_end;
 use crate::shell::http::api::ApiState;
 use crate::shell::line::{Facts, Line, LineState, REPORT_BYTES_MAX, TestResult};
 use crate::shell::net::discovery::route::local_ip;
 use crate::shell::outbound::providers::Webhook;
-use crate::shell::outbound::{instant, until};
 use caller::{Caller, Host};
 use files::LineFiles;
 
 mod caller;
 mod files;
 
-const STEP_INTERVAL: Duration = Duration::from_secs(1);
 /// How often the kernel is asked for a route to the internet. That sends nothing.
 const ROUTE_CHECK_INTERVAL_MS: u64 = 10_000;
 /// A member that has said goodbye is not expected for this long, since it may be restarting.
@@ -72,18 +70,22 @@ impl LineApp {
         let steps = async {
             let mut was_down = false;
             loop {
+                // A tick must not be missed while frames wait for the driver.
+                let tick = self.service.ticker.next();
                 for (peer, frame) in self.step(&start_test, &mut was_down) {
                     // Sending fails only when the driver has stopped.
                     let _ = frames.send((peer, ExtensionMessage::Line(frame))).await;
                 }
                 // The next step follows at once, so that state and verdicts always agree.
-                if let Some(Ok(result)) = until(instant() + STEP_INTERVAL, results.recv()).await {
+                let tested = async {
+                    let result = results.recv().await.expect("the tests run as long as the steps");
                     context
                         .engine
                         .borrow_mut()
                         .line
                         .on_test_result(context.clock.now().mono, result);
-                }
+                };
+                future::or(tested, tick).await;
             }
         };
         future::or(steps, self.run_tests(tests, finish_test)).await;
@@ -114,6 +116,9 @@ impl LineApp {
         let line = &mut engine.line;
         self.reports.take().iter().for_each(|(sender, frame)| line.on_frame(*sender, frame));
         let effects = line.step(now, &facts);
+        if let Some(deadline) = line.next_step(now.mono, &facts) {
+            self.service.ticker.request_at(now.mono, deadline);
+        }
         if effects.starts_test {
             start_test.try_send(()).expect("only one test runs at a time");
         }
@@ -161,7 +166,10 @@ impl LineApp {
         if now >= self.route.get().1 {
             let has =
                 |it: Family| local_ip(Endpoint { ip: it.unspecified(), port: 0 }, it).is_some();
-            self.route.set((has(Family::V4) || has(Family::V6), now.plus(ROUTE_CHECK_INTERVAL_MS)));
+            self.route.set((
+                has(Family::V4) || has(Family::V6),
+                period_end(now, ROUTE_CHECK_INTERVAL_MS),
+            ));
         }
         self.route.get().0
     }

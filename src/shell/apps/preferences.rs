@@ -4,25 +4,20 @@
 //! May import: no other application.
 
 use std::rc::Rc;
-use std::time::Duration;
 
 use hypernode_core::contract::event::PeerId;
 use hypernode_core::node::Node;
 use hypernode_core::types::extension::ExtensionMessage;
-use smol::Timer;
 use smol::channel::Sender;
 
 use super::AppFrame;
 use crate::shell::http::api::ApiState;
 
-/// The time between two looks at our watchers. The core replaces them far less often.
-const REVIEW_INTERVAL: Duration = Duration::from_secs(5);
-
 /// Sends the preferences once on each connection with a watcher, and again when they change.
 pub(super) async fn exchange(service: Rc<ApiState>, frames: Sender<AppFrame>) {
     let (mut informed, mut sent) = (Vec::new(), None);
     loop {
-        Timer::after(REVIEW_INTERVAL).await;
+        service.ticker.next_idle().await;
         let watchers = service.context.engine.borrow().node().map_or(Vec::new(), |node| {
             service.settings.watched.borrow_mut().save(node, service.context.clock.now().mono);
             connected_watchers(node)

@@ -49,8 +49,6 @@ const CONNECT_TRIES: u32 = 60;
 const CONNECT_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// How often we check whether a store that somebody else has started still runs.
 const EXTERNAL_STORE_POLL_INTERVAL: Duration = Duration::from_secs(5);
-/// How often we check whether any member has used the store, until it runs.
-const USE_POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The state that the store's task and routes share.
 pub(super) struct StoreApp {
@@ -124,7 +122,8 @@ impl StoreApp {
     ) {
         let Ok(space) = KeySpace::new(&service, None) else { return };
         while !(at_once || self.start_signal.1.is_closed() || space.has_calls()) {
-            timeout(USE_POLL_INTERVAL, self.start_signal.1.recv()).await;
+            smol::future::or(service.ticker.next(), async { _ = self.start_signal.1.recv().await })
+                .await;
         }
         while space.server.answers().await {
             Timer::after(EXTERNAL_STORE_POLL_INTERVAL).await;

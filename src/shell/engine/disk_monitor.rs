@@ -8,6 +8,7 @@ use hypernode_core::types::clock::{DAY_MS, Monotonic, Now};
 
 use super::growth::{GrowthEstimator, SizeSample};
 use crate::shell::disk::store::{DiskUsage, Store};
+use crate::shell::host::ticker::period_end;
 
 const MEASURE_INTERVAL_MS: u64 = 5_000;
 /// The interval while space is short. The core then needs to know soon what pruning has freed.
@@ -74,7 +75,7 @@ impl DiskMonitor {
         let retention = self.retention();
         let is_short = retention.room >= Room::Short;
         let interval_ms = if is_short { SHORT_MEASURE_INTERVAL_MS } else { MEASURE_INTERVAL_MS };
-        self.next_measurement = now.mono.plus(interval_ms);
+        self.next_measurement = period_end(now.mono, interval_ms);
         store.allow_pruning_headroom(retention.keep_ms().is_some());
         store.set_short_of_space(self.reserve >= DiskReserve::HalfUsed);
         store.set_second_journal_copy(node.has_quorum_alone());

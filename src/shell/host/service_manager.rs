@@ -7,16 +7,16 @@ use std::os::unix::net::UnixDatagram;
 use hypernode_core::types::clock::Monotonic;
 use sd_notify::NotifyState;
 
-/// The interval between updates of the status line.
-const STATUS_EVERY_MS: u64 = 5_000;
+use super::ticker::{IDLE_PERIOD_MS, period_end};
+
 /// The timeout of each start-up step, in microseconds. It allows for a worn-out SD card.
 const START_STEP_TIMEOUT_US: u32 = 300_000_000;
 
 /// Sends notifications to systemd. Does nothing if the node runs without it.
 pub struct ServiceManager {
     watchdog_interval_ms: Option<u64>,
-    last_watchdog_ping: Option<Monotonic>,
-    last_status_update: Option<Monotonic>,
+    next_watchdog_ping: Monotonic,
+    next_status_update: Monotonic,
     last_status_line: String,
     is_ready_sent: bool,
 }
@@ -27,11 +27,11 @@ impl ServiceManager {
         let mut watchdog_us = 0;
         let watched = sd_notify::watchdog_enabled(false, &mut watchdog_us);
         // Ping four times as often as required, since the loop may be busy for a while.
-        let watchdog_interval_ms = watched.then_some(watchdog_us / 1000 / 4);
+        let watchdog_interval_ms = watched.then_some((watchdog_us / 1000 / 4).max(1));
         ServiceManager {
             watchdog_interval_ms,
-            last_watchdog_ping: None,
-            last_status_update: None,
+            next_watchdog_ping: Monotonic(0),
+            next_status_update: Monotonic(0),
             last_status_line: String::new(),
             is_ready_sent: true,
         }
@@ -59,20 +59,23 @@ impl ServiceManager {
         notify(NotifyState::Stopping);
     }
 
+    /// When [`ServiceManager::turn`] has to ping the watchdog, if that is on.
+    pub(crate) fn next_watchdog_ping(&self) -> Option<Monotonic> {
+        self.watchdog_interval_ms.map(|_| self.next_watchdog_ping)
+    }
+
     /// Pings the watchdog and updates the status line, each if it is due. Called on each iteration
     /// of the driver's loop.
     pub fn turn(&mut self, now: Monotonic, line: impl FnOnce() -> String) {
         if !self.is_ready_sent {
             self.ready();
         }
-        let is_due =
-            |last: Option<Monotonic>, every| last.is_none_or(|last| now.since(last) >= every);
-        if self.watchdog_interval_ms.is_some_and(|every| is_due(self.last_watchdog_ping, every)) {
-            self.last_watchdog_ping = Some(now);
+        if let Some(every) = self.watchdog_interval_ms.filter(|_| now >= self.next_watchdog_ping) {
+            self.next_watchdog_ping = period_end(now, every);
             notify(NotifyState::Watchdog);
         }
-        if is_due(self.last_status_update, STATUS_EVERY_MS) {
-            self.last_status_update = Some(now);
+        if now >= self.next_status_update {
+            self.next_status_update = period_end(now, IDLE_PERIOD_MS);
             let line = line();
             if self.last_status_line != line {
                 notify(NotifyState::Status(&line));

@@ -31,6 +31,7 @@ use smol::{LocalExecutor, Task};
 use crate::shell::engine::Engine;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::host::tasks::Job;
+use crate::shell::host::ticker::{IDLE_PERIOD_MS, period_end};
 use crate::shell::net::connection_limits::Refused;
 use crate::shell::net::tcp;
 
@@ -98,8 +99,6 @@ pub(crate) const APPS_MEMORY_BYTES: usize = 14 << 20;
 const CONNECTIONS_MAX: usize = 32;
 /// The most bytes in all answers of one listener that clients have not read yet.
 const UNREAD_BYTES_MAX: usize = super::client::ANSWER_BYTES_MAX;
-/// How often the API checks its socket file, and refreshes the problems in its health reports.
-const CHECK_INTERVAL_MS: u64 = 2_000;
 /// The size of the kernel's send buffer for each client of the port.
 const SEND_BUFFER_BYTES: usize = 64 * 1024;
 
@@ -135,8 +134,8 @@ pub struct Api {
     pub(crate) service: Rc<ApiState>,
     socket: ListenerTasks,
     port: ListenerTasks,
-    /// When the API last checked that its socket file exists.
-    last_socket_check: Monotonic,
+    /// When the API next checks its socket file, and the problems in its health reports.
+    next_check: Monotonic,
     socket_exists: bool,
 }
 
@@ -167,7 +166,7 @@ impl Api {
         let mut api = Api {
             path: path.to_owned(),
             executor: Rc::clone(executor),
-            last_socket_check: service.context.clock.now().mono,
+            next_check: period_end(service.context.clock.now().mono, IDLE_PERIOD_MS),
             service,
             socket: ListenerTasks::default(),
             port: ListenerTasks::default(),
@@ -251,13 +250,13 @@ impl Api {
     /// somebody has deleted it, since all commands would otherwise say that no node is running.
     pub fn keep(&mut self) {
         let now = self.service.context.clock.now().mono;
-        self.service.tick(now);
-        if now.since(self.last_socket_check) < CHECK_INTERVAL_MS {
+        self.service.after_input(now);
+        if now < self.next_check {
             return;
         }
-        self.last_socket_check = now;
+        self.next_check = period_end(now, IDLE_PERIOD_MS);
         members::forget_old_wish_to_leave(&self.service);
-        self.service.refresh_health_problems();
+        self.service.refresh_stale_health_problems(now);
         let existed = std::mem::replace(&mut self.socket_exists, self.path.exists());
         if self.socket_exists {
             return;

@@ -50,6 +50,9 @@ pub(super) fn set_unplaced(app: &MonitorsApp, id: MonitorId, is_unplaced: bool) 
 /// Keeps looking up the names that had no address. It never returns.
 pub(super) async fn place_late_names(service: &ApiState) {
     loop {
+        while service.app::<MonitorsApp>().unplaced.borrow().is_empty() {
+            service.ticker.next().await;
+        }
         Timer::after(LOOKUP_INTERVAL).await;
         let unplaced = service.app::<MonitorsApp>().unplaced.borrow().clone();
         for id in unplaced {

@@ -9,7 +9,6 @@ use hypernode_core::contract::event::PeerId;
 use hypernode_core::types::clock::Monotonic;
 use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::key::PublicKey;
-use hypernode_http::timeout;
 use hypernode_monitors::{Line, LineEvidence};
 use smol::{LocalExecutor, Task, Timer};
 
@@ -23,10 +22,10 @@ use crate::shell::host::tasks::Job;
 use crate::shell::http::api::ApiState;
 use crate::shell::line::{LineState, ProbeEvidence};
 
-/// The longest time between two steps.
-const STEP_INTERVAL: Duration = Duration::from_secs(1);
+/// The pause while the records of the monitors cannot be read.
+const LOAD_RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// The shortest time between two steps. Inputs that come together then share a step and its frames.
-const STEP_GAP: Duration = Duration::from_millis(50);
+const STEP_GAP_MS: u64 = 50;
 /// The pause after the core has refused a record of incidents.
 const WRITE_RETRY_MS: u64 = 10_000;
 
@@ -85,7 +84,7 @@ impl MonitorTask {
                 ReadProgress::Done => break,
                 ReadProgress::More => {}
                 ReadProgress::Blocked => {
-                    Timer::after(STEP_INTERVAL).await;
+                    Timer::after(LOAD_RETRY_PAUSE).await;
                 }
             }
         }
@@ -102,14 +101,18 @@ impl MonitorTask {
         let read_slice = || Some(app.host().ok()?.read_chain(&service.context.engine.borrow()));
         loop {
             while service.throttle(read_slice).await == Some(ReadProgress::More) {}
+            let tick = service.ticker.next();
             let Some(frames) = self.step() else { return };
             for (peer, frame) in frames {
                 // Sending fails only when the driver has stopped.
                 let _ = app.frames.send((peer, ExtensionMessage::Monitor(frame))).await;
             }
             self.write_incidents().await;
-            Timer::after(STEP_GAP).await;
-            timeout(STEP_INTERVAL - STEP_GAP, app.has_input.1.recv()).await;
+            let earliest = service.context.clock.now().mono.plus(STEP_GAP_MS);
+            smol::future::or(async { _ = app.has_input.1.recv().await }, tick).await;
+            if let left_ms @ 1.. = earliest.since(service.context.clock.now().mono) {
+                Timer::after(Duration::from_millis(left_ms)).await;
+            }
         }
     }
 
@@ -135,6 +138,11 @@ impl MonitorTask {
         let frames = host.step(now, node, line, &zone_of, self.options.probes_for_others);
         let has_work = host.machine.needs_worker() || engine.contact().is_some();
         self.keep_fallback(has_work && host.worker.needs_fallback(now.mono));
+        if !host.machine.is_idle() {
+            service.ticker.request(now.mono);
+        } else if has_work && self.fallback.is_none() {
+            service.ticker.request_at(now.mono, host.worker.fallback_needed_at());
+        }
         drop(engine);
         let LineEvidence { doubt_at, answered_at, hosts } = host.machine.line_evidence();
         service.context.engine.borrow_mut().line.evidence =

@@ -54,6 +54,11 @@ impl WorkerLink {
         now >= self.owners_worker_until
     }
 
+    /// When the owner's worker counts as gone, unless it polls again.
+    pub(crate) fn fallback_needed_at(&self) -> Monotonic {
+        self.owners_worker_until
+    }
+
     /// Queues work. Without a worker all is dropped, since it would be stale when one comes.
     pub(crate) fn queue(&mut self, now: Monotonic, work: Work) {
         if !self.is_present(now) {

@@ -25,7 +25,8 @@ use crate::shell::host::random;
 use crate::shell::http::api::ApiState;
 use crate::shell::outbound::mailbox::{self, Events, MailboxError};
 
-const TICK: Duration = Duration::from_secs(2);
+/// How often a subscription looks whether it has a letter to write.
+const WRITE_INTERVAL: Duration = Duration::from_secs(2);
 /// The pause after each line from the server, so that it cannot keep the node busy.
 const READ_PAUSE: Duration = Duration::from_millis(10);
 /// A new IPv4 address does not break a subscription over IPv6, so we also ask for it this often.
@@ -93,7 +94,7 @@ impl Task {
 
     /// Waits for the next tick, and then passes news between the node and the search.
     async fn tick(&self) {
-        Timer::after(TICK).await;
+        self.service.ticker.next().await;
         let (server, mut search) =
             (self.service.settings.mailbox_server(), self.search.borrow_mut());
         if self.server.replace(server.clone()) != server {
@@ -116,6 +117,8 @@ impl Task {
             }
             if missing.is_empty() {
                 self.app.error.take();
+            } else {
+                self.service.request_tick();
             }
             search.set_missing(self.now(), &missing);
             self.announce(node, &server.unwrap_or_default());
@@ -221,7 +224,7 @@ impl Task {
         let (mut outer_ip, mut looked_up_at, mut pause_ms) = (None, Monotonic(0), 0);
         loop {
             // During the first pause, the letters arrive that the server has kept.
-            Timer::after(TICK).await;
+            Timer::after(WRITE_INTERVAL).await;
             let passed_ms = self.now().since(looked_up_at);
             if passed_ms >= pause_ms || has_new_letter.get() && passed_ms >= LOOKUP_INTERVAL_MIN_MS
             {

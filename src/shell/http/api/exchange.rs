@@ -138,6 +138,7 @@ impl HttpExchange<'_> {
         let (needed, route) = route::find(&service.apps, &head.method, head.uri.path());
         let client = self.listener.authorize(service, &head, needed)?;
         let route = route?;
+        service.refresh_stale_health_problems(service.context.clock.now().mono);
         let header = |name: &str| head.headers.get(name).map(HeaderValue::as_bytes);
         let request = |body: Bytes| -> Result<ApiRequest<'_>, ApiError> {
             if !body.is_empty() {
@@ -194,6 +195,9 @@ impl HttpExchange<'_> {
                 return Ok(Reply::Whole(StatusCode::OK, media_type, text.into()));
             }
         };
+        if !head.method.is_safe() {
+            service.request_tick();
+        }
         Ok(Reply::Whole(status, route.media_type, body.into()))
     }
 

@@ -11,6 +11,7 @@ use super::ApiContext;
 use super::error::ApiError;
 use crate::shell::disk::status_history::{HOUR_MS, HistoryFile, Row};
 use crate::shell::host::process;
+use crate::shell::host::ticker::period_end;
 use crate::shell::net::byte_count;
 
 const SAMPLE_INTERVAL_MS: u64 = 10_000;
@@ -93,7 +94,7 @@ impl StatusHistory {
 
     /// Takes a sample, if one is due.
     pub(crate) fn tick(&mut self, context: &ApiContext, now: Monotonic) {
-        if now.since(self.last.at) >= SAMPLE_INTERVAL_MS {
+        if now >= period_end(self.last.at, SAMPLE_INTERVAL_MS) {
             self.sample(context);
         }
     }

@@ -3,8 +3,8 @@
 use std::net::Ipv4Addr;
 
 use hypernode_core::contract::event::Request;
-use hypernode_core::contract::status::Status;
 use hypernode_core::membership::ledger::LedgerExtract;
+use hypernode_core::monitor::holder::HolderStatus;
 use hypernode_core::types::clock::{DAY_MS, Round};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::network::Source;
@@ -20,7 +20,8 @@ use crate::shell::http::pow_address::parse_pow_address;
 
 pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
     let status = request.engine().status(request.now())?;
-    ok("hypernode.masternode/1", describe(request, &status).ok_or_else(no_ledger_error)?)
+    let holder = request.engine().node()?.holder_status(&status);
+    ok("hypernode.masternode/1", describe(request, holder).ok_or_else(no_ledger_error)?)
 }
 
 /// Stores the owner, the reward address or the IP that the registration should have.
@@ -74,12 +75,14 @@ pub(crate) fn serve_ledger(request: &ApiRequest<'_>) -> ApiResult {
     ok("hypernode.ledger/1", Ledger { network_id: engine.network().id(), extract })
 }
 
-/// The answers for the holder. `None` on a network without a ledger.
-pub(super) fn describe(request: &ApiRequest<'_>, status: &Status) -> Option<MasternodeDocument> {
-    let engine = request.engine();
+/// The core's answers for the holder, with those of the shell. `None` without a ledger.
+pub(super) fn describe(
+    request: &ApiRequest<'_>,
+    holder: Option<HolderStatus>,
+) -> Option<MasternodeDocument> {
+    let (engine, holder) = (request.engine(), holder?);
     let node = engine.node().ok()?;
-    let holder = node.holder_status(status)?;
-    let (day, mut cache) = (status.time.0 / DAY_MS, request.service.shares.borrow_mut());
+    let (day, mut cache) = (request.now().wall.0 / DAY_MS, request.service.shares.borrow_mut());
     let key = (node.newest_seal(), day);
     if cache.as_ref().is_none_or(|(cached, _)| *cached != key) {
         let shares = engine.read(|db| SharesDocument::read(db, node, engine.network(), day));

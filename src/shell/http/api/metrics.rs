@@ -19,7 +19,7 @@ use super::request::ApiRequest;
 use super::service::ApiState;
 use crate::shell::archive::state::ArchiveState;
 use crate::shell::engine::OutageView;
-use crate::shell::health::judge_health;
+use crate::shell::health::judge_with_holder;
 use crate::shell::host::process;
 use crate::shell::http::document::{
     MasternodeDocument, MemberDocument, MemberState, MembersDocument,
@@ -59,9 +59,10 @@ pub(crate) fn render(request: &ApiRequest<'_>) -> ApiResult {
         "The version of the program, its network and its name.",
         [(labels, 1)],
     );
-    metrics.write_health(&judge_health(&engine, &status));
+    let (verdict, holder) = judge_with_holder(&engine, &status);
+    metrics.write_health(&verdict);
     if let (Ok(status), Ok(node)) = (&status, engine.node()) {
-        metrics.write_holder(super::masternode::describe(request, status).as_ref(), now.wall);
+        metrics.write_holder(super::masternode::describe(request, holder).as_ref(), now.wall);
         metrics.write_chain(status);
         metrics.write_node(status);
         metrics.write_storage(status);

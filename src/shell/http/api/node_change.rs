@@ -201,6 +201,7 @@ pub(crate) async fn work(service: &ApiState, monitors: impl AsyncFn(&ApiState) -
     }
     Timer::after(POLL_INTERVAL).await;
     change.is_restart_due.set(true);
+    service.request_tick();
 }
 
 /// Takes the next step of the change, and returns the time until the one after it.

@@ -16,7 +16,7 @@ use super::service::ApiState;
 use super::{masternode, spaces};
 use crate::shell::disk::status_history::HOURS_KEPT;
 use crate::shell::engine::OutageView;
-use crate::shell::health::{Leaving, judge_health};
+use crate::shell::health::{Leaving, judge_health, judge_with_holder};
 use crate::shell::host::tasks::TaskReport;
 use crate::shell::http::contact::why_unusable;
 use crate::shell::http::document::{
@@ -146,8 +146,8 @@ pub(crate) fn serve_status(request: &ApiRequest<'_>) -> ApiResult {
         alerts.error = flaw.or(access.visible_error(alerts.error.take()));
         alerts.contact = access.visible_contact(alerts.contact.take());
     }
-    let verdict = judge_health(&engine, &status);
-    let holder = status.as_ref().ok().and_then(|it| masternode::describe(request, it));
+    let (verdict, holder) = judge_with_holder(&engine, &status);
+    let holder = masternode::describe(request, holder);
     let admission = engine.node().ok().and_then(|node| node.own_admission());
     let away = engine.node().map_or(Vec::new(), |node| away_and_followed(request, node));
     let node = StatusDocument::new(status, &request.context.refused.counts(), now.mono.0);

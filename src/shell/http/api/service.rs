@@ -12,7 +12,6 @@ use hypernode_core::types::clock::{Height, Monotonic};
 use hypernode_core::types::point::SealRef;
 use hypernode_http::server::Connection;
 use smol::Timer;
-use smol::channel::{Receiver, Sender};
 use smol::lock::{Mutex, Semaphore};
 
 use super::change_state::NodeChange;
@@ -24,7 +23,9 @@ use super::{ApiContext, AppRoutes};
 use crate::shell::disk::tokens::TokenFile;
 use crate::shell::disk::update_status;
 use crate::shell::health::{self, KeySpaces};
+use crate::shell::host::signal::Signal;
 use crate::shell::host::tasks::JobSupervisor;
+use crate::shell::host::ticker::Ticker;
 use crate::shell::host::worker::run_in_turn;
 use crate::shell::http::document::SharesDocument;
 use block_cache::BlockCache;
@@ -43,6 +44,8 @@ pub(crate) const LONG_LIVED_CONNECTIONS_MAX: usize = 256;
 pub(crate) const CONCURRENT_LONG_BODIES_MAX: usize = 4;
 /// Once clients have caused this much work, their work pauses for as long as it took.
 const WORK_SLICE_MS: u64 = 4;
+/// No client gets a health report whose problems were looked for longer ago than this.
+const HEALTH_AGE_MS_MAX: u64 = 2_000;
 
 /// The state that all connections of the API share.
 pub(crate) struct ApiState {
@@ -61,6 +64,7 @@ pub(crate) struct ApiState {
     pub address_warning: RefCell<Option<Reason>>,
     pub apps: Vec<AppRoutes>,
     pub tasks: JobSupervisor,
+    pub ticker: Ticker,
     pub settings: OwnerSettings,
     /// Where the updater leaves its status.
     pub updater_dir: PathBuf,
@@ -72,9 +76,9 @@ pub(crate) struct ApiState {
     long_lived_connections: Rc<()>,
     sealed_height: Cell<Height>,
     last_round_seal_index: Cell<u64>,
-    /// Wakes all who wait for a seal. Nothing is ever sent: the channel is closed and replaced at
-    /// each seal.
-    seal_signal: RefCell<(Sender<()>, Receiver<()>)>,
+    seal_signal: Signal,
+    /// When the problems in the health reports were last looked for.
+    health_checked_at: Cell<Monotonic>,
     /// Milliseconds of work since the last pause.
     work_since_pause_ms: Mutex<u64>,
 }
@@ -94,6 +98,7 @@ impl ApiState {
             address_warning: RefCell::default(),
             apps: Vec::new(),
             tasks: JobSupervisor::default(),
+            ticker: Ticker::new(),
             settings: OwnerSettings::load(&context, data_dir),
             updater_dir: update_status::DIRECTORY.into(),
             compute_turn: Arc::default(),
@@ -102,7 +107,8 @@ impl ApiState {
             long_lived_connections: Rc::new(()),
             sealed_height: Cell::default(),
             last_round_seal_index: Cell::default(),
-            seal_signal: RefCell::new(smol::channel::bounded(1)),
+            seal_signal: Signal::default(),
+            health_checked_at: Cell::default(),
             work_since_pause_ms: Mutex::new(0),
             context,
         }
@@ -110,11 +116,11 @@ impl ApiState {
 
     /// Signals a new seal to waiting clients, and updates the history. Called after each input of
     /// the node.
-    pub(crate) fn tick(&self, now: Monotonic) {
+    pub(crate) fn after_input(&self, now: Monotonic) {
         let newest = |node: &Node| (node.sealed_height(), node.newest_seal().index);
         let (sealed, round_seal) = self.context.engine.borrow().node().ok().map(newest).unzip();
         if sealed.is_some_and(|sealed| self.sealed_height.replace(sealed) != sealed) {
-            self.seal_signal.replace(smol::channel::bounded(1));
+            self.seal_signal.notify_all();
         }
         if round_seal.is_some_and(|index| self.last_round_seal_index.replace(index) != index) {
             self.history.borrow_mut().record_seal_delay(&self.context);
@@ -125,8 +131,12 @@ impl ApiState {
 
     /// A future that completes at the first seal after this call.
     pub(crate) fn next_seal(&self) -> impl Future<Output = ()> + use<> {
-        let signal = self.seal_signal.borrow().1.clone();
-        async move { signal.recv().await.unwrap_or_default() }
+        self.seal_signal.next()
+    }
+
+    /// Has the core and the tasks see within a second what was changed outside the driver.
+    pub(crate) fn request_tick(&self) {
+        self.ticker.request(self.context.clock.now().mono);
     }
 
     /// Does a piece of work for a client. Clients take turns and get half of the time at most, so
@@ -175,6 +185,14 @@ impl ApiState {
         problems.extend(health::find_storage_problems(&engine, self.data_dir.as_deref(), now));
         problems.extend(self.address_warning.borrow().clone());
         engine.shell_health_problems = problems;
+        self.health_checked_at.set(now.mono);
+    }
+
+    /// Like [`Self::refresh_health_problems`], unless that was done a moment ago.
+    pub(super) fn refresh_stale_health_problems(&self, now: Monotonic) {
+        if now.since(self.health_checked_at.get()) >= HEALTH_AGE_MS_MAX {
+            self.refresh_health_problems();
+        }
     }
 
     /// The state of an application, for its own handlers.

@@ -1,0 +1,139 @@
+//! Decides when the tasks beside the core look at the node.
+//!
+//! Waking up costs an idle board more than the work that follows, so these tasks have no timers of
+//! their own. They all wait for the next *tick*. One comes within a second when the node may have
+//! changed, or when a task's deadline has passed. Otherwise one comes every five seconds, for what
+//! nobody announces, such as a deleted file. No second has more than one, however busy the node is.
+
+use std::cell::{Cell, RefCell};
+use std::future::poll_fn;
+use std::time::Duration;
+
+use hypernode_core::types::clock::Monotonic;
+use smol::Timer;
+use smol::future::FutureExt;
+
+use super::signal::Signal;
+
+const BUSY_PERIOD_MS: u64 = 1_000;
+/// There is a tick at each multiple of this time.
+pub(crate) const IDLE_PERIOD_MS: u64 = 5_000;
+
+/// The source of ticks. The driver waits for [`Ticker::due`], and calls [`Ticker::turn`].
+pub(crate) struct Ticker {
+    last_tick: Cell<Monotonic>,
+    /// When `timer` expires. Invariant: a multiple of `BUSY_PERIOD_MS`.
+    due_at: Cell<Monotonic>,
+    timer: RefCell<Timer>,
+    signal: Signal,
+}
+
+impl Ticker {
+    /// The first tick is due at once.
+    pub(crate) fn new() -> Ticker {
+        Ticker {
+            last_tick: Cell::default(),
+            due_at: Cell::default(),
+            timer: RefCell::new(Timer::after(Duration::ZERO)),
+            signal: Signal::default(),
+        }
+    }
+
+    /// A future that completes at the first tick after this call.
+    pub(crate) fn next(&self) -> impl Future<Output = ()> + use<> {
+        self.signal.next()
+    }
+
+    /// Waits for the next of the ticks that even an idle node has.
+    pub(crate) async fn next_idle(&self) {
+        let end = period_end(self.last_tick.get(), IDLE_PERIOD_MS);
+        while self.last_tick.get() < end {
+            self.next().await;
+        }
+    }
+
+    /// Asks for a tick within a second.
+    pub(crate) fn request(&self, now: Monotonic) {
+        self.request_at(now, now);
+    }
+
+    /// Asks for a tick within a second after `deadline`. An earlier tick also fulfils the request.
+    pub(crate) fn request_at(&self, now: Monotonic, deadline: Monotonic) {
+        let at = period_end(deadline.max(now), BUSY_PERIOD_MS);
+        if at < self.due_at.get() {
+            self.schedule(now, at);
+        }
+    }
+
+    /// Waits until a tick is due. Only one task may wait here.
+    pub(crate) async fn due(&self) {
+        poll_fn(|context| self.timer.borrow_mut().poll(context)).await;
+    }
+
+    /// Makes a tick if it is time for one, and says whether it did.
+    pub(crate) fn turn(&self, now: Monotonic, may_have_changed: bool) -> bool {
+        let is_new_period = now >= period_end(self.last_tick.get(), BUSY_PERIOD_MS);
+        let is_tick = now >= self.due_at.get() || may_have_changed && is_new_period;
+        if is_tick {
+            self.last_tick.set(now);
+            self.schedule(now, period_end(now, IDLE_PERIOD_MS));
+            self.signal.notify_all();
+        } else if may_have_changed {
+            self.request(now);
+        }
+        is_tick
+    }
+
+    fn schedule(&self, now: Monotonic, at: Monotonic) {
+        if self.due_at.replace(at) != at {
+            self.timer.borrow_mut().set_after(Duration::from_millis(at.since(now)));
+        }
+    }
+}
+
+/// The first multiple of `period_ms` after `at`. Work that is planned with this falls on a tick,
+/// where work that is planned a period ahead would just miss it half of the time.
+pub(crate) fn period_end(at: Monotonic, period_ms: u64) -> Monotonic {
+    at.plus(period_ms - at.0 % period_ms)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The ticks of twelve seconds, with changes at some times and a task that has a deadline.
+    fn ticks(changes: &[u64], deadline: u64) -> Vec<u64> {
+        let ticker = Ticker::new();
+        let turn = |ms: &u64| {
+            let is_tick = ticker.turn(Monotonic(*ms), changes.contains(ms));
+            if is_tick && *ms < deadline {
+                ticker.request_at(Monotonic(*ms), Monotonic(deadline));
+            }
+            is_tick
+        };
+        (0..12_000).filter(turn).collect()
+    }
+
+    #[test]
+    fn idle_node_ticks_every_five_seconds_and_after_a_deadline() {
+        assert_eq!(ticks(&[], 0), [0, 5_000, 10_000]);
+        assert_eq!(ticks(&[], 6_500), [0, 5_000, 7_000, 10_000]);
+    }
+
+    #[test]
+    fn first_change_of_a_second_ticks_at_once_and_the_others_share_the_next_tick() {
+        assert_eq!(ticks(&[1_200], 0), [0, 1_200, 5_000, 10_000]);
+        assert_eq!(ticks(&[1_200, 1_201, 1_900], 0), [0, 1_200, 2_000, 5_000, 10_000]);
+    }
+
+    #[test]
+    fn request_wakes_a_driver_that_sleeps_already() {
+        let (ticker, executor) = (Ticker::new(), smol::LocalExecutor::new());
+        ticker.turn(Monotonic(0), false);
+        let driver = executor.spawn(ticker.due());
+        while executor.try_tick() {}
+        ticker.request(Monotonic(990));
+        let woken = hypernode_http::timeout(Duration::from_secs(4), executor.run(driver));
+        assert_eq!(smol::block_on(woken), Some(()));
+    }
+}
