@@ -22,9 +22,10 @@ use crate::machine::ROOT_REQUEST_GAP_MS_MIN;
 use crate::progress::{Progress, RootComparison, SharedProgress};
 use crate::{database, snapshot};
 
+/// The least time between two looks at the key space. One that does not change is not looked at.
 const TICK_MS: u64 = 250;
-/// The most ticks between two status reports to the node.
-const TICKS_BETWEEN_REPORTS_MAX: u64 = 20;
+/// The node gets a report this often even if nothing changes, which shows that we are alive.
+const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The background tasks of a key space that write marks, compare roots and report to the node.
 pub(crate) struct StateChecker<'a, L> {
@@ -42,21 +43,41 @@ impl<L: Log> StateChecker<'_, L> {
     }
 
     async fn report_status(&self) {
-        let mut reported = None;
-        for tick in 0_u64.. {
-            let report = self.shared.with(|it| it.report());
+        let (mut reported, mut repeat) = (None, Timer::after(REPORT_INTERVAL));
+        loop {
+            let change = self.shared.next_change();
+            let report = self.shared.with_quietly(|it| it.report());
             let status = Some((report.phase, report.agreement.clone()));
-            if tick % TICKS_BETWEEN_REPORTS_MAX == 0 || status != reported {
-                if let Ok(outlook) = self.log.report(&report).await {
-                    let agreed: Vec<u64> = outlook.snapshots.iter().map(|it| it.height).collect();
-                    // A snapshot that cannot be deleted only wastes disk space.
-                    let _ = snapshot::delete_old(self.dir, &agreed);
-                    reported = status;
-                    self.network_info.replace(outlook);
-                }
+            if status != reported {
+                let Ok(outlook) = self.log.report(&report).await else {
+                    sleep(TICK_MS).await;
+                    continue;
+                };
+                self.take_outlook(outlook);
+                reported = status;
+                repeat.set_after(REPORT_INTERVAL);
             }
-            sleep(TICK_MS).await;
+            let changed = async {
+                change.await;
+                sleep(TICK_MS).await;
+            };
+            let repeated = async {
+                (&mut repeat).await;
+                reported = None;
+            };
+            repeated.or(changed).await;
         }
+    }
+
+    fn take_outlook(&self, outlook: Outlook) {
+        let agreed: Vec<u64> = outlook.snapshots.iter().map(|it| it.height).collect();
+        // A snapshot that cannot be deleted only wastes disk space.
+        let _ = snapshot::delete_old(self.dir, &agreed);
+        if outlook.voters != self.network_info.borrow().voters {
+            // This counts as a change, so that the roots are compared again.
+            self.shared.with(|_| ());
+        }
+        self.network_info.replace(outlook);
     }
 
     async fn request_state_roots(&self) {
@@ -65,7 +86,8 @@ impl<L: Log> StateChecker<'_, L> {
         let (mut waited_ms, mut marked) = (0, None);
         loop {
             sleep(TICK_MS).await;
-            let (is_due, last) = self.shared.with(|it| {
+            let change = self.shared.next_change();
+            let (is_due, last) = self.shared.with_quietly(|it| {
                 let is_due = it.has_calls_since_mark && it.report.phase == Phase::Running;
                 (is_due, it.comparisons.back().map(|it| it.height))
             });
@@ -81,13 +103,17 @@ impl<L: Log> StateChecker<'_, L> {
                 self.write(Entry::Mark).await;
                 waited_ms = 0;
             }
+            if !is_due {
+                change.await;
+            }
         }
     }
 
     async fn compare_roots(&self) {
         loop {
             sleep(TICK_MS).await;
-            let unwritten = self.shared.with(|it| {
+            let change = self.shared.next_change();
+            let unwritten = self.shared.with_quietly(|it| {
                 let mut pending = it.comparisons.iter().filter(|it| !it.is_own_root_published);
                 pending.find_map(|it| Some((it.height, it.own_root?)))
             });
@@ -97,7 +123,7 @@ impl<L: Log> StateChecker<'_, L> {
                 self.shared
                     .with(|it| it.comparison_at(height).map(|it| it.is_own_root_published = true));
             }
-            if let Some(height) = self.shared.with(|it| self.divergence_height(it)) {
+            if let Some(height) = self.shared.with_quietly(|it| self.divergence_height(it)) {
                 let noted = database::mark_diverged(self.dir, height)
                     .map_or("", |()| ", and is dropped at the next start");
                 let why = format!(
@@ -106,7 +132,8 @@ impl<L: Log> StateChecker<'_, L> {
                 // The executor may have ended already.
                 let _ = self.executor_inputs.send(ExecutorInput::Stop(why)).await;
             }
-            if let Some(snapshot) = self.shared.with(|it| self.take_confirmed_snapshot(it)) {
+            if let Some(snapshot) = self.shared.with_quietly(|it| self.take_confirmed_snapshot(it))
+            {
                 let announced = match snapshot::confirm(self.dir, snapshot.height) {
                     Ok(()) => self.log.hold(&snapshot).await,
                     Err(error) => Err(unavailable(error)),
@@ -115,7 +142,10 @@ impl<L: Log> StateChecker<'_, L> {
                     let Snapshot { topic, height, .. } = snapshot;
                     log::warn!("{topic}: the snapshot of block {height} does not count: {error}");
                 }
+                // Another snapshot may be confirmed too.
+                continue;
             }
+            change.await;
         }
     }
 

@@ -24,8 +24,10 @@ const WRITE_ATTEMPTS_MAX: u32 = 25;
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// The wait for more calls takes half as long as the last request at most, and never longer than
 /// this.
-const LINGER_MAX: Duration = Duration::from_millis(20);
-const LINGER_STEP: Duration = Duration::from_micros(500);
+const LINGER_MAX: Duration = Duration::from_millis(100);
+/// The wait also ends when no call has come for this long.
+const LINGER_SILENCE: Duration = Duration::from_millis(20);
+const LINGER_STEP: Duration = Duration::from_millis(1);
 
 /// The kind of entries that a writer takes.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -51,9 +53,7 @@ pub(crate) async fn run(
         if left_over.is_none() {
             let Ok(first) = calls.recv().await else { return };
             left_over = Some(first);
-            while 1 + calls.len() < expected && !calls.is_full() && Instant::now() < until {
-                Timer::after(LINGER_STEP).await;
-            }
+            linger(calls, expected, until).await;
         }
         if lane == Lane::Ordinary {
             budget.refresh(log).await;
@@ -97,6 +97,21 @@ pub(crate) async fn run(
         let unanswered = waiting.iter().filter(|it| it.upgrade().is_some()).count();
         expected = waiting.len().max(unanswered + calls.len());
         until = Instant::now() + LINGER_MAX.min(begun.elapsed() / 2);
+    }
+}
+
+/// Waits until the queue and the call that was taken from it make `expected` calls.
+#[allow(clippy::disallowed_methods, reason = "the time decides only how calls are packed")]
+async fn linger<T>(calls: &Receiver<T>, expected: usize, until: Instant) {
+    let (mut count, mut last_call_at) = (calls.len(), Instant::now());
+    while 1 + count < expected
+        && !calls.is_full()
+        && Instant::now() < until.min(last_call_at + LINGER_SILENCE)
+    {
+        Timer::after(LINGER_STEP).await;
+        if calls.len() > count {
+            (count, last_call_at) = (calls.len(), Instant::now());
+        }
     }
 }
 
