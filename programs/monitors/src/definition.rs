@@ -267,14 +267,24 @@ impl Check {
     /// The host that a probe contacts, or the name that it looks up. `None` for a job.
     pub fn host(&self) -> Option<String> {
         match self {
-            Check::Http { url, .. } => {
-                Some(Url::parse(url).ok()?.host_str()?.trim_matches(['[', ']']).to_owned())
-            }
+            Check::Http { url, .. } => bare_host(&Url::parse(url).ok()?),
             Check::Tcp { host, .. }
             | Check::Ping { host }
             | Check::Dns { server: Some((host, _)), .. }
             | Check::Dns { name: host, server: None, .. } => Some(host.clone()),
             Check::Job { .. } => None,
+        }
+    }
+
+    /// The host and the port to which a probe connects, if it uses TCP.
+    pub(crate) fn tcp_server(&self) -> Option<(String, u16)> {
+        match self {
+            Check::Http { url, .. } => {
+                let url = Url::parse(url).ok()?;
+                bare_host(&url).zip(url.port_or_known_default())
+            }
+            Check::Tcp { host, port, .. } => Some((host.clone(), *port)),
+            Check::Ping { .. } | Check::Dns { .. } | Check::Job { .. } => None,
         }
     }
 
@@ -356,4 +366,9 @@ pub fn is_host(text: &str) -> bool {
 /// The hash by which every member recognises the secret of a ping URL.
 pub fn hash_ping_secret(secret: &str) -> Hash {
     hash("ping secret", &[secret.as_bytes()])
+}
+
+/// The host of a URL, without the brackets of an IPv6 address.
+fn bare_host(url: &Url) -> Option<String> {
+    Some(url.host_str()?.trim_matches(['[', ']']).to_owned())
 }

@@ -8,7 +8,6 @@ use hypernode_core::contract::event::PeerId;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::key::PublicKey;
-use url::Url;
 
 use crate::alerter::{AlertPart, Alerter, GATHER_MS_MAX, OwnerNews};
 use crate::announcement::Announcement;
@@ -207,14 +206,7 @@ impl Monitors {
     pub fn line_evidence(&self) -> LineEvidence {
         let own = self.trackers.values().filter(|it| it.owner == self.homes.own_key);
         let public = own.filter(|it| !it.definition.home && !it.is_paused() && !it.is_alarming());
-        let hosts = public.filter_map(|tracker| {
-            let port = match &tracker.definition.check {
-                Check::Http { url, .. } => Url::parse(url).ok()?.port_or_known_default()?,
-                Check::Tcp { port, .. } => *port,
-                Check::Ping { .. } | Check::Dns { .. } | Check::Job { .. } => return None,
-            };
-            Some((tracker.definition.check.host()?, port))
-        });
+        let hosts = public.filter_map(|tracker| tracker.definition.check.tcp_server());
         LineEvidence {
             doubt_at: self.homes.doubt_at,
             answered_at: self.scheduler.answered_at,
