@@ -272,16 +272,6 @@ enum LoopEvent {
     Input(Input),
 }
 
-impl LoopEvent {
-    /// These frames are all that an idle node receives, and no task needs to know of them soon.
-    fn is_ping_or_pong(&self) -> bool {
-        let LoopEvent::Input(Input::Event(Event::Received { message, .. })) = self else {
-            return false;
-        };
-        matches!(**message, Message::Ping { .. } | Message::Pong { .. })
-    }
-}
-
 impl Driver {
     fn start(
         options: RunOptions,
@@ -386,13 +376,16 @@ impl Driver {
     async fn run_until_stopped(&mut self) -> Result<&'static str, RunError> {
         loop {
             debug_assert!(self.inputs_since_yield < INPUTS_PER_YIELD_MAX);
-            let event = self.next_input().await;
-            let may_have_changed = !event.is_ping_or_pong();
-            match event {
+            match self.next_input().await {
                 LoopEvent::Asked(Control::Stop(who)) => return Ok(who),
                 LoopEvent::Asked(Control::Reload) => self.reload(),
                 LoopEvent::Asked(Control::Report) => self.log_status(),
-                LoopEvent::Submitted(submission) => self.submit(submission),
+                LoopEvent::Submitted(submission) => {
+                    if matches!(submission.request, Request::WriteAll(_)) {
+                        self.gather_submissions().await;
+                    }
+                    self.submit(submission);
+                }
                 LoopEvent::AppFrame((peer, frame)) => self.tcp.send_extension(&[peer], &frame),
                 LoopEvent::Ledger => self.poll_ledger(),
                 LoopEvent::Input(input) => {
@@ -406,7 +399,7 @@ impl Driver {
             if self.api.service.change.is_restart_due.get() {
                 return Ok(RESTART);
             }
-            self.finish_turn(may_have_changed)?;
+            self.finish_turn()?;
             self.inputs_since_yield += 1;
             if self.inputs_since_yield >= INPUTS_PER_YIELD_MAX {
                 // Yield, so that connections and the API run even under constant load.
@@ -417,9 +410,9 @@ impl Driver {
     }
 
     /// Tells the clients, the tasks and the service manager what they need to know after an input.
-    fn finish_turn(&mut self, may_have_changed: bool) -> Result<(), RunError> {
+    fn finish_turn(&mut self) -> Result<(), RunError> {
         let now = self.clock.now();
-        if self.api.service.ticker.turn(now.mono, may_have_changed) {
+        if self.api.service.ticker.turn(now.mono) {
             if let Some(why) = self.tasks.fatal_failure() {
                 return Err(RunError::System(std::io::Error::other(why)));
             }
@@ -487,6 +480,20 @@ impl Driver {
         }
     }
 
+    /// Lets the API run for as long as that brings more submissions. It takes in one connection at
+    /// each turn, so each writer would otherwise get a flush of its own. This waits for no client.
+    async fn gather_submissions(&self) {
+        while !self.submissions.is_full() {
+            let before = self.submissions.len();
+            // One turn accepts a connection, and the next reads its request.
+            yield_now().await;
+            yield_now().await;
+            if self.submissions.len() == before {
+                return;
+            }
+        }
+    }
+
     /// Gives the core this submission and all that wait behind it, so that they share a flush.
     fn submit(&mut self, first: Submission) {
         let waiting = std::iter::from_fn(|| self.submissions.try_recv().ok());
@@ -518,6 +525,9 @@ impl Driver {
                 from = Some(*peer);
             }
         }
+        if self.concerns_tasks(&input) {
+            self.api.service.request_tick();
+        }
         let extension = match &input {
             Input::Received { peer, message, .. } => Some((*peer, Rc::clone(message))),
             _ => None,
@@ -527,6 +537,7 @@ impl Driver {
         if self.sealed_height() != sealed_before {
             // Writers and streams wait for this seal.
             self.yield_before_next_input();
+            self.api.service.request_tick();
         }
         // The core goes first, since it closes the connection of a peer that sends too much.
         if let (Some((peer, frame)), Ok(node)) = (extension, self.engine.borrow().node()) {
@@ -564,6 +575,30 @@ impl Driver {
         }
     }
 
+    /// Whether the tasks must look at the node after this input. They follow who is connected, and
+    /// whether anybody answers.
+    fn concerns_tasks(&self, input: &Input) -> bool {
+        let Input::Event(event) = input else { return false };
+        match event {
+            Event::Received { message, .. } => matches!(**message, Message::Hello(_)),
+            Event::Disconnected { .. } => true,
+            // The core wakes when a peer falls silent.
+            Event::Wake => {
+                let now = self.clock.now();
+                let has_silent_member =
+                    |node: &Node| node.member_links(now).iter().any(|it| it.is_silent);
+                !self.api.service.ticker.is_due_soon(now.mono)
+                    && self.engine.borrow().node().is_ok_and(has_silent_member)
+            }
+            Event::Connected { .. }
+            | Event::DialFailed { .. }
+            | Event::Discovery(_)
+            | Event::Ledger(_)
+            | Event::LedgerSummary(_)
+            | Event::Request { .. } => false,
+        }
+    }
+
     /// Carries out an effect that concerns the network or an API client.
     fn perform(&mut self, effect: Effect) {
         match effect {
@@ -576,8 +611,14 @@ impl Driver {
             }
             Effect::Dial { endpoint } => self.tcp.dial(endpoint),
             Effect::Resolve { name, member } => self.discoverer.resolve(name, member),
-            Effect::Close { peer, reason: ByeReason::Timeout } => self.tcp.reset(peer),
-            Effect::Close { peer, reason: _ } => self.tcp.close(peer),
+            Effect::Close { peer, reason } => {
+                if reason == ByeReason::Timeout {
+                    self.tcp.reset(peer);
+                } else {
+                    self.tcp.close(peer);
+                }
+                self.api.service.request_tick();
+            }
             Effect::Reply { id, answer } => {
                 if let Some(waiting) = self.pending_replies.remove(&id) {
                     // The client may have gone.
@@ -603,6 +644,7 @@ impl Driver {
     fn drop_connections_and_requests(&mut self) {
         self.tcp.clear();
         self.pending_replies.clear();
+        self.api.service.request_tick();
     }
 
     async fn stop(mut self) {

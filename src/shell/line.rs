@@ -181,7 +181,7 @@ impl Line {
         let has_trouble = self.is_isolated()
             || !self.is_settled(now)
             || !facts.suspects.is_empty()
-            || facts.is_clock_right && self.downtime.is_some();
+            || self.downtime.is_some();
         if has_trouble {
             Some(now)
         } else {

@@ -1,6 +1,8 @@
 """A write happens once although the database is restored, and a failed one has an end."""
 
+import json
 import shutil
+import signal
 import time
 
 from lib import records
@@ -8,6 +10,7 @@ from lib.cluster import Cluster
 from lib.waiting import wait, wait_until
 
 EXPIRY_SECONDS = 30
+WRITERS = 60
 
 
 def post(node, key, query=""):
@@ -58,3 +61,20 @@ def test_failed_put_does_not_come_back_with_its_member(network):
     assert net[2].run("kv", "get", "door") == "new"
     assert post(net[1], "expiring", "?expires=1")["error"]["code"] == "expired"
     assert [text for _, text in records.read(net, net[1])] == ["lasting"]
+
+
+def test_writers_of_one_seal_each_get_their_own_record(network):
+    node = network.start_cluster(2, "programs")[1]
+    # Together the texts are longer than what the node reads ahead for its answers.
+    texts = [f"{number} " + "x" * 8_000 for number in range(WRITERS)]
+    connections = [node.connection() for _ in texts]
+    # The node finds all requests waiting when it goes on.
+    node.send_signal(signal.SIGSTOP)
+    for connection, text in zip(connections, texts, strict=True):
+        connection.request("POST", "/v1/records?wait=sealed", json.dumps({"content": text}))
+    node.send_signal(signal.SIGCONT)
+    answers = [json.load(it.getresponse()) for it in connections]
+    assert [it.get("content", it) for it in answers] == texts
+    assert all(it["sealed"] for it in answers)
+    assert len({it["height"] for it in answers}) < WRITERS / 4
+    assert answers == [node.request(f"/v1/records/{it['number']}") for it in answers]

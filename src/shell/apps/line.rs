@@ -99,6 +99,7 @@ impl LineApp {
         let fits = reports.len() < WAITING_REPORTS_MAX && frame.len() <= REPORT_BYTES_MAX;
         if fits && node.names().network.source != Source::Ledger {
             reports.push((key, frame.to_vec()));
+            self.service.request_tick();
         }
     }
 

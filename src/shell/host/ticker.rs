@@ -1,9 +1,9 @@
 //! Decides when the tasks beside the core look at the node.
 //!
 //! Waking up costs an idle board more than the work that follows, so these tasks have no timers of
-//! their own. They all wait for the next *tick*. One comes within a second when the node may have
-//! changed, or when a task's deadline has passed. Otherwise one comes every five seconds, for what
-//! nobody announces, such as a deleted file. No second has more than one, however busy the node is.
+//! their own. They all wait for the next *tick*. One comes within a second after a seal, a change
+//! of the connections, a client's order, or a task's deadline. Otherwise one comes every five
+//! seconds, for what nobody announces, such as a deleted file. No second has more than one.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -65,29 +65,30 @@ impl Ticker {
         }
     }
 
+    /// Whether a tick comes within a second anyway.
+    pub(crate) fn is_due_soon(&self, now: Monotonic) -> bool {
+        self.due_at.get().since(now) <= BUSY_PERIOD_MS
+    }
+
     /// Waits until a tick is due. Only one task may wait here.
     pub(crate) async fn due(&self) {
         poll_fn(|context| self.timer.borrow_mut().poll(context)).await;
     }
 
     /// Makes a tick if it is time for one, and says whether it did.
-    pub(crate) fn turn(&self, now: Monotonic, may_have_changed: bool) -> bool {
-        let is_new_period = now >= period_end(self.last_tick.get(), BUSY_PERIOD_MS);
-        let is_tick = now >= self.due_at.get() || may_have_changed && is_new_period;
-        if is_tick {
+    pub(crate) fn turn(&self, now: Monotonic) -> bool {
+        let is_due = now >= self.due_at.get();
+        if is_due {
             self.last_tick.set(now);
             self.schedule(now, period_end(now, IDLE_PERIOD_MS));
             self.signal.notify_all();
-        } else if may_have_changed {
-            self.request(now);
         }
-        is_tick
+        is_due
     }
 
     fn schedule(&self, now: Monotonic, at: Monotonic) {
-        if self.due_at.replace(at) != at {
-            self.timer.borrow_mut().set_after(Duration::from_millis(at.since(now)));
-        }
+        self.due_at.set(at);
+        self.timer.borrow_mut().set_after(Duration::from_millis(at.since(now)));
     }
 }
 
@@ -105,7 +106,10 @@ mod tests {
     fn ticks(changes: &[u64], deadline: u64) -> Vec<u64> {
         let ticker = Ticker::new();
         let turn = |ms: &u64| {
-            let is_tick = ticker.turn(Monotonic(*ms), changes.contains(ms));
+            let is_tick = ticker.turn(Monotonic(*ms));
+            if changes.contains(ms) {
+                ticker.request(Monotonic(*ms));
+            }
             if is_tick && *ms < deadline {
                 ticker.request_at(Monotonic(*ms), Monotonic(deadline));
             }
@@ -121,15 +125,14 @@ mod tests {
     }
 
     #[test]
-    fn first_change_of_a_second_ticks_at_once_and_the_others_share_the_next_tick() {
-        assert_eq!(ticks(&[1_200], 0), [0, 1_200, 5_000, 10_000]);
-        assert_eq!(ticks(&[1_200, 1_201, 1_900], 0), [0, 1_200, 2_000, 5_000, 10_000]);
+    fn changes_of_one_second_share_a_tick() {
+        assert_eq!(ticks(&[1_200, 1_900, 2_000], 0), [0, 2_000, 3_000, 5_000, 10_000]);
     }
 
     #[test]
     fn request_wakes_a_driver_that_sleeps_already() {
         let (ticker, executor) = (Ticker::new(), smol::LocalExecutor::new());
-        ticker.turn(Monotonic(0), false);
+        ticker.turn(Monotonic(0));
         let driver = executor.spawn(ticker.due());
         while executor.try_tick() {}
         ticker.request(Monotonic(990));

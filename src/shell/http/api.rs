@@ -90,6 +90,7 @@ pub const MEMORY_BYTES: usize = 2
     * (CONNECTIONS_MAX * (HEAD_BYTES_MAX + BODY_BYTES_MAX) + UNREAD_BYTES_MAX)
     + 3 * service::CONCURRENT_LONG_BODIES_MAX * exchange::LONG_BODY_BYTES_MAX
     + stream::ALL_STREAMS_MEMORY_BYTES
+    + service::sealed_answers::READ_AHEAD_BYTES_MAX
     + APPS_MEMORY_BYTES
     + login::MEMORY_BYTES;
 /// The part of [`MEMORY_BYTES`] that all applications share.

@@ -24,6 +24,7 @@ struct Board {
     calls_friends_home: bool,
     test_count: u32,
     mark_count: u32,
+    next_step: Option<Monotonic>,
 }
 
 fn friend() -> PublicKey {
@@ -84,6 +85,7 @@ impl Board {
                 ..Facts::default()
             };
             let effects = self.line.step(self.now(), &facts);
+            self.next_step = self.line.next_step(self.now().mono, &facts);
             self.mark = effects.mark.or(self.mark);
             self.mark_count += u32::from(effects.mark.is_some());
             if effects.starts_test {
@@ -277,4 +279,18 @@ fn many_crashes_do_not_push_out_a_power_cut() {
     verdicts.add(verdict(PowerOff, 0, 1));
     (1..500).for_each(|at| verdicts.add(verdict(Stopped, at, at + 1)));
     assert_eq!((verdicts.own().len(), verdicts.own()[0].kind), (OWN_VERDICTS_MAX, PowerOff));
+}
+
+#[test]
+fn line_sleeps_until_its_next_mark_unless_there_is_trouble() {
+    let mut board = Board::new(true);
+    let (marks, due) = (board.mark_count, board.started_at + board.next_step.unwrap().0 / 1_000);
+    board.run_until(due - 1);
+    assert_eq!(board.mark_count, marks);
+    board.run_until(due);
+    assert_eq!(board.mark_count, marks + 1);
+    board.run_without_line_until(due + 30);
+    assert_eq!(board.next_step, Some(board.now().mono));
+    board.run_until(due + 60);
+    assert!(board.next_step > Some(board.now().mono));
 }

@@ -30,11 +30,13 @@ use crate::shell::host::worker::run_in_turn;
 use crate::shell::http::document::SharesDocument;
 use block_cache::BlockCache;
 use owner_settings::OwnerSettings;
+use sealed_answers::SealedAnswers;
 use traffic::RecentTraffic;
 
 pub(crate) mod block_cache;
 mod own_address;
 mod owner_settings;
+pub(super) mod sealed_answers;
 mod traffic;
 mod watched_owners;
 
@@ -54,6 +56,7 @@ pub(crate) struct ApiState {
     pub history: RefCell<StatusHistory>,
     pub traffic: RefCell<RecentTraffic>,
     pub blocks: RefCell<BlockCache>,
+    pub sealed_answers: RefCell<SealedAnswers>,
     /// Our shares, with the seal and the day for which they were read.
     pub shares: RefCell<Option<((SealRef, u64), SharesDocument)>>,
     pub change: NodeChange,
@@ -90,6 +93,7 @@ impl ApiState {
             history: RefCell::new(StatusHistory::new(&context, data_dir)),
             traffic: RefCell::default(),
             blocks: RefCell::default(),
+            sealed_answers: RefCell::default(),
             shares: RefCell::default(),
             change: NodeChange::new(),
             long_body_permits: Semaphore::new(CONCURRENT_LONG_BODIES_MAX),
@@ -120,6 +124,7 @@ impl ApiState {
         let newest = |node: &Node| (node.sealed_height(), node.newest_seal().index);
         let (sealed, round_seal) = self.context.engine.borrow().node().ok().map(newest).unzip();
         if sealed.is_some_and(|sealed| self.sealed_height.replace(sealed) != sealed) {
+            self.sealed_answers.take();
             self.seal_signal.notify_all();
         }
         if round_seal.is_some_and(|index| self.last_round_seal_index.replace(index) != index) {

@@ -226,8 +226,28 @@ impl AcceptedRecords {
             Ok::<_, ApiError>(())
         };
         match timeout(Duration::from_millis(wait_ms), sealed).await.transpose()? {
-            Some(()) => service.throttle(|| self.answer(&service.context)).await,
+            Some(()) => service.throttle(|| self.answer_sealed(service)).await,
             None => self.answer(&service.context).map(|(_, json)| (StatusCode::ACCEPTED, json)),
+        }
+    }
+
+    /// Like [`Self::answer`], but shares the reading of a block with the other writers of its seal.
+    fn answer_sealed(self, service: &ApiState) -> ApiResult {
+        if self.is_list_request {
+            return ok(
+                "hypernode.written/1",
+                WrittenDocument { numbers: self.record_numbers, sealed: true },
+            );
+        }
+        let engine = service.context.engine.borrow();
+        let (node, waiting) = (engine.node()?, service.long_lived_count());
+        // If a read fails, what was read ahead is not put back.
+        let mut answers = service.sealed_answers.take();
+        let record = engine.read(|db| answers.take(db, node, self.first_number(), waiting))?;
+        service.sealed_answers.replace(answers);
+        match record {
+            Some(record) => ok("hypernode.record/1", record),
+            None => self.answer(&service.context),
         }
     }
 

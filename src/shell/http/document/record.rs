@@ -1,5 +1,7 @@
 //! What members have written, as JSON.
 
+use std::ops::RangeInclusive;
+
 use hypernode_core::contract::tables::{self, Reader};
 use hypernode_core::node::Node;
 use hypernode_core::records::own_records;
@@ -84,17 +86,38 @@ pub struct NewRecord {
 impl RecordDocument {
     /// The record of this node with a number, in the chain or on its way there.
     pub fn own(db: &dyn Reader, node: &Node, number: u64) -> Option<RecordDocument> {
-        let (key, names) = (node.public_key(), node.names());
-        let in_chain = own_records::height_of(db, number).and_then(|height| {
-            let point = Point { height, hash: tables::main_hash(db, height)? };
-            let is_it = |sender: &PublicKey, it: &Record| *sender == key && it.number == number;
-            let messages = tables::body(db, &point)?;
-            records_in_block(db, names, &point, node.sealed_height(), messages, is_it).pop()
-        });
-        in_chain.or_else(|| {
+        RecordDocument::own_in_block(db, node, number..=number).pop().or_else(|| {
             let (topic, content) = node.ordered_record(number)?.clone();
-            Some(RecordDocument::new(names, key, Record { number, topic, content }))
+            Some(RecordDocument::new(
+                node.names(),
+                node.public_key(),
+                Record { number, topic, content },
+            ))
         })
+    }
+
+    /// The records of this node with these numbers, as far as they are in the block of the first.
+    pub(crate) fn own_in_block(
+        db: &dyn Reader,
+        node: &Node,
+        numbers: RangeInclusive<u64>,
+    ) -> Vec<RecordDocument> {
+        let key = node.public_key();
+        let is_wanted =
+            |sender: &PublicKey, it: &Record| *sender == key && numbers.contains(&it.number);
+        let found = own_records::height_of(db, *numbers.start()).and_then(|height| {
+            let point = Point { height, hash: tables::main_hash(db, height)? };
+            let messages = tables::body(db, &point)?;
+            Some(records_in_block(
+                db,
+                node.names(),
+                &point,
+                node.sealed_height(),
+                messages,
+                is_wanted,
+            ))
+        });
+        found.unwrap_or_default()
     }
 
     /// The first number in `list` that this node has already used for a different record.
