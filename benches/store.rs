@@ -4,6 +4,8 @@
 //! The chain is filled in large batches up to a height, then blocks come one at a time, as from the
 //! network. Bytes are those that the disk under the directory has written, for whomever: give it a
 //! directory on a disk of its own, as `benches/quiet-disk` does.
+//!
+//! If `WRITES` names a file of `benches/masternode-day`, the writes in it are measured instead.
 
 #![allow(clippy::disallowed_methods, reason = "it takes times and a directory")]
 
@@ -19,6 +21,7 @@ use hypernode::shell::disk::store::Store;
 use hypernode::shell::memory::MemoryClass;
 use hypernode_core::contract::tables::{Batch, Table, height_key, point_key};
 use hypernode_core::types::clock::{Height, Round, Slot};
+use hypernode_core::types::codec;
 use hypernode_core::types::hash::{BlockHash, Hash, hash};
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::point::Point;
@@ -51,6 +54,25 @@ fn written(dir: &Path) -> Result<u64, Box<dyn Error>> {
     Ok(sectors * 512)
 }
 
+/// The rows of one batch, each with the number of its table.
+type Rows = Vec<(usize, Vec<u8>, Option<Vec<u8>>)>;
+
+fn persist_all(store: &mut Store, batches: Vec<Rows>) -> Result<(), Box<dyn Error>> {
+    for rows in batches {
+        let rows = rows.into_iter().map(|(table, key, value)| ((Table::ALL[table], key), value));
+        store.persist(&Batch(rows.collect()))?;
+    }
+    Ok(())
+}
+
+fn record_signatures(guard: &mut SignStateFile, count: u64) -> Result<(), Box<dyn Error>> {
+    for round in (0..count).map(Round) {
+        let hash = BlockHash(Hash([1; 32]));
+        guard.record(SignRecord::Block(BlockRecord { round, slot: Slot(0), hash }))?;
+    }
+    Ok(())
+}
+
 fn main() -> Result<(), Box<dyn Error>> {
     let chosen = std::env::args().skip(1).find(|argument| !argument.starts_with('-'));
     let dir = match chosen {
@@ -60,6 +82,17 @@ fn main() -> Result<(), Box<dyn Error>> {
     let mut out = std::io::stdout().lock();
     let network = Hash([1; 32]);
     let mut store = Store::open(dir.path(), network, MemoryClass::Small.bounds().map_bytes)?;
+    let mut guard = SignStateFile::begin(&dir.path().join("sign"), network, PublicKey([2; 32]))?;
+    if let Some(file) = std::env::var_os("WRITES") {
+        let (earlier, measured, signatures): (Vec<Rows>, Vec<Rows>, u64) =
+            codec::decode_start(&std::fs::read(file)?)?;
+        persist_all(&mut store, earlier)?;
+        let (bytes, commits) = (written(dir.path())?, measured.len());
+        persist_all(&mut store, measured)?;
+        record_signatures(&mut guard, signatures)?;
+        let kib = (written(dir.path())? - bytes) / 1024;
+        return Ok(writeln!(out, "{kib} KiB in {commits} commits and {signatures} signatures")?);
+    }
     let mut height = 0;
     for from in [1_000, 10_000, 100_000] {
         while height < from {
@@ -84,16 +117,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         )?;
     }
 
-    let mut guard = SignStateFile::begin(&dir.path().join("sign"), network, PublicKey([2; 32]))?;
     let (bytes, started) = (written(dir.path())?, Instant::now());
-    for round in 0..MEASURED {
-        let hash = BlockHash(network);
-        guard.record(SignRecord::Block(BlockRecord {
-            round: Round(round),
-            slot: Slot(0),
-            hash,
-        }))?;
-    }
+    record_signatures(&mut guard, MEASURED)?;
     let bytes = (written(dir.path())? - bytes) / MEASURED;
     let each = started.elapsed() / u32::try_from(MEASURED)?;
     writeln!(out, "a signature: {bytes} bytes, {each:?} each")?;
