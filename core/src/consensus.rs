@@ -48,7 +48,7 @@ use std::rc::Rc;
 
 use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
-use crate::contract::event_context::{EventContext, SignatureConsumer};
+use crate::contract::event_context::{EventContext, SIGNATURES_PER_EVENT_MAX, SignatureConsumer};
 use crate::contract::status::QuickSealStatus;
 use crate::contract::status::{RegistryMismatch, SealStatus};
 use crate::contract::tables::{self, Overlay, Reader, Table};
@@ -73,6 +73,11 @@ use instance::timeout_ms;
 use open_instance::OpenInstance;
 use timing::SealTiming;
 use verification_queue::{ConsensusItem, SignatureCheck, VerificationQueue};
+
+/// Among this many voters, a vote may wait for `BATCH_WAIT_MS` to be verified together with others.
+/// That is little beside the hop that it has just made.
+const VOTERS_FOR_BATCHES_MIN: usize = 64;
+const BATCH_WAIT_MS: u64 = 10;
 
 /// The parts of the node that consensus reads during an event.
 pub(crate) struct VoterInputs<'a> {
@@ -180,9 +185,14 @@ impl Consensus {
     /// A peer has sent a vote. It waits until its signature is verified, or is dropped if it could
     /// change nothing.
     pub(crate) fn handle_vote(&mut self, now: Monotonic, from: PeerId, vote: &Vote) {
-        if self.open.as_ref().is_some_and(|open| open.is_vote_useful(now, vote)) {
+        if let Some(open) = self.open.as_ref().filter(|open| open.is_vote_useful(now, vote)) {
             self.verification_queue.push(from, ConsensusItem::Vote(*vote));
-            self.wake();
+            let may_wait = open.electorate.voters().len() >= VOTERS_FOR_BATCHES_MIN
+                && self.verification_queue.len() < SIGNATURES_PER_EVENT_MAX;
+            match may_wait {
+                true => self.due = self.due.min(now.plus(BATCH_WAIT_MS)),
+                false => self.wake(),
+            }
         } else if self.next_instance_indices.contains(&vote.index) {
             self.next_instance_queue.push(from, ConsensusItem::Vote(*vote));
         }
@@ -292,6 +302,15 @@ impl Consensus {
         };
         let (most, now) = (ctx.budget.left_for(SignatureConsumer::Votes), ctx.now.mono);
         let mut left = most;
+        if self.verification_queue.len() > 1 {
+            let is_useful = |vote: &Vote| open.is_vote_useful(now, vote);
+            self.verification_queue.check_votes_ahead(
+                most,
+                is_useful,
+                &self.network,
+                &self.verifier,
+            );
+        }
         loop {
             let is_vote_useful = |vote: &Vote| open.is_vote_useful(now, vote);
             let queue = &mut self.verification_queue;

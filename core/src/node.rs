@@ -23,7 +23,7 @@
 //!    new round has begun, `begin_round` prepares for it.
 //! 2. `node/routing.rs` hands the input to its part.
 //! 3. `settle` lets every part do what has become possible, so that no part has to wake another. It
-//!    is skipped after a ping, pong, vote or proposal that has changed nothing, as most inputs are.
+//!    is skipped after a ping, announcement or vote that leaves no work, as most inputs are.
 //! 4. The outputs are returned in order, and [`Node::next_wake`] says when to call again at the
 //!    latest.
 //!
@@ -85,8 +85,10 @@ pub use restart::RestartRefusal;
 pub use setup::{OpenError, Setup};
 
 /// The wall clock is compared with the monotonic one at least this often, to notice when somebody
-/// has set it (§3).
-const CLOCK_CHECK_INTERVAL_MS: u64 = 1_000;
+/// has set it (§3). Nothing is signed without a comparison in the same event.
+const CLOCK_CHECK_INTERVAL_MS: u64 = 10_000;
+/// The same while the clock is not trusted, since nothing announces the end of that.
+const UNTRUSTED_CLOCK_CHECK_INTERVAL_MS: u64 = 1_000;
 
 /// The deterministic core of a masternode.
 pub struct Node {
@@ -170,7 +172,7 @@ impl Node {
         }
         let is_quiet = is_clock_steady && now.mono < self.quiet_until && requests.is_empty();
         if is_quiet && matches!(input, Input::Event(Event::Wake)) {
-            self.next_wake = self.quiet_until.min(now.mono.plus(CLOCK_CHECK_INTERVAL_MS));
+            self.schedule_wake(now.mono);
             return Vec::new();
         }
         let before =
@@ -181,12 +183,15 @@ impl Node {
         for (id, request) in requests {
             self.route_client_request(&mut ctx, id, request);
         }
-        if before.is_some_and(|before| before == self.fast_path_fingerprint(now)) {
-            self.next_wake = self.quiet_until.min(now.mono.plus(CLOCK_CHECK_INTERVAL_MS));
+        let is_unchanged = before.is_some_and(|before| before == self.fast_path_fingerprint(now));
+        let deferred = self.deferred_work_due();
+        if is_unchanged && now.mono < deferred {
+            self.quiet_until = self.quiet_until.min(deferred);
+            self.next_wake = self.next_wake.min(deferred);
         } else if !is_stopping {
             self.settle(&mut ctx);
             self.quiet_until = self.due(now);
-            self.next_wake = self.quiet_until.min(now.mono.plus(CLOCK_CHECK_INTERVAL_MS));
+            self.schedule_wake(now.mono);
         }
         old_peers::filter_for_old_peers(&mut ctx, &self.replica.peers, self.replica.chain());
         ctx.out.take_outputs(ctx.db.into_batch())
@@ -207,24 +212,39 @@ impl Node {
         }
     }
 
-    /// Whether an input concerns only its connection, the voting or a fresh read. A vote of our own
-    /// key is not routine, because it concerns double-sign protection, too.
+    /// The node sleeps until a part has work, or until what it reports may change without any input.
+    fn schedule_wake(&mut self, now: Monotonic) {
+        let clock_check = now.plus(match self.signing.is_clock_trusted() {
+            true => CLOCK_CHECK_INTERVAL_MS,
+            false => UNTRUSTED_CLOCK_CHECK_INTERVAL_MS,
+        });
+        let silence = self.replica.peers.next_silence(now).unwrap_or(clock_check);
+        self.next_wake = self.quiet_until.min(clock_check).min(silence);
+    }
+
+    /// Whether an input concerns only its connection, the relay, the voting or a fresh read. A vote
+    /// of our own key is not routine, because it concerns double-sign protection, too.
     fn is_fast_path_input(&self, input: &Input) -> bool {
         let Input::Event(Event::Received { message, .. }) = input else { return false };
         if let Message::NewBlock { header, .. } = &**message {
             return self.replica.blocks.is_offer_for_later(header);
         }
         let is_vote = matches!(**message, Message::Vote(_) | Message::Proposal(_));
-        matches!(**message, Message::Ping { .. } | Message::Pong { .. })
+        matches!(**message, Message::Ping { .. } | Message::Pong { .. } | Message::Have(_))
             || matches!(&**message, Message::Space(it) if it.is_fresh_read())
             || is_vote && message.votes().iter().all(|vote| vote.voter != self.replica.key.public())
     }
 
-    /// Everything that a routine input can change and that `settle` would have to react to.
+    /// When the work that routine inputs leave behind is due.
+    fn deferred_work_due(&self) -> Monotonic {
+        let voting = self.signing.consensus().due();
+        self.replica.blocks.relay_due().map_or(voting, |relay| relay.min(voting))
+    }
+
+    /// Everything else that a routine input can change and that `settle` would have to react to.
     fn fast_path_fingerprint(&self, now: Now) -> impl PartialEq + use<> {
         (
             self.replica.peers.change_marker(now),
-            self.signing.consensus().due(),
             *self.signing.sign_state(),
             self.records.reads().due(),
         )

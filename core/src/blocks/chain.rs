@@ -27,6 +27,7 @@
 
 mod advance;
 mod best;
+mod body_check;
 mod conflicts;
 mod declined;
 mod demand;
@@ -143,6 +144,7 @@ pub struct Chain {
     finality: Finality,
     /// Builds the state of the next seal, and keeps its progress between calls of `state_with`.
     cached_builder: RefCell<CachedStateBuilder>,
+    last_body_check: RefCell<Option<Rc<body_check::BodyCheck>>>,
     first_headers: FirstHeadersPerSlot,
     /// Counts the headers and bodies added, so that cached results can be invalidated.
     revision: u64,
@@ -376,6 +378,8 @@ impl Chain {
         for entry in self.store.put_body(&point, body, db) {
             self.consider_as_target(entry.point, db);
         }
+        // This keeps the body decoded for the events that follow.
+        self.body_check(point, || db.body(&point));
     }
 
     /// Whether a block is on the best chain.

@@ -151,6 +151,21 @@ impl Mempool {
         if self.txs.contains_key(&id) {
             return Ok(());
         }
+        let bytes = self.check_admission(&tx, wall, state, rules)?;
+        rules.check_signatures(&tx)?;
+        self.insert(id, tx, bytes, false);
+        self.make_room();
+        Ok(())
+    }
+
+    /// Makes all checks of `accept` but those of signatures, and returns the message's size.
+    pub(crate) fn check_admission(
+        &self,
+        tx: &Tx,
+        wall: Timestamp,
+        state: &ChainState,
+        rules: &Rules,
+    ) -> Result<usize, Refusal> {
         let clock = &rules.network.clock;
         let (now, _) = clock.at(wall).ok_or(Refusal::TooEarly)?;
         let (soon, _) = clock.at(wall.plus(CLOCK_SKEW_MS_MAX)).ok_or(Refusal::TooEarly)?;
@@ -164,15 +179,15 @@ impl Mempool {
         if state.holds(&key) {
             return Err(Refusal::InChain);
         }
-        let bytes = codec::encode(&tx).len();
+        let bytes = codec::encode(tx).len();
         // Only waiting messages of this group or a more important one count. All others can be
         // evicted to make room.
-        let (count, waiting_bytes) = self.waiting_size(priority_of(&tx));
+        let (count, waiting_bytes) = self.waiting_size(priority_of(tx));
         let is_full =
             count >= self.limits.messages || waiting_bytes + bytes > self.limits.message_bytes;
-        if priority_of(&tx) == Priority::Records {
+        if priority_of(tx) == Priority::Records {
             let of_sender = self.records.bytes_of(&tx.sender) + bytes;
-            if of_sender as u64 > rules.record_quota_bytes(&tx, state)? {
+            if of_sender as u64 > rules.record_quota_bytes(tx, state)? {
                 return Err(Refusal::RecordShare);
             }
             if is_full && !self.records.any_sender_exceeds(of_sender) {
@@ -182,15 +197,15 @@ impl Mempool {
             return Err(Refusal::PoolFull);
         }
         let block = BlockContext { round: now.max(tx.first_round()), seal: state.named() };
-        rules.check_message(&tx, &block, state)?;
-        self.insert(id, tx, bytes, false);
-        self.make_room();
-        Ok(())
+        rules.check_message_content(tx, &block, state).map(|()| bytes)
     }
 
     /// Marks the messages of a block that has joined the best chain as in the chain.
     pub fn joined(&mut self, body: &BlockBody) {
         for (at, tx) in body.messages.iter().enumerate() {
+            if tx.round >= self.expired_before && self.mark_in_chain(body.ids()[at]) {
+                continue;
+            }
             // We hold this message, or another one with the same key. The chain can hold only one
             // of them, so the other will never get into a block.
             if let Some(id) = self.keys.get(&tx.key()).copied() {
@@ -224,17 +239,30 @@ impl Mempool {
             if held.in_chain {
                 self.in_chain.remove(&(held.tx.round, *id));
             } else {
-                match (priority_of(&held.tx), held.tx.key()) {
-                    (_, TxKey::Record { sender, number }) => {
-                        self.records.remove(sender, number, held.bytes);
-                    }
-                    (Priority::Heartbeats, _) => {
-                        self.waiting_heartbeats.remove(&held.tx, held.bytes)
-                    }
-                    (Priority::Others | Priority::Records, _) => {
-                        self.waiting_others.remove(&held.tx, held.bytes);
-                    }
-                }
+                self.remove_from_waiting(&held);
+            }
+        }
+    }
+
+    /// Notes that the chain has a message. Returns false if we do not hold it.
+    fn mark_in_chain(&mut self, id: TxId) -> bool {
+        let Some(held) = self.txs.get_mut(&id) else { return false };
+        if !std::mem::replace(&mut held.in_chain, true) {
+            let held = held.clone();
+            self.in_chain.insert((held.tx.round, id));
+            self.remove_from_waiting(&held);
+        }
+        true
+    }
+
+    fn remove_from_waiting(&mut self, held: &PooledTx) {
+        match (priority_of(&held.tx), held.tx.key()) {
+            (_, TxKey::Record { sender, number }) => {
+                self.records.remove(sender, number, held.bytes);
+            }
+            (Priority::Heartbeats, _) => self.waiting_heartbeats.remove(&held.tx, held.bytes),
+            (Priority::Others | Priority::Records, _) => {
+                self.waiting_others.remove(&held.tx, held.bytes);
             }
         }
     }

@@ -9,7 +9,7 @@
 //! The queue is bounded, as a whole and for each peer, so that one peer cannot take all places.
 //! What finds no place is dropped. Voters repeat their votes, so it comes again.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use crate::contract::event::PeerId;
 use crate::rules::quorum::Electorate;
@@ -98,17 +98,18 @@ impl VerificationQueue {
     /// Queues an item, or drops it if the queue or the peer's share of it is full.
     pub(crate) fn push(&mut self, from: PeerId, item: ConsensusItem) {
         let of_peer = || self.waiting.iter().filter(|waiting| waiting.from == from);
-        let quorums = self.waiting.iter().filter(|waiting| waiting.item.has_quorum()).count();
-        let quorums_of_peer = of_peer().filter(|waiting| waiting.item.has_quorum()).count();
-        let room =
-            self.waiting.len() < QUEUED_ITEMS_MAX && of_peer().count() < QUEUED_ITEMS_PER_PEER_MAX;
-        let fits = quorums < QUEUED_QUORUMS_MAX && quorums_of_peer < QUEUED_QUORUMS_PER_PEER_MAX;
-        if room && (fits || !item.has_quorum()) {
+        let quorums = || self.waiting.iter().filter(|waiting| waiting.item.has_quorum());
+        let room = self.len() < QUEUED_ITEMS_PER_PEER_MAX
+            || self.len() < QUEUED_ITEMS_MAX && of_peer().count() < QUEUED_ITEMS_PER_PEER_MAX;
+        let fits = || {
+            quorums().count() < QUEUED_QUORUMS_MAX
+                && quorums().filter(|it| it.from == from).count() < QUEUED_QUORUMS_PER_PEER_MAX
+        };
+        if room && (!item.has_quorum() || fits()) {
             self.waiting.push_back(QueuedItem { from, item, verified_signatures: 0 });
         }
     }
 
-    #[cfg(test)]
     pub(crate) fn len(&self) -> usize {
         self.waiting.len()
     }
@@ -127,6 +128,24 @@ impl VerificationQueue {
 
     pub(crate) fn clear(&mut self) {
         self.waiting.clear();
+    }
+
+    /// Checks in one batch the votes at the head of the queue that `verify_next` would verify.
+    pub(crate) fn check_votes_ahead(
+        &self,
+        most: usize,
+        is_vote_useful: impl Fn(&Vote) -> bool,
+        network: &Network,
+        verifier: &Verifier,
+    ) {
+        let votes = self.waiting.iter().map_while(|waiting| match &waiting.item {
+            ConsensusItem::Vote(vote) => Some(vote),
+            ConsensusItem::Proposal(_) | ConsensusItem::Prepared(_) => None,
+        });
+        // A voter's first vote may make its others useless.
+        let mut seen: BTreeSet<PublicKey> = BTreeSet::new();
+        let new = votes.filter(|vote| is_vote_useful(vote) && seen.insert(vote.voter));
+        verifier.check_ahead(new.take(most).map(|vote| vote.claim(network)));
     }
 
     /// Verifies what waits until one item is finished, and returns that. `None` when the queue is

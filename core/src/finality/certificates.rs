@@ -189,6 +189,14 @@ impl Certificates {
         &self.electorate
     }
 
+    /// The voters who have signed one of our seals. They are usually the present ones.
+    pub(crate) fn signers_of(&self, seal: &Checkpoint, db: &dyn Reader) -> Option<Rc<Electorate>> {
+        match seal.signers == self.last.voters {
+            true => Some(self.electorate.clone()),
+            false => self.electorate_of(seal.index, db),
+        }
+    }
+
     /// The voters on the seal of an index. Empty if we lack the seal before it.
     pub(crate) fn voters(&self, index: u64, db: &dyn Reader) -> Vec<Voter> {
         let electorate = self.electorate_of(index, db);

@@ -28,6 +28,8 @@ pub(crate) struct OwnReadings {
     by_round: BTreeMap<Round, (Reading, Rc<Vec<Registered>>)>,
     /// The round and the ledger's revision at the last update.
     updated_for: Option<(Round, u64)>,
+    /// Whether the ledger gave a reading at the last update. One that is being replaced gives none.
+    is_ledger_same: bool,
     /// The connected peers that have subscribed.
     subscribers: BTreeSet<PeerId>,
 }
@@ -70,6 +72,7 @@ impl OwnReadings {
         let before = self.all();
         self.by_round.retain(|round, _| reading_rounds(present).any(|it| it == *round));
         reading_rounds(present).for_each(|round| self.read(ledger, round));
+        self.is_ledger_same = reading_rounds(present).any(|it| ledger.cutoff_height(it).is_some());
         let has_changed = self.all() != before;
         if has_changed {
             let subscribers = self.subscribers.iter().copied().collect();
@@ -112,9 +115,14 @@ impl OwnReadings {
 
     fn read(&mut self, ledger: &LedgerFollower, round: Round) {
         let Some(height) = ledger.cutoff_height(round) else { return };
+        let block = ledger.block_id(height);
+        let is_known = self.get(round).is_some_and(|it| (it.height, it.block) == (height, block));
+        if is_known && self.is_ledger_same {
+            return;
+        }
         let RegistryLookup::Found(registry) = ledger.registry_of(round) else { return };
         let digest = registry_digest(&registry);
-        let reading = Reading { round, height, block: ledger.block_id(height), registry: digest };
+        let reading = Reading { round, height, block, registry: digest };
         // Most rounds have the same registry, and share one copy of it.
         let registry = self.registry(&digest).cloned().unwrap_or(registry);
         self.by_round.insert(round, (reading, registry));

@@ -70,7 +70,7 @@ pub(crate) struct Outages {
     /// disk.
     own_writes: WriteLimiter,
     peer_writes: WriteLimiter,
-    /// When we last updated our log, and `Peers::changes` at that time.
+    /// When we last updated our log, and `Peers::connection_changes` at that time.
     last_update: Option<(Monotonic, u64)>,
     /// Whether something may have happened since the last update of our log.
     needs_update: bool,

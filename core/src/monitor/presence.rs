@@ -97,7 +97,7 @@ pub struct Presence {
     /// How many searches each member has sent in the current minute.
     search_counts_by_sender: BTreeMap<PublicKey, MinuteCounter>,
     ticked_at: Monotonic,
-    /// `Peers::changes` at the last check.
+    /// `Peers::connection_changes` at the last check.
     last_peer_change_count: Option<u64>,
     /// When to check again even if no connection has changed.
     due: Monotonic,
@@ -272,15 +272,12 @@ impl Presence {
 
     /// Whether this node has found a member online since it started, and does not miss it now.
     pub fn is_there(&self, member: &PublicKey) -> bool {
-        let Some(member) = self.members.get(member) else { return false };
-        // A member that we know only by its life signs is missing again right after each of them.
-        let is_routine = |it: Absence| {
-            member.route == Some(Route::Gossip)
-                && !it.is_unanswered
-                && !it.has_said_goodbye
-                && !it.is_reported
-        };
-        member.seen_at.is_some() && member.absence.is_none_or(is_routine)
+        self.members.get(member).is_some_and(MemberPresence::is_there)
+    }
+
+    /// The members of which we know anything, sorted by key, and whether each is there.
+    pub(crate) fn known_members(&self) -> impl Iterator<Item = (&PublicKey, bool)> {
+        self.members.iter().map(|(key, member)| (key, member.is_there()))
     }
 
     /// Whether a member is online by the life signs that others pass on.
@@ -336,7 +333,11 @@ impl Presence {
 
     /// When `tick` has something to do next.
     pub(crate) fn due(&self, peers: &Peers) -> Monotonic {
-        if self.last_peer_change_count == Some(peers.changes()) { self.due } else { Monotonic(0) }
+        if self.last_peer_change_count == Some(peers.connection_changes()) {
+            self.due
+        } else {
+            Monotonic(0)
+        }
     }
 
     /// Checks who is connected, searches for those who should be and are not, and reports who is
@@ -350,7 +351,7 @@ impl Presence {
         if ctx.now.mono < self.due(peers) {
             return;
         }
-        self.last_peer_change_count = Some(peers.changes());
+        self.last_peer_change_count = Some(peers.connection_changes());
         let mut is_alone = true;
         for peer in peers.masternodes() {
             let Some(key) = peer.key else { continue };
@@ -713,6 +714,17 @@ impl MinuteCounter {
 }
 
 impl MemberPresence {
+    fn is_there(&self) -> bool {
+        // A member that we know only by its life signs is missing again right after each of them.
+        let is_routine = |it: Absence| {
+            self.route == Some(Route::Gossip)
+                && !it.is_unanswered
+                && !it.has_said_goodbye
+                && !it.is_reported
+        };
+        self.seen_at.is_some() && self.absence.is_none_or(is_routine)
+    }
+
     /// Whether the member has no way to reach us, even if it is running.
     fn has_no_way_to_reach_us(&self, has_open_port: bool) -> bool {
         !has_open_port && self.route != Some(Route::Direct)

@@ -243,6 +243,10 @@ impl Blocks {
             .fold(fetching, Monotonic::min)
     }
 
+    pub(super) fn relay_due(&self) -> Option<Monotonic> {
+        self.relay.due()
+    }
+
     /// Sets the present round, and returns the round of the previous event.
     pub(super) fn enter_round(&mut self, round: Round) -> Option<Round> {
         self.round.replace(round)
@@ -266,9 +270,7 @@ impl Blocks {
 
     /// Notes a peer's new tip, which may show blocks or seals that we lack.
     pub(super) fn on_tip(&mut self, peers: &mut Peers, from: PeerId, tip: Tip) {
-        if let Some(peer) = peers.peer_mut(from) {
-            peer.tip = Some(tip);
-        }
+        peers.set_tip(from, tip);
         self.sync.on_tip_moved(from);
         self.certificates.on_tip_moved();
     }
@@ -364,17 +366,20 @@ impl Blocks {
         header: &SignedHeader,
         ids: &[TxId],
     ) {
-        let Some(peer) = peers.peer_mut(from).filter(|peer| peer.masternode) else { return };
-        if messages_root(ids) != header.header.messages_root {
+        let Some(peer) = peers.notes_mut(from).filter(|peer| peer.masternode) else { return };
+        let point = header.point();
+        // Many peers announce the same block, and once we have it, its ids are not used.
+        let needs_ids =
+            self.chain.entry(&point.hash).is_none_or(|it| !it.stored) || self.is_offer(header);
+        if needs_ids && messages_root(ids) != header.header.messages_root {
             peers.ban(ctx, from, ByeReason::Invalid);
             return;
         }
-        let point = header.point();
         peer.holds_block(point.hash);
         // Only new blocks are announced, so an older one is just noted as the peer's tip, for sync.
         // If we checked it here, a peer could make us compute the jurors of any round.
         let is_old = self.round.is_some_and(|now| header.header.round.next() < now);
-        if !is_old {
+        if needs_ids && !is_old {
             let (header, ids) = (Rc::new(header.clone()), ids.to_vec());
             let seal_index_at_last_check = self.chain.sealed().checkpoint.index;
             let block = AnnouncedBlock {

@@ -2,6 +2,8 @@
 //! a missing member (`docs/protocol.md` §15), the tests between members (§17), and the record of
 //! outages (§21). It also watches our own progress.
 
+mod observer;
+
 use super::connections::Connections;
 use super::replica::Replica;
 use super::setup::Setup;
@@ -13,10 +15,8 @@ use crate::contract::tables::Reader;
 use crate::fetch::fresh;
 use crate::membership::ledger::LedgerFollower;
 use crate::monitor::member_tests::{MemberTestInputs, MemberTests};
-use crate::monitor::outages::{
-    History, LostConnection, Observations, Outages, PresenceObservation,
-};
-use crate::monitor::presence::{Away, Presence};
+use crate::monitor::outages::{History, LostConnection, Outages};
+use crate::monitor::presence::Presence;
 use crate::monitor::watchers::Watchers;
 use crate::p2p::address_book::AddressBook;
 use crate::p2p::peers::{ClosedPeer, Peer};
@@ -24,9 +24,8 @@ use crate::rules::quorum::is_two_thirds;
 use crate::types::address::Address;
 use crate::types::checkpoint::{Registered, Voter};
 use crate::types::clock::{Monotonic, Now, Round, Slot, Timestamp};
-use crate::types::compact::CollectTree;
 use crate::types::contact::Contact;
-use crate::types::extension::outage::{LOG_ENTRIES_MAX, OutageMessage};
+use crate::types::extension::outage::OutageMessage;
 use crate::types::key::PublicKey;
 use crate::types::member_test::TestMessage;
 use crate::types::message::ByeReason;
@@ -34,12 +33,14 @@ use crate::types::network::Source;
 use crate::types::point::Point;
 use crate::types::tx::Body;
 use crate::types::watch::{Notice, Sending, SendingReport, WatchCall, WatchMessage};
+use observer::Observer;
 
 /// Owns presence, alerts, the record of outages and the tests between members.
 pub(super) struct Monitoring {
     presence: Presence,
     watchers: Watchers,
     outages: Outages,
+    observer: Observer,
     member_tests: MemberTests,
     progress: ChainProgress,
 }
@@ -69,6 +70,7 @@ impl Monitoring {
             presence: Presence::default(),
             watchers: Watchers::open(replica.key.public(), setup.contact.clone(), now, db),
             outages: Outages::open(replica.own_address, now, newest_block_at, db),
+            observer: Observer::default(),
             member_tests: MemberTests::new(replica.own_address, setup.is_metered, setup.seed),
             progress: ChainProgress {
                 chain_position: (chain.tip().point, chain.certified_index(), false),
@@ -283,50 +285,18 @@ impl Monitoring {
         signing: &Signing,
         address_book: &AddressBook,
     ) {
-        let changes = replica.peers.changes();
+        let changes = replica.peers.connection_changes();
         if should_record_outages(replica, signing)
             && self.outages.is_update_due(ctx.now.mono, changes)
         {
             let connected =
                 replica.peers.ready().filter_map(|it| Some((it.id, member_address_of(it)?)));
             let connected: Vec<(PeerId, Address)> = connected.collect();
-            let sights = self.observe_members(replica, address_book, ctx.now, &connected);
-            self.outages.update(ctx, changes, &connected, &sights, replica.sealed_time(ctx.now));
+            let members = connected.iter().map(|(_, member)| *member).collect();
+            let sights =
+                self.observer.observe(replica, &self.presence, address_book, members, ctx.now.wall);
+            self.outages.update(ctx, changes, &connected, sights, replica.sealed_time(ctx.now));
         }
-    }
-
-    /// What we know at this moment about whether each other member is up.
-    fn observe_members(
-        &self,
-        replica: &Replica,
-        address_book: &AddressBook,
-        now: Now,
-        connected: &[(PeerId, Address)],
-    ) -> Observations {
-        let state = replica.sealed_state();
-        let unheard =
-            PresenceObservation::Missing { since: now.wall, said_goodbye: false, is_away: false };
-        let others = state.members().filter(|member| member.address != replica.own_address);
-        // Hundreds of members that do not run would push everything else out of our log. Leaving
-        // them out credits them with nothing: see `discard_unproven_presence`.
-        let is_crowded =
-            replica.network.source == Source::Ledger && state.registry.len() > LOG_ENTRIES_MAX / 2;
-        let sights = others.filter_map(|Registered { address, .. }| {
-            let active = state.active_at(address).map(|it| &it.public_key);
-            let key = active.or_else(|| address_book.keys().get(address));
-            let usual = if active.is_some() { PresenceObservation::NotMissed } else { unheard };
-            let observed = key.and_then(|key| self.observed_liveness(key));
-            let sight = match should_watch_members(replica) {
-                true => observed.unwrap_or(usual),
-                false => PresenceObservation::Unwatched,
-            };
-            (!is_crowded || active.is_some() || observed.is_some()).then_some((*address, sight))
-        });
-        let mut sights: Observations = sights.collect_tree();
-        for (_, member) in connected {
-            sights.entry(*member).and_modify(|sight| *sight = PresenceObservation::Online);
-        }
-        sights
     }
 
     /// The logs call a member present whenever nobody has missed it. On a public network nobody may
@@ -359,17 +329,6 @@ impl Monitoring {
         let until = seen_at.max(end_of(heard.last_round));
         let unsealed_ms = until.since(end_of(state.round));
         history.limit_presence(until, rounds.saturating_mul(clock.round_ms()) + unsealed_ms);
-    }
-
-    /// What we know about whether a member is up. `None` if it is neither known to be present nor
-    /// missed.
-    fn observed_liveness(&self, member: &PublicKey) -> Option<PresenceObservation> {
-        if self.presence.is_there(member) {
-            return Some(PresenceObservation::Online);
-        }
-        let Away { since, is_leaving } = self.presence.missing(member)?;
-        let is_away = self.presence.away(member).or(self.presence.suspected_away(member)).is_some();
-        Some(PresenceObservation::Missing { since, said_goodbye: is_leaving, is_away })
     }
 
     /// Dials the members that we test with when a slot has begun, and sends the test questions

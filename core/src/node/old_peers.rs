@@ -16,6 +16,9 @@ use crate::types::version::FIRST_WITH_RULES_2;
 /// Removes from this event's outgoing messages whatever a peer that knows only rules 1 would
 /// reject.
 pub(super) fn filter_for_old_peers(ctx: &mut EventContext, peers: &Peers, chain: &Chain) {
+    if peers.oldest_version_seen() >= FIRST_WITH_RULES_2 {
+        return;
+    }
     let old = peers.ready().filter(|peer| peer.version < Some(FIRST_WITH_RULES_2));
     let old: Vec<PeerId> = old.map(|peer| peer.id).collect();
     if old.is_empty() || ctx.out.count() == 0 {

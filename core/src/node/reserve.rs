@@ -49,6 +49,8 @@ pub(super) struct Reserve {
     refusals_sent: BTreeMap<PeerId, Refused>,
     /// The refusals that leave too few voters for a seal, each with the time at which that began.
     quorum_blocking_since: BTreeMap<Refused, Monotonic>,
+    /// Whether no disk was nearly full at the last event, so that nothing is left to take back.
+    was_idle: bool,
 }
 
 impl Reserve {
@@ -152,6 +154,10 @@ impl Reserve {
         } else {
             let stored = self.stored_bytes.get_or_insert_with(|| StoredBytes::new(height));
             stored.count_next_blocks(&ctx.db, record_index, height);
+        }
+        let is_idle = self.stored_bytes.is_none() && self.refusals_received.is_empty();
+        if std::mem::replace(&mut self.was_idle, is_idle) && is_idle {
+            return;
         }
         self.refusals_received.retain(|peer, _| replica.peers.get(*peer).is_some());
         self.refusals_sent.retain(|peer, _| replica.peers.get(*peer).is_some());

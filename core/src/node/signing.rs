@@ -19,7 +19,6 @@ use crate::membership::readers::RegistrySources;
 use crate::monitor::presence::Presence;
 use crate::rules::beacon::commitment_to;
 use crate::rules::beats::Beats;
-use crate::rules::quorum::Electorate;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Monotonic, Now, Round, Timestamp};
 use crate::types::evidence::Evidence;
@@ -329,7 +328,7 @@ impl Signing {
         request: &Message,
     ) {
         let Message::WantVotes { index, view, prepares, commits } = request else { return };
-        if let Some(peer) = replica.peers.peer_mut(to) {
+        if let Some(peer) = replica.peers.notes_mut(to) {
             peer.asked_for_votes_on_seal = Some(replica.blocks.chain().certified_index() + 1);
         }
         self.consensus.serve_votes(ctx, to, *index, *view, prepares, commits);
@@ -344,7 +343,7 @@ impl Signing {
         from: PeerId,
         message: &Message,
     ) {
-        let Some(peer) = replica.peers.peer_mut(from).filter(|peer| peer.masternode) else {
+        let Some(peer) = replica.peers.notes_mut(from).filter(|peer| peer.masternode) else {
             return;
         };
         if let Some(own) = message.votes().iter().find(|vote| Some(vote.voter) == peer.key) {
@@ -579,14 +578,11 @@ impl Signing {
         certificate: &Quorum,
     ) {
         let index = certificate.checkpoint.index;
-        let may_lack = self.sign_state.vote.is_none_or(|vote| vote.index <= index);
-        let voters = if may_lack {
-            replica.blocks.certificates().voters(index, &ctx.db)
-        } else {
-            Vec::new()
-        };
-        if voters.iter().any(|voter| voter.public_key == replica.key.public()) {
-            let electorate = Electorate::new(&voters);
+        if self.sign_state.vote.is_some_and(|vote| vote.index > index) {
+            return;
+        }
+        let certificates = replica.blocks.certificates();
+        if let Some(electorate) = certificates.signers_of(&certificate.checkpoint, &ctx.db) {
             let step = Step::Commit;
             self.double_sign.check_quorum(
                 ctx,
@@ -615,7 +611,7 @@ impl Signing {
             return;
         }
         if self.find_own_prepare_vote(ctx, replica, quorum) == SignatureCheck::Forged {
-            if let Some(peer) = replica.peers.peer_mut(from) {
+            if let Some(peer) = replica.peers.notes_mut(from) {
                 peer.shows_invalid_quorums = true;
             }
         }

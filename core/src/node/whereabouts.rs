@@ -1,6 +1,8 @@
 //! What a driver needs to know to search for members that have a new address (`docs/protocol.md`
 //! §26).
 
+use std::collections::BTreeSet;
+
 use super::Node;
 use crate::types::endpoint::is_public;
 use crate::types::host_port::HostPort;
@@ -32,8 +34,9 @@ impl Node {
         let applicants = applicants.map(|it| it.request.applicant);
         let is_alone = self.replica.member_peers().next().is_none();
         let mut all: Vec<Whereabouts> = Vec::new();
+        let mut listed = BTreeSet::from([self.public_key()]);
         for key in heard.chain(recorded.map(|(_, key)| *key)).chain(applicants) {
-            if key == self.public_key() || all.iter().any(|it| it.key == key) {
+            if !listed.insert(key) {
                 continue;
             }
             let peer = peers.with_key(&key);

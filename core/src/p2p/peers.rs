@@ -37,7 +37,7 @@ use crate::types::compact::{CollectTree, CompactSort};
 use crate::types::endpoint::{Endpoint, Family};
 use crate::types::hash::Hash;
 use crate::types::key::{PublicKey, SecretKey, Verifier};
-use crate::types::message::{ByeReason, Hello, Message};
+use crate::types::message::{ByeReason, Hello, Message, Tip};
 use crate::types::network::Network;
 use crate::types::rng::Rng;
 
@@ -97,8 +97,12 @@ pub struct Peers {
     member_count_by_ip: MemberAddresses,
     /// When we last accepted a connection over IPv4 and over IPv6.
     last_inbound_at: BTreeMap<Family, Monotonic>,
-    /// Counts changes of connections, of their tips and of the dial list.
+    /// Counts changes of connections and of the dial list.
     change_count: u64,
+    /// Counts the tips that peers have announced.
+    tip_count: u64,
+    /// The lowest version that any peer has had since the start.
+    oldest_version_seen: u32,
     /// Connections that ended during the event.
     closed: Vec<ClosedPeer>,
     /// `tick` has no work before this time.
@@ -136,6 +140,8 @@ impl Peers {
             member_count_by_ip: MemberAddresses::default(),
             last_inbound_at: BTreeMap::new(),
             change_count: 0,
+            tip_count: 0,
+            oldest_version_seen: u32::MAX,
             closed: Vec::new(),
             next_tick_at: Monotonic(0),
         }
@@ -149,6 +155,11 @@ impl Peers {
     /// Gives mutable access to a connection, and counts that in [`Peers::changes`].
     pub(crate) fn peer_mut(&mut self, peer: PeerId) -> Option<&mut Peer> {
         self.change_count += 1;
+        self.peers.get_mut(&peer)
+    }
+
+    /// Gives access to a connection for bookkeeping to which no other part has to react.
+    pub(crate) fn notes_mut(&mut self, peer: PeerId) -> Option<&mut Peer> {
         self.peers.get_mut(&peer)
     }
 
@@ -196,13 +207,29 @@ impl Peers {
 
     /// A counter that grows whenever a connection, a peer's tip or the dial list may have changed.
     pub fn changes(&self) -> u64 {
+        self.change_count + self.tip_count
+    }
+
+    /// Like [`Peers::changes`], but without the tips, which move with each block.
+    pub(crate) fn connection_changes(&self) -> u64 {
         self.change_count
+    }
+
+    pub(crate) fn set_tip(&mut self, peer: PeerId, tip: Tip) {
+        if let Some(peer) = self.peers.get_mut(&peer) {
+            peer.tip = Some(tip);
+            self.tip_count += 1;
+        }
+    }
+
+    pub(crate) fn oldest_version_seen(&self) -> u32 {
+        self.oldest_version_seen
     }
 
     /// All that a ping or pong can change for other machines: the connections, and whether our
     /// clock agrees with theirs.
     pub(crate) fn change_marker(&self, now: Now) -> (u64, bool, bool) {
-        (self.change_count, self.is_clock_ahead(now), self.is_clock_behind(now))
+        (self.changes(), self.is_clock_ahead(now), self.is_clock_behind(now))
     }
 
     /// Registers a new connection. The side that accepted it sends its hello first. If too many
@@ -289,6 +316,7 @@ impl Peers {
             && self.dialler.is_endpoint_of_other_target(&peer.endpoint, &hello.key);
         peer.on_dial_list = self.dialler.is_on_dial_list(&hello.key);
         self.change_count += 1;
+        self.oldest_version_seen = self.oldest_version_seen.min(hello.version);
         self.ids_by_key.insert(hello.key, id);
         if masternode && peer.relayed.is_none() {
             self.on_direct_connection(&hello.key);
@@ -436,7 +464,9 @@ impl Peers {
     pub fn pong(&mut self, now: Now, id: PeerId, nonce: u64, clock: u64) {
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.ponged(now, nonce, clock);
-            self.update_majority_clocks();
+            if peer.on_dial_list {
+                self.update_majority_clocks();
+            }
         }
     }
 
@@ -486,6 +516,11 @@ impl Peers {
     /// When `tick` has something to do next.
     pub fn due(&self) -> Monotonic {
         self.next_tick_at
+    }
+
+    /// When the next peer counts as silent, unless it answers before.
+    pub(crate) fn next_silence(&self, now: Monotonic) -> Option<Monotonic> {
+        self.peers.values().filter_map(Peer::silent_from).filter(|at| *at > now).min()
     }
 
     /// Checks a hello. If we have dialled, the dialler learns who is there, even if we do not want
@@ -611,6 +646,7 @@ impl Peers {
             if masternode && !peer.masternode {
                 new.push(id);
             }
+            self.change_count += u64::from(masternode != peer.masternode);
             peer.masternode = masternode;
         }
         new

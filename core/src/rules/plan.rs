@@ -22,12 +22,15 @@ use crate::types::checkpoint::Registered;
 use crate::types::clock::{Height, Round, Slot};
 use crate::types::compact::CollectTree;
 use crate::types::hash::{BlockHash, Hash, Hasher};
+use crate::types::key::PublicKey;
 use crate::types::member_test::{TestId, TestRole};
 use crate::types::network::{Network, Source, TestKind};
 use crate::types::point::SealRef;
 
 /// The most plans in the cache: enough for the rounds around now, and for blocks being fetched.
 const CACHED_PLANS_MAX: usize = 16;
+/// The most addresses in the cache. They take about 100 KiB.
+const CACHED_ADDRESSES_MAX: usize = 1_024;
 
 /// The jurors and the tests of a round.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -259,6 +262,7 @@ pub struct Plans {
     /// adopt only one of the two: the other never gets here.
     anchors: RefCell<BTreeMap<u64, Rc<Anchor>>>,
     cache: RefCell<PlanCache>,
+    addresses: RefCell<BTreeMap<PublicKey, Address>>,
 }
 
 /// The plans used last, by anchor and round. When there are too many, the one that was not used for
@@ -273,9 +277,19 @@ struct PlanCache {
 impl Plans {
     /// Creates an empty cache of plans that knows the state of one seal.
     pub fn new(network: Rc<Network>, anchor: Rc<Anchor>) -> Plans {
-        let plans = Plans { network, anchors: RefCell::default(), cache: RefCell::default() };
+        let (anchors, cache, addresses) = Default::default();
+        let plans = Plans { network, anchors, cache, addresses };
         plans.add(anchor);
         plans
+    }
+
+    /// Like [`Network::address_of`], but cached, since each check of a message asks for it.
+    pub(crate) fn address_of(&self, key: &PublicKey) -> Address {
+        let mut addresses = self.addresses.borrow_mut();
+        if addresses.len() >= CACHED_ADDRESSES_MAX {
+            addresses.clear();
+        }
+        *addresses.entry(*key).or_insert_with(|| self.network.address_of(key))
     }
 
     /// Adds a seal with its state.

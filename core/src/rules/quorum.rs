@@ -9,7 +9,7 @@ use std::fmt;
 use crate::types::checkpoint::{Voter, voters_digest};
 use crate::types::compact::CollectTree;
 use crate::types::hash::{Hash, hash};
-use crate::types::key::{PublicKey, Verifier};
+use crate::types::key::{Claim, PublicKey, Verifier};
 use crate::types::network::Network;
 use crate::types::seal::{Quorum, Step, Vote};
 
@@ -99,7 +99,7 @@ impl Electorate {
     }
 
     /// Whether a quorum is valid for these voters and this step. The cheap checks come first, then
-    /// each signature.
+    /// the signatures.
     pub fn check(
         &self,
         quorum: &Quorum,
@@ -108,7 +108,7 @@ impl Electorate {
         verifier: &Verifier,
     ) -> Result<(), QuorumError> {
         self.check_weight(quorum)?;
-        let all = self.votes(quorum, step).all(|vote| vote.is_signed(network, verifier));
+        let all = verifier.verify_all(self.votes(quorum, step).map(|vote| vote.claim(network)));
         if all { Ok(()) } else { Err(QuorumError::Signature) }
     }
 
@@ -123,17 +123,14 @@ impl Electorate {
         network: &Network,
         verifier: &Verifier,
     ) -> Result<bool, QuorumError> {
-        for vote in self.votes(quorum, step).skip(*done) {
-            if *left == 0 {
-                return Ok(false);
-            }
-            *left -= 1;
-            *done += 1;
-            if !vote.is_signed(network, verifier) {
-                return Err(QuorumError::Signature);
-            }
+        let mut votes = self.votes(quorum, step).skip(*done);
+        let batch: Vec<Claim> = votes.by_ref().take(*left).map(|it| it.claim(network)).collect();
+        *left -= batch.len();
+        *done += batch.len();
+        match verifier.verify_all(batch) {
+            true => Ok(votes.next().is_none()),
+            false => Err(QuorumError::Signature),
         }
-        Ok(true)
     }
 
     /// The votes of a quorum one by one, with the keys of the voters at its positions.

@@ -216,7 +216,9 @@ impl Rules<'_> {
         state: &ChainState,
     ) -> Result<(), Refusal> {
         self.check_body_content(header, body, state)?;
-        body.messages.iter().try_for_each(|message| self.check_signatures(message))
+        body.messages.iter().try_for_each(|message| self.check_evidence_signatures(message))?;
+        let claims = body.messages.iter().map(|message| message.claim(self.network));
+        if self.verifier.verify_all(claims) { Ok(()) } else { Err(Refusal::Signature) }
     }
 
     /// The first half of `check_body`: everything but the signatures. The chain spreads these over
@@ -251,7 +253,7 @@ impl Rules<'_> {
         let mut written = state.record_usage_in(header.round);
         let mut records: Vec<&Tx> =
             body.messages.iter().filter(|it| record_number(it).is_some()).collect();
-        records.compact_sort_by_key(|record| record.key());
+        records.compact_sort_by_key(|record| record_number(record));
         for record in records {
             written.check(record, self.record_quota_bytes(record, state)?)?;
             written.add(record);
@@ -266,7 +268,7 @@ impl Rules<'_> {
         state: &ChainState,
     ) -> Result<u64, Refusal> {
         let anchor = self.anchor(&state.anchor_of(message.round))?;
-        Ok(anchor.state.record_share(&message.sender_address(self.network)))
+        Ok(anchor.state.record_share(&self.plans.address_of(&message.sender)))
     }
 
     /// Whether this block may hold this message. Whether the chain holds one with the same key
@@ -283,21 +285,26 @@ impl Rules<'_> {
 
     /// Checks the signature of a message, and the two in its evidence if it holds some.
     pub(crate) fn check_signatures(&self, message: &Tx) -> Result<(), Refusal> {
-        // The evidence comes first. So when the verifier remembers a message, it remembers its
-        // evidence, too.
-        if let Body::Equivocation(evidence) = &message.body {
-            if !evidence.is_signed(self.network, self.verifier) {
-                return Err(Refusal::Evidence);
-            }
-        }
+        self.check_evidence_signatures(message)?;
         if !message.is_signed(self.network, self.verifier) {
             return Err(Refusal::Signature);
         }
         Ok(())
     }
 
+    /// Checks the signatures in a message's evidence, if it has any. Call it before that of the
+    /// message is checked: when the verifier remembers a message, it then remembers these, too.
+    pub(crate) fn check_evidence_signatures(&self, message: &Tx) -> Result<(), Refusal> {
+        if let Body::Equivocation(evidence) = &message.body {
+            if !evidence.is_signed(self.network, self.verifier) {
+                return Err(Refusal::Evidence);
+            }
+        }
+        Ok(())
+    }
+
     /// The first half of `check_message`: everything but the signatures.
-    fn check_message_content(
+    pub(crate) fn check_message_content(
         &self,
         message: &Tx,
         block: &BlockContext,
@@ -310,7 +317,7 @@ impl Rules<'_> {
             return Err(Refusal::Expired);
         }
         let anchor = self.anchor(&state.anchor_of(message.round))?;
-        let sender = message.sender_address(self.network);
+        let sender = self.plans.address_of(&message.sender);
         if !anchor.state.may_send(&sender, self.network) {
             return Err(Refusal::Unregistered);
         }

@@ -5,25 +5,22 @@
 //! input give the same signature.
 //!
 //! Ed25519 libraries disagree about some odd signatures, and nodes that disagree about a signature
-//! disagree about a block. Here the verdict of ed25519-compact 2.6 counts.
+//! disagree about a block. Here the verdict of ed25519-compact 2.6 counts. `key/batch.rs` comes
+//! to the same verdict faster.
 
-use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+mod batch;
+mod verifier;
+
 use std::fmt;
-use std::rc::Rc;
 use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::clock::Round;
-use super::compact::CollectTree;
 use super::hash::{Hash, Hasher, hash};
 use super::hex;
 
-/// How many verified signatures a [`Verifier`] remembers by default. They take about 1.5 MiB.
-const VERIFIED_CACHE_CAPACITY: usize = 16_384;
-/// The most cached signatures of our own `Hello`s: enough for 32 connected simulated nodes.
-const HELLO_SIGNATURES_MAX: usize = 2048;
+pub use verifier::{KeyResult, Verifier};
 
 /// What a signature is for; its text is the tag of §1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,6 +71,16 @@ pub struct Signature(pub [u8; 64]);
 /// An Ed25519 secret key. It is never printed, and is serialised only into its PEM file.
 #[derive(Clone)]
 pub struct SecretKey(ed25519_compact::KeyPair);
+
+/// The claim that a key has signed a text.
+#[derive(Clone, Copy)]
+pub(crate) struct Claim {
+    key: PublicKey,
+    text: [u8; 41],
+    signature: Signature,
+    /// The hash of the other fields.
+    id: Hash,
+}
 
 /// Why a key file's text is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -235,175 +242,24 @@ impl PublicKey {
     }
 }
 
-/// Checks signatures, and remembers the valid ones so that they are not checked again.
-///
-/// That pays because a node sees the same signature several times: a message first alone and then
-/// in a block, for example. All nodes of a simulation share one verifier. That changes no result,
-/// because a signature is valid for all or for none.
-#[derive(Clone)]
-pub struct Verifier(Rc<RefCell<VerifierState>>);
-
-struct VerifierState {
-    /// The most valid signatures that are cached.
-    cache_capacity: usize,
-    checks: u64,
-    verified_cache: BTreeSet<Hash>,
-    /// Exactly the entries of `verified_cache`, oldest first, for eviction.
-    eviction_order: VecDeque<Hash>,
-    /// The `Hello` signatures that were made through this verifier, by key and signed bytes.
-    hello_signatures: BTreeMap<(PublicKey, [u8; 41]), Signature>,
-    recorder: KeyOperationRecorder,
-}
-
-impl Default for Verifier {
-    fn default() -> Verifier {
-        Verifier::remembering(VERIFIED_CACHE_CAPACITY)
-    }
-}
-
-impl Verifier {
-    /// A verifier that remembers up to `cache_capacity` signatures.
-    pub fn remembering(cache_capacity: usize) -> Verifier {
-        let (verified_cache, eviction_order, hello_signatures) =
-            (BTreeSet::new(), VecDeque::new(), BTreeMap::new());
-        Verifier(Rc::new(RefCell::new(VerifierState {
-            cache_capacity,
-            checks: 0,
-            verified_cache,
-            eviction_order,
-            hello_signatures,
-            recorder: KeyOperationRecorder::Off,
-        })))
-    }
-
-    /// Whether `signature` is `key`'s for this purpose, network and content.
-    pub fn verify(
-        &self,
+impl Claim {
+    pub(crate) fn new(
         key: &PublicKey,
         purpose: Purpose,
         network_id: &Hash,
         parts: &[&[u8]],
         signature: &Signature,
-    ) -> bool {
-        let text = bytes_to_sign(purpose, network_id, parts);
-        let cache_key = Self::cache_key(key, &text, signature);
-        if self.0.borrow().verified_cache.contains(&cache_key) {
-            return true;
-        }
-        self.0.borrow_mut().checks += 1;
-        let good = key.verify_text(&text, signature);
-        if good {
-            self.cache_as_verified(cache_key);
-        }
-        good
+    ) -> Claim {
+        Claim::of_text(*key, bytes_to_sign(purpose, network_id, parts), *signature)
     }
 
-    /// How many signatures were checked so far. Those that were remembered do not count.
-    pub fn checks(&self) -> u64 {
-        self.0.borrow().checks
+    fn of_text(key: PublicKey, text: [u8; 41], signature: Signature) -> Claim {
+        Claim { key, text, signature, id: hash("verified", &[&key.0, &text, &signature.0]) }
     }
 
-    /// Whether the signature is remembered as valid, so that `verify` costs nothing.
-    pub fn knows(
-        &self,
-        key: &PublicKey,
-        purpose: Purpose,
-        network_id: &Hash,
-        parts: &[&[u8]],
-        signature: &Signature,
-    ) -> bool {
-        let text = bytes_to_sign(purpose, network_id, parts);
-        self.0.borrow().verified_cache.contains(&Self::cache_key(key, &text, signature))
-    }
-
-    /// Signs with `mark` as extra input to the secret nonce, as hedged Ed25519 does with random
-    /// bytes. Everybody verifies the signature as usual. Only the signer can tell which mark it
-    /// has, by signing again.
-    pub(crate) fn sign_with_nonce_mark(
-        &self,
-        key: &SecretKey,
-        mark: &Hash,
-        purpose: Purpose,
-        network_id: &Hash,
-        parts: &[&[u8]],
-    ) -> Signature {
-        let text = bytes_to_sign(purpose, network_id, parts);
-        let noise = *mark.0.first_chunk().expect("a hash is longer than the noise");
-        let sign = || Signature(*key.0.sk.sign(text, Some(ed25519_compact::Noise::new(noise))));
-        let signature = self.0.borrow_mut().recorder.compute_or_replay(&[&text, &mark.0], sign);
-        self.cache_as_verified(Self::cache_key(&key.public(), &text, &signature));
-        signature
-    }
-
-    /// Signs, and remembers the signature, so that it is not checked. A greeting is not even made
-    /// again: simulated nodes greet each other thousands of times with the same words.
-    pub fn sign(
-        &self,
-        key: &SecretKey,
-        purpose: Purpose,
-        network_id: &Hash,
-        parts: &[&[u8]],
-    ) -> Signature {
-        let (public, text) = (key.public(), bytes_to_sign(purpose, network_id, parts));
-        let made = self.0.borrow().hello_signatures.get(&(public, text)).copied();
-        let sign = || made.unwrap_or_else(|| Signature(*key.0.sk.sign(text, None)));
-        let signature = self.0.borrow_mut().recorder.compute_or_replay(&[&text, &public.0], sign);
-        self.cache_as_verified(Self::cache_key(&public, &text, &signature));
-        if made.is_none() && matches!(purpose, Purpose::Identity) {
-            let greetings = &mut self.0.borrow_mut().hello_signatures;
-            if greetings.len() >= HELLO_SIGNATURES_MAX {
-                greetings.clear();
-            }
-            greetings.insert((public, text), signature);
-        }
-        signature
-    }
-
-    fn cache_key(key: &PublicKey, text: &[u8; 41], signature: &Signature) -> Hash {
-        hash("verified", &[&key.0, text, &signature.0])
-    }
-
-    fn cache_as_verified(&self, cache_key: Hash) {
-        let mut verified = self.0.borrow_mut();
-        if verified.verified_cache.insert(cache_key) {
-            verified.eviction_order.push_back(cache_key);
-            if verified.eviction_order.len() > verified.cache_capacity {
-                let oldest = verified.eviction_order.pop_front().expect("it is not empty");
-                verified.verified_cache.remove(&oldest);
-            }
-        }
-        debug_assert_eq!(verified.verified_cache.len(), verified.eviction_order.len());
-    }
-
-    /// Takes the signatures and secrets recorded so far, and turns recording on or off.
-    pub fn take_key_results(&self, keep_recording: bool) -> Vec<KeyResult> {
-        let next = if keep_recording {
-            KeyOperationRecorder::Recording(Vec::new())
-        } else {
-            KeyOperationRecorder::Off
-        };
-        match std::mem::replace(&mut self.0.borrow_mut().recorder, next) {
-            KeyOperationRecorder::Recording(results) => results,
-            KeyOperationRecorder::Off | KeyOperationRecorder::Playing(_) => Vec::new(),
-        }
-    }
-
-    /// Starts a replay: signatures and secrets are looked up in `results` instead of computed.
-    pub fn play_key_results(&self, results: &[KeyResult]) {
-        self.0.borrow_mut().recorder =
-            KeyOperationRecorder::Playing(results.iter().map(|it| (it.0, it.1)).collect_tree());
-    }
-
-    /// Like [`SecretKey::secret_of`], but the result is recorded or replayed.
-    pub(crate) fn round_secret(&self, key: &SecretKey, network_id: &Hash, round: Round) -> Hash {
-        let compute = || {
-            let mut result = [0; 64];
-            result[..32].copy_from_slice(&key.secret_of(network_id, round).0);
-            Signature(result)
-        };
-        let result =
-            self.0.borrow_mut().recorder.compute_or_replay(&[&round.0.to_be_bytes()], compute);
-        Hash(*result.0.first_chunk().expect("it has twice as many bytes"))
+    /// The verdict of ed25519-compact.
+    fn is_valid(&self) -> bool {
+        self.key.verify_text(&self.text, &self.signature)
     }
 }
 
@@ -469,38 +325,6 @@ impl<'de> Deserialize<'de> for Signature {
         bytes[..32].copy_from_slice(&low);
         bytes[32..].copy_from_slice(&high);
         Ok(Signature(bytes))
-    }
-}
-
-/// A signature or the secret of a round, and the hash of what it is for.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub struct KeyResult(Hash, Signature);
-
-/// Records what secret keys compute, or plays that back, so that a replay needs no key.
-enum KeyOperationRecorder {
-    Off,
-    Recording(Vec<KeyResult>),
-    Playing(BTreeMap<Hash, Signature>),
-}
-
-impl KeyOperationRecorder {
-    /// Runs, records or replays an operation of a key. A result that was not recorded is all zeros.
-    fn compute_or_replay(
-        &mut self,
-        of: &[&[u8]],
-        compute: impl FnOnce() -> Signature,
-    ) -> Signature {
-        match self {
-            KeyOperationRecorder::Off => compute(),
-            KeyOperationRecorder::Recording(results) => {
-                let result = compute();
-                results.push(KeyResult(hash("key result", of), result));
-                result
-            }
-            KeyOperationRecorder::Playing(results) => {
-                results.get(&hash("key result", of)).copied().unwrap_or(Signature([0; 64]))
-            }
-        }
     }
 }
 

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::checkpoint::{Checkpoint, REGISTRY_MAX, Registered, Voter};
 use super::hash::Hash;
-use super::key::{PublicKey, Purpose, SecretKey, Signature, Verifier};
+use super::key::{Claim, PublicKey, Purpose, SecretKey, Signature, Verifier};
 use super::network::Network;
 
 /// The steps of a consensus view. Tendermint calls them propose, prevote and precommit.
@@ -105,11 +105,12 @@ impl Vote {
     /// value. So from one honest vote anybody could make a second one with the same signature, and
     /// accuse the voter of voting twice.
     pub fn is_signed(&self, network: &Network, verifier: &Verifier) -> bool {
-        if self.value == Some(Hash::default()) {
-            return false;
-        }
+        self.value != Some(Hash::default()) && verifier.verify_claim(&self.claim(network))
+    }
+
+    pub(crate) fn claim(&self, network: &Network) -> Claim {
         let bytes = voted_bytes(self.index, self.view, self.step, self.value);
-        verifier.verify(&self.voter, Purpose::Vote, &network.id(), &[&bytes], &self.signature)
+        Claim::new(&self.voter, Purpose::Vote, &network.id(), &[&bytes], &self.signature)
     }
 }
 

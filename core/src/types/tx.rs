@@ -13,7 +13,7 @@ use super::codec::{self, CodecError};
 use super::decision::Decision;
 use super::evidence::{Evidence, Offence};
 use super::hash::{Hash, TxId, hash};
-use super::key::{PublicKey, Purpose, SecretKey, Signature, Verifier};
+use super::key::{Claim, PublicKey, Purpose, SecretKey, Signature, Verifier};
 use super::member_test::TestReport;
 use super::network::Network;
 use super::record::Record;
@@ -122,14 +122,12 @@ impl Tx {
 
     /// Whether the sender signed it, for this network.
     pub fn is_signed(&self, network: &Network, verifier: &Verifier) -> bool {
-        let bytes = self.signed_bytes();
-        verifier.verify(&self.sender, Purpose::Message, &network.id(), &[&bytes], &self.signature)
+        verifier.verify_claim(&self.claim(network))
     }
 
-    /// Whether the signature was found valid before, so that `is_signed` costs nothing.
-    pub(crate) fn is_signature_cached(&self, network: &Network, verifier: &Verifier) -> bool {
+    pub(crate) fn claim(&self, network: &Network) -> Claim {
         let bytes = self.signed_bytes();
-        verifier.knows(&self.sender, Purpose::Message, &network.id(), &[&bytes], &self.signature)
+        Claim::new(&self.sender, Purpose::Message, &network.id(), &[&bytes], &self.signature)
     }
 
     /// How many signatures a check of this message verifies: its own, and two more if it holds

@@ -15,11 +15,9 @@
 
 use super::best::Reorg;
 use super::{Chain, Change};
-use crate::contract::event_context::{SignatureBudget, SignatureConsumer};
+use crate::contract::event_context::SignatureBudget;
 use crate::contract::tables::{Overlay, Reader};
 use crate::rules::refusal::Refusal;
-use crate::types::block::BlockBody;
-use crate::types::header::Header;
 use crate::types::point::Point;
 
 /// The most blocks that one event undoes or applies. Adopting a seal counts as one block.
@@ -87,20 +85,22 @@ impl Chain {
             change.undone.push(undone);
         } else if let Some(point) = reorg.to_apply.pop() {
             reorg.fork = point;
-            let block =
-                (self.store.tip_at(&point, db), self.store.header_at(&point, db), db.body(&point));
-            let (Some(tip), Some(header), Some(body)) = block else {
+            let check = self.body_check(point, || db.body(&point));
+            let block = (self.store.tip_at(&point, db), self.store.header_at(&point, db), check);
+            let (Some(tip), Some(header), Some(check)) = block else {
                 self.reject_branch(point, None, db, change);
                 return Some(reorg);
             };
             // A block that a certified seal proves by its hash is not validated again (§12).
             let proven = self.entry(&point.hash).is_some_and(|entry| entry.proven);
             let verdict = match proven {
-                true => Ok(()),
-                false => self.check_body_within_budget(&header.header, &body, budget)?,
+                true => Ok(true),
+                false => check.advance(self.rules(), &header.header, self.best.state(), budget),
             };
             match verdict {
-                Ok(()) => {
+                Ok(false) => return None,
+                Ok(true) => {
+                    let body = check.body.clone();
                     let moved = self.best.apply_block(tip, &header.header, body, &self.seals, db);
                     change.applied.push(moved);
                 }
@@ -124,34 +124,6 @@ impl Chain {
         };
         change.undone.push(undone);
         true
-    }
-
-    /// Like `Rules::check_body`, but returns `None` when this event may verify no more signatures.
-    /// The verifier remembers the good ones, so the next event goes on from there. It has room for
-    /// more signatures than a block may hold.
-    fn check_body_within_budget(
-        &self,
-        header: &Header,
-        body: &BlockBody,
-        budget: &mut SignatureBudget,
-    ) -> Option<Result<(), Refusal>> {
-        let rules = self.rules();
-        if let Err(why) = rules.check_body_content(header, body, self.best.state()) {
-            return Some(Err(why));
-        }
-        for message in &body.messages {
-            if !message.is_signature_cached(&self.network, &self.verifier) {
-                let cost = message.signature_count();
-                if budget.left_for(SignatureConsumer::Bodies) < cost {
-                    return None;
-                }
-                budget.spend(cost);
-            }
-            if let Err(why) = rules.check_signatures(message) {
-                return Some(Err(why));
-            }
-        }
-        Some(Ok(()))
     }
 
     /// Drops a block and all its descendants, and turns to the best chain that is left. `why` is

@@ -54,6 +54,7 @@ impl Chain {
             store: BlockStore::new(network.clone(), genesis),
             best: BestChain::new(genesis, &anchor),
             finality: Finality::new(*seals.adopted()),
+            last_body_check: RefCell::default(),
             cached_builder: RefCell::new(CachedStateBuilder::new(anchor)),
             seals,
             network,

@@ -10,9 +10,10 @@
 //!   certificate.
 //! - No block is taken on it before it is final.
 
+use std::rc::Rc;
+
 use super::{Chain, Entry};
-use crate::contract::tables::Reader;
-use crate::types::block::BlockBody;
+use crate::contract::tables::{self, Reader};
 use crate::types::clock::{Round, Slot, Timestamp};
 use crate::types::key::PublicKey;
 use crate::types::point::Point;
@@ -94,11 +95,12 @@ impl Chain {
         if self.is_main(point, db) {
             return Some(true);
         }
-        let (header, messages) = self.store.read_block(point, db)?;
+        let header = self.store.header_at(point, db)?;
+        let check = self.body_check(*point, || Some(Rc::new(tables::body(db, point)?.into())))?;
         let state = match self.is_tip_final() {
             true => self.best.state(),
             false => &self.best.state_at_final_block(&self.store, &self.seals, db)?,
         };
-        Some(self.rules().check_body(&header.header, &BlockBody::from(messages), state).is_ok())
+        Some(check.is_valid(self.rules(), &header.header, state))
     }
 }

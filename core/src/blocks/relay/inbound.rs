@@ -130,7 +130,7 @@ impl TxFetcher {
         if ids.iter().any(|id| !request.ids.contains(id)) {
             return false;
         }
-        if let Some(peer) = peers.peer_mut(from) {
+        if let Some(peer) = peers.notes_mut(from) {
             peer.unanswered = count_as_u32(source.requests.len());
         }
         // The peer may be asked another request now. Messages that only waited for this are asked
@@ -316,7 +316,7 @@ impl TxFetcher {
                 ctx.out.send(peer, Message::Want(ids.clone()));
                 source.requests.push_back(TxRequest { ids, late_at, is_late: false });
             }
-            if let Some(peer) = peers.peer_mut(peer) {
+            if let Some(peer) = peers.notes_mut(peer) {
                 peer.unanswered = count_as_u32(source.requests.len());
             }
             self.due = Some(self.due.map_or(late_at, |due| due.min(late_at)));

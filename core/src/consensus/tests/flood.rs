@@ -37,7 +37,11 @@ struct Fixture {
 
 impl Fixture {
     fn new() -> Fixture {
-        let network = fixture::network(4, &[]);
+        Fixture::among(4)
+    }
+
+    fn among(founders: u8) -> Fixture {
+        let network = fixture::network(founders, &[]);
         let builder = ChainBuilder::new(network.clone());
         let (disk, verifier) = (Disk::default(), builder.verifier.clone());
         let (chain, peers) = (builder.chain(&disk), builder.peers());
@@ -269,4 +273,29 @@ fn proposal_whose_quorum_was_removed_does_not_replace_the_whole_one() {
     assert_eq!(test.consensus.verification_queue.len(), 1);
     assert!(test.tick().is_empty(), "its sender is not blamed");
     assert_eq!(test.consensus.verification_queue.len(), 0);
+}
+
+#[test]
+fn votes_wait_for_a_batch_only_among_many_voters_and_only_briefly() {
+    for (founders, due) in [(4, 0), (70, 1_010)] {
+        let mut test = Fixture::among(founders);
+        for (founder, ms) in [(2, 1_000), (3, 1_009)] {
+            test.ms = ms;
+            test.push(&[test.vote(founder, 0, Step::Prepare, 1)]);
+            assert_eq!(test.consensus.due(), Monotonic(due));
+        }
+    }
+}
+
+#[test]
+fn forged_vote_in_a_batch_bans_its_sender_alone() {
+    let mut test = Fixture::among(70);
+    let votes: Vec<Vote> = (2..20).map(|it| test.vote(it, 0, Step::Prepare, 1)).collect();
+    let forged = Vote { signature: votes[0].signature, ..votes[9] };
+    test.push(&votes[..9]);
+    test.consensus.handle_vote(Monotonic(0), PeerId(2), &forged);
+    test.push(&votes[9..]);
+    let outcomes = test.tick();
+    assert!(matches!(outcomes[..], [ConsensusOutcome::Ban(PeerId(2))]), "{outcomes:?}");
+    assert_eq!((test.verified(&votes), test.is_verified(&forged)), (votes.len(), false));
 }

@@ -306,11 +306,28 @@ impl Certificates {
         source
     }
 
+    /// Checks up to `most` signatures of the next seals in one batch, as long as the voters stay the
+    /// same. In a small network one certificate has too few for that to pay.
+    fn check_signatures_ahead(&self, most: usize) {
+        let Some(page) = &self.fetch.page else { return };
+        let certificates = page.unverified.iter().map(|seal| &seal.certificate);
+        let next = certificates.zip(self.last.index + 1..).take_while(|(it, index)| {
+            (it.checkpoint.index, it.checkpoint.signers) == (*index, self.last.voters)
+                && it.signatures.len() < most
+        });
+        let votes = next
+            .take(SEALS_PER_EVENT_MAX)
+            .flat_map(|(it, _)| self.electorate.votes(it, Step::Commit));
+        let batch = votes.skip(page.verified_signatures).take(most);
+        self.verifier.check_ahead(batch.map(|vote| vote.claim(&self.network)));
+    }
+
     /// Checks as much of the last answer as one event may.
     pub(crate) fn verify_page(&mut self, ctx: &mut EventContext, peers: &mut Peers) -> Checked {
         let mut checked = Checked::default();
         let most = ctx.budget.left_for(SignatureConsumer::Certificates);
         let mut signatures = most;
+        self.check_signatures_ahead(most);
         for _ in 0..SEALS_PER_EVENT_MAX {
             let Some(mut page) = self.fetch.page.take() else { break };
             let Some(seal) = page.unverified.pop_front() else {

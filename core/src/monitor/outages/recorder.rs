@@ -70,6 +70,9 @@ pub(super) struct OutageRecorder {
     log: Log,
     phase: RecorderPhase,
     members: BTreeMap<Address, ObservedMember>,
+    /// The observations of the last update.
+    last_sights: Vec<(Address, PresenceObservation)>,
+    is_any_member_missing: bool,
     /// Recently lost connections, oldest first. There are at most [`LOST_CONNECTIONS_MAX`].
     losses: VecDeque<LostConnection>,
     /// When we were last connected with a member.
@@ -110,6 +113,8 @@ impl OutageRecorder {
             log: log.unwrap_or_default(),
             phase: RecorderPhase::Opened { at: now, ran_until },
             members: BTreeMap::new(),
+            last_sights: Vec::new(),
+            is_any_member_missing: false,
             losses: VecDeque::new(),
             last_connected_at: Timestamp(0),
             due: None,
@@ -133,7 +138,7 @@ impl OutageRecorder {
 
     /// Whether some member is missing, so that any event may change the log.
     pub(crate) fn is_any_member_missing(&self) -> bool {
-        self.members.values().any(|member| member.missing_since.is_some())
+        self.is_any_member_missing
     }
 
     /// When the log changes if nothing else happens.
@@ -176,14 +181,23 @@ impl OutageRecorder {
             self.add(updated_at, Some(now.wall), OutageObservation::Unrecorded);
         }
         self.update_own_connection(now, is_connected || sights.is_empty());
-        self.members.retain(|member, _| sights.contains_key(member));
-        for (member, sight) in sights {
-            self.members.entry(*member).or_insert_with(|| ObservedMember {
-                missing_since: Some(updated_at),
-                ..ObservedMember::default()
-            });
-            self.update_member(now, *member, *sight, is_connected);
+        if !sights.keys().eq(self.last_sights.iter().map(|(member, _)| member)) {
+            self.members.retain(|member, _| sights.contains_key(member));
+            self.last_sights.clear();
         }
+        for (at, (&member, &sight)) in sights.iter().enumerate() {
+            // Only an absence changes the log as time passes.
+            let is_missing = matches!(sight, PresenceObservation::Missing { .. });
+            if is_missing || self.last_sights.get(at).is_none_or(|(_, last)| *last != sight) {
+                self.members.entry(member).or_insert_with(|| ObservedMember {
+                    missing_since: Some(updated_at),
+                    ..ObservedMember::default()
+                });
+                self.update_member(now, member, sight, is_connected);
+            }
+        }
+        self.last_sights = sights.iter().map(|(member, sight)| (*member, *sight)).collect();
+        self.is_any_member_missing = self.members.values().any(|it| it.missing_since.is_some());
         // Old entries go only when one is added, so that their age alone causes no write.
         if self.log.entries.len() != before {
             self.prune(horizon, sights);

@@ -116,6 +116,23 @@ impl Blocks {
         ctx.out.send_extension(to, ExtensionMessage::Records(frame));
     }
 
+    /// Checks in one batch the signatures of the new messages, up to the first that the mempool would
+    /// refuse anyway.
+    fn check_signatures_ahead(&self, ctx: &EventContext, ids: &[TxId], list: &[Tx]) {
+        if list.len() < 2 {
+            return;
+        }
+        let (rules, state) = (self.chain.rules(), self.chain.state());
+        let is_wanted = |tx: &&Tx| {
+            tx.signature_count() == 1
+                && self.mempool.check_admission(tx, ctx.now.wall, state, &rules).is_ok()
+        };
+        let new = ids.iter().zip(list).filter(|(id, _)| !self.mempool.contains(id)).map(|it| it.1);
+        let batch =
+            new.take(ctx.budget.left_for(SignatureConsumer::Messages)).take_while(is_wanted);
+        rules.verifier.check_ahead(batch.map(|tx| tx.claim(&self.network)));
+    }
+
     /// Verifies a peer's messages, whose ids are given, and adds them to the mempool.
     fn accept_from_peer(
         &mut self,
@@ -125,6 +142,7 @@ impl Blocks {
         ids: &[TxId],
         list: &[Tx],
     ) {
+        self.check_signatures_ahead(ctx, ids, list);
         for (at, (id, tx)) in ids.iter().copied().zip(list).enumerate() {
             if ctx.budget.left_for(SignatureConsumer::Messages) < tx.signature_count() {
                 self.relay.request_again(ctx, &ids[at..]);

@@ -110,19 +110,20 @@ impl Blocks {
         let fields = &header.header;
         let known = self.chain.entry(&point.hash).map(|entry| entry.weight);
         let better = self.chain.tip().weight + 1;
-        let Some(peer) = peers.peer_mut(from) else { return };
+        let Some(peer) = peers.get(from) else { return };
         // We cannot weigh a chain that we do not know. But the peer prefers it to the one that it
         // showed before.
         let claimed = peer.tip.map_or(0, |tip| tip.weight).max(better);
         let shown = peer.tip.map(|tip| tip.seal).filter(|seal| seal.index >= fields.seal.index);
-        peer.tip = Some(Tip {
+        let tip = Tip {
             point,
             round: fields.round,
             slot: fields.slot,
             weight: known.unwrap_or(claimed),
             seal: shown.unwrap_or(fields.seal),
             forger: peer.tip.and_then(|tip| tip.forger),
-        });
+        };
+        peers.set_tip(from, tip);
     }
 
     /// The header of our tip, if we should announce that block: we are a masternode, and the block

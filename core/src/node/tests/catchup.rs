@@ -287,7 +287,7 @@ fn newcomer_catches_up_through_thirty_seals() {
     let check = |single_node: &SingleNode, height: u64, verifier: &Verifier| {
         let point = single_node.chain.main_at(Height(height), &single_node.disk).expect("there");
         let body = crate::contract::tables::body(&single_node.disk, &point).expect("there");
-        body.iter().all(|tx| tx.is_signature_cached(&single_node.builder.network, verifier))
+        body.iter().all(|tx| verifier.knows_claim(&tx.claim(&single_node.builder.network)))
     };
     let third = single_node(30, 2);
     world.join(1, Server::honest(first));

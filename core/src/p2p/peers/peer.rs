@@ -179,8 +179,13 @@ impl Peer {
 
     /// Whether the peer's pong is overdue, and nothing else has come from it lately.
     pub(crate) fn is_silent(&self, now: Monotonic) -> bool {
+        self.silent_from().is_some_and(|at| at <= now)
+    }
+
+    /// When the peer counts as silent if nothing comes from it. `None` while it owes us nothing.
+    pub(super) fn silent_from(&self) -> Option<Monotonic> {
         let since = self.activity.pinged_at.max(self.activity.heard_at);
-        self.waits() && now.since(since) >= SILENT_AFTER_MS
+        self.waits().then(|| since.plus(SILENT_AFTER_MS))
     }
 
     /// Whether we dialled the peer's endpoint ourselves, without a relay.

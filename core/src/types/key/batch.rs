@@ -1,0 +1,121 @@
+//! Checks many Ed25519 signatures with one equation, in a third of the time.
+//!
+//! ed25519-compact accepts the signature `(R, s)` of the key `A` if all three are canonical, neither
+//! point has small order, and `8·(R + k·A − s·B) = 0`, where `k` is the hash of `R`, `A` and the
+//! text. We make the same checks, and add the equations up with unpredictable weights. Because of
+//! the factor 8 the sum is zero only if each of them is, except with a chance of 2⁻¹²⁸
+//! (<https://eprint.iacr.org/2020/1244>). Without it a batch could accept what a single check
+//! refuses.
+//!
+//! The weights come from a hash of the whole batch, since the core has no random numbers.
+
+use std::collections::BTreeMap;
+
+use curve25519_dalek::Scalar;
+use curve25519_dalek::constants::ED25519_BASEPOINT_POINT;
+use curve25519_dalek::edwards::{CompressedEdwardsY, EdwardsPoint};
+use curve25519_dalek::traits::VartimeMultiscalarMul;
+use sha2::{Digest, Sha512};
+
+use super::{Claim, PublicKey};
+use crate::types::hash::{Hash, Hasher, hash};
+
+/// The most signatures in one equation. More would gain little, and each needs 3 KiB meanwhile.
+pub(super) const BATCH_MAX: usize = 64;
+/// The most keys whose points are remembered. They take about 300 KiB.
+const KEY_POINTS_MAX: usize = 1_024;
+
+/// Checks batches. It remembers the points of keys, since decoding them is a fifth of the work.
+#[derive(Default)]
+pub(super) struct BatchChecker {
+    key_points: BTreeMap<PublicKey, EdwardsPoint>,
+}
+
+/// The terms of one signature's equation.
+struct Terms {
+    r: EdwardsPoint,
+    k: Scalar,
+    a: EdwardsPoint,
+    s: Scalar,
+}
+
+impl BatchChecker {
+    /// Whether all of these signatures are valid.
+    pub(super) fn accepts(&mut self, claims: &[Claim]) -> bool {
+        self.weighted_sum(claims).is_some_and(|sum| sum.is_small_order())
+    }
+
+    /// The weighted sum of `R + k·A − s·B`. `None` if a key or a signature is malformed.
+    fn weighted_sum(&mut self, claims: &[Claim]) -> Option<EdwardsPoint> {
+        if let [claim] = claims {
+            let Terms { r, k, a, s } = self.terms(claim)?;
+            return Some(r + EdwardsPoint::vartime_double_scalar_mul_basepoint(&k, &a, &-s));
+        }
+        let seed = digest(claims);
+        let (mut scalars, mut points) = (vec![Scalar::ZERO], vec![ED25519_BASEPOINT_POINT]);
+        // The signatures of one key share its term.
+        let mut key_positions: BTreeMap<PublicKey, usize> = BTreeMap::new();
+        for (index, claim) in (0..).zip(claims) {
+            let (Terms { r, k, a, s }, weight) = (self.terms(claim)?, weight(&seed, index));
+            let key_position = *key_positions.entry(claim.key).or_insert_with(|| {
+                scalars.push(Scalar::ZERO);
+                points.push(a);
+                points.len() - 1
+            });
+            scalars[key_position] += weight * k;
+            scalars[0] -= weight * s;
+            scalars.push(weight);
+            points.push(r);
+        }
+        Some(EdwardsPoint::vartime_multiscalar_mul(&scalars, &points))
+    }
+
+    fn terms(&mut self, claim: &Claim) -> Option<Terms> {
+        let (r, s) = (claim.signature.0.first_chunk()?, claim.signature.0.last_chunk()?);
+        Some(Terms {
+            s: Option::from(Scalar::from_canonical_bytes(*s))?,
+            r: decode_point(r)?,
+            a: self.key_point(&claim.key)?,
+            k: challenge(r, claim),
+        })
+    }
+
+    fn key_point(&mut self, key: &PublicKey) -> Option<EdwardsPoint> {
+        if let Some(point) = self.key_points.get(key) {
+            return Some(*point);
+        }
+        let point = decode_point(&key.0)?;
+        if self.key_points.len() >= KEY_POINTS_MAX {
+            self.key_points.clear();
+        }
+        self.key_points.insert(*key, point);
+        Some(point)
+    }
+}
+
+/// Decodes a point that is canonical and not of small order. The sign of `x` needs no check: it has
+/// two forms only for `x = 0`, and those points have small order.
+fn decode_point(bytes: &[u8; 32]) -> Option<EdwardsPoint> {
+    // This is y ≥ 2²⁵⁵ − 19, which the library would reduce.
+    let is_too_large = bytes[0] >= 0xed && bytes[1..31] == [0xff; 30] && bytes[31] & 0x7f == 0x7f;
+    CompressedEdwardsY(*bytes).decompress().filter(|it| !is_too_large && !it.is_small_order())
+}
+
+fn challenge(r: &[u8; 32], claim: &Claim) -> Scalar {
+    let digest = Sha512::new().chain_update(r).chain_update(claim.key.0).chain_update(claim.text);
+    Scalar::from_bytes_mod_order_wide(&digest.finalize().into())
+}
+
+fn digest(claims: &[Claim]) -> Hash {
+    let mut hasher = Hasher::new("batch");
+    claims.iter().for_each(|claim| hasher.update(&claim.id.0));
+    hasher.finish()
+}
+
+fn weight(seed: &Hash, index: u32) -> Scalar {
+    let digest = hash("batch weight", &[&seed.0, &index.to_be_bytes()]);
+    Scalar::from(u128::from_le_bytes(*digest.0.first_chunk().expect("a hash is longer")))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,258 @@
+//! All that a node does with keys goes through its [`Verifier`], which spares it repeated work, and
+//! records the results for a replay.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::rc::Rc;
+
+use serde::{Deserialize, Serialize};
+
+use super::batch::{BATCH_MAX, BatchChecker};
+use super::{Claim, PublicKey, Purpose, SecretKey, Signature, bytes_to_sign};
+use crate::types::clock::Round;
+use crate::types::compact::CollectTree;
+use crate::types::hash::{Hash, hash};
+
+/// How many verified signatures a [`Verifier`] remembers by default. They take about 1.5 MiB.
+const VERIFIED_CACHE_CAPACITY: usize = 16_384;
+/// The most cached signatures of our own `Hello`s: enough for 32 connected simulated nodes.
+const HELLO_SIGNATURES_MAX: usize = 2048;
+
+/// Checks signatures, and remembers the valid ones so that they are not checked again.
+///
+/// That pays because a node sees the same signature several times: a message first alone and then
+/// in a block, for example. All nodes of a simulation share one verifier. That changes no result,
+/// because a signature is valid for all or for none.
+#[derive(Clone)]
+pub struct Verifier(Rc<RefCell<VerifierState>>);
+
+struct VerifierState {
+    /// The most valid signatures that are cached.
+    cache_capacity: usize,
+    checks: u64,
+    batches: BatchChecker,
+    verified_cache: BTreeSet<Hash>,
+    /// Exactly the entries of `verified_cache`, oldest first, for eviction.
+    eviction_order: VecDeque<Hash>,
+    /// The `Hello` signatures that were made through this verifier, by key and signed bytes.
+    hello_signatures: BTreeMap<(PublicKey, [u8; 41]), Signature>,
+    recorder: KeyOperationRecorder,
+}
+
+impl Default for Verifier {
+    fn default() -> Verifier {
+        Verifier::remembering(VERIFIED_CACHE_CAPACITY)
+    }
+}
+
+impl Verifier {
+    /// A verifier that remembers up to `cache_capacity` signatures.
+    pub fn remembering(cache_capacity: usize) -> Verifier {
+        let (verified_cache, eviction_order, hello_signatures) =
+            (BTreeSet::new(), VecDeque::new(), BTreeMap::new());
+        Verifier(Rc::new(RefCell::new(VerifierState {
+            cache_capacity,
+            checks: 0,
+            batches: BatchChecker::default(),
+            verified_cache,
+            eviction_order,
+            hello_signatures,
+            recorder: KeyOperationRecorder::Off,
+        })))
+    }
+
+    /// Whether `signature` is `key`'s for this purpose, network and content.
+    pub fn verify(
+        &self,
+        key: &PublicKey,
+        purpose: Purpose,
+        network_id: &Hash,
+        parts: &[&[u8]],
+        signature: &Signature,
+    ) -> bool {
+        self.verify_claim(&Claim::new(key, purpose, network_id, parts, signature))
+    }
+
+    /// Whether a signature is valid. Only ed25519-compact can say no.
+    pub(crate) fn verify_claim(&self, claim: &Claim) -> bool {
+        if self.knows_claim(claim) || self.accept_batch(&[*claim]) {
+            return true;
+        }
+        self.0.borrow_mut().checks += 1;
+        let is_valid = claim.is_valid();
+        if is_valid {
+            self.cache_as_verified(claim.id);
+        }
+        is_valid
+    }
+
+    /// Whether all of these signatures are valid.
+    pub(crate) fn verify_all(&self, claims: impl IntoIterator<Item = Claim>) -> bool {
+        self.unknown(&mut claims.into_iter()).chunks(BATCH_MAX).all(|batch| {
+            self.accept_batch(batch) || batch.iter().all(|claim| self.verify_claim(claim))
+        })
+    }
+
+    /// Checks signatures in batches before the caller asks about each. That changes no answer, but
+    /// makes them free unless a signature is wrong.
+    pub(crate) fn check_ahead(&self, claims: impl IntoIterator<Item = Claim>) {
+        for batch in self.unknown(&mut claims.into_iter()).chunks(BATCH_MAX) {
+            self.accept_batch(batch);
+        }
+    }
+
+    /// Those of the claims that are not remembered, each once.
+    fn unknown(&self, claims: &mut dyn Iterator<Item = Claim>) -> Vec<Claim> {
+        let mut seen: BTreeSet<Hash> = BTreeSet::new();
+        claims.filter(|claim| !self.knows_claim(claim) && seen.insert(claim.id)).collect()
+    }
+
+    /// Remembers the signatures if all are valid, and returns whether they are.
+    fn accept_batch(&self, batch: &[Claim]) -> bool {
+        let is_valid = self.0.borrow_mut().batches.accepts(batch);
+        if is_valid {
+            self.0.borrow_mut().checks += batch.len() as u64;
+            batch.iter().for_each(|claim| self.cache_as_verified(claim.id));
+        }
+        is_valid
+    }
+
+    /// How many signatures were checked so far. Those that were remembered do not count.
+    pub fn checks(&self) -> u64 {
+        self.0.borrow().checks
+    }
+
+    /// Whether the signature is remembered as valid, so that `verify` costs nothing.
+    pub fn knows(
+        &self,
+        key: &PublicKey,
+        purpose: Purpose,
+        network_id: &Hash,
+        parts: &[&[u8]],
+        signature: &Signature,
+    ) -> bool {
+        self.knows_claim(&Claim::new(key, purpose, network_id, parts, signature))
+    }
+
+    pub(crate) fn knows_claim(&self, claim: &Claim) -> bool {
+        self.0.borrow().verified_cache.contains(&claim.id)
+    }
+
+    /// Signs with `mark` as extra input to the secret nonce, as hedged Ed25519 does with random
+    /// bytes. Everybody verifies the signature as usual. Only the signer can tell which mark it
+    /// has, by signing again.
+    pub(crate) fn sign_with_nonce_mark(
+        &self,
+        key: &SecretKey,
+        mark: &Hash,
+        purpose: Purpose,
+        network_id: &Hash,
+        parts: &[&[u8]],
+    ) -> Signature {
+        let text = bytes_to_sign(purpose, network_id, parts);
+        let noise = *mark.0.first_chunk().expect("a hash is longer than the noise");
+        let sign = || Signature(*key.0.sk.sign(text, Some(ed25519_compact::Noise::new(noise))));
+        let signature = self.0.borrow_mut().recorder.compute_or_replay(&[&text, &mark.0], sign);
+        self.cache_as_verified(Claim::of_text(key.public(), text, signature).id);
+        signature
+    }
+
+    /// Signs, and remembers the signature, so that it is not checked. A greeting is not even made
+    /// again: simulated nodes greet each other thousands of times with the same words.
+    pub fn sign(
+        &self,
+        key: &SecretKey,
+        purpose: Purpose,
+        network_id: &Hash,
+        parts: &[&[u8]],
+    ) -> Signature {
+        let (public, text) = (key.public(), bytes_to_sign(purpose, network_id, parts));
+        let made = self.0.borrow().hello_signatures.get(&(public, text)).copied();
+        let sign = || made.unwrap_or_else(|| Signature(*key.0.sk.sign(text, None)));
+        let signature = self.0.borrow_mut().recorder.compute_or_replay(&[&text, &public.0], sign);
+        self.cache_as_verified(Claim::of_text(public, text, signature).id);
+        if made.is_none() && matches!(purpose, Purpose::Identity) {
+            let greetings = &mut self.0.borrow_mut().hello_signatures;
+            if greetings.len() >= HELLO_SIGNATURES_MAX {
+                greetings.clear();
+            }
+            greetings.insert((public, text), signature);
+        }
+        signature
+    }
+
+    fn cache_as_verified(&self, cache_key: Hash) {
+        let mut verified = self.0.borrow_mut();
+        if verified.verified_cache.insert(cache_key) {
+            verified.eviction_order.push_back(cache_key);
+            if verified.eviction_order.len() > verified.cache_capacity {
+                let oldest = verified.eviction_order.pop_front().expect("it is not empty");
+                verified.verified_cache.remove(&oldest);
+            }
+        }
+        debug_assert_eq!(verified.verified_cache.len(), verified.eviction_order.len());
+    }
+
+    /// Takes the signatures and secrets recorded so far, and turns recording on or off.
+    pub fn take_key_results(&self, keep_recording: bool) -> Vec<KeyResult> {
+        let next = if keep_recording {
+            KeyOperationRecorder::Recording(Vec::new())
+        } else {
+            KeyOperationRecorder::Off
+        };
+        match std::mem::replace(&mut self.0.borrow_mut().recorder, next) {
+            KeyOperationRecorder::Recording(results) => results,
+            KeyOperationRecorder::Off | KeyOperationRecorder::Playing(_) => Vec::new(),
+        }
+    }
+
+    /// Starts a replay: signatures and secrets are looked up in `results` instead of computed.
+    pub fn play_key_results(&self, results: &[KeyResult]) {
+        self.0.borrow_mut().recorder =
+            KeyOperationRecorder::Playing(results.iter().map(|it| (it.0, it.1)).collect_tree());
+    }
+
+    /// Like [`SecretKey::secret_of`], but the result is recorded or replayed.
+    pub(crate) fn round_secret(&self, key: &SecretKey, network_id: &Hash, round: Round) -> Hash {
+        let compute = || {
+            let mut result = [0; 64];
+            result[..32].copy_from_slice(&key.secret_of(network_id, round).0);
+            Signature(result)
+        };
+        let result =
+            self.0.borrow_mut().recorder.compute_or_replay(&[&round.0.to_be_bytes()], compute);
+        Hash(*result.0.first_chunk().expect("it has twice as many bytes"))
+    }
+}
+
+/// A signature or the secret of a round, and the hash of what it is for.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct KeyResult(Hash, Signature);
+
+/// Records what secret keys compute, or plays that back, so that a replay needs no key.
+enum KeyOperationRecorder {
+    Off,
+    Recording(Vec<KeyResult>),
+    Playing(BTreeMap<Hash, Signature>),
+}
+
+impl KeyOperationRecorder {
+    /// Runs, records or replays an operation of a key. A result that was not recorded is all zeros.
+    fn compute_or_replay(
+        &mut self,
+        of: &[&[u8]],
+        compute: impl FnOnce() -> Signature,
+    ) -> Signature {
+        match self {
+            KeyOperationRecorder::Off => compute(),
+            KeyOperationRecorder::Recording(results) => {
+                let result = compute();
+                results.push(KeyResult(hash("key result", of), result));
+                result
+            }
+            KeyOperationRecorder::Playing(results) => {
+                results.get(&hash("key result", of)).copied().unwrap_or(Signature([0; 64]))
+            }
+        }
+    }
+}
