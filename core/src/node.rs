@@ -89,6 +89,8 @@ pub use setup::{OpenError, Setup};
 const CLOCK_CHECK_INTERVAL_MS: u64 = 10_000;
 /// The same while the clock is not trusted, since nothing announces the end of that.
 const UNTRUSTED_CLOCK_CHECK_INTERVAL_MS: u64 = 1_000;
+/// The least time between two greetings of the members while nothing happens.
+const IDLE_GREETING_GAP_MS: u64 = 50_000;
 
 /// The deterministic core of a masternode.
 pub struct Node {
@@ -104,6 +106,8 @@ pub struct Node {
     restarts: Restarts,
     /// Requests of peers that wait for their turn to be answered.
     requests: RequestQueue,
+    /// When all members were last greeted, and `Peers::tip_count` at that time.
+    last_greeting: (Monotonic, u64),
     /// When the driver must call again. Invariant: `next_wake <= quiet_until`.
     next_wake: Monotonic,
     /// No part has work before this time, unless an input arrives.
@@ -129,6 +133,7 @@ impl Node {
             restarts,
             replica,
             requests: RequestQueue::default(),
+            last_greeting: (now.mono, 0),
             next_wake: now.mono,
             quiet_until: now.mono,
         })
@@ -402,14 +407,7 @@ impl Node {
             }
             return;
         }
-        // Greetings are repeated in each round, because a peer that is still catching up does not
-        // know that we are a member, and ignores them.
-        for member in self.replica.member_peers() {
-            self.send_addresses_and_joins(ctx, member);
-        }
-        for member in self.replica.member_peers() {
-            self.monitoring.greet(ctx, &self.replica, member.id);
-        }
+        self.repeat_greetings(ctx);
         self.connections.update_dial_list(&mut self.replica, round, ctx.now);
         self.greet_new_members(ctx);
         // If the clock jumps ahead for a moment, we must not drop messages that we have promised to
@@ -418,6 +416,23 @@ impl Node {
         let has_skipped = before.is_some_and(|before| before.next() < round);
         if !(has_skipped && self.signing.may_clock_be_ahead()) {
             self.replica.blocks.expire_messages(ctx, round);
+        }
+    }
+
+    /// Greets the members again, because a peer that is still catching up does not know that we are
+    /// a member, and ignores us. Short rounds are skipped while no peer's chain moves.
+    fn repeat_greetings(&mut self, ctx: &mut EventContext) {
+        let (now, tips) = (ctx.now.mono, self.replica.peers.tip_count());
+        let (greeted_at, tips_then) = self.last_greeting;
+        if tips == tips_then && now.since(greeted_at) < IDLE_GREETING_GAP_MS {
+            return;
+        }
+        self.last_greeting = (now, tips);
+        for member in self.replica.member_peers() {
+            self.send_addresses_and_joins(ctx, member);
+        }
+        for member in self.replica.member_peers() {
+            self.monitoring.greet(ctx, &self.replica, member.id);
         }
     }
 

@@ -139,10 +139,10 @@ impl MemberTests {
         self.running.iter().map(|test| &test.partner)
     }
 
-    /// When the next questions are due, or else when the next slot begins. `None` before the
-    /// network has begun.
+    /// When the next questions are due, or else when the slot ends. `None` in a slot without a
+    /// test of ours: in a round with tests, the duties wake the node for each slot.
     pub(crate) fn due(&self, now: Timestamp) -> Option<Timestamp> {
-        let slot = self.slot?;
+        let slot = self.slot.filter(|_| !self.running.is_empty())?;
         let questions = self.running.iter().filter_map(|test| test.next_question_at(&slot));
         Some(questions.filter(|at| *at > now).min().unwrap_or(slot.end))
     }

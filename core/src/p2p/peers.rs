@@ -215,6 +215,10 @@ impl Peers {
         self.change_count
     }
 
+    pub(crate) fn tip_count(&self) -> u64 {
+        self.tip_count
+    }
+
     pub(crate) fn set_tip(&mut self, peer: PeerId, tip: Tip) {
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.tip = Some(tip);

@@ -68,6 +68,8 @@ const PACED_FORGE_WINDOW_PERCENT: (u64, u64) = (0, 97);
 const SYNC_WAIT_SLOT_PERCENT: u64 = 50;
 /// A failed attempt to forge is repeated after this percentage of a slot.
 const FORGE_RETRY_SLOT_PERCENT: u64 = 5;
+/// In an idle round, a node sleeps through the ends of slots for at most this long.
+const IDLE_SLEEP_MS_MAX: u64 = 5_000;
 /// Heartbeats are sent within this first part of a round, in percent of a slot: early enough for
 /// the first block, and not all at the same moment.
 const HEARTBEAT_SLOT_PERCENT: u64 = 8;
@@ -226,6 +228,11 @@ impl DutyKeeper {
         }
         self.due = at.map_or(clock.origin, |(round, slot)| clock.end_of(round, slot));
         let (round, slot) = at?;
+        if is_round_idle(inputs, round, &ctx.db) {
+            let end = clock.start_of(round.next(), Slot(0));
+            self.due = self.due.max(end.min(ctx.now.wall.plus(IDLE_SLEEP_MS_MAX)));
+            self.block_demand.sleep(clock.start_of(round, slot)..self.due);
+        }
         if inputs.distrust.is_none() {
             self.record_skipped_slots(ctx, inputs, (round, slot));
         }
@@ -571,6 +578,19 @@ fn is_block_needed(inputs: &ForgeInputs, round: Round, db: &dyn Reader) -> bool 
         || inputs.evidence.due(chain.state(), round, chain.sealed().seal).next().is_some()
         || chain.has_unnamed_change()
         || chain.has_unsealed_message(db)
+}
+
+/// Whether nothing can happen in the slots of this round unless an input arrives: it has neither
+/// duties nor tests, and all is sealed.
+fn is_round_idle(inputs: &ForgeInputs, round: Round, db: &dyn Reader) -> bool {
+    let chain = inputs.chain;
+    chain.tip().point == chain.sealed().checkpoint.point()
+        && !inputs.mempool.has_waiting_record()
+        && !inputs.is_voting
+        && inputs.signing_blocked.is_none()
+        && ![round, round.next()].into_iter().any(|it| chain.beats(it).has(it))
+        && !chain.is_behind()
+        && !is_block_needed(inputs, round, db)
 }
 
 /// Whether we may forge now, or what stands against it.

@@ -6,6 +6,7 @@
 //! Of all other slots it knows nothing.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use super::ForgeInputs;
 use crate::types::clock::{Monotonic, Now, Round, Slot, Timestamp};
@@ -25,6 +26,8 @@ pub(crate) struct BlockDemandHistory {
     txs_waiting_since: Option<Timestamp>,
     /// Whether a record waited for a juror at the last update.
     had_record: bool,
+    /// The idle slots that may end without an update.
+    asleep: Option<Range<Timestamp>>,
 }
 
 /// Slots in a row, of which all needed a block, or none.
@@ -60,8 +63,17 @@ impl RecordWait {
 impl BlockDemandHistory {
     /// Whether the slot that began at this time needed a block. `None` if we did not see it.
     pub(crate) fn was_needed(&self, start: Timestamp) -> Option<bool> {
+        if self.asleep.as_ref().is_some_and(|it| it.contains(&start)) {
+            return Some(false);
+        }
         let run = self.runs.get(self.runs.partition_point(|run| run.until <= start))?;
         (run.from <= start).then_some(run.was_block_needed)
+    }
+
+    /// Notes that no block is needed in this time, unless an update comes first. That counts only
+    /// if we have seen the slot before it.
+    pub(crate) fn sleep(&mut self, time: Range<Timestamp>) {
+        self.asleep = self.runs.back().is_some_and(|run| run.until == time.start).then_some(time);
     }
 
     /// Notes whether messages are waiting, and classifies the slots that have ended. Call it after
@@ -73,7 +85,7 @@ impl BlockDemandHistory {
         {
             self.record_finished_slots(last, now, inputs);
         }
-        self.had_record = has_record;
+        (self.had_record, self.asleep) = (has_record, None);
         let is_waiting = has_record || inputs.mempool.has_waiting_statement();
         self.txs_waiting_since = is_waiting.then(|| self.txs_waiting_since.unwrap_or(now));
     }
@@ -93,7 +105,7 @@ impl BlockDemandHistory {
         }
         let (connected, _) = inputs.peers.count_sharing_tip(&chain.tip().point);
         let is_alone = connected == 0 && inputs.peers.dial_list_len() > 0;
-        let has_slept = now.since(from) > clock.round_ms();
+        let has_slept = now.since(from) > clock.round_ms() + clock.slot_ms;
         if is_alone || has_slept || chain.is_behind() {
             return;
         }
