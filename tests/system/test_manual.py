@@ -129,7 +129,6 @@ def devnet(page, computers):
 def friends(page, computers):
     anna, ben = computers.with_package("anna"), computers.with_package("ben")
     anna.type(page.take("sudo hypernode network new"))
-    wait_for_first_block(anna)
     invitation = re.search(INVITATION, anna.type(page.take("hypernode invite")))[0]
     ben.type(page.take("hypernode join"), (INVITATION, invitation))
     anna.wait_for(" ben", "hypernode members")
@@ -149,7 +148,6 @@ def friends(page, computers):
 def card(page, computers):
     friend, board = computers.with_package("friend"), computers.bare("board")
     friend.sh("sudo hypernode network new --for friends --name village --as ben")
-    wait_for_first_block(friend)
     board.install_package()
     board.type(page.take("usermod"))
     board.type(page.take("hypernode join"), (INVITATION, re.search(INVITATION, friend.sh("hypernode invite"))[0]))
@@ -226,11 +224,6 @@ def launch(page, computers):
     shown = "\n".join(Page("README.md").take("hypernode status").output)
     row_name = re.compile(r"^(\w+)  ", re.MULTILINE)
     assert set(row_name.findall(shown)) <= set(row_name.findall(one.sh("hypernode status")))
-
-
-def wait_for_first_block(founder):
-    """The manual goes on once the new network runs."""
-    wait("the network to run", 120, lambda: founder.sh("hypernode block 1"))
 
 
 def write_ledgers(servers, words):

@@ -147,6 +147,7 @@ async fn sign_with_present_address(
 ) -> Result<InvitationDocument, ApiError> {
     let document = sign(request.context, key)?;
     let outer_ip = request.service.look_up_outer_ip_if_allowed().await;
+    request.service.wait_for_first_address().await;
     Ok(InvitationDocument { own: request.service.hosts_with(outer_ip), ..document })
 }
 

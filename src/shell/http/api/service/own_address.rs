@@ -15,6 +15,9 @@ use hypernode_core::types::host_port::HostPort;
 use super::ApiState;
 use crate::shell::outbound::stun;
 
+/// After a start, the router has answered or timed out within this time.
+const FIRST_ADDRESS_WAIT_MS: u64 = 5_000;
+
 impl ApiState {
     /// Asks a STUN server for our address. The caller must have the owner's consent.
     pub(crate) async fn look_up_outer_ip(&self) -> Option<IpAddr> {
@@ -28,6 +31,16 @@ impl ApiState {
     pub(crate) async fn look_up_outer_ip_if_allowed(&self) -> Option<IpAddr> {
         self.settings.mailbox_server()?;
         self.look_up_outer_ip().await
+    }
+
+    /// Waits for a node that has just started, and learns its address only with the router's answer.
+    pub(crate) async fn wait_for_first_address(&self) {
+        while self.context.clock.now().mono.0 < FIRST_ADDRESS_WAIT_MS
+            && self.hosts_with(None).is_empty()
+        {
+            self.request_tick();
+            self.ticker.next().await;
+        }
     }
 
     /// The hosts at which others should try this node, the most promising first.
