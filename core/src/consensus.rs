@@ -29,6 +29,7 @@
 
 pub mod algorithm;
 mod conditions;
+mod gathering;
 mod gossip;
 pub mod instance;
 mod open_instance;
@@ -87,8 +88,8 @@ pub(crate) struct VoterInputs<'a> {
     pub certificates: &'a Certificates,
     /// Whether we may sign: the clock is trusted, signing is not blocked, and no update is needed.
     pub may_sign: bool,
-    /// Whether the mempool holds a record that waits for a block.
-    pub has_waiting_record: bool,
+    /// Of how many members the mempool holds records that wait for a block.
+    pub waiting_writers: usize,
     /// Whether proposers forge (§24), our tip is final, and the next block could take a record.
     pub has_record_for_proposer: bool,
     /// Whether a member is known to be away (§15).
@@ -296,6 +297,7 @@ impl Consensus {
     ) -> Vec<ConsensusOutcome> {
         let mut outcomes = Vec::new();
         self.open_or_close_instance(ctx, inputs, signed);
+        self.timing.gathering.note_writers(inputs.waiting_writers);
         let Some(open) = &mut self.open else {
             self.due = Monotonic(u64::MAX);
             return outcomes;

@@ -325,6 +325,11 @@ impl Mempool {
         !self.records.is_empty()
     }
 
+    /// Of how many members records wait for a block.
+    pub(crate) fn waiting_writers(&self) -> usize {
+        self.records.sender_count()
+    }
+
     /// Whether a message that is no record waits for a block.
     pub(crate) fn has_waiting_statement(&self) -> bool {
         !self.waiting_heartbeats.ids.is_empty() || !self.waiting_others.ids.is_empty()

@@ -338,7 +338,7 @@ impl OpenInstance {
             return;
         }
         self.proposers_forge = inputs.chain.proposers_forge_at(ctx.now.wall);
-        if self.start_for_record_at(inputs).is_some_and(|at| at <= ctx.now.mono) {
+        if self.start_for_record_at(inputs, timing).is_some_and(|at| at <= ctx.now.mono) {
             self.feed_input(ctx.now, Input::Start, outcomes);
         }
         let cache_key = self.current_cache_key(ctx.now, inputs);
@@ -375,13 +375,15 @@ impl OpenInstance {
     }
 
     /// When a record that waits for a proposer's block starts the instance, if one does.
-    fn start_for_record_at(&self, inputs: &VoterInputs) -> Option<Monotonic> {
-        (self.started.is_none() && inputs.has_record_for_proposer).then_some(self.earliest_start)
+    fn start_for_record_at(&self, inputs: &VoterInputs, timing: &SealTiming) -> Option<Monotonic> {
+        let gathered_at = timing.gathering.deadline().filter(|_| self.proposals.is_empty());
+        let start = self.earliest_start.max(gathered_at.unwrap_or_default());
+        (self.started.is_none() && inputs.has_record_for_proposer).then_some(start)
     }
 
     fn current_cache_key(&self, now: Now, inputs: &VoterInputs) -> VerdictCacheKey {
         // An instance that runs must be able to end, whether or not we hold the record for it.
-        let needs_block = inputs.has_waiting_record || self.proposers_forge && self.is_running();
+        let needs_block = inputs.waiting_writers > 0 || self.proposers_forge && self.is_running();
         VerdictCacheKey::new(now, inputs.chain, inputs.ledger)
             .with_need_for_block(needs_block, inputs.chain)
             .with_view(self.instance.view(), inputs.chain)
@@ -446,7 +448,8 @@ impl OpenInstance {
             return now.mono;
         }
         let timers = self.deadlines(inputs, timing).map(|(_, at)| at);
-        let timers = timers.chain(self.gossip.due()).chain(self.start_for_record_at(inputs));
+        let timers =
+            timers.chain(self.gossip.due()).chain(self.start_for_record_at(inputs, timing));
         let due = timers.chain(self.outgoing.resend_at().filter(|_| self.started.is_some())).min();
         due.unwrap_or(Monotonic(u64::MAX))
     }

@@ -9,6 +9,7 @@
 use std::collections::BTreeSet;
 
 use super::VoterInputs;
+use super::gathering::Gathering;
 use crate::contract::tables::Reader;
 use crate::types::clock::Monotonic;
 use crate::types::key::PublicKey;
@@ -36,6 +37,7 @@ pub(crate) struct SealTiming {
     silent_voters: BTreeSet<PublicKey>,
     /// How many round seals in a row have not taken the new registry that we knew.
     missed_registries: u32,
+    pub gathering: Gathering,
 }
 
 impl SealTiming {
@@ -89,6 +91,7 @@ impl SealTiming {
         inputs: &VoterInputs,
         db: &dyn Reader,
     ) -> Monotonic {
+        self.gathering.begin_instance(now, self.average_seal_ms.unwrap_or(0));
         let chain = inputs.chain;
         let seal = chain.seals().adopted();
         let ended = self.last_instance.take().filter(|(index, _)| *index == seal.index);

@@ -392,15 +392,15 @@ impl Signing {
     ) -> Vec<ConsensusOutcome> {
         let (chain, mempool) = (replica.chain(), replica.blocks.mempool());
         let round = replica.voting_round(ctx.now);
-        let has_waiting_record = mempool.has_waiting_record();
+        let waiting_writers = mempool.waiting_writers();
         let inputs = VoterInputs {
             chain,
             ledger,
             peers: &replica.peers,
             certificates: replica.blocks.certificates(),
             may_sign: self.is_clock_trusted() && !self.is_blocked(replica) && !chain.needs_update(),
-            has_waiting_record,
-            has_record_for_proposer: has_waiting_record
+            waiting_writers,
+            has_record_for_proposer: waiting_writers > 0
                 && chain.is_tip_final()
                 && chain.proposers_forge_in(round)
                 && mempool.has_record_for_block(round, chain.state(), &chain.rules()),

@@ -6,9 +6,9 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::Effect;
+use hypernode_core::contract::event::{Effect, Event};
 use hypernode_core::monitor::health::{Health, judge};
-use hypernode_core::types::clock::Round;
+use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::network::{BEAT_ROUNDS, Setting};
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::sign::ProtectionState;
@@ -204,4 +204,24 @@ fn members_come_and_go_and_write_while_the_beat_changes() {
         world.check_acked_writes(Round(100));
         assert_no_violations(world);
     }
+}
+
+#[test]
+fn idle_node_sleeps_through_short_slots_and_knows_that_they_needed_no_block() {
+    let mut world =
+        network_with_settings("asleep", 1, &[Setting { parameter: BEAT_ROUNDS, value: 100 }]);
+    run_to(&mut world, 20);
+    let wakes = Rc::new(RefCell::new(0));
+    let counter = wakes.clone();
+    world.event_observer = Some(Box::new(move |it| {
+        *counter.borrow_mut() += u64::from(it.host == 0 && matches!(it.event, Event::Wake));
+    }));
+    for round in 21..=40 {
+        run_to(&mut world, round);
+        let node = world.hosts[0].node().unwrap();
+        assert_eq!(node.was_block_needed(Round(round), Slot(0)), Some(false));
+    }
+    // One for each round and each ping, and a few after greetings.
+    assert!(*wakes.borrow() < 55, "{wakes:?} in 120 slots");
+    assert_no_violations(world);
 }

@@ -52,6 +52,11 @@ impl WaitingRecords {
         self.unrefused_queues().next().is_none()
     }
 
+    /// How many senders that are not refused have records here.
+    pub(crate) fn sender_count(&self) -> usize {
+        self.unrefused_queues().count()
+    }
+
     /// For each sender that is not refused, the record that follows its `last` one, if it waits.
     pub(crate) fn next_of_each_sender(
         &self,

@@ -51,7 +51,7 @@ fn signs_after(verdict: Verdict, before: Option<VoteRecord>) -> VoteRecord {
         readers: &Readers::default(),
     };
     let inputs = VoterInputs {
-        has_waiting_record: false,
+        waiting_writers: 0,
         has_record_for_proposer: false,
         is_away: &|_| false,
         chain: &chain,
@@ -108,7 +108,7 @@ fn proposals_that_are_not_kept_displace_no_checkpoint() {
         peers,
         certificates,
         may_sign: false,
-        has_waiting_record: false,
+        waiting_writers: 0,
         has_record_for_proposer: false,
         is_away: &|_| false,
     };

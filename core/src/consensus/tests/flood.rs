@@ -70,7 +70,7 @@ impl Fixture {
             peers,
             certificates,
             may_sign: false,
-            has_waiting_record: false,
+            waiting_writers: 0,
             has_record_for_proposer: false,
             is_away: &|_| false,
         };
