@@ -221,7 +221,7 @@ fn idle_node_sleeps_through_short_slots_and_knows_that_they_needed_no_block() {
         let node = world.hosts[0].node().unwrap();
         assert_eq!(node.was_block_needed(Round(round), Slot(0)), Some(false));
     }
-    // One for each round and each ping, and a few after greetings.
-    assert!(*wakes.borrow() < 55, "{wakes:?} in 120 slots");
+    // There are 20 rounds and up to 40 pings. A node that woke for each slot would exceed 120.
+    assert!(*wakes.borrow() < 70, "{wakes:?} in 120 slots");
     assert_no_violations(world);
 }
