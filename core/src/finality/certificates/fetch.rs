@@ -363,9 +363,7 @@ impl Certificates {
             let (done, left) = (&mut page.verified_signatures, &mut signatures);
             let (network, verifier) = (&self.network, &self.verifier);
             let step = Step::Commit;
-            let result =
-                electorate.verify_within_budget(quorum, step, done, left, network, verifier);
-            match result {
+            match electorate.verify_within_budget(quorum, step, done, left, network, verifier) {
                 Ok(true) => page.verified_signatures = 0,
                 Ok(false) => {
                     page.unverified.push_front(seal);
