@@ -29,6 +29,8 @@
 //! - We reached the member only through others, and no open port is within our reach any more. It
 //!   would be silent also if it ran, so it is *stranded*, and nothing is known about it.
 
+mod minute_counter;
+
 use std::collections::BTreeMap;
 
 use crate::contract::event::PeerId;
@@ -43,6 +45,7 @@ use crate::types::message::Message;
 use crate::types::network::Network;
 pub use crate::types::watch::AHEAD_MS;
 use crate::types::watch::{LifeSign, WatchMessage};
+use minute_counter::MinuteCounter;
 
 /// How long a member may be without a connection until it is searched for.
 const GRACE_BEFORE_SEARCH_MS: u64 = 15_000;
@@ -132,13 +135,6 @@ enum Route {
     Relayed,
     /// We have no connection with the member, and others forward its life signs.
     Gossip,
-}
-
-/// Counts how often something happens in a minute, which begins with the first time.
-#[derive(Debug, Default)]
-struct MinuteCounter {
-    window_end: Monotonic,
-    count: u32,
 }
 
 /// A member that is missing. It may still turn out to be online.
@@ -699,17 +695,6 @@ impl Presence {
         self.search_counts_by_sender.retain(|_, searches| now < searches.window_end);
         self.search_counts_by_sender.entry(from).or_default().increment(now)
             <= SEARCHES_PER_MINUTE_MAX
-    }
-}
-
-impl MinuteCounter {
-    /// Counts one more, and returns how many there are in this minute.
-    fn increment(&mut self, now: Monotonic) -> u32 {
-        if now >= self.window_end {
-            *self = MinuteCounter { window_end: now.plus(MINUTE_MS), count: 0 };
-        }
-        self.count = self.count.saturating_add(1);
-        self.count
     }
 }
 

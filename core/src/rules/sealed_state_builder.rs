@@ -365,16 +365,15 @@ impl SealedStateBuilder {
 
     /// The members that the last seal lists as heard, updated with those heard since.
     fn last_heard_by_member(&self, network: &Network) -> BTreeMap<Address, Heard> {
-        let mut heard: BTreeMap<Address, Heard> = self
-            .previous_seal
-            .state
-            .heard
-            .iter()
-            .map(|entry| (entry.address, *entry))
-            .collect_tree();
-        for (public_key, last_round) in &self.last_seen_rounds {
-            let (address, public_key) = (network.address_of(public_key), *public_key);
-            heard.insert(address, Heard { address, public_key, last_round: *last_round });
+        let mut newcomers = self.last_seen_rounds.clone();
+        let known = self.previous_seal.state.heard.iter().map(|entry| {
+            let last_round = newcomers.remove(&entry.public_key).unwrap_or(entry.last_round);
+            (entry.address, Heard { last_round, ..*entry })
+        });
+        let mut heard: BTreeMap<Address, Heard> = known.collect_tree();
+        for (public_key, last_round) in newcomers {
+            let address = network.address_of(&public_key);
+            heard.insert(address, Heard { address, public_key, last_round });
         }
         heard
     }

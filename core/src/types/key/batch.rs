@@ -1,4 +1,4 @@
-//! Checks many Ed25519 signatures with one equation, in a third of the time.
+//! Checks many Ed25519 signatures with one equation, in half of the time or less.
 //!
 //! ed25519-compact accepts the signature `(R, s)` of the key `A` if all three are canonical, neither
 //! point has small order, and `8·(R + k·A − s·B) = 0`, where `k` is the hash of `R`, `A` and the
@@ -24,6 +24,20 @@ use crate::types::hash::{Hash, Hasher, hash};
 pub(super) const BATCH_MAX: usize = 64;
 /// The most keys whose points are remembered. They take about 300 KiB.
 const KEY_POINTS_MAX: usize = 1_024;
+
+/// A number of 256 bits, with its high half first.
+type Wide = (u128, u128);
+
+/// 2²⁵⁵ − 19. The library would reduce a larger `y`.
+const PRIME: Wide = (u128::MAX >> 1, u128::MAX - 18);
+/// The `y` of the points of small order. To compare with them is quicker than to multiply by 8.
+const SMALL_ORDER_YS: [Wide; 5] = [
+    (0, 0),
+    (0, 1),
+    (PRIME.0, PRIME.1 - 1),
+    (0x05fc_536d_8802_38b1_3933_c6d3_05ac_dfd5, 0xf098_eff2_89f4_c345_b027_b2c2_8f95_e826),
+    (0x7a03_ac92_77fd_c74e_c6cc_392c_fa53_202a, 0xf67_100d_760b_3cba_4fd8_4d3d_706a_17c7),
+];
 
 /// Checks batches. It remembers the points of keys, since decoding them is a fifth of the work.
 #[derive(Default)]
@@ -96,9 +110,12 @@ impl BatchChecker {
 /// Decodes a point that is canonical and not of small order. The sign of `x` needs no check: it has
 /// two forms only for `x = 0`, and those points have small order.
 fn decode_point(bytes: &[u8; 32]) -> Option<EdwardsPoint> {
-    // This is y ≥ 2²⁵⁵ − 19, which the library would reduce.
-    let is_too_large = bytes[0] >= 0xed && bytes[1..31] == [0xff; 30] && bytes[31] & 0x7f == 0x7f;
-    CompressedEdwardsY(*bytes).decompress().filter(|it| !is_too_large && !it.is_small_order())
+    let [high, low] = [*bytes.last_chunk()?, *bytes.first_chunk()?].map(u128::from_le_bytes);
+    let y: Wide = (high & (u128::MAX >> 1), low);
+    if y >= PRIME || SMALL_ORDER_YS.contains(&y) {
+        return None;
+    }
+    CompressedEdwardsY(*bytes).decompress()
 }
 
 fn challenge(r: &[u8; 32], claim: &Claim) -> Scalar {

@@ -1,3 +1,5 @@
+//! Compares the verdicts on batches with those of ed25519-compact.
+
 use curve25519_dalek::constants::EIGHT_TORSION;
 
 use super::*;
@@ -116,4 +118,9 @@ fn points_near_the_prime_decode_as_in_ed25519_compact() {
         let expected = ed25519_compact::PublicKey::new(bytes).verify_incremental(&signature);
         assert_eq!(decode_point(&bytes).is_some(), expected.is_ok(), "{bytes:?}");
     }
+}
+
+#[test]
+fn no_point_of_small_order_is_decoded() {
+    assert!(EIGHT_TORSION.iter().all(|point| decode_point(&point.compress().0).is_none()));
 }
