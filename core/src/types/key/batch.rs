@@ -1,4 +1,4 @@
-//! Checks many Ed25519 signatures with one equation, in half of the time or less.
+//! Checks many Ed25519 signatures with one equation, in about half of the time.
 //!
 //! ed25519-compact accepts the signature `(R, s)` of the key `A` if all three are canonical, neither
 //! point has small order, and `8·(R + k·A − s·B) = 0`, where `k` is the hash of `R`, `A` and the
