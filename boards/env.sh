@@ -24,19 +24,14 @@ needs() {
     done
 }
 
-# What is to be known of an architecture: Rust's name and the compiler's, the qemu that runs it here if one is needed,
-# and the glibc that boards have.
+# What is to be known of an architecture: Rust's name and the compiler's, and the qemu that runs it here if one is needed.
 architectures='arm64|armhf|riscv64|amd64'
 architecture() {
-    # Of Debian 12: many boards still run it.
-    glibc=2.36
     case $1 in
     arm64) triple=aarch64-unknown-linux-gnu gcc=aarch64-linux-gnu qemu=(qemu-aarch64) ;;
-    # 2.38 is of Debian 13, whose libm brings a new fmod. Of these processors two have no instruction that does the same;
-    # toml_writer asks for it, to write floats, of which a network file has none.
-    armhf) triple=armv7-unknown-linux-gnueabihf gcc=arm-linux-gnueabihf qemu=(qemu-arm) glibc=2.38 ;;
+    armhf) triple=armv7-unknown-linux-gnueabihf gcc=arm-linux-gnueabihf qemu=(qemu-arm) ;;
     riscv64) triple=riscv64gc-unknown-linux-gnu gcc=riscv64-linux-gnu qemu=(qemu-riscv64) ;;
-    amd64) triple=x86_64-unknown-linux-gnu gcc=x86_64-linux-gnu qemu=() glibc=2.38 ;;
+    amd64) triple=x86_64-unknown-linux-gnu gcc=x86_64-linux-gnu qemu=() ;;
     *) die "usage: boards/${0##*/} $architectures" ;;
     esac
 }
