@@ -117,6 +117,16 @@ def test_check_passes_the_defaults_and_names_each_mistake(launch):
     assert "ledger_ahead" in launch.check()
 
 
+def test_new_coin_has_the_ledger_profile_which_is_not_part_of_its_id(launch):
+    launch.found("203.0.113")
+    line, text = "# Rules 2 for: ledger\n", launch.file.read_text()
+    assert line in text
+    show = ("network", "show", "--network", launch.file)
+    network_id = launch.ask(*show)["id"]
+    launch.file.write_text(text.replace(line, ""))
+    assert launch.ask(*show)["id"] == network_id
+
+
 def test_wrong_option_makes_no_files(launch):
     new = ("network", "new", "--name", "coin", "--as", "one", "--dir", "one", "--clock", "local", "--no-start")
     assert "--collateral" in launch.refusal(*new, "--restart-key", launch.keys["a"])
@@ -170,8 +180,15 @@ def test_three_founders_start_and_each_round_is_paid_once(launch, network):
         launch.write_ledger("mine")
         return owner * 56 in str(launch.ask("rewards", "--config", "one"))
 
+    def has_switched():
+        launch.write_ledger("mine")
+        return (launch.status().get("switch") or {}).get("height") is not None
+
     pay = ("rewards", "--config", "one", "--amount", "0.7", "--payout", "payouts")
     wait("today's shares", 180, lambda: is_paid("a"))
+    wait("today's rules, without a vote by hand", 180, has_switched)
+    rules = launch.status()["rules"]
+    assert (rules["version"], rules["private"], rules["pace_ms"]) == (2, False, None)
     assert "--from 0" in launch.refusal(*pay)
     first = launch.ask(*pay, "--from", 0)
     file = network.directory / first["file"]

@@ -53,7 +53,7 @@ pub(crate) struct New {
     pub member: Option<Name>,
 
     /// friends (boards in different homes) or programs (machines in one room, with SSDs). At a
-    /// terminal you are asked; a script without it gets rules 1
+    /// terminal you are asked; a script without it gets rules 1. Leave it out for a coin
     #[argh(option, long = "for", from_str_fn(parse_profile))]
     pub profile: Option<Profile>,
     /// how long a slot takes, in which one member may add a block; 10s by default, 1s for programs,
@@ -157,7 +157,9 @@ struct Report<'a> {
 impl New {
     pub(crate) fn run(mut self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let member = self.member.map_or_else(|| host_name::from_hostname("--as"), Ok)?;
-        if !self.is_public() {
+        if self.is_public() {
+            self.profile = self.profile.or(Some(Profile::Ledger));
+        } else {
             self.refuse_public_options()?;
             if self.profile.is_none() && !global.json {
                 self.profile = ask_profile(out)?;
