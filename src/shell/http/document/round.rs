@@ -206,7 +206,7 @@ impl RoundWithOutcomes {
         let slots: Vec<SlotWithOutcome> = judged(0..clock.slots).collect();
         let seal_slots = judged(clock.slots..clock.slots + clock.seal_slots);
         let seal_slots: Vec<SlotWithOutcome> =
-            seal_slots.filter(|it| it.facts.juror.is_some()).collect();
+            seal_slots.filter(SlotWithOutcome::has_juror_or_block).collect();
         let missed =
             slots.iter().chain(&seal_slots).filter(|it| it.outcome() == SlotOutcome::Missed);
         let newest = tables::last_seal(db).ok().flatten();
@@ -232,13 +232,18 @@ impl RoundWithOutcomes {
         self.beat == Some(false) && self.blocks == 0 && self.missed == 0
     }
 
-    /// All slots that have a juror, in their order.
+    /// All slots that have a juror or a block, in their order.
     pub(crate) fn all_slots(&self) -> impl Iterator<Item = &SlotWithOutcome> {
         self.slots.iter().chain(&self.seal_slots)
     }
 }
 
 impl SlotWithOutcome {
+    /// Once the draw is pruned, a slot with only proposers' blocks has no known juror.
+    fn has_juror_or_block(&self) -> bool {
+        self.facts.juror.is_some() || self.further_blocks > 0
+    }
+
     /// The slot's outcome. For the answer of a 0.2.0 node, it is derived from the slot's state.
     pub(crate) fn outcome(&self) -> SlotOutcome {
         self.outcome.unwrap_or(match self.facts.state {
@@ -357,4 +362,19 @@ fn first_height_in_round(db: &dyn Reader, round: Round) -> Height {
 pub(crate) fn tip(db: &dyn Reader) -> Height {
     let last = db.last(Table::Main).and_then(|(key, _)| key.try_into().ok());
     Height(last.map_or(0, u64::from_be_bytes))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn seal_slot_whose_draw_is_pruned_is_shown_if_it_has_a_block() {
+        let json = r#"{"slot": 5, "starts_at": 0, "state": "missed", "own": false, "why": null,
+            "tests": []}"#;
+        let mut slot: SlotWithOutcome = serde_json::from_str(json).expect("it is valid");
+        assert!(!slot.has_juror_or_block());
+        slot.further_blocks = 1;
+        assert!(slot.has_juror_or_block());
+    }
 }
