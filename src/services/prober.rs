@@ -23,6 +23,7 @@ mod cookies;
 mod curl;
 mod dns;
 mod icmp;
+mod mdns;
 pub(super) mod queue;
 mod web;
 
@@ -80,7 +81,15 @@ async fn resolve(
     scope: Allowed<'_>,
     deadline: Instant,
 ) -> StepResult<Vec<SocketAddr>> {
-    let mut found = guard::resolve(host, port, scope, deadline).await.map_err(host_outcome)?;
+    let found = guard::resolve(host, port, scope, deadline).await;
+    if scope == Allowed::All && mdns::is_local_name(host) {
+        if found.is_ok() {
+            mdns::mark_resolved(host);
+        } else if !mdns::can_resolve(host) {
+            return Err(Outcome::Unable(Obstacle::System));
+        }
+    }
+    let mut found = found.map_err(host_outcome)?;
     let lack = if found[0].is_ipv6() { Obstacle::NoIpv6 } else { Obstacle::NoIpv4 };
     found.retain(|address| guard::has_route(*address));
     if found.is_empty() { Err(Outcome::Unable(lack)) } else { Ok(found) }

@@ -22,9 +22,11 @@ use super::first_boot::join::NodeMaker;
 use super::first_boot::mailbox::Mailbox;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
+use crate::base::input::api::non_empty_env_var;
 use crate::base::input::file;
 use crate::base::text::output::print_stderr;
 use crate::shell::disk::directory::{self, Lock};
+use crate::shell::host::container;
 use crate::shell::host::process::{Control, ControlSignals};
 use crate::shell::http::api::HttpPortConfig;
 use crate::shell::net::discovery::route;
@@ -109,7 +111,7 @@ impl SetupPage {
         let cannot_listen = |error: std::io::Error| {
             Failure::new(Exit::Later, "listen", format!("cannot listen on {at}"))
                 .with_cause(&error)
-                .action("choose another address with --http")
+                .action(how_to_change_address())
         };
         let mut signals = ControlSignals::new().map_err(cannot_listen)?;
         let listener = tcp::bind(at).and_then(TryInto::try_into).map_err(cannot_listen)?;
@@ -138,17 +140,26 @@ impl SetupPage {
     }
 }
 
+/// The variable overrides `--http`, and the container's command takes no options.
+fn how_to_change_address() -> &'static str {
+    if container::is_inside() || non_empty_env_var("HYPERNODE_HTTP").is_some() {
+        "choose another address with the variable HYPERNODE_HTTP, such as home:8069"
+    } else {
+        "choose another address with --http"
+    }
+}
+
 /// The address at which a setup page waits for the node with this data directory, or last did.
 pub(crate) fn address(data_dir: &Path) -> Option<Endpoint> {
     std::fs::read_to_string(data_dir.join(ADDRESS_FILE)).ok()?.parse().ok()
 }
 
-/// The URL by which other machines reach the HTTP port that listens at `at`.
+/// The URL by which other machines reach the HTTP port that listens at `at`. If this machine's
+/// address is unknown, the URL is on loopback.
 pub(crate) fn port_url(at: Endpoint) -> String {
     // Use an IP address, since some phones cannot resolve NAME.local.
-    let own =
-        || [Family::V4, Family::V6].into_iter().find_map(|family| route::local_ip(at, family));
-    let ip = if at.ip.is_unspecified() { own().unwrap_or([127, 0, 0, 1].into()) } else { at.ip };
+    let own = [Family::V4, Family::V6].into_iter().find_map(|family| route::local_ip(at, family));
+    let ip = own.filter(|ip| !container::is_bridge_ip(at, *ip)).unwrap_or([127, 0, 0, 1].into());
     let base_url = format!("http://{}", Endpoint { ip, ..at });
     base_url.strip_suffix(":80").unwrap_or(&base_url).to_owned()
 }

@@ -6,6 +6,7 @@
 pub(super) mod bounds;
 pub(super) mod child;
 pub mod clock;
+pub(crate) mod container;
 pub mod crash;
 pub(crate) mod key_derivation;
 pub mod process;

@@ -13,7 +13,7 @@ use crate::document::{
 };
 use crate::homes::Homes;
 use crate::incidents::IncidentLog;
-use crate::probe::Outcome;
+use crate::probe::{Obstacle, Outcome};
 use crate::scheduler::FIRST_CHECK_MS;
 use crate::surroundings::MemberNames;
 use crate::tracker::{PROBERS_MAX, Tracker};
@@ -138,7 +138,9 @@ impl MonitorsView<'_> {
             let (state, time_ms, reason) = match heard.map(|it| it.observation.outcome) {
                 Some(Outcome::Up { time_ms, .. }) => (MonitorState::Up, Some(time_ms), None),
                 Some(Outcome::Down(why)) => (MonitorState::Down, None, Some(why.to_string())),
-                Some(Outcome::Unable(why)) => (MonitorState::Unknown, None, Some(why.to_string())),
+                Some(Outcome::Unable(why)) => {
+                    (MonitorState::Unknown, None, Some(explain(why, &tracker.definition.check)))
+                }
                 None if tracker.probers.contains(home) => {
                     (MonitorState::Unknown, None, Some("it has not had its turn yet".to_owned()))
                 }
@@ -182,7 +184,7 @@ impl MonitorsView<'_> {
         } else if !tracker.probers.is_empty() || self.is_checking(tracker) {
             "there is no result yet".to_owned()
         } else if let Some(obstacle) = obstacle {
-            obstacle.to_string()
+            explain(obstacle, &definition.check)
         } else if definition.is_owner_only() && self.homes.offer_of(owner).is_none() {
             format!("only {} can probe it, and that board does not answer", self.name(owner))
         } else {
@@ -207,6 +209,17 @@ impl MonitorsView<'_> {
 
     fn name(&self, member: &PublicKey) -> String {
         (self.name_of)(member).unwrap_or_default()
+    }
+}
+
+/// A board without mDNS reports [`Obstacle::System`], since older members could not read a new case.
+fn explain(obstacle: Obstacle, check: &Check) -> String {
+    let is_local =
+        |host: String| host.to_ascii_lowercase().trim_end_matches('.').ends_with(".local");
+    if obstacle == Obstacle::System && check.host().is_some_and(is_local) {
+        "this board cannot look up names in .local: use the device's IP address".to_owned()
+    } else {
+        obstacle.to_string()
     }
 }
 

@@ -305,8 +305,9 @@ fn curl_address(
         return Ok((format!("http://{}", api::parse_remote("--api", url, None)?.host), None));
     }
     if let Some(at) = api.fetch_json::<TokensDocument>("/v1/tokens")?.http {
-        let note = at.ip.is_loopback().then_some("only jobs on this machine can call that");
-        return Ok((page::port_url(at), note));
+        let url = page::port_url(at);
+        let is_local = at.ip.is_loopback() || url.starts_with("http://127.");
+        return Ok((url, is_local.then_some("only jobs on this machine can call that")));
     }
     let socket = match &global.api {
         Some(socket) => socket.clone(),

@@ -105,7 +105,7 @@ impl Page {
         }
         self.say_how_to_open_to_home(global, at);
         if at.ip.is_unspecified() && report.link.starts_with("http://127.") {
-            print_stderr("this machine has no route: for a phone, give its address with --url");
+            print_stderr("this machine's address is unknown: for a phone, give it with --url");
         }
         print_stderr(format_args!(
             "keep it secret; `hypernode token revoke {}` ends it",

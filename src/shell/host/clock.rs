@@ -4,7 +4,7 @@
 #![allow(unsafe_code, reason = "the kernel's clock state is read by one call to the C library")]
 
 use std::cell::Cell;
-use std::ffi::c_int;
+use std::ffi::{c_int, c_long, c_uint};
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -12,10 +12,10 @@ use hypernode_core::types::clock::{Monotonic, Now, Timestamp};
 
 /// systemd-timesyncd makes this file at the first synchronisation since boot.
 const SYNCHRONISED_FILE: &str = "/run/systemd/timesync/synchronized";
-/// How long we cache whether the clock is synchronised.
+/// How often we ask the system, until it calls the clock synchronised.
 const SYNC_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// What `adjtimex` returns when the clock is not synchronised.
-const ADJTIMEX_UNSYNCHRONISED: c_int = 5;
+/// The maximum error that the kernel reports for a clock that no time service has set.
+const UNSYNCHRONISED_ERROR_MICROS: c_long = 16_000_000;
 
 /// The clocks of this process.
 pub struct SystemClock {
@@ -38,15 +38,18 @@ impl SystemClock {
         Now {
             wall: Timestamp(milliseconds(wall)),
             mono: Monotonic(milliseconds(at.duration_since(self.start))),
-            synchronised: self.synchronised(at),
+            synchronised: self.synchronised(at, system_is_synchronised),
         }
     }
 
-    fn synchronised(&self, at: Instant) -> bool {
+    /// Remembers a yes. The kernel takes it back after nine hours without a time server, when the
+    /// clock is still good enough.
+    fn synchronised(&self, at: Instant, ask_system: fn() -> bool) -> bool {
         match self.last_sync_check.get() {
+            Some((_, true)) => true,
             Some((checked, answer)) if at.duration_since(checked) < SYNC_CHECK_INTERVAL => answer,
             _ => {
-                let answer = Path::new(SYNCHRONISED_FILE).exists() || kernel_is_synchronised();
+                let answer = ask_system();
                 self.last_sync_check.set(Some((at, answer)));
                 answer
             }
@@ -63,20 +66,33 @@ fn milliseconds(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// A buffer for the kernel's `struct timex`, whose size varies but is at most 208 bytes.
-#[repr(C, align(8))]
-struct Timex([u8; 512]);
+/// The first fields of the kernel's `struct timex`, and room for the rest of its at most 208 bytes.
+#[derive(Default)]
+#[repr(C)]
+struct Timex {
+    _modes: c_uint,
+    _offset: c_long,
+    _freq: c_long,
+    maxerror: c_long,
+    _rest: [u64; 32],
+}
 
 unsafe extern "C" {
     fn adjtimex(timex: *mut Timex) -> c_int;
 }
 
-fn kernel_is_synchronised() -> bool {
-    let mut timex = Timex([0; 512]);
+fn system_is_synchronised() -> bool {
+    let mut timex = Timex::default();
     // SAFETY: the call writes a `struct timex`, for which there is room. Its first field, the
-    // modes, is 0: nothing is set. All that is read of it is the return value.
+    // modes, is 0: nothing is set.
     let state = unsafe { adjtimex(&mut timex) };
-    (0..ADJTIMEX_UNSYNCHRONISED).contains(&state)
+    kernel_is_synchronised(state, timex.maxerror) || Path::new(SYNCHRONISED_FILE).exists()
+}
+
+/// Goes by the maximum error, as `timedatectl` does. The state only says whether `adjtimex` has
+/// failed: chrony without `rtcsync` leaves it at "unsynchronised" for ever.
+fn kernel_is_synchronised(state: c_int, maxerror: c_long) -> bool {
+    state >= 0 && maxerror < UNSYNCHRONISED_ERROR_MICROS
 }
 
 #[cfg(test)]
@@ -93,5 +109,22 @@ mod tests {
         assert!((milliseconds(before)..=milliseconds(after)).contains(&first.wall.0));
         assert!(second.mono >= first.mono);
         assert_eq!(second.synchronised, first.synchronised);
+    }
+
+    #[test]
+    fn small_error_counts_although_the_kernel_says_unsynchronised() {
+        const TIME_ERROR: c_int = 5;
+        assert!(kernel_is_synchronised(TIME_ERROR, 20_000));
+        assert!(!kernel_is_synchronised(TIME_ERROR, 16_000_000));
+        assert!(!kernel_is_synchronised(-1, 0));
+    }
+
+    #[test]
+    fn clock_stays_synchronised_when_the_time_server_is_gone() {
+        let clock = SystemClock::start();
+        let after = |seconds| clock.start + Duration::from_secs(seconds);
+        assert!(!clock.synchronised(after(0), || false));
+        assert!(clock.synchronised(after(1), || true));
+        assert!(clock.synchronised(after(86_400), || false));
     }
 }

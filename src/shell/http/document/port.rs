@@ -9,6 +9,7 @@ use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::peer_record::PortState;
 use serde::Serialize;
 
+use crate::shell::host::container::is_bridge_ip;
 use crate::shell::net::discovery::route;
 
 /// The port on which the node accepts other nodes.
@@ -30,12 +31,13 @@ impl PortDocument {
     pub(crate) fn new(ports: &[PortStatus], listen: Endpoint) -> PortDocument {
         let port = ports.iter().min_by_key(|it| it.endpoint.family() != Family::V4);
         let family = port.map_or(Family::V4, |it| it.endpoint.family());
+        let is_at_home = |ip: &IpAddr| !is_bridge_ip(listen, *ip);
         PortDocument {
             state: port.and_then(|it| it.state),
             number: listen.port,
-            local_ip: route::local_ip(listen, family),
+            local_ip: route::local_ip(listen, family).filter(is_at_home),
             public: port.map(|it| it.endpoint).filter(|it| !HostPort::Ip(*it).is_private()),
-            router_ip: route::router(Family::V4, 0).map(|it| it.ip()),
+            router_ip: route::router(Family::V4, 0).map(|it| it.ip()).filter(is_at_home),
             is_mapped: port.is_some_and(|it| matches!(it.mapping, Mapping::Granted(_))),
         }
     }

@@ -13,6 +13,7 @@ use hypernode_core::types::endpoint::{Endpoint, is_public};
 use hypernode_core::types::host_port::HostPort;
 
 use super::ApiState;
+use crate::shell::host::container::is_bridge_ip;
 use crate::shell::outbound::stun;
 
 /// After a start, the router has answered or timed out within this time.
@@ -60,6 +61,10 @@ impl ApiState {
             // The other IPv4 address is private or outdated.
             hosts.compact_sort_by_key(|it| it.endpoint().map(|it| Some(it) == known));
         }
+        let is_on_bridge = |it: Endpoint| is_bridge_ip(engine.listen(), it.ip);
+        hosts.retain(|it| {
+            Some(it) == engine.public_host() || !it.endpoint().is_some_and(is_on_bridge)
+        });
         hosts
     }
 }
