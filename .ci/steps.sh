@@ -66,9 +66,10 @@ side_by_side() {
     return "$failed"
 }
 
-# Builds what the scripts run, and names it.
+# Builds what the scripts run, and names it. HYPERNODE may name an optimised program that is built already, such as a
+# release's own.
 build_for_scripts() {
-    cargo build --locked --release
+    [ -n "${HYPERNODE:-}" ] || cargo build --locked --release
     [ -x target/debug/examples/strangers ] || cargo build --locked --example strangers
-    export HYPERNODE=target/release/hypernode STRANGERS=target/debug/examples/strangers
+    export HYPERNODE=${HYPERNODE:-target/release/hypernode} STRANGERS=target/debug/examples/strangers
 }

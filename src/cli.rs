@@ -97,7 +97,7 @@ enum Command {
     Archive(maintain::archive::Archive),
     SignState(maintain::sign_state::SignState),
     Halt(maintain::halt::Halt),
-    Update(maintain::update::Update),
+    Update(maintain::update::UpdateCommand),
     FirstBoot(maintain::first_boot::FirstBoot),
     Sim(tools::sim::Sim),
     Man(tools::man::Man),

@@ -42,7 +42,8 @@ function updateNeeds(update) {
   const version = update?.waiting?.can_allow && update.waiting.version;
   /** @type {[string, string]} */
   const link = ["See the update", "#/settings/update"];
-  if (version && version !== update.allowed)
+  // A version that only waits for its turn needs nobody.
+  if (version && version !== update.allowed && !(update.policy === "auto" && update.automatic))
     return [{ code: "update", title: `Version ${version} is ready`, text: "It is installed when you allow it.", link }];
   return update?.problem
     ? [

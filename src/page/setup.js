@@ -4,13 +4,14 @@
 import { ask, session, takeTokenFromAddress } from "./api.js";
 import { useAction } from "./live.js";
 import { LoginCard } from "./login.js";
+import { Publishers } from "./publishers.js";
 import { SetupForm } from "./setup-form.js";
 import { RestoreForm } from "./setup-restore.js";
-import { Header, Main, Problem, html, renderPage, sentence, useState } from "./ui.js";
+import { Card, Header, Main, Problem, html, renderPage, sentence, useState } from "./ui.js";
 
 /** @import { Failure } from "./api.js" */
 /** @import { Wish } from "./setup-form.js" */
-/** @import { Login } from "./types.js" */
+/** @import { Login, Signers } from "./types.js" */
 /** @typedef {{state: "new" | "working" | "waiting" | "failed", code?: string, message?: string}} Progress */
 
 const POLL_MS = 500;
@@ -39,6 +40,7 @@ const board = {
   host: /** @type {string | null} */ (null),
   login: /** @type {Login | null} */ (null),
   progress: /** @type {Progress | null} */ (null),
+  publishers: /** @type {Signers | null} */ (null),
   error: /** @type {Failure | null} */ (null),
   isClockRight: false,
   answeredAt: 0,
@@ -49,12 +51,13 @@ let sent = null;
 async function refresh() {
   const before = { sent, token: session.token };
   try {
-    const { host, now, progress } = await ask("setup");
+    const { host, now, progress, publishers } = await ask("setup");
     const login = progress ? null : await ask("login");
     // An answer from before the visitor's last action would undo that action.
     if (before.sent !== sent || before.token !== session.token) return;
     const isClockRight = Math.abs(now - Date.now()) < CLOCK_DIFFERENCE_MAX_MS;
-    Object.assign(board, { host, login, progress, error: null, isClockRight, answeredAt: performance.now() });
+    const answeredAt = performance.now();
+    Object.assign(board, { host, login, progress, publishers, error: null, isClockRight, answeredAt });
   } catch (error) {
     const failure = /** @type {Failure} */ (error);
     if (NODE_REFUSALS.includes(failure.code)) return location.reload();
@@ -113,7 +116,7 @@ function ProgressCard({ progress, isHandover, onChange }) {
 }
 
 /** @param {typeof board} props */
-function SetupPage({ host, login, progress, error, answeredAt }) {
+function SetupPage({ host, login, progress, publishers, error, answeredAt }) {
   const [isChanging, setChanging] = useState(false);
   const step = !progress ? "login" : isChanging || ["new", "failed"].includes(progress.state) ? "form" : "progress";
   const isSilent = error?.status === 0;
@@ -138,6 +141,13 @@ function SetupPage({ host, login, progress, error, answeredAt }) {
         html`<div id="wish" hidden=${step !== "form"}>
           <${SetupForm} host=${host} failure=${failure} onSend=${onSend} restoreForm=${restoreForm} />
         </div>`
+      }
+      ${
+        step === "form" &&
+        html`<${Card} id="update" title="Updates">
+          <${Publishers} ...${publishers} />
+          ${publishers?.state === "trusted" && html`<p class="soft small">You can switch updates off later, in the settings.</p>`}
+        <//>`
       }
       ${step === "progress" && html`<${ProgressCard} progress=${progress} isHandover=${isHandover} onChange=${() => setChanging(true)} />`}
     <//>`;

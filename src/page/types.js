@@ -147,7 +147,8 @@
  *   weight: number | null, verdict: string, message: string}} Transaction
  * @typedef {{version: string, allowed: string | null, checked_at: number | null, policy: string | null, waiting: {version: string,
  *   why: string, can_allow: boolean} | null, installing: string | null, rejected: {version: string, why: string} | null,
- *   problem: string | null}} Updates
+ *   problem: string | null, automatic: boolean, publishers: Signers}} Updates
+ * @typedef {{state: string, signers: {name: string | null, key: string}[]}} Signers
  * @typedef {{sender: Hex32, sender_address: string, sender_name: string | null, number: number, topic: string, content: string,
  *   id: Hex32 | null, height: number | null, timestamp: number | null, sealed: boolean}} Written
  */

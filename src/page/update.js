@@ -1,8 +1,9 @@
-// What the updater has found, and the button that allows a waiting version.
+// What the updater has found, and the buttons that allow a waiting version and switch automatic updates.
 
 import { ask } from "./api.js";
 import { moment } from "./format.js";
 import { every, useAction, useAnswer } from "./live.js";
+import { Publishers } from "./publishers.js";
 import { IfWriting, Outcome } from "./tools.js";
 import { Card, Problem, html, sentence } from "./ui.js";
 
@@ -24,8 +25,7 @@ function state({ installing, waiting, allowed, policy, checked_at, problem, reje
     return ["good", `You have allowed version ${allowed}. The board begins within about 15 minutes.`];
   if (waiting) return ["idle", html`<b>Version ${waiting.version} is available.</b> ${sentence(waiting.why)}`];
   if (problem) return ["bad", html`The last look for updates has failed. ${sentence(problem)}`];
-  if (!checked_at) return ["idle", "This board has never looked for updates."];
-  if (!policy) return ["idle", "This board gets no updates, because it trusts no publisher yet."];
+  if (!checked_at || !policy) return ["idle", "It looks for the first time within a quarter of an hour."];
   return policy === "off" || policy === "paused" || rejected ? ["idle", null] : ["good", "No newer version was found."];
 }
 
@@ -33,12 +33,16 @@ function state({ installing, waiting, allowed, policy, checked_at, problem, reje
 export function Update({ overview }) {
   const { isBusy, error, run } = useAction();
   const { answer, error: unread } = useAnswer("v1/update", `${every(overview, 3)} ${isBusy}`);
-  const { waiting, allowed, installing, rejected, problem, policy, checked_at } = answer ?? {};
-  const [tone, text] = answer ? state(answer) : [];
+  const { waiting, allowed, installing, rejected, problem, policy, checked_at, automatic, publishers } = answer ?? {};
+  const isTrusting = publishers?.state === "trusted";
+  // What root has set comes before the page's switch.
+  const canSwitch = isTrusting && (policy ? policy === "auto" : !problem);
+  const [tone, text] = isTrusting ? state(answer) : [];
+  const flip = () => run(() => ask("v1/update/automatic", { automatic: !automatic }));
   const isAllowed = waiting && allowed === waiting.version;
   const toggle = () => run(() => ask("v1/update", { allow: isAllowed ? null : waiting.version }));
   return html`<${Card} id="update" title="Updates">
-    <p>This board runs version <b>${overview.version}</b>. ${POLICIES[policy]}</p>
+    <p>This board runs version <b>${overview.version}</b>. ${isTrusting && POLICIES[canSwitch ? (automatic ? "auto" : "notify") : policy]}</p>
     <${Outcome} tone=${tone} text=${text} />
     ${
       (waiting?.can_allow || isAllowed) &&
@@ -49,6 +53,13 @@ export function Update({ overview }) {
     }
     ${waiting && problem && html`<p class="note bad">${sentence(problem)}</p>`}
     ${rejected && html`<p class="note warn">Version ${rejected.version} did not work here. ${sentence(rejected.why)}</p>`}
+    <${Publishers} ...${publishers} />
+    ${
+      canSwitch &&
+      html`<${IfWriting} overview=${overview}>
+        <button id="switch-updates" aria-disabled=${isBusy} onClick=${flip}>Switch automatic updates ${automatic ? "off" : "on"}</button>
+      <//>`
+    }
     ${checked_at && html`<p class="soft small">Last checked on ${moment(checked_at)}.</p>`}
     <${Problem} error=${error ?? unread} />
   <//>`;

@@ -26,6 +26,7 @@ use settings::{Policy, Settings};
 use source::Source;
 
 pub(crate) mod apply;
+pub(crate) mod enable;
 pub(crate) mod install;
 mod machine;
 pub(crate) mod memory;
@@ -42,8 +43,11 @@ pub mod version;
 
 /// What the owner of this machine should know about updates, one sentence for each thing.
 pub fn news() -> Vec<String> {
-    let Ok(Memory { waiting, rejected, .. }) = Memory::read() else { return Vec::new() };
-    let is_asked = Settings::read(None).is_ok_and(|settings| settings.policy == Policy::Notify);
+    let Ok(Memory { waiting, rejected, switched_off, .. }) = Memory::read() else {
+        return Vec::new();
+    };
+    let is_asked = Settings::read(None)
+        .is_ok_and(|it| it.policy == Policy::Notify || it.policy == Policy::Auto && switched_off);
     let waiting = waiting.and_then(|waiting| waiting.version).filter(|_| is_asked);
     let waiting = waiting.map(|version| {
         format!("hypernode {version} is there. To install it: sudo hypernode update apply")

@@ -330,7 +330,15 @@ const ANNA = {
 
   async "a waiting update is allowed, and that is taken back"(tab) {
     await open(tab, "settings/update");
-    await tab.sees("#update", "never looked");
+    await tab.sees("#update", "Only a card or the Debian package updates itself");
+    fs.writeFileSync("/etc/hypernode-update.toml", 'keys = ["RWa", "RWb"]\nnames = ["Paula", "<i>Peter"]');
+    await tab.sees("#update", "It updates by itself", "2 of these publishers: Paula, <i>Peter");
+    await look(tab, "update-automatic");
+    await tab.press("#switch-updates");
+    await tab.sees("#update", "It updates when you allow it");
+    assert.equal(api("v1/update").automatic, false);
+    await tab.press("#switch-updates");
+    await tab.sees("#update", "It updates by itself");
     const waiting = { version: "9.0.0", why: "it waits for your consent", can_allow: true };
     const rejected = { version: "8.0.0", why: "the node did not become healthy with it" };
     reportAsUpdater({ problem: "the source does not answer" });

@@ -28,8 +28,10 @@ def open_page(network, board, config):
 
 
 def test_friends_do_their_tasks_on_the_page(network, pytestconfig):
-    # The test plays the updater, whose directory is there. Only this test's namespace sees the mount.
+    # The test plays the updater, whose files are there. Only this test's namespace sees the mounts.
     internet.sh("mount -t tmpfs tmpfs /var/lib && mkdir /var/lib/hypernode-update")
+    internet.sh("mkdir /var/lib/upper /var/lib/work")
+    internet.sh("mount -t overlay overlay -o lowerdir=/etc,upperdir=/var/lib/upper,workdir=/var/lib/work /etc")
     anna, ben = network.add_home("anna"), network.add_home("ben")
     anna.forward_port()
     # Not `found`, which gives a contact that the page could not change.

@@ -14,11 +14,38 @@ use crate::services::update::release::{Release, Urgency};
 use crate::services::update::settings::{Policy, Settings};
 use crate::services::update::source::Source;
 use crate::services::update::trial::{HEALTH_CHECKS_MAX, Step, Trial};
-use crate::services::update::{VerifiedRelease, apply, install, status};
+use crate::services::update::{VerifiedRelease, apply, enable, install, status};
 
 pub use crate::services::update::{news, release, settings, version};
 
 /// Get newer versions of hypernode from publishers that you trust, by hand or by themselves.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "update")]
+pub(crate) struct UpdateCommand {
+    #[argh(subcommand)]
+    action: Subcommand,
+}
+
+/// All subcommands of `update`. [`Action`] is public, and so cannot get new ones.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand)]
+enum Subcommand {
+    Enable(Enable),
+    Status(Status),
+    Check(Check),
+    Download(Download),
+    Apply(Apply),
+    Rollback(Rollback),
+    Pause(Pause),
+    Resume(Resume),
+}
+
+/// Trust the publishers that the package names, so that this machine updates itself.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "enable")]
+struct Enable {}
+
+/// Get newer versions of hypernode from publishers that you trust already.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "update")]
 pub struct Update {
@@ -26,7 +53,7 @@ pub struct Update {
     pub action: Action,
 }
 
-/// The subcommands of `update`.
+/// The subcommands of [`Update`].
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
 pub enum Action {
@@ -145,6 +172,22 @@ struct Described<'a> {
     urgency: Urgency,
 }
 
+impl UpdateCommand {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+        let action = match self.action {
+            Subcommand::Enable(_) => return out.line(enable::run()?).map(|()| Exit::Done),
+            Subcommand::Status(it) => Action::Status(it),
+            Subcommand::Check(it) => Action::Check(it),
+            Subcommand::Download(it) => Action::Download(it),
+            Subcommand::Apply(it) => Action::Apply(it),
+            Subcommand::Rollback(it) => Action::Rollback(it),
+            Subcommand::Pause(it) => Action::Pause(it),
+            Subcommand::Resume(it) => Action::Resume(it),
+        };
+        Update { action }.run(out)
+    }
+}
+
 impl Update {
     /// Whether `--json` was given, so that errors are printed as JSON too.
     pub fn json(&self) -> bool {
@@ -261,8 +304,11 @@ fn status_text(report: &status::Report) -> String {
     };
     let policy = match report.policy {
         None if report.problem.is_some() => "none, until the settings are corrected",
-        None => "no publisher is trusted: there is no /etc/hypernode-update.toml",
+        None => {
+            "no publisher is trusted: there is no /etc/hypernode-update.toml; `sudo hypernode update enable` writes it"
+        }
         Some(_) if report.paused => "paused, until `sudo hypernode update resume`",
+        Some(Policy::Auto) if report.switched_off => "switched off on the page",
         Some(Policy::Auto) => "installed by themselves",
         Some(Policy::Notify) => "only announced in the log",
         Some(Policy::Off) => "off",
@@ -322,6 +368,7 @@ mod tests {
             no_answer: None,
             policy: Some(Policy::Auto),
             paused: false,
+            switched_off: false,
             trial: None,
             waiting: None,
             rejected: None,

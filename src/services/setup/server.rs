@@ -30,6 +30,7 @@ use crate::base::text::output::print_stderr;
 use crate::services::first_boot::mailbox::{Mailbox, Progress};
 use crate::services::first_boot::open_first_claim;
 use crate::services::first_boot::wish::{WISH_BYTES_MAX, Wish};
+use crate::shell::disk::publishers::Publishers;
 use crate::shell::disk::tokens::TokenFile;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::host::worker::run_in_turn;
@@ -65,6 +66,8 @@ struct SetupDocument {
     now: Timestamp,
     /// Null without a token that may write.
     progress: Option<Progress>,
+    /// Whose updates the board installs. Null without such a token, too.
+    publishers: Option<Publishers>,
 }
 
 /// The answer to `POST /setup/preview` (`hypernode.setup_preview/1`).
@@ -211,6 +214,7 @@ impl<'a> Server<'a> {
             host: host_name::from_hostname("").ok(),
             now: self.clock.now().wall,
             progress: is_owner.then(|| self.mailbox.progress()),
+            publishers: is_owner.then(Publishers::of_this_machine),
         };
         json("hypernode.setup/1", &document)
     }

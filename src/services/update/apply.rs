@@ -7,7 +7,7 @@ use super::settings::{self, Policy, Settings};
 use super::source::Source;
 use super::trial::{HEALTH_CHECKS_MAX, Health};
 use super::version::Version;
-use super::{VerifiedRelease, install, node_link, system, turn};
+use super::{VerifiedRelease, install, node_link, status, system, turn};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::text::duration::words;
@@ -23,7 +23,15 @@ pub(crate) fn run(
     let settings = Settings::read(config);
     let policy = settings.as_ref().ok().map(|settings| settings.policy);
     let result = install_if_due(settings, source, unattended);
-    node_link::publish(policy, result.as_ref().err());
+    let problem = match &result {
+        // The timer reads only what was fetched before, and that directory means nothing to the owner.
+        Err(failure) if unattended && failure.exit() == Exit::Unreachable => {
+            Some("no release could be fetched from the publishers".to_owned())
+        }
+        Err(failure) => Some(failure.message().to_owned()),
+        Ok(_) => status::stale_source(),
+    };
+    node_link::publish(policy, problem);
     result
 }
 
@@ -44,6 +52,13 @@ fn install_if_due(
     let trial = settings.as_ref().map_or(settings::TRIAL, |settings| settings.trial);
     if memory.trial.is_none() {
         install::clean_up();
+        let choice = node_link::owners_choice();
+        let switched_off =
+            choice.as_ref().map_or(memory.switched_off, |it| it.automatic == Some(false));
+        if switched_off != memory.switched_off {
+            memory.switched_off = switched_off;
+            memory.write()?;
+        }
         let found = VerifiedRelease::fetch(&settings?, source)?;
         let version = found.release.version;
         let is_there = system::installed_version().is_some_and(|it| it >= version);
@@ -51,7 +66,7 @@ fn install_if_due(
             return Ok(found.up_to_date_message());
         }
         let why = if unattended {
-            reason_to_postpone(&found, &mut memory, node_link::allowed_version())
+            reason_to_postpone(&found, &mut memory, choice.and_then(|it| it.allowed))
         } else {
             None
         };
@@ -89,7 +104,7 @@ fn reason_to_postpone(
     if let Some(Rejected { why, .. }) = rejected {
         return Some(format!("this board has rejected it: {why}"));
     }
-    let is_paused = memory.paused;
+    let (is_paused, is_switched_off) = (memory.paused, memory.switched_off);
     let waiting = memory.waiting.get_or_insert_default();
     waiting.reset_if_newer(release);
     let is_allowed = allowed == Some(release.version);
@@ -105,6 +120,9 @@ fn reason_to_postpone(
         }
         Policy::Auto | Policy::Notify if is_paused => {
             Some("updates are paused, until `sudo hypernode update resume`".to_owned())
+        }
+        Policy::Auto if is_switched_off && !is_allowed => {
+            Some("automatic updates are switched off on the page".to_owned())
         }
         Policy::Auto if !is_allowed => reason_not_our_turn(found, waiting).or_else(outside_window),
         Policy::Auto | Policy::Notify => {
@@ -157,6 +175,16 @@ mod tests {
             machine: Machine::local(channel.clone(), Timestamp(0), 0),
             settings: Settings { source, keys, channel, policy, window: None, trial },
         }
+    }
+
+    #[test]
+    fn switch_on_the_page_holds_back_all_but_an_allowed_version() {
+        let mut memory = Memory { switched_off: true, ..Memory::default() };
+        let mut why = |allowed: &str| {
+            reason_to_postpone(&found(Policy::Auto), &mut memory, allowed.parse().ok())
+        };
+        assert!(why("").unwrap().contains("switched off"));
+        assert_eq!(why("9.0.0"), None);
     }
 
     #[test]

@@ -29,6 +29,9 @@ pub(crate) struct Memory {
     pub sequence: u64,
     /// The owner wants no updates for now.
     pub paused: bool,
+    /// The owner has switched automatic updates off on the page. This copy of the node's last
+    /// answer counts while the node is down.
+    pub switched_off: bool,
     /// The newest release that did not work here.
     pub rejected: Option<Rejected>,
     /// The version that the last update installed. The package kept for a rollback is valid only

@@ -1,32 +1,36 @@
 //! What the updater and the node tell each other, for the page.
 //!
-//! The node may be taken over, so all that it can say is one version for which the owner does not
-//! want to wait. It is asked through its socket, since root should open no file that it controls.
+//! The node may be taken over, so it has a say only in when a signed release is installed. It is
+//! asked through its socket, since root should open no file that it controls.
 
 use serde::Deserialize;
 
 use super::memory::{self, Memory};
 use super::settings::Policy;
 use super::version::Version;
-use crate::base::failure::Failure;
 use crate::base::input::api::ApiClient;
 use crate::shell::disk::update_status::{self, RejectedUpdate, UpdateStatus, WaitingUpdate};
 use crate::shell::host::clock::SystemClock;
 
-/// The version that the owner has allowed on the page, if the node answers.
-pub(super) fn allowed_version() -> Option<Version> {
-    #[derive(Deserialize)]
-    struct Answer {
-        allowed: Option<Version>,
-    }
-    ApiClient::from_options(None, None).ok()?.fetch_json::<Answer>("/v1/update").ok()?.allowed
+/// What the owner has chosen on the page.
+#[derive(Deserialize)]
+pub(super) struct OwnersChoice {
+    /// The version that need not wait.
+    pub allowed: Option<Version>,
+    /// `None` from a node whose page has no such switch.
+    pub automatic: Option<bool>,
+}
+
+/// `None` if the node does not answer.
+pub(super) fn owners_choice() -> Option<OwnersChoice> {
+    ApiClient::from_options(None, None).ok()?.fetch_json("/v1/update").ok()
 }
 
 /// Leaves the updater's status for the node. The caller must hold the updater's lock.
-pub(super) fn publish(policy: Option<Policy>, problem: Option<&Failure>) {
+pub(super) fn publish(policy: Option<Policy>, problem: Option<String>) {
     let status = UpdateStatus {
         checked_at: Some(SystemClock::start().now().wall),
-        problem: problem.map(|it| it.message().to_owned()),
+        problem,
         ..describe(&Memory::read().unwrap_or_default(), policy, super::system::installed_version())
     };
     let text = serde_json::to_vec_pretty(&status).expect("it is plain data");

@@ -16,19 +16,21 @@ use crate::base::failure::Failure;
 use crate::base::input::toml_text;
 use crate::base::text::duration;
 use crate::base::text::number::parse_unsigned;
+use crate::shell::disk::publishers::{FILE_BYTES_MAX, TRUSTED_FILE};
 
 /// How long a trial lasts if the settings do not say it.
 pub const TRIAL: Duration = Duration::from_secs(30 * 60);
 /// The shortest trial that the settings accept.
 const TRIAL_DURATION_MIN: Duration = Duration::from_secs(1);
 /// The default path of the updater's settings.
-pub const FILE: &str = "/etc/hypernode-update.toml";
-const FILE_BYTES_MAX: u64 = 64 * 1024;
+pub const FILE: &str = TRUSTED_FILE;
 const DAY_MINUTES: u64 = 24 * 60;
 /// The most publisher keys that the settings may list.
 const PUBLISHER_KEYS_MAX: usize = 16;
 /// How many leading characters of a minisign key hold its algorithm and id.
 const KEY_ID_CHARS: usize = 14;
+const ENABLE_ADVICE: &str =
+    "run `sudo hypernode update enable`, or see the manual, below \"Updates\"";
 const SEE_MANUAL_ADVICE: &str = "the manual shows the file, below \"Updates\"";
 
 /// The validated settings of the updater.
@@ -70,6 +72,8 @@ pub struct Window {
 struct RawSettings {
     source: Source,
     keys: Vec<String>,
+    /// Whose the keys are. They are only shown.
+    names: Option<Vec<String>>,
     channel: Option<String>,
     policy: Option<Policy>,
     window: Option<Window>,
@@ -126,7 +130,7 @@ impl Settings {
                     let name = path.display();
                     let message =
                         format!("there is no {name}, so no publisher of updates is trusted");
-                    Failure::new(Exit::Missing, "file_missing", message).action(SEE_MANUAL_ADVICE)
+                    Failure::new(Exit::Missing, "file_missing", message).action(ENABLE_ADVICE)
                 }
                 // Do not advise `chown`: whoever owns this file can choose what is installed as root.
                 Exit::Permission => failure.action(format!("sudo chmod 644 {}", path.display())),
@@ -143,7 +147,7 @@ impl Settings {
     pub fn parse(text: &str) -> Result<Settings, String> {
         let written: RawSettings =
             toml::from_str(text).map_err(|error| toml_text::describe_parse_error(text, &error))?;
-        let RawSettings { source, keys, channel, policy, window, trial } = written;
+        let RawSettings { source, keys, names, channel, policy, window, trial } = written;
         let trial = trial.map_or(Ok(TRIAL), |trial| duration::parse(&trial));
         let trial = trial.map_err(|why| format!("trial: {why}"))?;
         if trial < TRIAL_DURATION_MIN {
@@ -151,6 +155,10 @@ impl Settings {
         }
         if keys.is_empty() || keys.len() > PUBLISHER_KEYS_MAX {
             return Err(format!("keys: expected 1 to {PUBLISHER_KEYS_MAX} keys"));
+        }
+        let is_name = |it: &String| !it.trim().is_empty() && !it.contains(char::is_control);
+        if names.is_some_and(|names| names.len() != keys.len() || !names.iter().all(is_name)) {
+            return Err("names: expected one name for each key".to_owned());
         }
         let parse = |key: &String| {
             PublicKey::from_base64(key.trim()).map_err(|_| {

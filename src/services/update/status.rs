@@ -11,10 +11,11 @@ use super::settings::{self, Policy, Settings};
 use super::source::Source;
 use super::trial::Trial;
 use super::version::Version;
-use super::{VerifiedRelease, release, system};
+use super::{VerifiedRelease, node_link, release, system};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::api::ApiClient;
+use crate::base::text::duration::words;
 
 /// The directory of the last fetched release (`systemd/hypernode-update-fetch.service`).
 const FETCH_DIR: &str = "/var/lib/hypernode-update-fetch";
@@ -32,6 +33,8 @@ pub(crate) struct Report {
     /// Null if there are no settings, so that no publisher is trusted.
     pub policy: Option<Policy>,
     pub paused: bool,
+    /// Whether automatic updates are switched off on the page.
+    pub switched_off: bool,
     pub trial: Option<Trial>,
     pub waiting: Option<Waiting>,
     pub rejected: Option<Rejected>,
@@ -48,8 +51,8 @@ impl Report {
     /// Reads the settings and the saved state, and asks the installed program and the node.
     pub(crate) fn collect(config: Option<&Path>) -> Result<Report, Failure> {
         let settings = Settings::read(config);
-        let Memory { paused, trial, waiting, rejected, .. } = Memory::read()?;
-        let fetched_ms = age_ms(&Path::new(FETCH_DIR).join(release::FILE));
+        let Memory { paused, switched_off, trial, waiting, rejected, .. } = Memory::read()?;
+        let fetched_ms = fetched_ms();
         // The settings may be older than the board: they can come with the image of its card.
         let uptime_ms = u64::try_from(sysinfo().uptime).unwrap_or_default() * 1000;
         let trusted_ms = age_ms(config.unwrap_or(Path::new(settings::FILE)));
@@ -69,6 +72,8 @@ impl Report {
             running: node.ok(),
             policy: settings.as_ref().ok().map(|settings| settings.policy),
             paused,
+            switched_off: node_link::owners_choice()
+                .map_or(switched_off, |it| it.automatic == Some(false)),
             trial,
             waiting,
             rejected,
@@ -82,6 +87,16 @@ impl Report {
     pub(crate) fn is_source_stale(&self) -> bool {
         self.silent_ms.is_some_and(|ms| ms > SOURCE_STALE_AFTER_MS)
     }
+}
+
+/// Says so if the source has stopped answering, since the copy that was fetched last looks well.
+pub(super) fn stale_source() -> Option<String> {
+    let ms = fetched_ms().filter(|ms| *ms > SOURCE_STALE_AFTER_MS)?;
+    Some(format!("no release could be fetched from the publishers for {}", words(ms)))
+}
+
+fn fetched_ms() -> Option<u64> {
+    age_ms(&Path::new(FETCH_DIR).join(release::FILE))
 }
 
 /// The milliseconds since a file was modified, if that can be read.

@@ -37,6 +37,8 @@ pub(crate) struct Settings {
     pub follow: Vec<String>,
     /// The version that the updater may install without waiting.
     pub allowed_update: Option<String>,
+    /// Whether the updater may install a version that was not allowed. `None` counts as yes.
+    pub automatic_updates: Option<bool>,
     /// Whether the owner has voted to drop this node. The chain does not keep who wanted a drop.
     pub has_asked_to_leave: bool,
     /// The name that the page goes on showing, since a node loses its name when it has left.

@@ -42,6 +42,7 @@ static FILES: &[(&str, &str)] = include_files![
     "needs.js",
     "picture.js",
     "plot.js",
+    "publishers.js",
     "qr.js",
     "reconnect.js",
     "records.js",

@@ -92,6 +92,8 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         get("/v1/update", Read, Sync(updates::show)).summary("What the updater has found"),
         post("/v1/update", Write, Sync(updates::allow))
             .summary("Allow the waiting version, or take that back"),
+        post("/v1/update/automatic", Write, Sync(updates::switch))
+            .summary("Switch automatic updates on or off"),
         get("/v1/fresh", Read, Async(|it| Box::pin(spaces::serve_fresh_read_height(it))))
             .summary("A height above which nothing was final anywhere"),
         get("/v1/spaces", Read, Sync(spaces::serve_key_spaces))

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::ApiError;
 use super::answer::{ApiResult, ok};
 use super::request::ApiRequest;
+use crate::shell::disk::publishers::Publishers;
 use crate::shell::disk::update_status::UpdateStatus;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -15,6 +16,9 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 struct UpdateDocument {
     version: &'static str,
     allowed: Option<String>,
+    /// False if the owner has switched automatic updates off.
+    automatic: bool,
+    publishers: Publishers,
     #[serde(flatten)]
     status: UpdateStatus,
 }
@@ -29,11 +33,32 @@ struct Consent {
     allow: Option<String>,
 }
 
+/// The body of `POST /v1/update/automatic`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct AutomaticUpdates {
+    automatic: bool,
+}
+
 pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
     let allowed = request.service.settings.saved().allowed_update.clone();
     let allowed = allowed.filter(|it| it != VERSION);
     let status = read_status(request)?;
-    ok("hypernode.update/1", UpdateDocument { version: VERSION, allowed, status })
+    let automatic = request.service.settings.saved().automatic_updates.unwrap_or(true);
+    let publishers = Publishers::of_this_machine();
+    ok(
+        "hypernode.update/1",
+        UpdateDocument { version: VERSION, allowed, automatic, publishers, status },
+    )
+}
+
+pub(crate) fn switch(request: &ApiRequest<'_>) -> ApiResult {
+    let AutomaticUpdates { automatic } = request.parse_json_body("bad_update")?;
+    request
+        .service
+        .settings
+        .change(request.context, |it| it.automatic_updates = Some(automatic))?;
+    show(request)
 }
 
 pub(crate) fn allow(request: &ApiRequest<'_>) -> ApiResult {

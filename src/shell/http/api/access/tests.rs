@@ -268,3 +268,15 @@ fn only_the_version_that_waits_can_be_allowed() {
     allow(json!({"allow": null}));
     assert_eq!(saved(), None);
 }
+
+#[test]
+fn automatic_updates_are_on_until_the_owner_switches_them_off() {
+    let board = Board::new();
+    let writer = board.token("writer", true, false);
+    let switch = |body| board.ask(HOME, "POST /v1/update/automatic", &writer, body);
+    assert_eq!(board.ask(HOME, "GET /v1/update", &writer, json!(null))["automatic"], true);
+    assert_eq!(switch(json!({"automatic": false}))["automatic"], false);
+    assert_eq!(code(&switch(json!({"automatic": true, "keys": []}))), "bad_update");
+    let saved = SettingsFile::in_dir(board.dir.path()).read().unwrap();
+    assert_eq!(saved.automatic_updates, Some(false));
+}

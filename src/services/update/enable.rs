@@ -1,0 +1,90 @@
+//! Makes this machine trust the publishers that its package names.
+
+use std::path::Path;
+
+use super::memory::Memory;
+use super::settings::{self, Policy, Settings};
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+use crate::base::input::{file, toml_text};
+use crate::shell::disk::publishers::{FILE_BYTES_MAX, PACKAGED_FILE, Publishers};
+
+const HEADER: &str =
+    "# Whose releases this machine installs. The manual explains this file, below \"Updates\".\n";
+
+/// Copies the package's publishers into the settings, so that a later package does not change
+/// them. Settings that exist are kept. Returns the result in words.
+pub(crate) fn run() -> Result<String, Failure> {
+    let path = Path::new(settings::FILE);
+    let mut lines = Vec::new();
+    if file::exists(path)? {
+        lines.push(format!("{} exists already, and stays as it is", settings::FILE));
+    } else {
+        let text = packaged_settings(Path::new(PACKAGED_FILE))?;
+        file::replace(path, text.as_bytes(), 0o644).map_err(|failure| match failure.exit() {
+            Exit::Permission => failure.action("run it with sudo"),
+            _ => failure,
+        })?;
+    }
+    let Settings { source, keys, policy, .. } = Settings::read(None)?;
+    let due = keys.len() / 2 + 1;
+    lines.push(format!("releases come from {source}, and {due} of these publishers must sign:"));
+    for it in Publishers::of_this_machine().signers {
+        let name = it.name.unwrap_or_default();
+        lines.push(format!("  {}  {name}", it.key.trim()).trim_end().to_owned());
+    }
+    let Memory { paused, switched_off, .. } = Memory::read().unwrap_or_default();
+    lines.push(match policy == Policy::Auto && !paused && !switched_off {
+        true => "this machine installs them by itself; `hypernode update check` looks now".into(),
+        false => "they are not installed by themselves: `hypernode update status` says why".into(),
+    });
+    Ok(lines.join("\n"))
+}
+
+/// The validated settings in the package, without their comments, which are for publishers.
+fn packaged_settings(path: &Path) -> Result<String, Failure> {
+    let none = |message: &str| Failure::new(Exit::Missing, "no_publishers", message);
+    if !file::exists(path)? {
+        return Err(none("only the Debian package updates itself, and it is not installed here")
+            .action("update this program in the way that you installed it"));
+    }
+    let text = toml_text::read(path, FILE_BYTES_MAX, "publishers")?;
+    let is_setting = |line: &&str| !line.trim().is_empty() && !line.trim().starts_with('#');
+    let lines: Vec<&str> = text.lines().filter(is_setting).collect();
+    if lines.is_empty() {
+        return Err(none("whoever made this package has named no publishers")
+            .action("name your own: the manual shows how, below \"Updates\""));
+    }
+    Settings::read(Some(path))?;
+    Ok(format!("{HEADER}{}\n", lines.join("\n")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NAMED: &str = "# A comment\nsource = '/stick'\n\
+        keys = ['RWQf6LRCGA9i53mlYecO4IzT51TGPpvWucNSCh1CBM0QTaLn73Y7GFO3']\n";
+
+    fn copied(text: &str) -> Result<String, Exit> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), text).unwrap();
+        packaged_settings(file.path()).map_err(|it| it.exit())
+    }
+
+    #[test]
+    fn only_valid_publishers_are_copied() {
+        let text = copied(&format!("{NAMED}names = ['Anna']")).unwrap();
+        assert!(Settings::parse(&text).is_ok() && text.contains("Anna"), "{text}");
+        assert_eq!(copied("# nobody\n\n"), Err(Exit::Missing));
+        for names in ["['Anna', 'Berta']", "[' ']", r#"["\u001b[2J"]"#] {
+            assert_eq!(copied(&format!("{NAMED}names = {names}")), Err(Exit::Configuration));
+        }
+    }
+
+    #[test]
+    fn publishers_of_this_repository_have_no_mistake() {
+        let text = include_str!("../../../config/publishers.toml");
+        assert_ne!(copied(text), Err(Exit::Configuration));
+    }
+}

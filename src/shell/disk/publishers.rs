@@ -1,0 +1,108 @@
+//! Whose releases this machine installs, for the page to show. Only root can write these files, and
+//! the updater validates them for itself.
+
+use std::fs::File;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use super::file_io::read_up_to;
+use super::text_encoding;
+
+/// The updater's settings.
+pub(crate) const TRUSTED_FILE: &str = "/etc/hypernode-update.toml";
+/// The package's copy of `config/publishers.toml`.
+pub(crate) const PACKAGED_FILE: &str = "/usr/share/hypernode/publishers.toml";
+pub(crate) const FILE_BYTES_MAX: u64 = 64 * 1024;
+
+/// Who publishes updates for this machine.
+#[derive(Debug, Serialize)]
+pub(crate) struct Publishers {
+    pub state: PublishersState,
+    pub signers: Vec<Publisher>,
+}
+
+/// Whether this machine gets updates, or why not.
+#[derive(Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum PublishersState {
+    /// The updater has settings.
+    Trusted,
+    /// The package names publishers, and root has not yet run `update enable`.
+    Offered,
+    /// The package names nobody.
+    Unnamed,
+    /// The program was not installed from a package, so the updater cannot replace it.
+    NoPackage,
+}
+
+/// Somebody who signs releases.
+#[derive(Debug, Serialize)]
+pub(crate) struct Publisher {
+    pub name: Option<String>,
+    /// The public key of minisign.
+    pub key: String,
+}
+
+impl Publishers {
+    pub(crate) fn of_this_machine() -> Publishers {
+        Publishers::read(Path::new(TRUSTED_FILE), Path::new(PACKAGED_FILE))
+    }
+
+    fn read(trusted: &Path, packaged: &Path) -> Publishers {
+        let is_trusted = trusted.exists();
+        let signers = read_signers(if is_trusted { trusted } else { packaged }).unwrap_or_default();
+        let state = if is_trusted {
+            PublishersState::Trusted
+        } else if !signers.is_empty() {
+            PublishersState::Offered
+        } else if packaged.exists() {
+            PublishersState::Unnamed
+        } else {
+            PublishersState::NoPackage
+        };
+        Publishers { state, signers }
+    }
+}
+
+/// `None` if the file cannot be read. The updater reports why.
+fn read_signers(path: &Path) -> Option<Vec<Publisher>> {
+    #[derive(Deserialize)]
+    struct Listed {
+        keys: Vec<String>,
+        #[serde(default)]
+        names: Vec<String>,
+    }
+    let bytes = read_up_to(File::open(path).ok()?, FILE_BYTES_MAX).ok()?;
+    let Listed { keys, names } = toml::from_str(&text_encoding::decode(bytes).ok()?).ok()?;
+    let mut names = names.into_iter();
+    Some(keys.into_iter().map(|key| Publisher { name: names.next(), key }).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn roots_settings_come_before_those_of_the_package() {
+        let dir = tempfile::tempdir().unwrap();
+        let (trusted, packaged) = (dir.path().join("trusted"), dir.path().join("packaged"));
+        let after_writing = |path: &Path, text: &str| {
+            std::fs::write(path, text).unwrap();
+            json!(Publishers::read(&trusted, &packaged))
+        };
+        assert_eq!(Publishers::read(&trusted, &packaged).state, PublishersState::NoPackage);
+        assert_eq!(after_writing(&packaged, "#keys = ['a']")["state"], "unnamed");
+        assert_eq!(
+            after_writing(&packaged, "keys = ['a']\nnames = ['Anna']"),
+            json!({"state": "offered", "signers": [{"name": "Anna", "key": "a"}]})
+        );
+        assert_eq!(
+            after_writing(&trusted, "keys = ['b']"),
+            json!({"state": "trusted", "signers": [{"name": null, "key": "b"}]})
+        );
+        assert_eq!(after_writing(&trusted, "keys ="), json!({"state": "trusted", "signers": []}));
+    }
+}
