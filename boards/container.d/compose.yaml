@@ -15,8 +15,10 @@ services:
     tmpfs: [/tmp]
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
-    # To join without the page:
     # environment:
+    # If port 8080 is taken, as on a QNAP:
+    #   HYPERNODE_HTTP: "home:8069"
+    # To join without the page:
     #   HYPERNODE_JOIN: "hn1…"
     #   HYPERNODE_NAME: ben
     # For a public network, HYPERNODE_JOIN is its line, "hnet1…", and no name is needed.

@@ -37,6 +37,8 @@ EXEMPT = {
         "compose up": NEEDS_DOCKER,
         "hypernode status": NEEDS_DOCKER,
         "hypernode page": NEEDS_DOCKER,
+        "hypernode invite": NEEDS_DOCKER,
+        "page --url": NEEDS_DOCKER,
         "compose logs": NEEDS_DOCKER,
         "compose stop": NEEDS_DOCKER,
         "hypernode db check": NEEDS_DOCKER,
