@@ -2,6 +2,7 @@
 
 import json
 import re
+import shlex
 import subprocess
 import time
 from collections import Counter
@@ -140,6 +141,37 @@ def test_wrong_option_makes_no_files(launch):
     assert not launch.file.parent.exists()
 
 
+@pytest.mark.parametrize("ledger", ["ledger.db", "nope.db"])
+def test_new_and_init_warn_only_of_a_missing_ledger_and_steps_follow_the_manual(launch: Launch, ledger: str) -> None:
+    words = "network new --name coin --as one --dir one --public 203.0.113.1 --collateral 50 --clock local --no-start"
+    new = launch.run(*words.split(), "--ledger", ledger)
+    init = launch.run("init", "--network", launch.file, "--dir", "two", "--ledger", ledger)
+    for done in new, init:
+        assert done.returncode == 0, done.stderr
+        assert ("no ledger file is found" in done.stderr) == (ledger == "nope.db")
+    assert re.findall(r"(?m)^\d\. (\w+)", new.stdout) == ["Register", "Check", "Set", "Publish"]
+    assert "an address of its own that holds 50 coins plus the fee" in new.stdout
+    assert "without a time server" in new.stdout
+
+
+def test_check_prints_a_command_that_explains_a_refused_registration(launch: Launch) -> None:
+    launch.register("a", launch.found("203.0.113")[0], coins=50)
+    launch.mine_until_now()
+    text = launch.run("network", "check", launch.file, "--ledger", "ledger.db").stdout
+    assert "50 coins plus the fee" in text
+    command = re.findall("`hypernode (registry explain.*?)`", text)[0]
+    assert "no_collateral" in str(launch.ask(*shlex.split(command)))
+
+
+def test_status_before_the_start_says_when_the_network_begins(launch: Launch) -> None:
+    launch.found("127.0.0", "--listen", "127.0.0.1", "--http", "off")
+    launch.file.write_text(re.sub("origin = .*", "origin = 4102444800", launch.file.read_text()))
+    launch.network.spawn_here("one", launch.network.program, "run", "--config", launch.file.parent)
+    wait("the node's status", 60, lambda: launch.status().get("clock", {}).get("distrust") == "before_origin")
+    text = launch.run("status", "--config", "one").stdout
+    assert "begins on 1 January 2100" in text and "not trusted" not in text, text
+
+
 def restart_by_file(launch):
     """One key signs beside a node, and the other on a machine without one."""
     restart, path = ("network", "restart", "--file", "restart.json"), launch.network.directory / "restart.json"
@@ -195,6 +227,9 @@ def test_three_founders_start_and_each_round_is_paid_once(launch, network):
     assert file.read_text() == f"reward_address,amount\n{'a' * 56},0.70000000\n"
     assert len(first["rewards"]) == 3, "a founder's first rounds go to its address too"
     file.unlink()
+    text = launch.run(*pay[:-1], "other", "--from", 0).stdout
+    assert (network.directory / re.findall(r"Wrote (\S+\.json)\. Publish", text)[0]).is_file()
+    assert re.search(r"for (round 0|rounds 0 to [1-9]\d*) \(\d+ rounds? with blocks\)", text), text
 
     launch.register("c", three)
     launch.write_ledger("mine", "--blocks", 41, "--at", int(time.time()) - 41, "--spacing", "1s")

@@ -4,12 +4,13 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::contract::note::Ruling;
+use hypernode_core::contract::note::{ClockDistrust, Ruling};
 use hypernode_core::contract::status::{
     ClockStatus, ConflictStatus, EvidenceStatus, PeerCounts, SealStatus, Status as Report,
     SyncStatus,
 };
 use hypernode_core::monitor::health::{Health, Verdict, idle_ms_until_next_beat, seal_age};
+use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::name::title;
 use hypernode_core::types::text::plain;
 
@@ -18,6 +19,8 @@ use crate::base::check::{Finding, Level};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::{self, ApiClient};
+use crate::base::input::config::Layers;
+use crate::base::text::date;
 use crate::base::text::duration::{self, format_precise, words};
 use crate::base::text::number::format_count;
 use crate::base::text::output::{Output, shorten_address};
@@ -149,8 +152,22 @@ fn render(
         holder::remove_repeated_reasons(&document.status, &mut answer.verdict);
     }
     add_status(&mut lines, &answer);
+    if let Some(start) = answer.status.as_ref().and_then(|it| find_future_start(global, it)) {
+        lines.put("network", format!("begins on {}", date::format_in_words(start)));
+        lines.move_up();
+    }
     beside::add_extra_status(&mut lines, &text, monitor::summarise_own(api))?;
     Ok((lines.render(), exit))
+}
+
+/// When the network begins, if it has not begun. The node does not report that, so it is read from
+/// the configured network file. A node that `--api` names may be on another network.
+fn find_future_start(global: &GlobalOptions, report: &Report) -> Option<Timestamp> {
+    if report.round.is_some() || global.api.is_some() {
+        return None;
+    }
+    let network = Layers::read(global.config()).ok()?.network().ok()?;
+    (network.clock.origin > report.time).then_some(network.clock.origin)
 }
 
 /// Maps the node's health to the command's exit code.
@@ -423,6 +440,7 @@ fn describe_duties(report: &Report, style: Style) -> String {
 
 fn describe_clock(clock: &ClockStatus, style: Style) -> String {
     let trust = match clock.distrust {
+        Some(ClockDistrust::BeforeOrigin) => "before the network's start".to_owned(),
         Some(_) => style.bad("not trusted"),
         None if clock.behind => style.bad("behind"),
         None => "trusted".to_owned(),
@@ -446,7 +464,7 @@ fn describe_clock(clock: &ClockStatus, style: Style) -> String {
 
 #[cfg(test)]
 mod tests {
-    use hypernode_core::types::clock::{Height, Round, Timestamp};
+    use hypernode_core::types::clock::{Height, Round};
     use hypernode_core::types::evidence::OffenceKind;
     use hypernode_core::types::hash::Hash;
     use hypernode_core::types::name::Name;

@@ -116,14 +116,18 @@ impl Rewards {
         } else if self.csv {
             print_csv(&answer.rewards, out)?;
         } else {
-            let counted = if is_quiet { "are beats with blocks" } else { "have blocks" };
+            let period =
+                if from == to { format!("round {from}") } else { format!("rounds {from} to {to}") };
+            let counted = format_count(rounds, if is_quiet { "beat" } else { "round" });
             out.line(format_args!(
-                "{} shared for rounds {from} to {to}, of which {rounds} {counted}\n\n{}",
+                "{} shared for {period} ({counted} with blocks)\n\n{}",
                 answer.amount,
                 render_table(&answer.rewards)
             ))?;
-            if let Some(file) = answer.file.as_deref().map(escape_path) {
-                out.line(format_args!("\nWrote {file}. Pay it with the coin's wallet."))?;
+            if let Some(file) = &answer.file {
+                let (csv, json) = (escape_path(file), escape_path(&file.with_extension("json")));
+                out.line(format_args!("\nWrote {csv}. Pay it with the coin's wallet."))?;
+                out.line(format_args!("Wrote {json}. Publish it, so that holders can check it."))?;
             }
         }
         Ok(Exit::Done)

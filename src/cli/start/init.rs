@@ -76,6 +76,7 @@ impl Init {
             &[],
             self.contact.as_ref(),
         )?;
+        node.warn_about_ledger();
         let report = Report {
             address: network.address_of(&node.public_key),
             public_key: node.public_key,

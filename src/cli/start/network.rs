@@ -219,7 +219,8 @@ impl Check {
                 Err(Failure::usage("this network has no PoW ledger").action("leave out --ledger"))
             }
             Some(path) => {
-                Ok(ledger_check::find_risks(network, path, SystemClock::start().now().wall))
+                let now = SystemClock::start().now().wall;
+                Ok(ledger_check::find_risks(network, &self.file, path, now))
             }
             None if launch_check::applies_to(network) => {
                 let message = "not checked: unless the founders are registered there, the first four who register take over";

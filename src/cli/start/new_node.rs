@@ -228,6 +228,15 @@ impl NewNode {
         ))
     }
 
+    /// Warns if the ledger is not a file. That is no error, since the coin's node may come later.
+    pub(super) fn warn_about_ledger(&self) {
+        let Some(ledger) = self.ledger.as_deref().filter(|it| !it.is_file()) else { return };
+        let (ledger, config) = (escape_path(ledger), escape_path(&self.config));
+        print_stderr(format_args!(
+            "warning: no ledger file is found at {ledger}; if the path is wrong, correct `ledger` in {config}"
+        ));
+    }
+
     /// Tells the owner of a new node how to open its page.
     pub(crate) fn point_to_page(&self, out: &mut Output) -> Result<(), Failure> {
         let is_off = matches!(&self.page, PagePort::Http(it) if parse_http_port(it) == Ok(None));

@@ -14,7 +14,7 @@ use hypernode_core::types::network::{Founder, Network};
 use super::launch_check::{Risk, founder_title, registration_data};
 use crate::base::text::date;
 use crate::base::text::duration::words;
-use crate::base::text::output::escape_path;
+use crate::base::text::output::{escape_path, shell_quote};
 use crate::base::text::progress::Progress;
 use crate::shell::disk::ledger::LedgerFile;
 
@@ -45,18 +45,29 @@ struct Ledger {
 }
 
 /// Reads the whole ledger, and returns the risks of launching the network on it.
-pub(super) fn find_risks(network: &Network, path: &Path, now: Timestamp) -> Vec<Risk> {
+pub(super) fn find_risks(
+    network: &Network,
+    network_file: &Path,
+    path: &Path,
+    now: Timestamp,
+) -> Vec<Risk> {
     let ledger = match read(network, path) {
         Ok(ledger) => ledger,
         Err(risk) => return vec![risk],
     };
+    let explain_command = format!(
+        "hypernode registry explain --network {} --ledger {}",
+        shell_quote(network_file),
+        shell_quote(path)
+    );
     let mut risks = check_progress(network, &ledger, now);
     risks.extend(check_block_time(network, ledger.block_ms));
     for (item, founder) in network.founders.iter().enumerate() {
-        let risk = check_founder(network, &ledger, founder, now);
+        let risk = check_founder(network, &ledger, founder, &explain_command, now);
         risks.extend(risk.map(|risk| Risk { item: Some(item), ..risk }));
     }
-    risks.extend(check_strangers(network, &ledger).filter(|_| now < launch_time(network)));
+    let strangers = check_strangers(network, &ledger, &explain_command);
+    risks.extend(strangers.filter(|_| now < launch_time(network)));
     risks
 }
 
@@ -202,6 +213,7 @@ fn check_founder(
     network: &Network,
     ledger: &Ledger,
     founder: &Founder,
+    explain_command: &str,
     now: Timestamp,
 ) -> Option<Risk> {
     let (who, address) = (founder_title(network, founder), network.address_of(&founder.public_key));
@@ -210,7 +222,8 @@ fn check_founder(
             "{who} is not registered: it earns nothing, and the first four who register take its vote"
         );
         let action = format!(
-            "register {} with a collateral of {}; if you have, `hypernode registry explain` says why it does not count",
+            "register {} from an address of its own that holds {} coins plus the fee; \
+             if you have, `{explain_command}` says why it does not count",
             registration_data(network, founder),
             network.collateral()
         );
@@ -218,7 +231,9 @@ fn check_founder(
     };
     if let Some(listed) = founder.endpoint.filter(|it| it.ip.is_ipv4() && *it != entry.endpoint()) {
         let message = format!("{who} is registered at {}, not at {listed}", entry.endpoint());
-        let action = "correct the endpoint, and see in `hypernode registry explain` that the owner is the right one";
+        let action = format!(
+            "correct the endpoint, and see in `{explain_command}` that the owner is the right one"
+        );
         return Some(Risk::new("founder_differs", "founders.endpoint", message, action));
     }
     let (rules, launch) = (&network.ledger, launch_time(network));
@@ -232,7 +247,7 @@ fn check_founder(
 }
 
 /// Warns if others than the founders could stop the seals from the first day.
-fn check_strangers(network: &Network, ledger: &Ledger) -> Option<Risk> {
+fn check_strangers(network: &Network, ledger: &Ledger, explain_command: &str) -> Option<Risk> {
     let founders: Vec<_> =
         network.founders.iter().map(|it| network.address_of(&it.public_key)).collect();
     let weight = |entry: &Registered| u64::from(entry.weight);
@@ -241,7 +256,7 @@ fn check_strangers(network: &Network, ledger: &Ledger) -> Option<Risk> {
         ledger.registered.iter().filter(|it| !founders.contains(&it.address)).map(weight).sum();
     (others > 0 && 3 * others >= all).then(|| {
         let message = format!("others than the founders hold {others} of the registered weight of {all}, enough to stop the seals");
-        let action = "see who they are in `hypernode registry explain`; if they belong to another network, choose another prefix or first height";
+        let action = format!("see who they are in `{explain_command}`; if they belong to another network, choose another prefix or first height");
         Risk::new("strangers_registered", "ledger.first_height", message, action)
     })
 }

@@ -205,6 +205,7 @@ impl New {
         } else {
             self.print(&network, member, &node, out)?;
         }
+        node.warn_about_ledger();
         if self.no_start { Ok(Exit::Done) } else { launch::start(&node.config, out) }
     }
 

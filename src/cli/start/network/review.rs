@@ -167,8 +167,9 @@ fn warnings(network: &Network, text: &str) -> Vec<Finding> {
     }
     let is_apart = network.founders.iter().any(|founder| is_loopback(founder) == Some(false));
     if constants.clock == ClockSource::Local && is_apart {
-        let why = "machines differ: \"synchronised\" is advised".to_owned();
-        warn("constants.clock", None, why);
+        let why = "with \"local\", nodes sign without a time server, and miss their slots when \
+            their clocks drift apart; set it to \"synchronised\" before the network begins";
+        warn("constants.clock", None, why.to_owned());
     }
     found.extend(
         launch_check::find_risks(network).into_iter().map(|it| Finding::from_risk(text, it)),

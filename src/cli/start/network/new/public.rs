@@ -116,7 +116,7 @@ impl New {
         let ledger = self.ledger.as_ref().map_or("FILE".to_owned(), shell_quote);
         out.line("\nBefore it begins:")?;
         out.line(format_args!(
-            "1. Register each founder on the ledger, with a collateral of {coins}:"
+            "1. Register each founder on the ledger, from an address of its own that holds {coins} coins plus the fee:"
         ))?;
         let how = network.register_command().unwrap_or("operation hypernode:register, data");
         for founder in &network.founders {
@@ -124,12 +124,13 @@ impl New {
                 (founder_title(network, founder), registration_data(network, founder));
             out.line(format_args!("     {who}: {how} {data}"))?;
         }
-        out.line(
-            "2. Set up the other founders and readers: hypernode init --network FILE --ledger FILE",
-        )?;
         out.line(format_args!(
-            "3. Check the launch: hypernode network check {path} --ledger {ledger}"
+            "2. Check the launch: hypernode network check {path} --ledger {ledger}"
         ))?;
+        out.line(
+            "3. Set up the other founders and readers with the final file, and start all nodes: \
+             hypernode init --network FILE --ledger FILE",
+        )?;
         out.line(format_args!(
             "4. Publish the line by which holders join: hypernode network line {path}\n"
         ))?;
