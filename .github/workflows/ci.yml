@@ -11,12 +11,20 @@ concurrency:
 jobs:
   run:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 120
     # The tests make network namespaces, and install Debian's packages.
     container:
       image: rust:1.95-bookworm
-      options: --privileged --init
+      options: --privileged --init --shm-size=2g
+      volumes:
+        # Nodes under test keep their data here. It should be a real file system, and not the container's overlay.
+        - scratch:/tmp
+        - /usr/local/lib/android:/unused/android
+        - /usr/share/dotnet:/unused/dotnet
     steps:
+      # GitHub promises only 14 GB of free disk.
+      - name: Remove the runner's unused SDKs
+        run: find /unused -mindepth 2 -delete
       - uses: actions/checkout@v4
         with:
           # The tests build earlier releases from their commits.

@@ -4,7 +4,7 @@
   same      random requests to one node and to etcd give the same answers and events (--size requests, 10000)
   linear    eight clients see a linearizable store while nodes are killed and links are cut (--size seconds, 120)
 
-They are skipped without micromamba or etcd 3.4 on the PATH. SEED chooses the random requests.
+They are skipped if tests/system/install finds no etcd 3.4. SEED chooses the random requests.
 """
 
 import collections
@@ -171,6 +171,9 @@ def test_random_requests_get_the_same_answers_as_from_etcd(network, size):
             # What a watch has not been told yet would be lost.
             wait("the same events", 180, lambda: all(len(ours) == len(theirs) for ours, theirs in events), pause=0.1)
         ours, theirs = ((status, comparable(answer)) for status, answer in (it.ask(path, body) for it in both))
+        # For a failed precondition, Debian's build of etcd answers 412 where conda-forge's answers 400.
+        if theirs[0] == 412:
+            theirs = 400, theirs[1]
         assert ours == theirs, f"request {number}\nours: {ours}\netcd: {theirs}\n{path} {json.dumps(body)}"
         requests.revision = int(ours[1].get("header", {}).get("revision", requests.revision))
         refused += ours[0] != 200
