@@ -7,15 +7,23 @@ permissions:
 jobs:
   release:
     runs-on: ubuntu-24.04
-    timeout-minutes: 300
+    timeout-minutes: 360
     # The build mounts and enters a Debian root of its own.
     container:
       image: rust:1.95-bookworm
-      options: --privileged --init
+      options: --privileged --init --shm-size=2g
+      volumes:
+        # Nodes under test keep their data here. It should be a real file system, and not the container's overlay.
+        - scratch:/tmp
+        - /usr/local/lib/android:/unused/android
+        - /usr/share/dotnet:/unused/dotnet
     env:
       REPOSITORY: ${{ github.server_url }}/${{ github.repository }}
       TAG: ${{ github.ref_name }}
     steps:
+      # GitHub promises only 14 GB of free disk.
+      - name: Remove the runner's unused SDKs
+        run: find /unused -mindepth 2 -delete
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
@@ -23,6 +31,7 @@ jobs:
       - run: .ci/prepare
       - run: boards/dist target/dist
       - run: tests/package/dist target/dist
-      - run: gh release create "$TAG" --repo "$REPOSITORY" --title "hypernode $TAG" --notes-file target/dist/NOTES.md target/dist/*
+      # Boards fetch the latest release. boards/publish makes this one the latest once its publishers have signed it.
+      - run: gh release create "$TAG" --prerelease --latest=false --repo "$REPOSITORY" --title "hypernode $TAG" --notes-file target/dist/NOTES.md target/dist/*
         env:
           GH_TOKEN: ${{ github.token }}
