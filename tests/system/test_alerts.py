@@ -71,7 +71,8 @@ def test_failing_contact_neither_blocks_nor_repeats_the_other(network):
     network.name_server.names[NAME] = [IP]
     anna.start()
     wait("the copies", 60, lambda: len(network.ntfy.messages) > 1)
-    anna.ask("watch", "--test")
+    assert "--mute 0s" in anna.say("watch", "--mute", "off")
+    assert "warning: your own board has sent it" in anna.say("watch", "--test")
     wait("the test", 30, lambda: len(network.ntfy.messages) > 2 and len(homes.phone(anna)) > 2)
     for texts in homes.phone(anna), [it.text for it in network.ntfy.messages]:
         assert [re.search("is down|up again|a test", it)[0] for it in texts] == ["is down", "up again", "a test"]

@@ -138,10 +138,13 @@ def give_owner(coin):
     assert expect(board, "transaction", verdict="no_owner")["transaction"]["data"] == board.data
     for key, text in {"owner": OWNER[1:], "reward": "Bis1" + "x" * 33, "ip": "203.0.113.1:6969"}.items():
         assert board.request("/v1/masternode", {key: text})["error"]["code"] == f"bad_{key}"
+        assert f"--{key}: " in board.attempt("registry", "register", f"--{key}", text).stderr
+    assert "registry register --config " in board.attempt("status").stdout
     coin.send("pay", "--to", OWNER, "--amount", 500)
     board.attempt("registry", "register", "--owner", f" {OWNER.upper()}\n", "--reward", REWARD)
     transaction = expect(board, "transaction", verdict="no_collateral", balance="500")["transaction"]
     assert (transaction["missing"], transaction["data"]) == (transaction["fee"], f"{board.data},reward={REWARD}")
+    assert "Do not send the transaction yet" in board.attempt("status").stdout
     assert board.attempt("registry", "register").returncode == 1
     return transaction["data"]
 
@@ -196,6 +199,9 @@ def earn(coin, data):
     assert [it["code"] for it in changed["warnings"]] == ["owner_differs", "reward_differs"]
     assert OWNER in reasons(board)["registration_differs"]
     assert board.request("/v1/masternode", {"owner": OWNER, "reward": ""})["warnings"] == []
+    coin.send("register", "--owner", OWNER, "--data", coin[4].data)
+    words = f"It was for another node, {answers(coin[4])['address']}."
+    wait("the warning to name the node", PATIENCE, lambda: words in str(answers(board)["warnings"]))
 
 
 def lose_a_voter(coin):

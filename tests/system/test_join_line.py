@@ -33,6 +33,8 @@ def test_line_and_file_make_the_same_node(network):
     written = (network.directory / "line/network.toml").read_text()
     assert written == (network.directory / "file/network.toml").read_text()
     assert set(TEXT.splitlines()) <= set(written.splitlines())
+    said = run(network.program, "join", LINE, "--no-start", "--dir", network.directory / "third")
+    assert f"--config {network.directory}/third/hypernode.toml" in said.split("Once it runs")[1].splitlines()[0]
 
 
 def test_network_is_found_in_what_people_paste(network):

@@ -35,6 +35,7 @@ def test_name_from_the_page_ends_the_warning_and_heals_a_new_address(network, re
     homes = Homes(network, 2)
     anna, ben = homes.gather(mailbox="off")
     wait("a warning", 60, lambda: all("anna's home" in hints(it).get("mailbox_off", "") for it in (anna, ben)))
+    assert "hypernode reconnect --mailbox on" in hints(anna)["mailbox_off"]
     anna.run("page", "--reset-password")
     phone, name = Phone(anna, request.config.getoption("--pictures")), homes.update_name(anna)
     claim(phone)

@@ -87,10 +87,16 @@ pub(crate) struct HolderInputs<'a> {
 
 impl HolderStatus {
     pub(crate) fn new(inputs: &HolderInputs, registry: RegistryStatus) -> HolderStatus {
-        let registration = inputs.registration();
+        let mut registration = inputs.registration();
         let entry = inputs.lasting_entry(registration.stage);
         let is_to_send = entry.is_none() && !inputs.state.is_void(&inputs.address);
         let transaction = is_to_send.then(|| inputs.register_transaction());
+        let would_be_refused =
+            transaction.as_ref().is_some_and(RegisterTransaction::would_be_refused);
+        if would_be_refused && registration.stage == Stage::NotSent {
+            let next = "Do not send the transaction yet: a refused one still costs the fee.";
+            registration.next = Some(next.to_owned());
+        }
         HolderStatus {
             address: inputs.address.to_string(),
             register_with: inputs.network.register_command().map(str::to_owned),

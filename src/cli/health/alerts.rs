@@ -74,20 +74,32 @@ fn explain_no_watchers(status: &Status, alerts: &AlertStatus) -> Finding {
     let warning = |why: &str| Finding { level: Level::Warning, ..note(why) };
     let (is_public, unable) = (status.ledger.is_some(), alerts.cannot_send.join(", "));
     let none_found = "no member that sends messages was found yet";
+    let is_mail = alerts.contact.as_ref().is_some_and(|it| it.web_host().is_none());
     if is_public && !status.masternode {
         note("others watch it only while it is registered")
     } else if is_public && !unable.is_empty() {
-        let advice = "few boards can send mail; use an https contact, such as one at ntfy.sh";
+        let advice = if is_mail {
+            "few boards can send mail; use an https contact, such as one at ntfy.sh"
+        } else {
+            "check that your contact is right, and can be reached from the internet"
+        };
         warning("the other members cannot send to your contact").with_action(advice)
     } else if !unable.is_empty() {
-        let advice = "mail needs an account on their boards, and an https contact needs none; `hypernode check` there says more";
+        let advice = if is_mail {
+            "mail needs an account on their boards, and an https contact needs none; `hypernode check` there says more"
+        } else {
+            "check that your contact can be reached from the internet; `journalctl -u hypernode-watch` on their boards says more"
+        };
         warning(&format!("{unable} cannot send to your contact")).with_action(advice)
     } else if status.uptime_ms < PICK_WATCHERS_WITHIN_MS {
         note(none_found)
     } else if is_public {
         warning(none_found)
     } else if status.peers.masternodes == 0 {
-        let advice = "if this is the only board so far, invite a friend";
+        let advice = match (status.masternode, status.peers.to_dial) {
+            (true, 0) => "if this is the only board so far, invite a friend",
+            _ => "`hypernode members` shows who is away",
+        };
         warning("no other member is connected").with_action(advice)
     } else {
         let advice = format!("ask one to run {START_WATCH_COMMAND}");

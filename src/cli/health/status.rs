@@ -148,7 +148,7 @@ fn render(
     }
     let mut lines = Lines::new(style);
     if let (Some(document), Some(status)) = (holder::find_in(&text), &answer.status) {
-        holder::add_holder(&mut lines, &document, status.time);
+        holder::add_holder(&mut lines, &document, status.time, global.config());
         holder::remove_repeated_reasons(&document.status, &mut answer.verdict);
     }
     add_status(&mut lines, &answer);

@@ -63,7 +63,7 @@ pub(crate) struct Watch {
     pub test: bool,
 
     /// nobody writes to you for this time, such as 4h; 0s ends it
-    #[argh(option, from_str_fn(duration::parse))]
+    #[argh(option, from_str_fn(parse_mute_time))]
     pub mute: Option<Duration>,
 
     /// set where your alerts go; "" for nowhere
@@ -170,6 +170,10 @@ impl Watch {
     }
 }
 
+fn parse_mute_time(text: &str) -> Result<Duration, String> {
+    duration::parse(text).map_err(|why| format!("{why}; --mute 0s turns alerts on again"))
+}
+
 /// Mutes messages to the owner of this node for a time.
 fn mute(api: &ApiClient, time: Duration, json: bool, out: &mut Output) -> CommandResult {
     let until = Timestamp::from_secs(now().saturating_add(time.as_secs()).min(MUTE_UNTIL_UNIX_MAX));
@@ -196,6 +200,7 @@ fn request_test_alert(api: &ApiClient, json: bool, out: &mut Output) -> CommandR
         ));
     };
     let status = api.status()?;
+    let own = title(status.name, &status.address);
     let is_sending = status.alerts.is_some_and(|alerts| alerts.is_sending);
     if !contact.is_public() || is_sending && watchers.is_empty() && status.peers.masternodes == 0 {
         if !is_sending {
@@ -203,7 +208,7 @@ fn request_test_alert(api: &ApiClient, json: bool, out: &mut Output) -> CommandR
             return Err(Failure::new(Exit::Later, "no_watcher", message)
                 .action(alerts::START_WATCH_COMMAND));
         }
-        watchers = vec![title(status.name, &status.address)];
+        watchers = vec![own.clone()];
     }
     if watchers.is_empty() {
         let message = "no connected member can send messages to your contact";
@@ -227,6 +232,12 @@ fn request_test_alert(api: &ApiClient, json: bool, out: &mut Output) -> CommandR
                     "{} has sent a message to {contact}. Check that it has arrived.",
                     sent.by
                 ))?,
+            }
+            if sent.by == own && !json {
+                print_stderr(
+                    "warning: your own board has sent it, and no other member, so you may not hear \
+                     of a power cut; `hypernode status` says why",
+                );
             }
             return Ok(Exit::Done);
         }

@@ -237,16 +237,21 @@ impl NewNode {
         ));
     }
 
+    /// What a printed command needs to find this node. It is empty for the installed node.
+    pub(super) fn config_option(&self) -> String {
+        match self.config == Path::new(config::FILE) {
+            true => String::new(),
+            false => format!(" --config {}", shell_quote(&self.config)),
+        }
+    }
+
     /// Tells the owner of a new node how to open its page.
     pub(crate) fn point_to_page(&self, out: &mut Output) -> Result<(), Failure> {
         let is_off = matches!(&self.page, PagePort::Http(it) if parse_http_port(it) == Ok(None));
         if self.config_existed || is_off {
             return Ok(());
         }
-        let config = match self.config == Path::new(config::FILE) {
-            true => String::new(),
-            false => format!(" --config {}", shell_quote(&self.config)),
-        };
+        let config = self.config_option();
         out.line(format_args!("To open the node's page in a browser: hypernode page{config}"))
     }
 

@@ -73,7 +73,9 @@ fn friends_make_a_network_and_join_it() {
     assert_eq!(join(&line)["error"]["code"], "used");
     assert_eq!(join(&line.replacen("hn1", "hn1q", 1))["error"]["code"], "invitation");
 
-    assert_eq!(anna.ask("members", &["admit", "cleo"])["error"]["code"], "no_request");
+    let typo = anna.ask("members", &["admit", "bne"]);
+    assert_eq!(typo["error"]["code"], "no_request");
+    assert!(typo.to_string().contains("waiting: ben"), "{typo}");
     assert_eq!(anna.ask("members", &["admit", "ben"])["decisions"][0]["name"], "ben");
     wait_for("a block of ben", || {
         (ben.ask("status", &[])["duties"]["forged"].as_u64() > Some(0)).then_some(())

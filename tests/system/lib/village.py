@@ -146,6 +146,7 @@ class Village(Faults):
         self._ask_to_join(board)
         self.founder.admit(board)
         self._expect_join_state(board, {"join_waiting"}, "anna said yes", rounds=3)
+        assert "try again once this node takes part" in board.say("write", "too early")
         for voter in FRIENDS[:2]:
             self.boards[voter].admit(board)
         self._expect_join_state(board, {"join_accepted", "join_admitted"}, "you are in", rounds=3)

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::HolderInputs;
 use crate::rules::registry::Registry;
+use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
 use crate::types::endpoint::is_public;
 use crate::types::pow::{COIN, OrderKind, PowAddress, coins};
@@ -60,6 +61,12 @@ pub struct Warning {
 /// `essentials.py`).
 pub fn registration_fee(data: &str) -> i128 {
     COIN / 100 + data.chars().count() as i128 * COIN / 100_000
+}
+
+impl RegisterTransaction {
+    pub(super) fn would_be_refused(&self) -> bool {
+        !matches!(&*self.verdict, "ok" | "no_ip" | "no_owner" | "unchecked")
+    }
 }
 
 impl Warning {
@@ -154,8 +161,14 @@ impl HolderInputs<'_> {
         }
         let refusal = self.facts().and_then(|it| it.refusal.as_ref());
         if let Some(row) = refusal.filter(|row| row.height >= entry.since) {
-            let action = "The earlier registration stays as it is.";
-            warnings.push(Warning::new("row_refused", self.describe_refusal(row), action));
+            let mut message = self.describe_refusal(row);
+            let named = row.data.split([':', ',']).nth(2).unwrap_or_default();
+            if let Ok(node) = Address::parse(named, self.network.prefix()) {
+                let which = if node == self.address { "this" } else { "another" };
+                message += &format!(" It was for {which} node, {node}.");
+            }
+            let action = "This node stays registered as it is.";
+            warnings.push(Warning::new("row_refused", message, action));
         }
         warnings
     }

@@ -1,5 +1,7 @@
 //! The lines with which `status` begins on a network with a PoW ledger.
 
+use std::path::Path;
+
 use hypernode_core::monitor::health::Verdict;
 use hypernode_core::monitor::holder::{
     HolderStatus, QuorumState, RegisterTransaction, Stage, Warning,
@@ -10,6 +12,7 @@ use serde::Deserialize;
 
 use super::Lines;
 use crate::base::text::duration::words;
+use crate::base::text::output::shell_quote;
 use crate::shell::http::document::MasternodeDocument;
 
 /// The answers for the holder in the JSON of a status. Older nodes have none.
@@ -22,9 +25,14 @@ pub(crate) fn find_in(json: &str) -> Option<MasternodeDocument> {
 }
 
 /// Adds all answers for the holder.
-pub(super) fn add_holder(lines: &mut Lines, document: &MasternodeDocument, now: Timestamp) {
+pub(super) fn add_holder(
+    lines: &mut Lines,
+    document: &MasternodeDocument,
+    now: Timestamp,
+    config: Option<&Path>,
+) {
     let HolderStatus { turn, ledger, quorum, registration, registry, .. } = &document.status;
-    add_registration(lines, &document.status, now);
+    add_registration(lines, &document.status, now, config);
     if registration.voting || turn.every_ms.is_some() || registration.stage == Stage::Active {
         lines.add("turn", &turn.message, true);
     }
@@ -42,7 +50,12 @@ pub(super) fn add_holder(lines: &mut Lines, document: &MasternodeDocument, now: 
 }
 
 /// Adds where the registration stands, and what to send.
-pub(crate) fn add_registration(lines: &mut Lines, holder: &HolderStatus, now: Timestamp) {
+pub(crate) fn add_registration(
+    lines: &mut Lines,
+    holder: &HolderStatus,
+    now: Timestamp,
+    config: Option<&Path>,
+) {
     let (registration, style) = (&holder.registration, lines.style);
     let title = plain(&registration.title);
     let title = match registration.stage {
@@ -65,7 +78,7 @@ pub(crate) fn add_registration(lines: &mut Lines, holder: &HolderStatus, now: Ti
         lines.add_unwrapped("owner", &entry.owner);
         lines.add_unwrapped("reward to", &entry.reward);
     }
-    holder.transaction.iter().for_each(|transaction| lines.add_transaction(transaction));
+    holder.transaction.iter().for_each(|transaction| lines.add_transaction(transaction, config));
     holder.warnings.iter().for_each(|warning| lines.add("warning", &warning.text(), false));
 }
 
@@ -79,7 +92,7 @@ pub(super) fn remove_repeated_reasons(holder: &HolderStatus, verdict: &mut Verdi
 }
 
 impl Lines {
-    fn add_transaction(&mut self, transaction: &RegisterTransaction) {
+    fn add_transaction(&mut self, transaction: &RegisterTransaction, config: Option<&Path>) {
         let RegisterTransaction { collateral, message, verdict, .. } = transaction;
         if let Some(command) = &transaction.command {
             self.add_unwrapped("run", command);
@@ -93,11 +106,13 @@ impl Lines {
         needs.extend(transaction.balance.iter().map(|it| format!("; the owner has {it}")));
         self.add("needs", &needs, true);
         self.add("verdict", message, verdict == "ok");
-        match verdict.as_str() {
-            "no_owner" => self.add_unwrapped("", "`hypernode registry register --owner ADDRESS`"),
-            "no_ip" => self.add_unwrapped("", "`hypernode registry register --ip IP`"),
-            _ => {}
-        }
+        let option = match verdict.as_str() {
+            "no_owner" => "--owner ADDRESS",
+            "no_ip" => "--ip IP",
+            _ => return,
+        };
+        let config = config.map(|it| format!(" --config {}", shell_quote(it))).unwrap_or_default();
+        self.add_unwrapped("", &format!("`hypernode registry register{config} {option}`"));
     }
 
     /// Adds a text that is meant to be copied.

@@ -248,6 +248,14 @@ fn applicant_key(name: Name, known: &MembersDocument) -> Result<PublicKey, Failu
     };
     let is_member = known.members.iter().any(|member| member.name == Some(name));
     match wanted[..] {
+        [] if !known.requests.is_empty() => {
+            let names: Vec<String> = known.requests.iter().map(|it| it.name.to_string()).collect();
+            let waiting = names.join(", ");
+            let message = format!("nobody called {name} has asked to join (waiting: {waiting})");
+            let action =
+                "check the spelling; for somebody else, give the public key after the name";
+            Err(Failure::new(Exit::Failed, "no_request", message).action(action))
+        }
         [] => failure("no_request", format!("nobody called {name} has asked to join")),
         // It could be somebody else who wants to take the place of the member.
         [request] if is_member => {

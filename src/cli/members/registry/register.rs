@@ -103,7 +103,7 @@ impl Register {
         if !is_offline && self.ledger.is_none() && matches!(extent, ReplayExtent::Everything) {
             let api = global.client()?;
             let change = GivenChange { owner: self.owner, reward: self.reward, ip: self.ip };
-            return prepare_registration(&api, &change, global.json, out);
+            return prepare_registration(&api, &change, global, out);
         }
         let report = self.check_offline(global, extent)?;
         if global.json {
@@ -206,7 +206,12 @@ impl Register {
                 ),
                 _ => &format!("it would be refused: {verdict}"),
             };
-            (verdict, message.to_owned())
+            let option = match verdict {
+                Verdict::BadSender => "--owner: ",
+                Verdict::BadReward => "--reward: ",
+                _ => "",
+            };
+            (verdict, format!("{option}{message}"))
         })
     }
 }

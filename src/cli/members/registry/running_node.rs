@@ -18,6 +18,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::{self, ApiClient};
 use crate::base::input::config::Layers;
 use crate::base::text::output::Output;
+use crate::cli::global_options::GlobalOptions;
 use crate::cli::health::status::{Lines, holder};
 use crate::shell::host::clock::{SystemClock, sleep};
 use crate::shell::http::document::{GivenChange, MasternodeDocument};
@@ -87,11 +88,11 @@ fn fetch_replay(
 pub(super) fn prepare_registration(
     api: &ApiClient,
     change: &GivenChange,
-    is_json: bool,
+    global: &GlobalOptions,
     out: &mut Output,
 ) -> CommandResult {
     if change.owner.is_some() || change.reward.is_some() || change.ip.is_some() {
-        api.post("/v1/masternode", change)?;
+        api.post("/v1/masternode", change).map_err(name_bad_option)?;
     }
     let mut polls = 0..POLLS_MAX;
     let (text, holder) = loop {
@@ -103,11 +104,16 @@ pub(super) fn prepare_registration(
         }
         sleep(POLL_PAUSE);
     };
-    if is_json {
+    if global.json {
         out.line(text)?;
     } else {
         let mut lines = Lines::new(out.style());
-        holder::add_registration(&mut lines, &holder, SystemClock::start().now().wall);
+        holder::add_registration(
+            &mut lines,
+            &holder,
+            SystemClock::start().now().wall,
+            global.config(),
+        );
         out.line(lines.render().trim_end())?;
         if let Some(leave) = &holder.leave {
             let [operation, data] = [&leave.operation, &leave.data].map(|it| plain(it));
@@ -120,6 +126,15 @@ pub(super) fn prepare_registration(
         None => !matches!(holder.registration.stage, Stage::Ending | Stage::Ended),
     };
     Ok(if is_well { Exit::Done } else { Exit::Failed })
+}
+
+/// Says which option has the value that the node has refused.
+fn name_bad_option(failure: Failure) -> Failure {
+    let options = [("bad_owner", "--owner"), ("bad_reward", "--reward"), ("bad_ip", "--ip")];
+    match options.into_iter().find(|(code, _)| failure.has_code(code)) {
+        Some((_, option)) => failure.after(option),
+        None => failure,
+    }
 }
 
 /// Waits until the node has the file's newest block. `None` if it does not get there soon.

@@ -63,15 +63,20 @@ impl Join {
         }
         self.print_summary(global, network, out)?;
         out.line(format_args!("\nThis node has the address {address}."))?;
+        let config = node.config_option();
         out.line(match (node.config_existed, updated) {
-            (true, true) => "Its network file is updated.",
-            (true, false) => "It is on this network already, so nothing has changed.",
+            (true, true) => "Its network file is updated.".to_owned(),
+            (true, false) => "It is on this network already, so nothing has changed.".to_owned(),
             (false, _) if network.register_command().is_some() => {
-                "Once it runs, its page and `hypernode status` show how to register it."
+                format!(
+                    "Once it runs, its page and `hypernode status{config}` show how to register it."
+                )
             }
             (false, _) => {
-                "Once it runs, register it on its page, or with: hypernode registry register \
-                 --owner YOUR-POW-ADDRESS"
+                format!(
+                    "Once it runs, register it on its page, or with: hypernode registry \
+                 register{config} --owner YOUR-POW-ADDRESS"
+                )
             }
         })?;
         Ok(node)

@@ -25,7 +25,8 @@ pub(super) fn find_warning(own: &Home, others: &[Home]) -> Option<Reason> {
         (Some(_), Some(_)) if own.mailbox.is_some() => return None,
         _ => "if their internet addresses change".to_owned(),
     };
-    let advice = "Turn the mailbox on, or give a home with an open port a DNS name";
+    let advice = "Turn the mailbox on (in the settings, or with `hypernode reconnect --mailbox on`), \
+                  or give a home with an open port a DNS name";
     let (code, advice) = match &own.mailbox {
         None => ("bare_address", advice.to_owned()),
         Some(MailboxChoice::Off) => ("mailbox_off", advice.to_owned()),

@@ -288,6 +288,10 @@ fn explain_refusal(context: &ApiContext, why: WriteRefusal) -> ApiError {
         }
         (WriteRefusal::NotReady | WriteRefusal::NoMember, _, Some(reason)) => {
             error.message = format!("this node cannot write at present: {}", reason.text);
+            // The reason itself says whether anybody still has to admit the node.
+            if reason.code.starts_with("join_") {
+                "try again once this node takes part".clone_into(&mut error.action);
+            }
         }
         (WriteRefusal::NotReady, ..)
             if engine.node().is_ok_and(|it| it.last_record_number().is_none()) =>
