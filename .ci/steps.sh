@@ -19,7 +19,7 @@ install_missing() {
     for name in "$@"; do type "${name%:*}" >/dev/null 2>&1 || missing+=("${name#*:}"); done
     if [ ${#missing[@]} -gt 0 ] && [ "$(id -u)" = 0 ]; then
         apt-get -q update >/dev/null
-        apt-get -q -y install --no-install-recommends "${missing[@]}" >/dev/null
+        apt-get -q -y -o DPkg::Lock::Timeout=300 install --no-install-recommends "${missing[@]}" >/dev/null
     fi
 }
 

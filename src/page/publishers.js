@@ -16,7 +16,7 @@ export function Publishers({ state = "", signers = [] }) {
   if (signers.length === 0) return null;
   const names = signers.map(({ name, key }) => name ?? `key ${key.slice(0, 12)}…`).join(", ");
   const due = signers.length > 1 && `${Math.floor(signers.length / 2) + 1} of these publishers: `;
-  return html`<p>This board installs new versions that are signed by ${due}<b>${names}</b>.</p>
+  return html`<p>This board accepts updates that are signed by ${due}<b>${names}</b>.</p>
     <details class="small">
       <summary class="opens">Public keys</summary>
       ${signers.map(({ key }) => html`<p><code>${key}</code></p>`)}

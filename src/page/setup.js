@@ -146,7 +146,7 @@ function SetupPage({ host, login, progress, publishers, error, answeredAt }) {
         step === "form" &&
         html`<${Card} id="update" title="Updates">
           <${Publishers} ...${publishers} />
-          ${publishers?.state === "trusted" && html`<p class="soft small">You can switch updates off later, in the settings.</p>`}
+          ${publishers?.state === "trusted" && html`<p class="soft small">It installs them by itself, unless you switch that off in Settings.</p>`}
         <//>`
       }
       ${step === "progress" && html`<${ProgressCard} progress=${progress} isHandover=${isHandover} onChange=${() => setChanging(true)} />`}

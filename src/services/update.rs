@@ -59,6 +59,11 @@ pub fn news() -> Vec<String> {
     waiting.into_iter().chain(rejected).collect()
 }
 
+/// Whether the owner has switched automatic updates off on the page.
+pub(crate) fn is_switched_off() -> bool {
+    node_link::owners_choice(&Memory::read().unwrap_or_default()).is_switched_off()
+}
+
 /// A release that the publishers have signed, and where its packages are.
 pub(crate) struct VerifiedRelease {
     pub release: Release,

@@ -14,7 +14,7 @@ use crate::services::update::release::{Release, Urgency};
 use crate::services::update::settings::{Policy, Settings};
 use crate::services::update::source::Source;
 use crate::services::update::trial::{HEALTH_CHECKS_MAX, Step, Trial};
-use crate::services::update::{VerifiedRelease, apply, enable, install, status};
+use crate::services::update::{VerifiedRelease, apply, enable, install, is_switched_off, status};
 
 pub use crate::services::update::{news, release, settings, version};
 
@@ -201,25 +201,29 @@ impl Update {
 
     /// Runs the chosen subcommand.
     pub fn run(self, out: &mut Output) -> CommandResult {
-        let text = match self.action {
-            Action::Check(check) => return check.run(out),
-            Action::Download(download) => return download.run(out),
-            Action::Status(status) => return status.run(out),
-            Action::Apply(Apply { config, source, unattended }) => {
-                apply::run(config.as_deref(), source, unattended)?
-            }
-            Action::Rollback(_) => {
-                format!("hypernode {} is installed again", install::roll_back()?)
-            }
-            Action::Pause(_) => {
-                apply::set_paused(true)?;
-                "no update is installed by itself, until `sudo hypernode update resume`".to_owned()
-            }
-            Action::Resume(_) => {
-                apply::set_paused(false)?;
-                "updates are installed again".to_owned()
-            }
-        };
+        let text =
+            match self.action {
+                Action::Check(check) => return check.run(out),
+                Action::Download(download) => return download.run(out),
+                Action::Status(status) => return status.run(out),
+                Action::Apply(Apply { config, source, unattended }) => {
+                    apply::run(config.as_deref(), source, unattended)?
+                }
+                Action::Rollback(_) => {
+                    format!("hypernode {} is installed again", install::roll_back()?)
+                }
+                Action::Pause(_) => {
+                    apply::set_paused(true)?;
+                    "no update is installed by itself, until `sudo hypernode update resume`"
+                        .to_owned()
+                }
+                Action::Resume(_) => {
+                    apply::set_paused(false)?;
+                    match is_switched_off() {
+ true => "the pause has ended, but automatic updates are switched off on the page",
+ false => "updates are installed again", }.to_owned()
+                }
+            };
         out.line(text).map(|()| Exit::Done)
     }
 }
@@ -304,11 +308,15 @@ fn status_text(report: &status::Report) -> String {
     };
     let policy = match report.policy {
         None if report.problem.is_some() => "none, until the settings are corrected",
-        None => {
-            "no publisher is trusted: there is no /etc/hypernode-update.toml; `sudo hypernode update enable` writes it"
-        }
+        None => &format!(
+            "no publisher is trusted: there is no {}; {}",
+            settings::FILE,
+            settings::how_to_trust_publishers()
+        ),
         Some(_) if report.paused => "paused, until `sudo hypernode update resume`",
-        Some(Policy::Auto) if report.switched_off => "switched off on the page",
+        Some(Policy::Auto) if report.switched_off => {
+            "switched off on the page, under Settings, Updates"
+        }
         Some(Policy::Auto) => "installed by themselves",
         Some(Policy::Notify) => "only announced in the log",
         Some(Policy::Off) => "off",

@@ -52,11 +52,9 @@ fn install_if_due(
     let trial = settings.as_ref().map_or(settings::TRIAL, |settings| settings.trial);
     if memory.trial.is_none() {
         install::clean_up();
-        let choice = node_link::owners_choice();
-        let switched_off =
-            choice.as_ref().map_or(memory.switched_off, |it| it.automatic == Some(false));
-        if switched_off != memory.switched_off {
-            memory.switched_off = switched_off;
+        let choice = node_link::owners_choice(&memory);
+        if choice.is_switched_off() != memory.switched_off {
+            memory.switched_off = choice.is_switched_off();
             memory.write()?;
         }
         let found = VerifiedRelease::fetch(&settings?, source)?;
@@ -65,11 +63,8 @@ fn install_if_due(
         if found.package()?.is_none() || is_there {
             return Ok(found.up_to_date_message());
         }
-        let why = if unattended {
-            reason_to_postpone(&found, &mut memory, choice.and_then(|it| it.allowed))
-        } else {
-            None
-        };
+        let why =
+            if unattended { reason_to_postpone(&found, &mut memory, choice.allowed) } else { None };
         if let Some(why) = why {
             memory.write()?;
             return Ok(format!("hypernode {version} is not installed now: {why}"));

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use super::is_switched_off;
 use super::memory::Memory;
 use super::settings::{self, Policy, Settings};
 use crate::base::exit::Exit;
@@ -33,8 +34,8 @@ pub(crate) fn run() -> Result<String, Failure> {
         let name = it.name.unwrap_or_default();
         lines.push(format!("  {}  {name}", it.key.trim()).trim_end().to_owned());
     }
-    let Memory { paused, switched_off, .. } = Memory::read().unwrap_or_default();
-    lines.push(match policy == Policy::Auto && !paused && !switched_off {
+    let is_paused = Memory::read().is_ok_and(|it| it.paused);
+    lines.push(match policy == Policy::Auto && !is_paused && !is_switched_off() {
         true => "this machine installs them by itself; `hypernode update check` looks now".into(),
         false => "they are not installed by themselves: `hypernode update status` says why".into(),
     });
@@ -56,6 +57,13 @@ fn packaged_settings(path: &Path) -> Result<String, Failure> {
             .action("name your own: the manual shows how, below \"Updates\""));
     }
     Settings::read(Some(path))?;
+    // A web address without its scheme would pass as a directory, and no card would ever update.
+    let written: toml::Table = toml::from_str(&text).unwrap_or_default();
+    let source = written.get("source").and_then(toml::Value::as_str).unwrap_or_default();
+    if !source.starts_with('/') && !source.contains("://") {
+        let message = format!("{}: source must begin with https:// or /", path.display());
+        return Err(Failure::new(Exit::Configuration, "configuration", message));
+    }
     Ok(format!("{HEADER}{}\n", lines.join("\n")))
 }
 
@@ -77,6 +85,7 @@ mod tests {
         let text = copied(&format!("{NAMED}names = ['Anna']")).unwrap();
         assert!(Settings::parse(&text).is_ok() && text.contains("Anna"), "{text}");
         assert_eq!(copied("# nobody\n\n"), Err(Exit::Missing));
+        assert_eq!(copied(&NAMED.replace("/stick", "example.org")), Err(Exit::Configuration));
         for names in ["['Anna', 'Berta']", "[' ']", r#"["\u001b[2J"]"#] {
             assert_eq!(copied(&format!("{NAMED}names = {names}")), Err(Exit::Configuration));
         }

@@ -18,12 +18,19 @@ pub(super) struct OwnersChoice {
     /// The version that need not wait.
     pub allowed: Option<Version>,
     /// `None` from a node whose page has no such switch.
-    pub automatic: Option<bool>,
+    automatic: Option<bool>,
 }
 
-/// `None` if the node does not answer.
-pub(super) fn owners_choice() -> Option<OwnersChoice> {
-    ApiClient::from_options(None, None).ok()?.fetch_json("/v1/update").ok()
+impl OwnersChoice {
+    pub(super) fn is_switched_off(&self) -> bool {
+        self.automatic == Some(false)
+    }
+}
+
+/// Asks the node. While it is down, its last answer about the switch counts.
+pub(super) fn owners_choice(memory: &Memory) -> OwnersChoice {
+    let answer = ApiClient::from_options(None, None).and_then(|api| api.fetch_json("/v1/update"));
+    answer.unwrap_or(OwnersChoice { allowed: None, automatic: Some(!memory.switched_off) })
 }
 
 /// Leaves the updater's status for the node. The caller must hold the updater's lock.

@@ -16,7 +16,9 @@ use crate::base::failure::Failure;
 use crate::base::input::toml_text;
 use crate::base::text::duration;
 use crate::base::text::number::parse_unsigned;
-use crate::shell::disk::publishers::{FILE_BYTES_MAX, TRUSTED_FILE};
+use crate::shell::disk::publishers::{
+    FILE_BYTES_MAX, Publishers, PublishersState, TRUSTED_FILE, is_secret_key,
+};
 
 /// How long a trial lasts if the settings do not say it.
 pub const TRIAL: Duration = Duration::from_secs(30 * 60);
@@ -29,8 +31,6 @@ const DAY_MINUTES: u64 = 24 * 60;
 const PUBLISHER_KEYS_MAX: usize = 16;
 /// How many leading characters of a minisign key hold its algorithm and id.
 const KEY_ID_CHARS: usize = 14;
-const ENABLE_ADVICE: &str =
-    "run `sudo hypernode update enable`, or see the manual, below \"Updates\"";
 const SEE_MANUAL_ADVICE: &str = "the manual shows the file, below \"Updates\"";
 
 /// The validated settings of the updater.
@@ -130,7 +130,8 @@ impl Settings {
                     let name = path.display();
                     let message =
                         format!("there is no {name}, so no publisher of updates is trusted");
-                    Failure::new(Exit::Missing, "file_missing", message).action(ENABLE_ADVICE)
+                    Failure::new(Exit::Missing, "file_missing", message)
+                        .action(how_to_trust_publishers())
                 }
                 // Do not advise `chown`: whoever owns this file can choose what is installed as root.
                 Exit::Permission => failure.action(format!("sudo chmod 644 {}", path.display())),
@@ -156,9 +157,14 @@ impl Settings {
         if keys.is_empty() || keys.len() > PUBLISHER_KEYS_MAX {
             return Err(format!("keys: expected 1 to {PUBLISHER_KEYS_MAX} keys"));
         }
+        if keys.iter().any(|it| is_secret_key(it)) {
+            return Err(
+                "keys: one of them is a secret key; take the line of minisign.pub".to_owned()
+            );
+        }
         let is_name = |it: &String| !it.trim().is_empty() && !it.contains(char::is_control);
         if names.is_some_and(|names| names.len() != keys.len() || !names.iter().all(is_name)) {
-            return Err("names: expected one name for each key".to_owned());
+            return Err("names: expected one name for each key, and none empty".to_owned());
         }
         let parse = |key: &String| {
             PublicKey::from_base64(key.trim()).map_err(|_| {
@@ -175,6 +181,14 @@ impl Settings {
         let channel = channel.unwrap_or_else(|| "stable".to_owned());
         let policy = policy.unwrap_or(Policy::Auto);
         Ok(Settings { source, keys: parsed, channel, policy, window, trial })
+    }
+}
+
+/// The next step on a machine without settings.
+pub(crate) fn how_to_trust_publishers() -> &'static str {
+    match Publishers::of_this_machine().state == PublishersState::Offered {
+        true => "`sudo hypernode update enable` trusts the package's publishers",
+        false => SEE_MANUAL_ADVICE,
     }
 }
 

@@ -11,7 +11,7 @@ use super::settings::{self, Policy, Settings};
 use super::source::Source;
 use super::trial::Trial;
 use super::version::Version;
-use super::{VerifiedRelease, node_link, release, system};
+use super::{VerifiedRelease, is_switched_off, release, system};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::api::ApiClient;
@@ -51,7 +51,7 @@ impl Report {
     /// Reads the settings and the saved state, and asks the installed program and the node.
     pub(crate) fn collect(config: Option<&Path>) -> Result<Report, Failure> {
         let settings = Settings::read(config);
-        let Memory { paused, switched_off, trial, waiting, rejected, .. } = Memory::read()?;
+        let Memory { paused, trial, waiting, rejected, .. } = Memory::read()?;
         let fetched_ms = fetched_ms();
         // The settings may be older than the board: they can come with the image of its card.
         let uptime_ms = u64::try_from(sysinfo().uptime).unwrap_or_default() * 1000;
@@ -72,8 +72,7 @@ impl Report {
             running: node.ok(),
             policy: settings.as_ref().ok().map(|settings| settings.policy),
             paused,
-            switched_off: node_link::owners_choice()
-                .map_or(switched_off, |it| it.automatic == Some(false)),
+            switched_off: is_switched_off(),
             trial,
             waiting,
             rejected,

@@ -65,6 +65,12 @@ impl Publishers {
     }
 }
 
+/// Whether somebody has pasted a secret key of minisign, which must not be shown.
+pub(crate) fn is_secret_key(key: &str) -> bool {
+    const SECRET_KEY_CHARS: usize = 212;
+    key.len() >= SECRET_KEY_CHARS
+}
+
 /// `None` if the file cannot be read. The updater reports why.
 fn read_signers(path: &Path) -> Option<Vec<Publisher>> {
     #[derive(Deserialize)]
@@ -75,6 +81,9 @@ fn read_signers(path: &Path) -> Option<Vec<Publisher>> {
     }
     let bytes = read_up_to(File::open(path).ok()?, FILE_BYTES_MAX).ok()?;
     let Listed { keys, names } = toml::from_str(&text_encoding::decode(bytes).ok()?).ok()?;
+    if keys.iter().any(|it| is_secret_key(it)) {
+        return None;
+    }
     let mut names = names.into_iter();
     Some(keys.into_iter().map(|key| Publisher { name: names.next(), key }).collect())
 }
@@ -103,6 +112,8 @@ mod tests {
             after_writing(&trusted, "keys = ['b']"),
             json!({"state": "trusted", "signers": [{"name": null, "key": "b"}]})
         );
+        let secret = format!("keys = ['{}']", "R".repeat(212));
+        assert_eq!(after_writing(&trusted, &secret)["signers"], json!([]));
         assert_eq!(after_writing(&trusted, "keys ="), json!({"state": "trusted", "signers": []}));
     }
 }
