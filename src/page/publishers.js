@@ -10,9 +10,9 @@ const NO_UPDATES = {
   no_package: "Only a card or the Debian package updates itself. Update this node in the way that you installed it.",
 };
 
-/** @param {Partial<import("./types.js").Signers>} props */
-export function Publishers({ state = "", signers = [] }) {
-  if (state !== "trusted") return html`<p>${NO_UPDATES[state]}</p>`;
+/** @param {Partial<import("./types.js").Updates["publishers"]>} props */
+export function Publishers({ state, signers = [] }) {
+  if (state !== "trusted") return state && html`<p>${NO_UPDATES[state]}</p>`;
   if (signers.length === 0) return null;
   const names = signers.map(({ name, key }) => name ?? `key ${key.slice(0, 12)}…`).join(", ");
   const due = signers.length > 1 && `${Math.floor(signers.length / 2) + 1} of these publishers: `;

@@ -11,7 +11,7 @@ import { Card, Header, Main, Problem, html, renderPage, sentence, useState } fro
 
 /** @import { Failure } from "./api.js" */
 /** @import { Wish } from "./setup-form.js" */
-/** @import { Login, Signers } from "./types.js" */
+/** @import { Login, Updates } from "./types.js" */
 /** @typedef {{state: "new" | "working" | "waiting" | "failed", code?: string, message?: string}} Progress */
 
 const POLL_MS = 500;
@@ -40,7 +40,7 @@ const board = {
   host: /** @type {string | null} */ (null),
   login: /** @type {Login | null} */ (null),
   progress: /** @type {Progress | null} */ (null),
-  publishers: /** @type {Signers | null} */ (null),
+  publishers: /** @type {Updates["publishers"] | null} */ (null),
   error: /** @type {Failure | null} */ (null),
   isClockRight: false,
   answeredAt: 0,

@@ -145,10 +145,10 @@
  * @typedef {{from: string | null, operation: string, data: string | null, command: string | null, ip: string | null, port: number,
  *   ip_source: string | null, collateral: string, fee: string | null, balance: string | null, missing: string | null,
  *   weight: number | null, verdict: string, message: string}} Transaction
- * @typedef {{version: string, allowed: string | null, checked_at: number | null, policy: string | null, waiting: {version: string,
- *   why: string, can_allow: boolean} | null, installing: string | null, rejected: {version: string, why: string} | null,
- *   problem: string | null, automatic: boolean, publishers: Signers}} Updates
- * @typedef {{state: string, signers: {name: string | null, key: string}[]}} Signers
+ * @typedef {{version: string, allowed: string | null, automatic: boolean,
+ *   publishers: {state: "trusted" | "offered" | "unnamed" | "no_package", signers: Array<{name: string | null, key: string}>},
+ *   checked_at: number | null, policy: string | null, waiting: {version: string, why: string, can_allow: boolean} | null,
+ *   installing: string | null, rejected: {version: string, why: string} | null, problem: string | null}} Updates
  * @typedef {{sender: Hex32, sender_address: string, sender_name: string | null, number: number, topic: string, content: string,
  *   id: Hex32 | null, height: number | null, timestamp: number | null, sealed: boolean}} Written
  */
