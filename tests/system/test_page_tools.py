@@ -30,7 +30,8 @@ def open_page(network, board, config):
 def test_friends_do_their_tasks_on_the_page(network, pytestconfig):
     # The test plays the updater, whose files are there. Only this test's namespace sees the mounts.
     internet.sh("mount -t tmpfs tmpfs /var/lib && mkdir /var/lib/hypernode-update")
-    internet.sh("mkdir /var/lib/upper /var/lib/work")
+    # An overlay does not show what is mounted below it, such as the test's name server.
+    internet.sh("mkdir /var/lib/upper /var/lib/work && cp /etc/resolv.conf /var/lib/upper")
     internet.sh("mount -t overlay overlay -o lowerdir=/etc,upperdir=/var/lib/upper,workdir=/var/lib/work /etc")
     anna, ben = network.add_home("anna"), network.add_home("ben")
     anna.forward_port()
