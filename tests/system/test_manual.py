@@ -48,6 +48,7 @@ EXEMPT = {
         "cargo install": "builds for ten minutes; tests/package/install installs with cargo",
         "apt full-upgrade": NEEDS_APT,
         "apt install": NEEDS_APT,
+        "update enable": "needs a package with publishers; .ci/full card-update runs it",
         "timedatectl  ": "needs systemd and a time server",
         "timedatectl set-ntp": "needs systemd and a time server",
     },
