@@ -50,7 +50,7 @@ pub fn news() -> Vec<String> {
         .is_ok_and(|it| it.policy == Policy::Notify || it.policy == Policy::Auto && switched_off);
     let waiting = waiting.and_then(|waiting| waiting.version).filter(|_| is_asked);
     let waiting = waiting.map(|version| {
-        format!("hypernode {version} is there. To install it: sudo hypernode update apply")
+        format!("hypernode {version} is there. Allow it on the page, or run: sudo hypernode update apply")
     });
     let rejected = rejected.map(|rejected| {
         let (version, why) = (rejected.version, rejected.why);
