@@ -88,9 +88,9 @@ fn answer(heard: &[u8]) -> Option<(String, String)> {
     let (head, body) = text.split_once("\r\n\r\n").expect("a whole head");
     let mut lines = head.split("\r\n");
     let status = lines.next().and_then(|line| line.strip_prefix("HTTP/1.")).expect("a status");
-    // The page, the metrics and a stream are no JSON, and errors always are.
-    let kind = lines.clone().find_map(|line| line.strip_prefix("content-type: text/"));
-    if let Some(kind) = kind {
+    // The page, its icon, the metrics and a stream are no JSON, and errors always are.
+    let kind = lines.clone().find_map(|line| line.strip_prefix("content-type: "));
+    if let Some(kind) = kind.filter(|it| it.starts_with("text/") || *it == "image/svg+xml") {
         assert_eq!(&status[2..5], "200", "{text:?}");
         return Some(("200".to_owned(), kind.to_owned()));
     }
