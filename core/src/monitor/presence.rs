@@ -272,7 +272,7 @@ impl Presence {
     }
 
     /// The members of which we know anything, sorted by key, and whether each is there.
-    pub(crate) fn known_members(&self) -> impl Iterator<Item = (&PublicKey, bool)> {
+    pub fn known_members(&self) -> impl Iterator<Item = (&PublicKey, bool)> {
         self.members.iter().map(|(key, member)| (key, member.is_there()))
     }
 

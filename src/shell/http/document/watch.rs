@@ -132,15 +132,14 @@ impl WatchDocument {
         let names = node.names();
         let (presence, watchers) = (node.presence(), node.watchers());
         let own = watchers.own_request();
-        let heard = node.sealed_state().heard.iter().map(|heard| &heard.public_key);
-        let there = heard.filter(|key| presence.is_there(key)).map(|key| display_name(names, key));
+        let there = presence.known_members().filter(|(_, is_there)| *is_there);
         WatchDocument {
             contact: watchers.contact().cloned(),
             watchers: own.watchers.iter().map(|key| display_name(names, key)).collect(),
             muted_until: Some(own.muted_until).filter(|until| *until > now),
             cut_off: presence.cut_off(),
             away: list_absent(node, &|member| presence.away(member)),
-            there: there.collect(),
+            there: there.map(|(key, _)| display_name(names, key)).collect(),
             last_test: watchers
                 .last_test()
                 .map(|told| TestDocument { by: display_name(names, &told.by), at: told.at }),
@@ -197,9 +196,10 @@ impl NoticeDocument {
 }
 
 fn list_absent(node: &Node, absence_of: &dyn Fn(&PublicKey) -> Option<Away>) -> Vec<AwayDocument> {
-    let absent = node.sealed_state().heard.iter().filter_map(|heard| {
-        let Away { since, is_leaving } = absence_of(&heard.public_key)?;
-        let member = display_name(node.names(), &heard.public_key);
+    // The sealed state would not do: it forgets the key of a member that has been silent for long.
+    let absent = node.presence().known_members().filter_map(|(key, _)| {
+        let Away { since, is_leaving } = absence_of(key)?;
+        let member = display_name(node.names(), key);
         Some(AwayDocument { member, since, switched_off: is_leaving })
     });
     absent.collect()
