@@ -146,8 +146,11 @@ impl JoinRequests {
         }
         let expires_too_late = expires_too_late(until, ctx.now.wall);
         let is_registered = |key: &PublicKey| state.registered(&network.address_of(key)).is_some();
-        let members = keys.filter(|key| request.voucher.may_be_of(key) && is_registered(key));
-        let inviter = find_inviter(ctx, request, members, &network.id(), verifier);
+        // Of a member that was just admitted, we may know the key only from its own request.
+        let keys = keys.chain(self.requests.values().map(|it| it.request.applicant));
+        let members: BTreeSet<PublicKey> =
+            keys.filter(|key| request.voucher.may_be_of(key) && is_registered(key)).collect_tree();
+        let inviter = find_inviter(ctx, request, members.into_iter(), &network.id(), verifier);
         let Some(inviter) = inviter.filter(|_| !expires_too_late) else {
             return JoinVerdict::NotInvited;
         };

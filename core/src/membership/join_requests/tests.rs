@@ -88,6 +88,20 @@ fn request_needs_invitation_of_a_member_with_right_signatures() {
 }
 
 #[test]
+fn member_that_was_just_admitted_can_invite() {
+    let mut test = Fixture::new();
+    let (own, guests) = (test.request(3, 50, 4), test.request(4, 51, 60));
+    let (network, state) = (&test.builder.network, &test.builder.anchor.state);
+    let mut ctx = fixture::event_context(network, 0, &test.disk);
+    let admitted = Invited { request: own, inviter: key(3).public(), is_admitted: true };
+    test.requests.store(&mut ctx.db, admitted);
+    let from = test.peers.get(PeerId(9)).expect("it is connected");
+    let known = (&test.peers, &**network, &test.builder.verifier);
+    let verdict = test.requests.received(&mut ctx, from, &guests, state, std::iter::empty(), known);
+    assert_eq!(verdict, pending_verdict());
+}
+
+#[test]
 fn old_invitation_is_refused_but_members_pass_on_what_came_in_time() {
     let mut test = Fixture::new();
     let request = test.request(3, 50, 60);
