@@ -45,6 +45,8 @@ pub(crate) enum TestResult {
         targets: usize,
         /// How many other witnesses were silent: the contact's server, and the name servers.
         others: usize,
+        /// Whether one server is in both counts.
+        is_contact_a_target: bool,
     },
 }
 
@@ -194,12 +196,15 @@ impl Tester {
     pub(super) fn on_result(&mut self, now: Monotonic, result: TestResult) {
         let Some(began) = self.testing_since.take() else { return };
         self.last_test_end = Some(now);
-        let TestResult::Silent { targets, others } = result else { return self.on_proof(now) };
+        let TestResult::Silent { targets, others, is_contact_a_target } = result else {
+            return self.on_proof(now);
+        };
         if self.proven_at >= Some(began) {
             return;
         }
         // A failed probe may be of one of the targets that were called.
-        let targets_silent = targets.max(usize::from(self.has_failed_probe));
+        let targets_silent =
+            targets.max(usize::from(self.has_failed_probe)) - usize::from(is_contact_a_target);
         // And a target may stand in the home of the lost member, so that both are one witness.
         let called = targets_silent.max(usize::from(self.are_members_witness)) + others;
         let is_still_down = self.down_since.is_some() && targets + others > 0;

@@ -22,6 +22,7 @@ struct Board {
     is_clock_unset: bool,
     /// Whether the only server to call is a target in the friend's home.
     calls_friends_home: bool,
+    is_contact_a_target: bool,
     test_count: u32,
     mark_count: u32,
     next_step: Option<Monotonic>,
@@ -90,10 +91,13 @@ impl Board {
             self.mark_count += u32::from(effects.mark.is_some());
             if effects.starts_test {
                 self.test_count += 1;
+                let is_contact_a_target = self.is_contact_a_target;
+                let silent =
+                    |targets, others| TestResult::Silent { targets, others, is_contact_a_target };
                 let result = match has_line && !self.is_contact_down {
-                    _ if self.calls_friends_home => TestResult::Silent { targets: 1, others: 0 },
+                    _ if self.calls_friends_home => silent(1, 0),
                     true => TestResult::Answered,
-                    false => TestResult::Silent { targets: 0, others: 1 },
+                    false => silent(usize::from(is_contact_a_target), 1),
                 };
                 self.line.on_test_result(self.now().mono.plus(100), result);
             }
@@ -293,4 +297,12 @@ fn line_sleeps_until_its_next_mark_unless_there_is_trouble() {
     assert_eq!(board.next_step, Some(board.now().mono));
     board.run_until(due + 60);
     assert!(board.next_step > Some(board.now().mono));
+}
+
+#[test]
+fn monitor_on_the_contacts_server_does_not_hide_a_dead_line() {
+    let mut board = Board { is_contact_a_target: true, ..Board::new(true) };
+    board.run_without_line_until(1_600);
+    board.run_until(1_700);
+    board.assert_own(&[verdict(LineDown, 1_000, 1_600)]);
 }

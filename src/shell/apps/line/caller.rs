@@ -68,8 +68,8 @@ impl Caller {
                 reply => silent.push(reply),
             }
         }
-        others -= usize::from(contact_ip.is_some_and(|ip| silent.contains(&Reply::Silent(ip))));
-        TestResult::Silent { targets: silent.len(), others }
+        let is_contact_a_target = contact_ip.is_some_and(|ip| silent.contains(&Reply::Silent(ip)));
+        TestResult::Silent { targets: silent.len(), others, is_contact_a_target }
     }
 }
 
