@@ -105,7 +105,7 @@ function Page({ route, token }) {
       ${overview && view === "home" && !live.error && html`<${Changing} overview=${overview} />`}
       ${
         overview && view === "home"
-          ? html`<${overview.public ? MasternodeHome : Home} live=${live} overview=${overview} />`
+          ? html`<${overview.public ? MasternodeHome : Home} key=${overview.network} live=${live} overview=${overview} />`
           : html`<${Health} live=${live} onlyTrouble=${view !== "round" || overview?.public} />
               ${overview && html`<${View} tab=${tab} view=${view} route=${rest} live=${live} overview=${overview} />`}`
       }
