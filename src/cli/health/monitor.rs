@@ -396,8 +396,8 @@ fn warn_of_missing_setup(all: &MonitorsDocument, expects_prober: bool) {
     }
     if !all.has_contact {
         print_stderr(
-            "no contact is set, so no alert reaches you: set one on the page, or set `contact` in \
-             the configuration and restart the node",
+            "no contact is set, so no alert reaches you: set one on the page, or with \
+             `hypernode watch --contact ADDRESS`",
         );
     }
 }

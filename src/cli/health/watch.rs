@@ -195,9 +195,8 @@ fn request_test_alert(api: &ApiClient, json: bool, out: &mut Output) -> CommandR
     let WatchDocument { contact, mut watchers, .. } = api.fetch_json("/v1/watch")?;
     let Some(contact) = contact else {
         let message = "nobody knows where to write to you";
-        return Err(Failure::new(Exit::Configuration, "no_contact", message).action(
-            "set a contact on the page; or set contact in the configuration, such as contact = \"mailto:you@example.org\", and restart the node",
-        ));
+        return Err(Failure::new(Exit::Configuration, "no_contact", message)
+            .action("set a contact on the page, or with `hypernode watch --contact ADDRESS`"));
     };
     let status = api.status()?;
     let own = title(status.name, &status.address);
@@ -213,8 +212,8 @@ fn request_test_alert(api: &ApiClient, json: bool, out: &mut Output) -> CommandR
     if watchers.is_empty() {
         let message = "no connected member can send messages to your contact";
         return Err(Failure::new(Exit::Later, "no_watcher", message).action(
-            "a friend has to let his board send them: `sudo systemctl enable --now hypernode-watch`, or `hypernode watch --send`. \
-             After that it takes a minute",
+            "try again in a minute. A friend's node sends for you once that friend has set a contact too, \
+             or with the package after `sudo systemctl enable --now hypernode-watch`",
         ));
     }
     let begun = now();

@@ -120,8 +120,9 @@ impl Rewards {
                 if from == to { format!("round {from}") } else { format!("rounds {from} to {to}") };
             let counted = format_count(rounds, if is_quiet { "beat" } else { "round" });
             out.line(format_args!(
-                "{} shared for {period} ({counted} with blocks)\n\n{}",
+                "{}{} shared for {period} ({counted} with blocks)\n\n{}",
                 answer.amount,
+                if self.amount.is_none() { " percent" } else { "" },
                 render_table(&answer.rewards)
             ))?;
             if let Some(file) = &answer.file {

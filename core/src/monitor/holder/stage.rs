@@ -356,7 +356,10 @@ impl HolderInputs<'_> {
     /// The answer for a registration that is over in the ledger, in the seal, or in both.
     fn over(&self, ending: Option<&Ending>, last: Option<&Registered>) -> RegistrationStatus {
         let (stage, next) = match (self.sealed_entry(), self.state.member(&self.address)) {
-            (Some(_), _) => (Stage::Ending, "Keep the node running until a seal takes that in."),
+            (Some(_), _) => (
+                Stage::Ending,
+                "Keep the node running. A seal has yet to take that in, and to decide whether its vote is still needed.",
+            ),
             (None, Some(_)) => (
                 Stage::Ending,
                 "Its vote is still needed for seals. Keep it running: it earns until others take over.",

@@ -223,7 +223,7 @@ fn check_founder(
         );
         let action = format!(
             "register {} from an address of its own that holds {} coins plus the fee; \
-             if you have, `{explain_command}` says why it does not count",
+             if you have, wait until it is mined; after that, `{explain_command}` says why it does not count",
             registration_data(network, founder),
             network.collateral()
         );

@@ -125,12 +125,13 @@ impl New {
             out.line(format_args!("     {who}: {how} {data}"))?;
         }
         out.line(format_args!(
-            "2. Check the launch: hypernode network check {path} --ledger {ledger}"
+            "2. Check the launch once they are mined: hypernode network check {path} --ledger {ledger}"
         ))?;
-        out.line(
+        let dir = if self.dir.is_some() { " --dir DIRECTORY" } else { "" };
+        out.line(format_args!(
             "3. Set up the other founders and readers with the final file, and start all nodes: \
-             hypernode init --network FILE --ledger FILE",
-        )?;
+             hypernode init --network FILE --ledger FILE{dir}"
+        ))?;
         out.line(format_args!(
             "4. Publish the line by which holders join: hypernode network line {path}\n"
         ))?;
