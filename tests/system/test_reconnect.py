@@ -39,6 +39,9 @@ def test_name_from_the_page_ends_the_warning_and_heals_a_new_address(network, re
     anna.run("page", "--reset-password")
     phone, name = Phone(anna, request.config.getoption("--pictures")), homes.update_name(anna)
     claim(phone)
+    # These come late, and move what is below them.
+    phone.sees("#monitors")
+    phone.sees("#members .days")
     phone.tap("#tips summary")
     phone.tap("[data-need=mailbox_off] a")
     phone.type("#dns-name input", anna.router.ip)

@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+import re
 import sqlite3
 import time
 from contextlib import closing
@@ -111,7 +112,8 @@ def test_owners_hear_of_their_own_node_and_of_those_that_they_follow(network):
     wait("node 3 to miss both", 120, lambda: len(net[3].request("/v1/watch")["away"]) == 2)
     assert [it["member"] for it in net[1].status()["away"]] == [net[6].address]
     for command in "status", "check":
-        assert net[6].address[:6] not in net[3].attempt(command).stdout
+        # This network keeps rules 1, and that row names the members whose version is unknown.
+        assert net[6].address[:6] not in re.sub(r"(?m)^rules .*\n( .*\n)*", "", net[3].attempt(command).stdout)
     for number in 6, 7:
         net.settings["contact"] = contact(net[number])
         net[number].start()

@@ -208,9 +208,18 @@ class Village(Faults):
 
     def _make_cold_key(self, board):
         file = self.network.directory / f"{board}-cold-key.toml"
-        done = board.run("key", "cold", file, seconds=self.network.rounds(4))
-        with self.checking(f"the cold key of {board}"):
+
+        def make():
+            done = board.run("key", "cold", file, seconds=self.network.rounds(4))
             assert done.returncode == 0, done.stderr
+            return True
+
+        with self.checking(f"the cold key of {board}"):
+            if board.name in self.truth.old:
+                # Release 0.2.0 knows no relays. Among closed ports it often misses the voters, and says to try again.
+                wait("a moment in which it hears the voters", self.network.rounds(4), make, pause=5)
+            else:
+                make()
         board.ask("archive", "push", self.network.directory / f"{board}-archive")
 
     def _begin(self, name, cause, alarms):
