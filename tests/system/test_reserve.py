@@ -43,15 +43,16 @@ def test_member_that_writes_without_pause_fills_no_disk(network):
         cleo.ask("write", "--wait", "the others still write")
     after = [free_bytes(it) for it in small]
     print(f"free bytes: {before}, and four rounds later {after}")
-    # The hog may write a MiB in each round.
-    assert all(old - new < MIB and new > RESERVE_MIB * MIB / 2 for old, new in zip(before, after, strict=True))
+    # The hog may write a MiB in each round. The database file grows by whole MiB, which the others may cause once.
+    assert all(old - new <= MIB and new > RESERVE_MIB * MIB / 2 for old, new in zip(before, after, strict=True))
     assert "disk space is short" in (network.directory / "flood.log").read_text()
 
     for board in (anna, ben, cleo):
         board.ask("members", "drop", "hog")
     wait("the drop", network.rounds(6), lambda: "dropped" in codes(hog))
     # `watch` tells of a condition when it has lasted for two minutes.
-    wait("a message", 180, lambda: any(it.owner == "anna" and "reserve" in it.text for it in network.ntfy.messages))
+    wait("a message", 180, lambda: any(it.owner == "anna" and "nearly full" in it.text for it in network.ntfy.messages))
+    assert not [it for it in network.ntfy.messages if it.owner == "hog" and "missed its slot" in it.text]
 
 
 def test_one_small_disk_evicts_old_records_and_keeps_working(network):
