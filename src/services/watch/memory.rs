@@ -147,8 +147,7 @@ impl Memory {
         if facts.node_answered {
             messages.extend(self.queue_all_clears(now, facts));
             // A private network sends a former member no more seals, so it still expects slots.
-            let is_dropped =
-                facts.conditions.iter().any(|it| it.subject.as_deref() == Some("dropped"));
+            let is_dropped = facts.reasons.iter().any(|(_, code)| code == "dropped");
             let is_excused = self.aftermath.is_on(now) || facts.has_just_started || is_dropped;
             past.extend(
                 self.missed_slots_message(facts).filter(|_| !is_excused).map(|it| (it, false)),
