@@ -103,7 +103,7 @@ fn answer(heard: &[u8]) -> Option<(String, String)> {
     }
     if !body.is_empty() {
         let body: serde_json::Value = serde_json::from_str(body).expect("it is JSON");
-        let known = if body.get("schema").is_some() { &["200", "206", "503"][..] } else { &[] };
+        let known = if body.get("schema").is_some() { &["200", "202", "206", "503"][..] } else { &[] };
         let code = body["error"]["code"].as_str();
         assert!(known.contains(&status.as_str()) || code.is_some(), "{text:?}");
     }
