@@ -238,6 +238,7 @@ def test_three_founders_start_and_each_round_is_paid_once(launch, network):
     seal(newest + 1)
     assert "already" in launch.refusal(*pay, "--from", 0)
     assert "never be paid" in launch.refusal(*pay, "--from", newest + 1)
+    assert "and not 999999" in launch.refusal(*pay, "--to", 999999)
     assert "is sealed" in launch.refusal(*pay[:5], "--from", 0, "--to", "2999-01-01")
     assert launch.ask(*pay[:3], "--from", 0, "--to", "2999-01-01")["to"] > newest
     second = launch.ask(*pay)

@@ -116,8 +116,7 @@ impl Rewards {
         } else if self.csv {
             print_csv(&answer.rewards, out)?;
         } else {
-            let period =
-                if from == to { format!("round {from}") } else { format!("rounds {from} to {to}") };
+            let period = format_rounds(from, to);
             let counted = format_count(rounds, if is_quiet { "beat" } else { "round" });
             out.line(format_args!(
                 "{}{} shared for {period} ({counted} with blocks)\n\n{}",
@@ -182,6 +181,8 @@ impl Rewards {
         api.fetch_json(&format!("/v1/figures?{first}{last}&left=1")).map_err(|failure| {
             let is_empty = failure.has_code("bad_query") || failure.has_code("not_found");
             let message = match unpaid.filter(|_| self.from.is_none()) {
+                // The node says up to which round it has sealed.
+                Some(round) if matches!(self.to, Some(PeriodBound::Round(to)) if to >= round.0) => return failure,
                 Some(round) if is_empty => format!("the next payout begins with round {round}, and its period is empty or not sealed yet"),
                 None if is_empty && last.is_empty() => "no round of this period is sealed yet".to_owned(),
                 Some(_) | None => return failure,
@@ -311,6 +312,10 @@ fn parse_amount(text: &str) -> Result<u64, String> {
     let decimals = parse_unsigned(&format!("{decimals:0<DECIMALS$}")).map_err(|_| error())?;
     let units = coins.checked_mul(10_u64.pow(8)).and_then(|units| units.checked_add(decimals));
     units.filter(|units| *units > 0).ok_or_else(error)
+}
+
+fn format_rounds(from: Round, to: Round) -> String {
+    if from == to { format!("round {from}") } else { format!("rounds {from} to {to}") }
 }
 
 /// Formats an amount with all eight decimals.

@@ -14,7 +14,7 @@ use hypernode_core::types::hash::Hash;
 use hypernode_core::types::name::title;
 use rustix::fs::{FlockOperation, flock};
 
-use super::{Answer, Reward, format_amount};
+use super::{Answer, Reward, format_amount, format_rounds};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::file;
@@ -98,7 +98,7 @@ impl PayoutDirectory {
             ("paid_already", message, "leave out --from to continue after them")
         } else if from > paid.next() {
             let message =
-                format!("rounds {} to {} would never be paid", paid.next(), from.previous());
+                format!("{} would never be paid", format_rounds(paid.next(), from.previous()));
             let action = "leave out --from, and ask a node that has not pruned them; \
                 to skip them on purpose, begin a new directory";
             ("rounds_skipped", message, action)
