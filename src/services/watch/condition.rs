@@ -375,10 +375,11 @@ impl PollFindings {
         self.is_starting_or_syncing = matches!(health, Health::Starting | Health::Syncing);
         let unwell = reasons.iter().filter(|reason| reason.health > Health::Healthy);
         self.reasons = unwell.map(|reason| (event_of(reason), reason.code.clone())).collect();
-        // Health shows a missing quorum at once. The owner is alerted only if a member is away or a
+        // Health shows a missing quorum at once. The owner is alerted only if a voter is away or a
         // seal is late, since the others may just be restarting.
         let open_seal = status.status.as_ref().and_then(|it| it.seal.open.as_ref());
-        let may_be_restart = watch.away.is_empty() && !open_seal.is_some_and(|it| it.late);
+        let may_be_restart =
+            !is_voter_away(&watch.away, &members.members) && !open_seal.is_some_and(|it| it.late);
         let told = reasons.iter().filter(|it| it.raises_alert(self.is_public));
         let told = told.filter(|it| !(may_be_restart && it.code == "votes_missing"));
         let told = told.filter(|it| !OUTAGE_REASONS.contains(&it.code.as_str()));
@@ -398,6 +399,12 @@ impl PollFindings {
         }
         self.conditions.extend(open_decisions(members, self.is_public));
     }
+}
+
+/// Whether one of those who are away may have a vote. `members` may lack some members.
+fn is_voter_away(away: &[AwayDocument], members: &[MemberDocument]) -> bool {
+    let without_vote = || members.iter().filter(|it| !it.votes);
+    away.iter().any(|away| without_vote().all(|it| title(it.name, &it.address) != away.member))
 }
 
 /// The node tests its line without a proxy. Where one is needed, a dead line means nothing.
@@ -519,5 +526,27 @@ fn describe_decision(decision: &DecisionDocument, is_public: bool) -> String {
     match is_public {
         true => format!("Members with {} % of the weight would like to {what}", decision.percent),
         false => format!("{} would like to {what}", yes.join(", ")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn member_without_a_vote_does_not_explain_a_missing_quorum() {
+        let members = [("anna", true), ("ben", false)].map(|(name, votes)| {
+            let member =
+                json!({"name": name, "address": "a", "weight": 1, "votes": votes, "state": "away"});
+            from_value(member).unwrap()
+        });
+        let away =
+            |name| from_value(json!({"member": name, "since": 0, "switched_off": false})).unwrap();
+        assert!(!is_voter_away(&[], &members));
+        assert!(!is_voter_away(&[away("ben")], &members));
+        assert!(is_voter_away(&[away("ben"), away("anna")], &members));
+        assert!(is_voter_away(&[away("unlisted")], &members));
     }
 }
