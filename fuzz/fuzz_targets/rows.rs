@@ -15,7 +15,7 @@ use std::time::Duration;
 use hypernode::shell::disk::ledger::LedgerFile;
 use hypernode_core::membership::ledger::LedgerFollower;
 use hypernode_core::contract::ledger_news::LedgerNews;
-use hypernode_core::rules::registry::{Registry, Scope, Undo};
+use hypernode_core::rules::registry::{Registry, Undo};
 use hypernode_core::types::address::Address;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::{PowBlock, PowBlockRef};
@@ -130,8 +130,7 @@ impl Bench {
 
     /// Reads the ledger to its end, and then undoes all blocks.
     fn read(&self) {
-        let scope = Scope::new(&self.network);
-        let nothing = Registry::new(scope);
+        let nothing = Registry::of(&self.network);
         let mut registry = nothing.clone();
         let mut follower = LedgerFollower::new(self.network.clone());
         let mut done: Vec<(PowBlockRef, Undo)> = Vec::new();
