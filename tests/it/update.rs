@@ -260,8 +260,8 @@ fn settings_name_publishers_and_a_place() {
     for (text, why) in [
         (String::new(), "source"),
         ("source = \"/\"\nkeys = []".to_owned(), "1 to 16 keys"),
-        (format!("source = \"/\"\nkeys = [{key:?}, {key:?}]"), "stands there twice"),
-        (format!("source = \"/\"\nkeys = [{key:?}, {other:?}]"), "stands there twice"),
+        (format!("source = \"/\"\nkeys = [{key:?}, {key:?}]"), "is listed twice"),
+        (format!("source = \"/\"\nkeys = [{key:?}, {other:?}]"), "is listed twice"),
         ("source = \"/\"\nkeys = [\"RWQ…\", \"RWT…\"]".to_owned(), "no public key of minisign"),
         (format!("source = \"ftp://x\"\nkeys = [{key:?}]"), "https://"),
         (format!("source = \"/\"\nkey = [{key:?}]"), "unknown key"),

@@ -1,6 +1,6 @@
 //! `update`: the arguments and output of the updater (`services::update`).
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
 use serde::Serialize;
@@ -14,7 +14,7 @@ use crate::services::update::release::{Release, Urgency};
 use crate::services::update::settings::{Policy, Settings};
 use crate::services::update::source::Source;
 use crate::services::update::trial::{HEALTH_CHECKS_MAX, Step, Trial};
-use crate::services::update::{VerifiedRelease, apply, enable, install, is_switched_off, status};
+use crate::services::update::{VerifiedRelease, apply, enable, install, status};
 
 pub use crate::services::update::{news, release, settings, version};
 
@@ -201,40 +201,32 @@ impl Update {
 
     /// Runs the chosen subcommand.
     pub fn run(self, out: &mut Output) -> CommandResult {
-        let text =
-            match self.action {
-                Action::Check(check) => return check.run(out),
-                Action::Download(download) => return download.run(out),
-                Action::Status(status) => return status.run(out),
-                Action::Apply(Apply { config, source, unattended }) => {
-                    apply::run(config.as_deref(), source, unattended)?
-                }
-                Action::Rollback(_) => {
-                    format!("hypernode {} is installed again", install::roll_back()?)
-                }
-                Action::Pause(_) => {
-                    apply::set_paused(true)?;
-                    "no update is installed by itself, until `sudo hypernode update resume`"
-                        .to_owned()
-                }
-                Action::Resume(_) => {
-                    apply::set_paused(false)?;
-                    match is_switched_off() {
- true => "the pause has ended, but automatic updates are switched off on the page",
- false => "updates are installed again", }.to_owned()
-                }
-            };
+        let text = match self.action {
+            Action::Check(check) => return check.run(out),
+            Action::Download(download) => return download.run(out),
+            Action::Status(status) => return status.run(out),
+            Action::Apply(Apply { config, source, unattended }) => {
+                apply::run(config.as_deref(), source, unattended)?
+            }
+            Action::Rollback(_) => {
+                format!("hypernode {} is installed again", install::roll_back()?)
+            }
+            Action::Pause(_) => {
+                apply::set_paused(true)?;
+                "no update is installed by itself, until `sudo hypernode update resume`".to_owned()
+            }
+            Action::Resume(_) => {
+                apply::set_paused(false)?;
+                format!("the pause has ended\n{}", status::outlook())
+            }
+        };
         out.line(text).map(|()| Exit::Done)
     }
 }
 
 impl Check {
     fn run(self, out: &mut Output) -> CommandResult {
-        let option = |name, value: Option<String>| {
-            value.map(|value| format!(" --{name} {value}")).unwrap_or_default()
-        };
-        let config = option("config", self.config.as_ref().map(|it| it.display().to_string()));
-        let source = option("source", self.source.as_ref().map(Source::to_string));
+        let advice = how_to_install(self.config.as_deref(), self.source.as_ref());
         let found = VerifiedRelease::fetch(&Settings::read(self.config.as_deref())?, self.source)?;
         let is_newer = found.package()?.is_some();
         if self.json {
@@ -257,7 +249,7 @@ impl Check {
         {
             print_stderr(format_args!("it was tried here, and taken back: {}", rejected.why));
         }
-        print_stderr(format_args!("to install it: sudo hypernode update apply{config}{source}"));
+        print_stderr(advice);
         Ok(Exit::Done)
     }
 }
@@ -276,7 +268,7 @@ impl Download {
         }
         out.line(path.display())?;
         out.flush()?;
-        print_stderr(format_args!("to install it: sudo apt install {}", path.display()));
+        print_stderr(how_to_install(self.config.as_deref(), Some(&Source::Directory(self.dir))));
         Ok(Exit::Done)
     }
 }
@@ -288,6 +280,12 @@ impl Status {
         let is_well = report.problem.is_none() && !report.is_source_stale();
         Ok(if is_well { Exit::Done } else { Exit::Failed })
     }
+}
+
+fn how_to_install(config: Option<&Path>, source: Option<&Source>) -> String {
+    let config = config.map(|it| format!(" --config {}", it.display())).unwrap_or_default();
+    let source = source.map(|it| format!(" --source {it}")).unwrap_or_default();
+    format!("to install it: sudo hypernode update apply{config}{source}")
 }
 
 fn report(found: &VerifiedRelease, newer: bool, package: Option<PathBuf>) -> Report<'_> {
@@ -317,6 +315,9 @@ fn status_text(report: &status::Report) -> String {
         Some(Policy::Auto) if report.switched_off => {
             "switched off on the page, under Settings, Updates"
         }
+        Some(Policy::Auto | Policy::Notify) if report.timer_disabled => {
+            "none, until `sudo systemctl enable --now hypernode-update.timer`"
+        }
         Some(Policy::Auto) => "installed by themselves",
         Some(Policy::Notify) => "only announced in the log",
         Some(Policy::Off) => "off",
@@ -326,9 +327,9 @@ fn status_text(report: &status::Report) -> String {
     if let Some(Trial { version, before, step, count, .. }) = &report.trial {
         lines.push(("trial", match step {
             Step::Install => format!("hypernode {version} is being installed"),
-            Step::Watch => format!("hypernode {version}: the node is watched, look {count} of about {HEALTH_CHECKS_MAX}"),
+            Step::Watch => format!("hypernode {version}: the node is watched, check {count} of about {HEALTH_CHECKS_MAX}"),
             Step::GoBack => format!("hypernode {before} is being put back"),
-            Step::Compare => format!("hypernode {before} is back: the node is watched with it, look {count} of about {HEALTH_CHECKS_MAX}"),
+            Step::Compare => format!("hypernode {before} is back: the node is watched with it, check {count} of about {HEALTH_CHECKS_MAX}"),
         }));
     }
     if report.policy.is_some() {
@@ -336,7 +337,7 @@ fn status_text(report: &status::Report) -> String {
             "fetched",
             match report.fetched_ms {
                 Some(ms) => format!("{} ago", words(ms)),
-                None => "never yet; `hypernode update check` tries it now".to_owned(),
+                None => "not yet; the timer looks every quarter of an hour".to_owned(),
             },
         ));
     }
@@ -349,6 +350,7 @@ fn status_text(report: &status::Report) -> String {
     }
     if let Some(problem) = &report.problem {
         lines.push(("problem", problem.message().to_owned()));
+        lines.extend(problem.advice().map(|it| ("", it.to_owned())));
     }
     if let Some(ms) = report.silent_ms.filter(|_| report.is_source_stale()) {
         lines.push((
@@ -377,6 +379,7 @@ mod tests {
             policy: Some(Policy::Auto),
             paused: false,
             switched_off: false,
+            timer_disabled: false,
             trial: None,
             waiting: None,
             rejected: None,

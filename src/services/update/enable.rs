@@ -2,9 +2,8 @@
 
 use std::path::Path;
 
-use super::is_switched_off;
-use super::memory::Memory;
-use super::settings::{self, Policy, Settings};
+use super::settings::{self, Settings};
+use super::status;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::{file, toml_text};
@@ -27,18 +26,14 @@ pub(crate) fn run() -> Result<String, Failure> {
             _ => failure,
         })?;
     }
-    let Settings { source, keys, policy, .. } = Settings::read(None)?;
+    let Settings { source, keys, .. } = Settings::read(None)?;
     let due = keys.len() / 2 + 1;
     lines.push(format!("releases come from {source}, and {due} of these publishers must sign:"));
     for it in Publishers::of_this_machine().signers {
         let name = it.name.unwrap_or_default();
         lines.push(format!("  {}  {name}", it.key.trim()).trim_end().to_owned());
     }
-    let is_paused = Memory::read().is_ok_and(|it| it.paused);
-    lines.push(match policy == Policy::Auto && !is_paused && !is_switched_off() {
-        true => "this machine installs them by itself; `hypernode update check` looks now".into(),
-        false => "they are not installed by themselves: `hypernode update status` says why".into(),
-    });
+    lines.push(status::outlook().to_owned());
     Ok(lines.join("\n"))
 }
 
@@ -54,7 +49,7 @@ fn packaged_settings(path: &Path) -> Result<String, Failure> {
     let lines: Vec<&str> = text.lines().filter(is_setting).collect();
     if lines.is_empty() {
         return Err(none("whoever made this package has named no publishers")
-            .action("name your own: the manual shows how, below \"Updates\""));
+            .action(settings::SEE_MANUAL_ADVICE));
     }
     Settings::read(Some(path))?;
     // A web address without its scheme would pass as a directory, and no card would ever update.

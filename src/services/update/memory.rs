@@ -152,7 +152,7 @@ pub(crate) fn delete_files_except(kept: &[&str]) {
 pub(crate) fn lock() -> Result<Lock, Failure> {
     let denied = |error: &std::io::Error| match error.kind() {
         ErrorKind::PermissionDenied => {
-            Failure::new(Exit::Permission, "permission", "only root installs programs")
+            Failure::new(Exit::Permission, "permission", "only root can control updates")
                 .action("run it with sudo")
         }
         _ => io_failure("file", format!("{DIRECTORY} cannot be used"), error),

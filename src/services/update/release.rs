@@ -236,7 +236,7 @@ impl Refusal {
                 format!("if you want releases of that kind, write channel = {theirs:?} into the settings")
             }
             Refusal::Expired(_) => {
-                "look at the clock (`date`), then for a newer one: somebody may be showing you old files".to_owned()
+                "check the clock (`date`), then ask its publishers for a newer one: this may be an old copy".to_owned()
             }
             Refusal::Older { .. } => {
                 "look for a newer one: somebody may be showing you old files".to_owned()
@@ -251,10 +251,7 @@ impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Refusal::Unsigned { signed, due, keys } => {
-                write!(
-                    f,
-                    "the release is signed by {signed} of {keys} publishers, and {due} have to"
-                )
+                write!(f, "the release is signed by {signed} of {keys} publishers, and needs {due}")
             }
             Refusal::Malformed(why) => write!(f, "the release is signed, but malformed: {why}"),
             Refusal::OtherProduct(name) => {
@@ -266,7 +263,7 @@ impl fmt::Display for Refusal {
                     "the release is for the channel {theirs:?}, and this machine follows {ours:?}"
                 )
             }
-            Refusal::Expired(day) => write!(f, "the release was to be installed until {day}"),
+            Refusal::Expired(day) => write!(f, "the release expired after {day}"),
             Refusal::Older { theirs, ours } => {
                 write!(
                     f,

@@ -4,6 +4,7 @@
 //! and the directory of that configuration belongs to the node's user. Somebody who has taken over
 //! a node must not be able to name himself as a publisher.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::Duration;
 
@@ -31,7 +32,7 @@ const DAY_MINUTES: u64 = 24 * 60;
 const PUBLISHER_KEYS_MAX: usize = 16;
 /// How many leading characters of a minisign key hold its algorithm and id.
 const KEY_ID_CHARS: usize = 14;
-const SEE_MANUAL_ADVICE: &str = "the manual shows the file, below \"Updates\"";
+pub(super) const SEE_MANUAL_ADVICE: &str = "see docs/operate/updates.md for how to name publishers";
 
 /// The validated settings of the updater.
 #[derive(Debug, Clone)]
@@ -176,12 +177,27 @@ impl Settings {
         // ids.
         let key = |at: usize| keys[at].trim().get(KEY_ID_CHARS..);
         if let Some(twice) = (1..keys.len()).find(|at| (0..*at).any(|it| key(it) == key(*at))) {
-            return Err(format!("keys: {} stands there twice", keys[twice]));
+            return Err(format!("keys: {} is listed twice", keys[twice]));
         }
         let channel = channel.unwrap_or_else(|| "stable".to_owned());
         let policy = policy.unwrap_or(Policy::Auto);
         Ok(Settings { source, keys: parsed, channel, policy, window, trial })
     }
+}
+
+/// What is wrong with the owner or the mode of [`FILE`], if anything.
+pub(super) fn permission_problem() -> Option<Failure> {
+    let file = Path::new(FILE).metadata().ok()?;
+    let forbidden_bits = if file.gid() == 0 { 0o002 } else { 0o022 };
+    let message = if file.uid() != 0 || file.mode() & forbidden_bits != 0 {
+        format!("users other than root can add publishers to {FILE}")
+    } else if file.mode() & 0o004 == 0 {
+        format!("the service that fetches releases cannot read {FILE}")
+    } else {
+        return None;
+    };
+    let action = format!("run `sudo chown root {FILE}` and `sudo chmod 644 {FILE}`");
+    Some(Failure::new(Exit::Permission, "permission", message).action(action))
 }
 
 /// The next step on a machine without settings.

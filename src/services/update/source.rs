@@ -101,8 +101,9 @@ impl Source {
         if error.kind() == io::ErrorKind::StorageFull {
             return io_failure("storage", format!("{place} cannot be kept"), error);
         }
-        Failure::new(Exit::Unreachable, "release_unreachable", format!("{place}: {error}"))
-            .action("look at the place, and at the connection")
+        Failure::new(Exit::Unreachable, "release_unreachable", format!("{place}: {error}")).action(
+            "check the connection, and that the source is the directory of a signed release",
+        )
     }
 }
 

@@ -35,6 +35,8 @@ pub(crate) struct Report {
     pub paused: bool,
     /// Whether automatic updates are switched off on the page.
     pub switched_off: bool,
+    /// Whether the timer that starts the updater is disabled.
+    pub timer_disabled: bool,
     pub trial: Option<Trial>,
     pub waiting: Option<Waiting>,
     pub rejected: Option<Rejected>,
@@ -65,6 +67,7 @@ impl Report {
                 .and_then(|found| found.package().map(|_| ()))
                 .err(),
         };
+        let problem = settings::permission_problem().filter(|_| config.is_none()).or(problem);
         let node = ApiClient::from_options(None, None).and_then(|api| api.version());
         Ok(Report {
             installed: system::installed_version(),
@@ -73,6 +76,7 @@ impl Report {
             policy: settings.as_ref().ok().map(|settings| settings.policy),
             paused,
             switched_off: is_switched_off(),
+            timer_disabled: system::is_timer_disabled(),
             trial,
             waiting,
             rejected,
@@ -85,6 +89,21 @@ impl Report {
     /// Whether the source of releases has been unreachable for too long.
     pub(crate) fn is_source_stale(&self) -> bool {
         self.silent_ms.is_some_and(|ms| ms > SOURCE_STALE_AFTER_MS)
+    }
+}
+
+/// Says whether this machine now updates itself, after a command that should make it do so.
+pub(crate) fn outlook() -> &'static str {
+    let is_automatic = Settings::read(None).is_ok_and(|it| it.policy == Policy::Auto)
+        && !Memory::read().is_ok_and(|it| it.paused)
+        && !is_switched_off()
+        && !system::is_timer_disabled();
+    if settings::permission_problem().is_some() {
+        "the settings file has wrong permissions; `hypernode update status` says what to do"
+    } else if is_automatic {
+        "this machine installs updates by itself; `hypernode update check` looks now"
+    } else {
+        "this machine does not install updates by itself; `hypernode update status` says why"
     }
 }
 

@@ -59,7 +59,7 @@ pub(crate) fn install(deb: &Path) -> Result<(), String> {
     run(command.args(["--force-confold", "--install"]).arg(deb))?;
     // The package restarts a node that runs. One that has failed or hangs does not run, but it did
     // before this update. One that its owner has stopped is inactive, and stays so.
-    if matches!(unit_property("ActiveState").as_str(), "failed" | "activating") {
+    if matches!(unit_property(SERVICE, "ActiveState").as_str(), "failed" | "activating") {
         let _ = run(with_timeout(QUERY_TIMEOUT_SECONDS, "systemctl").args([
             "--no-block",
             "restart",
@@ -69,10 +69,15 @@ pub(crate) fn install(deb: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// A property of the node's service, from systemd; an empty text where there is no systemd.
-fn unit_property(property: &str) -> String {
+/// Whether the owner has disabled the timer that starts the updater.
+pub(super) fn is_timer_disabled() -> bool {
+    unit_property("hypernode-update.timer", "UnitFileState") == "disabled"
+}
+
+/// A property of a unit, from systemd; an empty text where there is no systemd.
+fn unit_property(unit: &str, property: &str) -> String {
     let mut command = with_timeout(QUERY_TIMEOUT_SECONDS, "systemctl");
-    run(command.args(["show", "--value", "--property", property, SERVICE])).unwrap_or_default()
+    run(command.args(["show", "--value", "--property", property, unit])).unwrap_or_default()
 }
 
 /// The members of the network, as the node knows them.
@@ -113,7 +118,9 @@ pub(crate) fn health(status: &Value, version: Version, needs_others: bool) -> He
         // On a slow card a large database takes minutes to open. systemd counts how often it has
         // restarted a node after a crash, so one that is still starting for the first time is only
         // slow.
-        None if unit_property("SubState") == "start" && unit_property("NRestarts") == "0" => {
+        None if unit_property(SERVICE, "SubState") == "start"
+            && unit_property(SERVICE, "NRestarts") == "0" =>
+        {
             Health::Unhealthy
         }
         None => Health::Down,
