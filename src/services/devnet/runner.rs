@@ -35,7 +35,7 @@ const STARTUP_MS_PER_NODE: u64 = 100;
 /// Nodes must be ready this long before round 0, so that they can connect to each other.
 const READY_BEFORE_ORIGIN_MS: u64 = 500;
 /// How often a new devnet is started before giving up. Each attempt doubles the time to start.
-const START_ATTEMPTS_MAX: u32 = 3;
+const START_ATTEMPTS_MAX: u32 = 4;
 /// Time that the nodes of a kept devnet get to answer.
 const FIRST_ANSWER_TIMEOUT_MS: u64 = 30_000;
 /// The commands to try are held back until the devnet is ready, but no longer than this.
