@@ -61,6 +61,8 @@ struct Fixture {
     /// How often each body was asked for, and which peers were asked for any.
     asked: BTreeMap<Point, u32>,
     asked_of: BTreeSet<PeerId>,
+    /// How often we began to fetch a peer's chain.
+    attempts: usize,
     under_way: Vec<(u64, PeerId, Message)>,
 }
 
@@ -92,6 +94,7 @@ impl Fixture {
             offers_invalid_blocks: false,
             asked: BTreeMap::new(),
             asked_of: BTreeSet::new(),
+            attempts: 0,
             under_way: Vec::new(),
             builder,
             disk,
@@ -136,6 +139,7 @@ impl Fixture {
     }
 
     fn ask(&mut self, peer: PeerId, message: &Message) {
+        self.attempts += usize::from(matches!(message, Message::Find { .. }));
         if let Message::WantBodies { points, .. } = message {
             points.iter().for_each(|point| *self.asked.entry(*point).or_default() += 1);
             self.asked_of.insert(peer);

@@ -172,19 +172,23 @@ fn honest_chain_is_followed_through_many_surplus_blocks_in_a_row() {
         test.join(2, 2, tip_of(&blocks), Behaviour::Honest(blocks.clone()));
         assert!(test.run(&blocks, ANSWER_MS).is_some());
         assert_eq!(test.blamed, []);
+        assert_eq!(test.attempts, 1, "the chain is not given up half way");
     }
 }
 
-/// While its first headers come, the honest chain is lighter than each of the forks.
+/// While its first headers come, the honest chain is lighter than each of the forks. It branches
+/// off below our tip, because a child of our tip would be kept anyway.
 #[test]
 fn honest_chain_is_followed_although_many_forks_fill_the_tree() {
     let mut test = Fixture::new();
     let (blocks, other) = (test.line(0, 1, 60), test.line(0, 4, 50));
-    other[..10].iter().for_each(|block| test.add_header(block));
+    test.join(1, 3, tip_of(&other[..10]), Behaviour::Honest(Rc::new(other[..10].to_vec())));
+    assert!(test.run(&other[..10], ANSWER_MS).is_some());
     other[10..].iter().for_each(|it| test.add_decoys(&fixture::end_of(&other[9]), it));
     assert_eq!(test.chain.tip_count(), 64);
     test.join(2, 2, tip_of(&blocks), Behaviour::Honest(blocks.clone()));
     assert!(test.run(&blocks, ANSWER_MS).is_some());
+    assert_eq!(test.attempts, 2, "one for each peer");
 }
 
 #[test]
