@@ -244,6 +244,14 @@ impl Mempool {
         }
     }
 
+    /// Drops the waiting message of this key if it is for a later round than `round`.
+    pub(crate) fn remove_if_early(&mut self, key: &TxKey, round: Round) {
+        let Some(id) = self.keys.get(key).copied() else { return };
+        if self.waiting_tx(&id).is_some_and(|tx| tx.round > round) {
+            self.remove(&id);
+        }
+    }
+
     /// Notes that the chain has a message. Returns false if we do not hold it.
     fn mark_in_chain(&mut self, id: TxId) -> bool {
         let Some(held) = self.txs.get_mut(&id) else { return false };

@@ -265,7 +265,10 @@ impl Records {
         let sender = replica.key.public();
         let (mut signed, mut is_finished) = (Vec::new(), true);
         for number in self.own_records.numbers_after(last) {
-            if replica.blocks.mempool().contains_key(&TxKey::Record { sender, number }) {
+            let key = TxKey::Record { sender, number };
+            // Peers refuse an early record, and all our later ones would wait behind it.
+            replica.blocks.forget_early_message(&key, round);
+            if replica.blocks.mempool().contains_key(&key) {
                 continue;
             }
             if ctx.budget.left_for(SignatureConsumer::Messages) == 0 {

@@ -16,7 +16,7 @@ use crate::types::extension::{ExtensionMessage, PUSHED_BYTES_MAX, PUSHED_RECORDS
 use crate::types::hash::TxId;
 use crate::types::message::ByeReason;
 use crate::types::network::RuleSet;
-use crate::types::tx::{Body, Tx};
+use crate::types::tx::{Body, Tx, TxKey};
 use crate::types::version::FIRST_WITH_EXTENSIONS;
 
 /// How many submitted messages are kept on disk at most. One masternode can send far fewer in two
@@ -228,6 +228,11 @@ impl Blocks {
             }
             keep
         });
+    }
+
+    /// Forgets a waiting message that was signed for a later round, by a clock that was ahead.
+    pub(in crate::node) fn forget_early_message(&mut self, key: &TxKey, round: Round) {
+        self.mempool.remove_if_early(key, round);
     }
 
     /// Verifies a message and takes it into the mempool, unless we hold it already. A masternode

@@ -114,6 +114,30 @@ mod tests {
         assert_eq!(world.checks.violations, []);
     }
 
+    /// Peers refuse a record of a future round, and all later ones of its writer wait behind it.
+    #[test]
+    fn record_signed_ahead_is_sent_again_as_soon_as_the_clock_is_right() {
+        let mut world = honest_network("record ahead", &small_spec(4));
+        let (slot_ms, sides) = (world.participants.network.clock.slot_ms, [1, 0, 0, 0]);
+        let ahead_ms = i64::try_from(round_ms(&world)).expect("small");
+        world.run_until(world.round_start_time(CLOCK_JUMP_ROUND) - 2 * slot_ms);
+        world.partition(&sides, false);
+        world.switch_off(WRONG_CLOCK_HOST);
+        world.hosts[WRONG_CLOCK_HOST].clock.step_wall_clock(ahead_ms);
+        world.start_at(WRONG_CLOCK_HOST, world.now);
+        world.run_until(world.round_start_time(CLOCK_JUMP_ROUND) + 1_000);
+        world.write_texts(WRONG_CLOCK_HOST, Round(CLOCK_JUMP_ROUND), 1);
+        world.run_until(world.now + 1_000);
+        assert_eq!(world.checks.acked_writes.len(), 1);
+
+        world.step_clock(WRONG_CLOCK_HOST, -ahead_ms);
+        world.heal_partition(&sides);
+        world.run_until(world.end_of_forging(CLOCK_JUMP_ROUND));
+        let chain = world.checks.oracle.chain(&world.checks.tips[1].hash);
+        assert_eq!(chain.iter().flat_map(|block| &block.records).count(), 1);
+        assert_eq!(world.checks.violations, []);
+    }
+
     /// The round that `prepared_ahead` leaves prepared.
     const PREPARED: Round = Round(CLOCK_JUMP_ROUND + 10);
 
