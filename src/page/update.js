@@ -1,13 +1,15 @@
 // What the updater has found, and the buttons that allow a waiting version and switch automatic updates.
 
 import { ask } from "./api.js";
-import { moment } from "./format.js";
+import { duration, moment } from "./format.js";
 import { every, useAction, useAnswer } from "./live.js";
 import { Publishers } from "./publishers.js";
 import { IfWriting, Outcome } from "./tools.js";
 import { Card, Problem, html, sentence } from "./ui.js";
 
 /** @import { Overview } from "./types.js" */
+
+const OVERDUE_MS = 2 * 86_400_000;
 
 /** @type {Record<string, string>} */
 const POLICIES = {
@@ -17,8 +19,10 @@ const POLICIES = {
   paused: "Updates are paused.",
 };
 
-/** @param {any} update the answer of `/v1/update` @returns {[string, unknown]} */
-function state({ installing, waiting, allowed, policy, checked_at, problem, rejected }) {
+/** @param {any} update the answer of `/v1/update` @param {number} now @returns {[string, unknown]} */
+function state({ installing, waiting, allowed, policy, checked_at, problem, rejected }, now) {
+  if (checked_at && now - checked_at > OVERDUE_MS)
+    return ["bad", `The board has not looked for updates for ${duration(now - checked_at)}.`];
   if (installing)
     return ["idle", `Version ${installing} is being installed. If it does not work, the board goes back by itself.`];
   if (waiting && allowed === waiting.version)
@@ -37,7 +41,7 @@ export function Update({ overview }) {
   const isTrusting = publishers?.state === "trusted";
   // What root has set comes before the page's switch.
   const canSwitch = isTrusting && (policy ? policy === "auto" : !problem);
-  const [tone, text] = isTrusting ? state(answer) : [];
+  const [tone, text] = isTrusting ? state(answer, overview.time) : [];
   const flip = () => run(() => ask("v1/update/automatic", { automatic: !automatic }));
   const isAllowed = waiting && allowed === waiting.version;
   const toggle = () => run(() => ask("v1/update", { allow: isAllowed ? null : waiting.version }));

@@ -343,6 +343,8 @@ const ANNA = {
     const rejected = { version: "8.0.0", why: "the node did not become healthy with it" };
     reportAsUpdater({ problem: "the source does not answer" });
     await tab.sees("#update .bad", "The source does not answer");
+    reportAsUpdater({ checked_at: Date.now() - 3 * 86_400_000 });
+    await tab.sees("#update .bad", "not looked for updates for 3 days");
     reportAsUpdater({ installing: "8.0.0" });
     await tab.sees("#update", "8.0.0 is being installed");
     reportAsUpdater({ waiting, rejected });
