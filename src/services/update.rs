@@ -108,6 +108,7 @@ impl VerifiedRelease {
             Ok(Some(package)) => Some(package::download(package, &self.source, dir)?),
             Ok(None) | Err(_) => None,
         };
+        std::fs::create_dir_all(dir).map_err(|error| package::copy_failure(dir, &error))?;
         // The description is saved even for a refused release, so that `update status` can give the
         // reason.
         for (name, text) in

@@ -326,3 +326,12 @@ fn serve(mut stream: std::net::TcpStream, root: &Path) {
     // A client may hang up.
     let _ = answer;
 }
+
+#[test]
+fn download_into_a_new_directory_says_that_there_is_no_newer_version() {
+    let place = ReleaseDir::new();
+    place.publish(&release().replace("99.0.0\"", "0.1.0\""), &[0, 1]);
+    let (arguments, dir) = (place.arguments("download"), place.path("new").display().to_string());
+    let said = good(&[&words(&arguments)[..], &["--dir", &dir]].concat());
+    assert!(said.contains("no newer version"), "{said}");
+}

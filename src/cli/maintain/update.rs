@@ -8,7 +8,7 @@ use serde::Serialize;
 use crate::base::exit::Exit;
 use crate::base::failure::CommandResult;
 use crate::base::text::duration::words;
-use crate::base::text::output::{Output, print_stderr};
+use crate::base::text::output::{Output, print_stderr, shell_quote};
 use crate::services::update::memory::{Memory, Rejected};
 use crate::services::update::release::{Release, Urgency};
 use crate::services::update::settings::{Policy, Settings};
@@ -283,8 +283,9 @@ impl Status {
 }
 
 fn how_to_install(config: Option<&Path>, source: Option<&Source>) -> String {
-    let config = config.map(|it| format!(" --config {}", it.display())).unwrap_or_default();
-    let source = source.map(|it| format!(" --source {it}")).unwrap_or_default();
+    let config = config.map(|it| format!(" --config {}", shell_quote(it))).unwrap_or_default();
+    let source =
+        source.map(|it| format!(" --source {}", shell_quote(it.to_string()))).unwrap_or_default();
     format!("to install it: sudo hypernode update apply{config}{source}")
 }
 
@@ -369,6 +370,13 @@ fn status_text(report: &status::Report) -> String {
 mod tests {
     use super::*;
     use crate::services::update::status::SOURCE_STALE_AFTER_MS;
+
+    #[test]
+    fn advice_can_be_pasted_into_a_shell() {
+        let source = Source::Directory("/media/MY STICK".into());
+        let advice = how_to_install(Some(Path::new("a;b.toml")), Some(&source));
+        assert!(advice.ends_with("--config 'a;b.toml' --source '/media/MY STICK'"), "{advice}");
+    }
 
     #[test]
     fn source_that_has_never_answered_is_a_problem_after_two_days() {

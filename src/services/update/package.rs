@@ -18,17 +18,7 @@ use crate::base::input::file::io_failure;
 /// Puts a package into a directory, and says where it is. One that is there already is kept;
 /// another file of that name is replaced.
 pub(crate) fn download(package: &Package, from: &Source, dir: &Path) -> Result<PathBuf, Failure> {
-    let failed = |error: io::Error| {
-        let message = format!("the package cannot be copied to {}", dir.display());
-        match error.kind() {
-            io::ErrorKind::PermissionDenied => {
-                Failure::new(Exit::Permission, "permission", message)
-                    .with_cause(&error)
-                    .action("name a directory of yours with --dir")
-            }
-            _ => io_failure("file", message, &error),
-        }
-    };
+    let failed = |error: io::Error| copy_failure(dir, &error);
     std::fs::create_dir_all(dir).map_err(failed)?;
     // Resolve symlinks, so that the real ancestors are checked.
     let dir = dir.canonicalize().map_err(failed)?;
@@ -59,6 +49,17 @@ pub(crate) fn download(package: &Package, from: &Source, dir: &Path) -> Result<P
     draft.as_file().sync_all().map_err(failed)?;
     draft.persist(&path).map_err(|error| failed(error.error))?;
     Ok(path)
+}
+
+/// Explains why a part of a release cannot be written to `dir`.
+pub(super) fn copy_failure(dir: &Path, error: &io::Error) -> Failure {
+    let message = format!("the release cannot be copied to {}", dir.display());
+    match error.kind() {
+        io::ErrorKind::PermissionDenied => Failure::new(Exit::Permission, "permission", message)
+            .with_cause(error)
+            .action("name a directory of yours with --dir"),
+        _ => io_failure("file", message, error),
+    }
 }
 
 /// Whether nobody but us and root can put another file in the place of ours. Where everybody may
