@@ -1,4 +1,7 @@
 //! The part of the API that makes and revokes tokens. It answers on the socket only.
+//!
+//! No token may write the records with which members compare their states or announce snapshots.
+//! Those are the topic `snapshot:`, and the marks and roots of programs.
 
 use std::collections::BTreeMap;
 
