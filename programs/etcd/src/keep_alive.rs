@@ -8,6 +8,9 @@
 //! Each answer leaves as soon as its renewal has run, whatever the order of the requests. A client
 //! counts the time of its lease from the answer, so one that waited for other leases would promise
 //! too much.
+//!
+//! A member that cannot write, for example because its clock is behind, refuses a renewal at once.
+//! Renewals overtake its other writes, except the records that it took before its first renewal.
 
 use std::collections::BTreeMap;
 

@@ -4,6 +4,11 @@
 //! The size of an answer is known only once it is built. So a read first tries with a small budget,
 //! which is nearly always enough. Otherwise it waits for one of a few permits for a larger budget,
 //! and holds that until its client has received the answer.
+//!
+//! A write that has failed can still enter the log. The store tries for five seconds to hand it to
+//! its node, the node sends it for 30 seconds, and what was sent is valid until the end of the next
+//! round. On a machine that was suspended, that time counts from when the request is read. Without
+//! a quorum, a write that is in the log becomes visible only when the quorum is back.
 
 use std::pin::Pin;
 use std::sync::Arc;

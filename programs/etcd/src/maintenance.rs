@@ -1,4 +1,9 @@
 //! What a server says about itself: its status, alarms, hashes and health.
+//!
+//! `/livez` is well if the store answers. `/readyz` also needs a quorum, and `/health` also a key
+//! space that is not full. They take etcd's options `verbose`, `exclude` and `serializable`. The
+//! store has no alarm for corruption, so the check `data_corruption` does not show that its data is
+//! intact.
 
 use std::time::Duration;
 

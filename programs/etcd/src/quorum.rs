@@ -1,5 +1,13 @@
 //! Refuses requests that need a quorum while the member has none. The words are those of an etcd
 //! without a leader, since clients compare them, and the code lets them try another member.
+//!
+//! A write that is refused with "no leader" has no effect. One that was already under way gets
+//! "request timed out", and may still happen. A watch ends if it requires a leader, and otherwise
+//! goes on when the quorum is back.
+//!
+//! A member needs a direct or relayed connection with enough voters for this. If a voter is off and
+//! the connection with another one breaks, the member may refuse requests for up to six minutes
+//! although the others can still seal.
 
 use std::time::Duration;
 

@@ -1,4 +1,22 @@
 //! The two encodings of a call: gRPC, and JSON as etcd's gateway has it.
+//!
+//! As in etcd, each message of a JSON stream is one line and one HTTP chunk, and a header such as
+//! `Grpc-Timeout: 5S` limits how long a call waits. Our JSON differs from that of etcd 3.5 in these
+//! ways:
+//!
+//! - We also accept base64 without padding or in the URL alphabet, field names in any case, numbers
+//!   of enums in quotes, `/v3alpha`, and `HEAD` for health checks.
+//! - We refuse invalid Unicode even in unknown fields, `-0` and `"null"` as numbers, `null` in
+//!   lists, and paths with `//` or `%`.
+//! - If a field comes in both spellings, `keys_only` wins over `keysOnly`.
+//! - Each answer ends with a newline. Some have more fields, such as the revision in the header of
+//!   a compacted watch. There are no `Grpc-Metadata-` headers, and `/health` has the media type of
+//!   JSON.
+//! - Keep-alives of different leases in one stream can be answered in any order.
+//! - A malformed request gets status 400 and our own words, also where etcd gives 500.
+//! - An unknown path or a wrong method gets 404 or 405 with an error in JSON, not in plain text.
+//! - An error in a stream has `code` and `message` beside etcd's object `error`.
+//! - Requests from web sites get 403. CORS and WebSocket are missing.
 
 use std::cell::RefCell;
 use std::convert::Infallible;
