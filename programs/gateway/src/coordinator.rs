@@ -1,5 +1,13 @@
 //! Leases a range through etcd's API, from the network itself or from a real etcd, and publishes
 //! epochs there.
+//!
+//! A range is noted below the key `hypernode/SPACE/gateways/`, and is never freed. At most 512
+//! gateways can make their first write through the same member.
+//!
+//! A real etcd gets the epochs under the key `hypernode/SPACE/epoch`. An epoch names a sealed
+//! height, and how many writes of each range had run up to it:
+//! `{"height": 4711, "ranges": {"2": 10000, "3": 9941}}`. The height never goes down. Writes do not
+//! wait for etcd, so some epochs are skipped while etcd is slow or unreachable.
 
 use std::time::Duration;
 

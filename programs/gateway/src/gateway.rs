@@ -1,4 +1,7 @@
 //! The gateway's public interface: submitting writes, and reading through members.
+//!
+//! After each start, a gateway must reach a member before it takes a write of more than 46,000
+//! bytes, to learn that the network allows those.
 
 use std::path::PathBuf;
 use std::pin::Pin;

@@ -3,6 +3,8 @@
 //! A record of the chain is signed by one member. If that member dies, nobody knows whether it will
 //! still publish the record, so a gateway could not retry through another. Records in the store are
 //! calls instead, which run once through whichever member.
+//!
+//! Each is kept under the key `records/TOPIC#REVISION`, where the revision has 19 digits.
 
 use hypernode_kv::messages::{Command, KeyValue, PutRequest, PutResponse, RangeRequest};
 use hypernode_kv::{Refusal, appended_key};
