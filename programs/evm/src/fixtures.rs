@@ -1,6 +1,10 @@
 //! Runs Ethereum's public tests (`ethereum/tests`) through our own decoding, execution and storage.
 //!
 //! They have prices and more gas than our chains, so each case brings its own block.
+//!
+//! `hypernode-evm fixtures DIRECTORY` runs the state and transaction tests for Cancun. It lists
+//! cases as left out if they need something that we refuse, such as blobs or the precompile `0x0a`,
+//! or an account that cannot exist on our chains.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};

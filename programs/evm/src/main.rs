@@ -3,6 +3,8 @@
 //!
 //! `chain.rs` is the program. It runs a transaction in `machine.rs`, on the accounts of `world.rs`,
 //! and adds it to `blocks.rs`. `rpc.rs` answers wallets.
+//!
+//! The program exits with 2 if its arguments are wrong, and with 1 after any other failure.
 
 #![warn(unreachable_pub)]
 
