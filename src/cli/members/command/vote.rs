@@ -1,4 +1,13 @@
 //! Casts the votes of this node, and says what will come of them.
+//!
+//! A newcomer waits for up to three rounds. Only the seal at the end of a round changes the
+//! members, and it carries out one such decision, since two together could drop the last voters.
+//! The new list applies from the round after a block has named that seal, so that all nodes agree
+//! on who may write and forge. The voters change only when a further seal shows that enough of them
+//! run.
+//!
+//! A new network admits nobody in its first round. A newcomer would not know that the network is
+//! meant to be private, so that is decided first.
 
 use hypernode_core::membership::admission::AdmissionProgress;
 use hypernode_core::types::clock::Timestamp;
