@@ -4,6 +4,9 @@
 //! one message in the past tense. An alarm is *held back* while the owner has muted messages, has no
 //! contact, or has had too many like it today, and while we are not sure that it is true. Then it is
 //! sent later only if it still holds.
+//!
+//! In a day the owner gets at most ten messages of one kind about one member, and past that only
+//! what lasts for half an hour. Missed slots are told at most three times a day.
 
 use std::collections::{BTreeMap, VecDeque};
 

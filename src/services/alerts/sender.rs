@@ -1,5 +1,25 @@
 //! Checks where a contact leads, and then sends there: by ourselves, or through the program of
 //! `--on-change`. This file has both sides of that program's variables, since `tell` calls us back.
+//!
+//! The program may run for several contacts at once. It exits with 0 when the message has arrived,
+//! and with 78 if it needs `HN_TO` and that is empty. It gets these variables:
+//!
+//! - `HN_EVENT`: `member_away`, `member_back`, `outage` (our power or internet was off), `cut_off`
+//!   (this node has reached hardly any other for eight minutes), `seal_late`, `slot_missed`,
+//!   `decision_open`, `disk`, `clock`, `update`, `trouble` (anything else), `over` (one of these
+//!   has ended), `monitor_down`, `monitor_up`, `certificate` or `test`.
+//! - `HN_MEMBER`: the member that the message is about, if any.
+//! - `HN_TIME`: when it happened, in Unix seconds.
+//! - `HN_SUBJECT` and `HN_TEXT`: the message, in UTF-8.
+//! - `HN_TO`: the contact, or nothing if our owner has set none. In an address of Telegram, `%3A`
+//!   and `%40` stand for `:` and `@`.
+//! - `HN_ADDRESS`: the IP address to use, if the contact is a web address.
+//! - `HN_PROGRAM`: the path of the running `hypernode`, which `tell` starts.
+//!
+//! With `--check-program`, it is also started as `PROGRAM --check`, and exits with 0 for yes. Once
+//! a minute, `HN_TO` is `mailto:` or `https://`, and asks whether it can send there. With
+//! `HN_CONNECT=1` and a whole contact, it must try to connect to that server. Without this check, a
+//! node that is cut off and cannot test its own line writes to no other owner.
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
