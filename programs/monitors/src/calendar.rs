@@ -2,6 +2,8 @@
 //!
 //! Both follow the clock on somebody's wall, whose days can have 23 or 25 hours. The rules of a time
 //! zone are in a file, so the node looks them up and passes them in.
+//!
+//! A maintenance window keeps its length when the clocks change in the middle of it.
 
 use std::cell::Cell;
 

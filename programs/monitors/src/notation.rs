@@ -1,6 +1,8 @@
 //! Settings as people write them: names, periods, JSON values and maintenance windows.
 //!
 //! Whatever is formatted here is parsed back to the same value, which exported files rely on.
+//!
+//! As a job's period, `1month` allows 31 days and `1year` 366.
 
 use std::fmt;
 
