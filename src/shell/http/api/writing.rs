@@ -1,4 +1,8 @@
 //! The part of the API that writes records: one, or a list.
+//!
+//! While leases are renewed at this member, the last sixteenth of its quota is kept for them. A
+//! request that does not fit the rest is answered in a later round. It waits for two rounds or
+//! about two minutes at most, and is refused if that is not enough.
 
 use std::time::Duration;
 
