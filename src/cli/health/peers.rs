@@ -1,4 +1,9 @@
 //! `peers`: the connections of a node, and how others ended.
+//!
+//! The column `owes` counts the requests for announced messages that a peer has not answered yet.
+//! At 10, the node sends it no further request until it answers one. `early` counts blocks that
+//! came more than a slot before their time. If that grows, one of the two clocks is wrong, or the
+//! peer is cheating.
 
 use std::ops::Range;
 
