@@ -1,4 +1,17 @@
 //! Measures the space that the database has left, and reports the disk pressure to the core.
+//!
+//! With `keep = "auto"`, the pressure decides for how long blocks without records are kept:
+//!
+//! - 30 days, if the disk is three quarters full and has less than 8 GiB left, or the map is half
+//!   full;
+//! - one day, if less than one and a half times the reserve is left;
+//! - the last three or so rounds, if that has not made enough room.
+//!
+//! Deleting needs room too, so a node whose map is full gets another 64 MiB to prune in, unless
+//! `keep` is `"all"`.
+//!
+//! A node that has jumped stops fetching records at half of the reserve, and cannot evict
+//! meanwhile. So a node that has evicted records jumps only if it cannot catch up.
 
 use hypernode_core::contract::event::step::{DiskReserve, Input};
 use hypernode_core::contract::status::DiskStatus;

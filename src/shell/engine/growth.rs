@@ -1,4 +1,7 @@
 //! How fast the database grows, from its sizes in the last two days.
+//!
+//! The node needs some time after a start to measure the growth: up to two hours. If it prunes, it
+//! needs a quarter of the time in `keep`, but at most two days.
 
 use std::collections::VecDeque;
 
