@@ -1,5 +1,9 @@
 //! What `db export|import` and `archive push|restore` share: access to the node's database,
 //! progress, and error messages.
+//!
+//! A node that has just jumped cannot export or push until it has fetched all older records, and
+//! has seen one more seal. An import takes the private part of an export only on a node that has
+//! the same key and no database yet.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};

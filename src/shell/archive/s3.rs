@@ -1,6 +1,11 @@
 //! S3-compatible storage, through `curl`, which signs requests and knows about TLS and proxies.
 //!
 //! Bodies go through files in memory, so that a push also works when the card is full or read-only.
+//!
+//! The environment gives the key in `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and perhaps
+//! `AWS_SESSION_TOKEN`. The region is `AWS_REGION`, `AWS_DEFAULT_REGION` or `us-east-1`. The server
+//! is `--endpoint`, `AWS_ENDPOINT_URL_S3`, `AWS_ENDPOINT_URL` or Amazon's. `AWS_CA_BUNDLE` names a
+//! file with the certificates to trust.
 
 use std::fs::File;
 use std::io::{self, Write};

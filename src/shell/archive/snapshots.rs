@@ -3,6 +3,10 @@
 //! Once calls are pruned, the chain alone cannot rebuild a key space. So a copy also holds the
 //! newest agreed snapshot of each topic. A snapshot is opaque here: the chain names its length and
 //! its hash.
+//!
+//! A running node fetches a snapshot that it lacks from another member. If that fails, the rest is
+//! still copied. `archive push` and `archive check` then exit with 65 and `snapshot_missing`. The
+//! other commands only warn, and list `missing_snapshots` in their JSON.
 
 use std::fs::File;
 use std::io::{self, Seek, Write};

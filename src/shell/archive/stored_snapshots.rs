@@ -1,5 +1,8 @@
 //! The snapshots of programs as objects of an archive. Each part is one object, named by the
 //! snapshot's height and hash.
+//!
+//! A push sends each snapshot once, and keeps the newest two at most. Nothing else is ever deleted
+//! from an archive. If the access key may not delete, old snapshots stay, and each push says so.
 
 use std::collections::BTreeSet;
 
