@@ -1,4 +1,7 @@
 //! How large a request may be, and how long a large one may take.
+//!
+//! With a key of one byte, the limit of 1.5 MiB leaves 1,572,840 bytes for the value. A large write
+//! counts against the member's quota with four thirds of its size.
 
 use std::time::Duration;
 

@@ -1,4 +1,7 @@
 //! Builds a new database from a backup, and replaces the node's database with it.
+//!
+//! The old database stays as `chain/replaced.mdb`, after a crash with its journal as
+//! `replaced.mdb.journal`. The states of its programs move to `programs/replaced`.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
