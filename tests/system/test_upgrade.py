@@ -2,9 +2,9 @@
 
     [RELEASE=0.1.0] tests/system/run test_upgrade.py
 
-From the newest release, two are updated and two are not, so that each seal needs both kinds. They make both switches
-together, and share the key-value store. Then the others are updated, and one goes back with what the new program has
-stored. That one is updated last.
+From the newest release or from 0.3.0, two are updated and two are not, so that each seal needs both kinds. They make
+both switches together, and share the key-value store. Then the others are updated, and one goes back with what the new
+program has stored. That one is updated last.
 
 From 0.2.0, the one that has gone back is off while the others make the switch to the rules of 0.3, and returns with the
 old program.
@@ -238,7 +238,7 @@ def from_rules_2(net, old, new):
     check_mixed(net, "third")
 
 
-def from_newest_release(net, old, new):
+def from_todays_rules(net, old, new):
     mix_under_rules_2(net, new)
     for node in net:
         assert "error" not in vote(node), f"{node} does not vote for the switch"
@@ -250,7 +250,7 @@ def from_newest_release(net, old, new):
 
 def test_nodes_are_updated_one_by_one_while_all_write(network):
     old, new = released_program(os.environ.get("RELEASE", "")), network.program
-    steps = {"0.1.0": from_rules_1, "0.2.0": from_rules_2}.get(version_of(old), from_newest_release)
+    steps = {"0.1.0": from_rules_1, "0.2.0": from_rules_2}.get(version_of(old), from_todays_rules)
     net = Cluster(network, NODES)
     for node in net:
         node.program = old
