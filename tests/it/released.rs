@@ -9,6 +9,7 @@ mod answers;
 mod json_keys;
 #[cfg(target_pointer_width = "64")]
 mod old_node;
+mod published;
 #[cfg(target_pointer_width = "64")]
 mod stored;
 mod usage;
@@ -23,6 +24,9 @@ mod generic_methods_0_2_0;
 #[path = "../released/0.3.0/generic_methods.rs"]
 mod generic_methods_0_3_0;
 #[rustfmt::skip]
+#[path = "../released/0.4.0/generic_methods.rs"]
+mod generic_methods_0_4_0;
+#[rustfmt::skip]
 #[path = "../released/one_node.rs"]
 mod one_node;
 #[rustfmt::skip]
@@ -34,15 +38,23 @@ mod paths_0_2_0;
 #[rustfmt::skip]
 #[path = "../released/0.3.0/paths.rs"]
 mod paths_0_3_0;
+#[rustfmt::skip]
+#[path = "../released/0.4.0/paths.rs"]
+mod paths_0_4_0;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use serde_json::Value;
 
 use crate::test_node::copy;
 
 /// The oldest first.
-const RELEASES: [&str; 3] = ["0.1.0", "0.2.0", "0.3.0"];
+const RELEASES: [&str; 4] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0"];
+/// The files of a public network.
+const PUBLIC: &str = "0.4.0/public";
 
 /// A file or directory below `tests/released`.
 pub fn kept(name: &str) -> PathBuf {
@@ -50,7 +62,6 @@ pub fn kept(name: &str) -> PathBuf {
 }
 
 /// A copy of such a directory to work in. git does not keep the mode that keys must have.
-#[cfg_attr(target_pointer_width = "32", allow(dead_code, reason = "the databases have 64 bits"))]
 pub fn copy_of(name: &str, nodes: &[&str]) -> tempfile::TempDir {
     let folder = tempfile::tempdir().unwrap();
     copy(&kept(name), folder.path());
@@ -73,10 +84,27 @@ fn program() -> PathBuf {
     of_release.unwrap_or_else(|| env!("CARGO_BIN_EXE_hypernode").into())
 }
 
+fn command_in(dir: &Path) -> Command {
+    let mut command = Command::new(program());
+    command.current_dir(dir).env_clear().stdin(Stdio::null());
+    command
+}
+
+/// The JSON of a command that has to succeed.
+fn json_in(dir: &Path, line: &str) -> Value {
+    let output = command_in(dir).args(line.split(' ')).arg("--json").output().unwrap();
+    assert!(output.status.success(), "{line}: {output:?}");
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+fn read_json(path: &Path) -> Value {
+    serde_json::from_slice(&fs::read(path).unwrap()).unwrap()
+}
+
 /// The lines that a release has given, where today's code gives `found`.
 fn listed(release: &str, name: &str, found: &[String]) -> Vec<String> {
     let path = kept(release).join(name);
-    if checkout().is_some() && RELEASES.last() == Some(&release) {
+    if checkout().is_some() && RELEASES.last().is_some_and(|newest| release.starts_with(newest)) {
         fs::write(&path, found.join("\n") + "\n").unwrap();
     }
     fs::read_to_string(path).unwrap().lines().map(str::to_owned).collect()

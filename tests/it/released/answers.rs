@@ -16,7 +16,7 @@ use hypernode::shell::http::client;
 use serde_json::{Value, json};
 
 use super::old_node::OldNode;
-use super::{kept, listed};
+use super::{PUBLIC, kept, listed};
 
 /// The exit code or HTTP status, and the answer.
 fn ask(node: &OldNode, question: &str) -> (i32, Vec<Value>) {
@@ -80,6 +80,13 @@ fn compare(old: &Value, new: &Value, is_stored: bool, at: &str, found: &mut Vec<
     }
 }
 
+/// The values of `old` that `new` lacks or has changed.
+pub fn lost_values(old: &Value, new: &Value) -> Vec<String> {
+    let mut found = Vec::new();
+    compare(old, new, true, "", &mut found);
+    found
+}
+
 /// Where today's answers say less than those of a release.
 fn differences(release: &str) -> Vec<String> {
     let mut node = OldNode::of(release);
@@ -117,5 +124,18 @@ fn files_of_0_2_0_are_read_whole_and_answers_keep_their_keys() {
 #[test]
 fn files_of_0_3_0_are_read_whole_and_answers_keep_their_keys() {
     let found = differences("0.3.0");
+    assert!(found.is_empty(), "{found:#?}");
+}
+
+#[test]
+fn files_of_0_4_0_are_read_whole_and_answers_keep_their_keys() {
+    let found = differences("0.4.0");
+    assert!(found.is_empty(), "{found:#?}");
+}
+
+/// Its network file does not list the restart, so the node must find that in its database.
+#[test]
+fn files_of_a_restarted_public_network_are_read_whole_and_answers_keep_their_keys() {
+    let found = differences(PUBLIC);
     assert!(found.is_empty(), "{found:#?}");
 }

@@ -1,14 +1,15 @@
 //! Today's program in a copy of the files that a release has written.
 
-use std::fs::File;
-use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
 use std::sync::atomic::{AtomicU16, Ordering};
 
 use hypernode::shell::http::client;
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use super::{copy_of, program};
+use super::{command_in, copy_of, json_in};
 use crate::cluster::wait_for;
 
 /// The processes end with this value.
@@ -26,6 +27,12 @@ pub fn free_endpoint() -> String {
     format!("127.{high}.{middle}.{low}:{}", NEXT_PORT.fetch_add(1, Ordering::Relaxed))
 }
 
+/// The JSON of a route, if the node answers it with 200.
+pub fn get(socket: &Path, path: &str) -> Option<Value> {
+    let answer = client::get(socket, path).ok().filter(|answer| answer.status == 200)?;
+    Some(serde_json::from_slice(&answer.body).unwrap())
+}
+
 impl OldNode {
     pub fn of(release: &str) -> OldNode {
         let folder = copy_of(release, &["node"]);
@@ -37,16 +44,17 @@ impl OldNode {
     }
 
     pub fn command(&self) -> Command {
-        let mut command = Command::new(program());
-        command.current_dir(&self.dir).env_clear().stdin(Stdio::null());
-        command
+        command_in(&self.dir)
     }
 
     /// The JSON of a command that has to succeed.
     pub fn json(&self, line: &str) -> Value {
-        let output = self.command().args(line.split(' ')).arg("--json").output().unwrap();
-        assert!(output.status.success(), "{line}: {output:?}");
-        serde_json::from_slice(&output.stdout).unwrap()
+        json_in(&self.dir, line)
+    }
+
+    /// The text of a file in the copy.
+    pub fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.dir.join(name)).unwrap()
     }
 
     /// Runs a command in the background, with these variables in its environment. It logs to the file `log`.
@@ -61,7 +69,7 @@ impl OldNode {
         self.start_with(&[]);
     }
 
-    /// Returns when the node answers, and so does its store if it has one, and its monitors.
+    /// Returns when the node answers, and has read its store, monitors and ledger if it has them.
     pub fn start_with(&mut self, environment: &[(&str, &str)]) {
         let listen = free_endpoint();
         let own = [("HYPERNODE_LISTEN", &listen[..]), ("HYPERNODE_LIVES_WITH", "")];
@@ -75,9 +83,18 @@ impl OldNode {
             (!has_store || spaces["spaces"][0]["phase"] == "running").then_some(())
         });
         if self.dir.join("node/data/monitors").exists() {
-            let monitor = || client::get(&self.socket(), "/v1/monitors/closed").ok();
-            wait_for("the monitors", || monitor().filter(|answer| answer.status == 200));
+            wait_for("the monitors", || get(&self.socket(), "/v1/monitors/closed"));
         }
+        if self.read("node/hypernode.toml").contains("\nledger = ") {
+            wait_for("the ledger", || get(&self.socket(), "/v1/ledger"));
+        }
+    }
+
+    /// Stops the process that was started last, and lets it save its files.
+    pub fn stop(&mut self) {
+        let child = self.running.last_mut().unwrap();
+        kill_process(Pid::from_child(child), Signal::TERM).unwrap();
+        assert!(wait_for("the end of the node", || child.try_wait().unwrap()).success());
     }
 }
 
