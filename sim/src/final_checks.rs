@@ -13,20 +13,24 @@ use hypernode_core::node::{Node, Setup};
 use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::rules::sealed::Anchor;
 use hypernode_core::rules::state::ChainState;
-use hypernode_core::types::clock::{Round, Slot};
+use hypernode_core::types::clock::{Height, Round, Slot};
 use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::hash::{BlockHash, hash};
 use hypernode_core::types::point::Point;
 use hypernode_core::types::tx::{Statement, Subject, TxKey};
 
 use super::checks::is_recent_statement_by;
-use super::honest_network::adopted_seal_index;
+use super::honest_network::{adopted_seal_index, run_while};
 use super::host::Host;
 use super::oracle::{CheckedBlock, ValidSeal};
 use super::world::World;
 
 /// How many views are searched for an honest proposer. There is none if all voters are Byzantine.
 const PROPOSER_SEARCH_VIEWS_MAX: u32 = 64;
+/// How long a block that one honest host follows may take to reach the others, without faults.
+const AGREEMENT_DEADLINE_MS: u64 = 10_000;
+/// How often the chains are compared while a block is on its way.
+const AGREEMENT_POLL_MS: u64 = 100;
 
 impl World {
     /// Checks that blocks and seals continue. Clocks that were ahead are an excuse
@@ -91,8 +95,8 @@ impl World {
         tip.map(|it| it.round).max(self.checks.seals.newest_adopted(host).map(|it| it.round))
     }
 
-    /// Checks that the honest hosts share one tip, that it is in `round`, and that none of them
-    /// holds a better chain.
+    /// Checks that the honest hosts share one chain, that it reaches `round`, and that none of them
+    /// holds a better one. If their tips differ, time advances: see `wait_for_agreement`.
     pub(crate) fn check_agreement(&mut self, round: Round) {
         let honest: Vec<usize> = self.honest_hosts().collect();
         for index in &honest {
@@ -100,14 +104,7 @@ impl World {
                 self.checks.blame(self.now, *index, "does not run after healing");
             }
         }
-        // A host that has signed future slots stays on its own blocks until their time comes.
-        let waits = |index: usize| {
-            let distrust = self.status(index).and_then(|status| status.clock.distrust);
-            distrust == Some(ClockDistrust::BeforeLastSignature)
-        };
-        let settled = honest.iter().filter(|index| !waits(**index));
-        let tips: BTreeSet<BlockHash> =
-            settled.map(|index| self.checks.tips[*index].hash).collect_tree();
+        let tips = self.wait_for_agreement(round);
         if tips.len() > 1 {
             let list = honest.iter().map(|index| {
                 let tip = self.checks.tips[*index].hash;
@@ -130,6 +127,30 @@ impl World {
         if is_old && !self.may_all_be_silent(round) {
             self.checks.report_violation(self.now, None, format!("no block in round {round}"));
         }
+    }
+
+    /// Runs until the honest hosts have the same chain up to the greatest height that one of them
+    /// has now. Returns the blocks that they then have there: more than one if they still disagree.
+    ///
+    /// With a pace, a record can cause a block at any moment, and hosts learn of it one after the
+    /// other. So tips may differ whenever we look, and blocks above that height do not count. The
+    /// wait is short and ends with `round`, because the next round could hide a stuck host.
+    fn wait_for_agreement(&mut self, round: Round) -> BTreeSet<BlockHash> {
+        // A host that has signed future slots stays on its own blocks until their time comes.
+        let waits = |index: usize| {
+            let distrust = self.status(index).and_then(|status| status.clock.distrust);
+            distrust == Some(ClockDistrust::BeforeLastSignature)
+        };
+        let settled: Vec<usize> = self.honest_hosts().filter(|index| !waits(*index)).collect();
+        let heights = settled.iter().map(|index| self.checks.tips[*index].height);
+        let height = heights.max().unwrap_or(Height(0));
+        let blocks = |world: &World| -> BTreeSet<BlockHash> {
+            let tips = settled.iter().map(|index| &world.checks.tips[*index].hash);
+            tips.map(|tip| world.checks.oracle.last_up_to(tip, height)).collect_tree()
+        };
+        let until = (self.now + AGREEMENT_DEADLINE_MS).min(self.round_start_time(round.0 + 1) - 1);
+        run_while(self, until, AGREEMENT_POLL_MS, |world| blocks(world).len() > 1);
+        blocks(self)
     }
 
     /// Checks that the chain includes the messages that honest hosts held when the network healed,

@@ -263,8 +263,13 @@ impl Oracle {
 
     /// Whether the chain of `tip` goes through a point.
     pub(crate) fn chain_contains(&self, tip: &BlockHash, point: &Point) -> bool {
-        let found = self.ancestors(tip).find(|block| block.point.height <= point.height);
-        found.map_or(self.genesis.hash, |block| block.point.hash) == point.hash
+        self.last_up_to(tip, point.height) == point.hash
+    }
+
+    /// The block at `height` on the chain of `tip`, or `tip` itself if the chain is shorter.
+    pub(crate) fn last_up_to(&self, tip: &BlockHash, height: Height) -> BlockHash {
+        let found = self.ancestors(tip).find(|block| block.point.height <= height);
+        found.map_or(self.genesis.hash, |block| block.point.hash)
     }
 
     /// The last block before a round on the chain of `tip`; nothing when that is genesis.

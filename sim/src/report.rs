@@ -304,7 +304,7 @@ pub(crate) fn run_and_check(world: &mut World, scope: &FaultScope, healed: u64, 
     let waits_for_ahead = needs_hosts_that_were_ahead(&world.plan, scope);
     let clock = world.participants.network.clock;
     // Check progress two rounds after healing and at the end, in the middle of the seal slot, when
-    // the last block has arrived.
+    // the blocks of the forging slots have arrived.
     let quiet = |world: &World, round: u64| {
         world.round_start_time(round) + clock.slot_ms * (2 * u64::from(clock.slots) + 1) / 2
     };
@@ -312,7 +312,10 @@ pub(crate) fn run_and_check(world: &mut World, scope: &FaultScope, healed: u64, 
     world.run_until(heal);
     // Clocks that were ahead may have sealed rounds that come only after healing.
     let waits = world.newest_sealed_round() >= Round(healed);
-    for round in [healed + 1, rounds - 1] {
+    // A check may advance the time, so no round is checked twice.
+    let mut checked = vec![healed + 1, rounds - 1];
+    checked.dedup();
+    for round in checked {
         world.run_until(quiet(world, round));
         if !world.checks.should_stop() && !world.checks.seals.may_break_agreement {
             world.check_progress(Round(round));

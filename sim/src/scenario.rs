@@ -1,6 +1,8 @@
 //! Scripted runs that each test one situation and return measurements. The folders group them by
 //! what goes wrong. `runner` and `honest_network` set up their networks.
 
+#[cfg(test)]
+mod agreement;
 pub mod attack;
 pub mod fault;
 #[cfg(test)]
