@@ -133,7 +133,6 @@ class Network:
         prefix = machine.prefix if machine else []
         with open(self.directory / f"{log_name}.log", "a") as log:
             defaults = {"env": self.environment, "stdin": subprocess.DEVNULL, "stdout": log, "stderr": log}
-            # Not a session of its own: Linux may share the CPU between sessions, and `nice` then counts only in one.
             process = subprocess.Popen([*prefix, *command], text=True, process_group=0, **defaults | options)
         self.processes.append(process)
         return process

@@ -103,9 +103,9 @@ class Rpc:
 
 
 def serve(node, *options, program=None):
-    """Runs the chain beside a node, with a low priority as its service does."""
+    """Runs the chain beside a node."""
     words = ["--api", node.socket, "--listen", str(8540 + node.number), *options]
-    return node.spawn("evm", "nice", program or os.environ["HYPERNODE_EVM"], *words)
+    return node.spawn("evm", program or os.environ["HYPERNODE_EVM"], *words)
 
 
 def begin(net, *options, chain_id=CHAIN_ID, programs=None):
