@@ -1,4 +1,4 @@
-# Sourced by .ci/run and .ci/full: how steps are announced, and run side by side.
+# Sourced by the checks: how they get their tools, announce steps, and run them side by side.
 # shellcheck shell=bash
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -12,14 +12,36 @@ fi
 
 step() { printf '\n== %s (after %d s)\n' "$*" "$SECONDS"; }
 
+# skip_script 'WHAT IS MISSING; WHAT TO DO' ends a script that cannot run here. That is a failure unless .ci/skip allows it.
+skip_script() {
+    .ci/skip "$1" || exit 1
+    exit 0
+}
+
+# needs_tools COMMAND:PACKAGE... skips the script unless these commands are there.
+needs_tools() {
+    local name
+    for name in "$@"; do
+        type "${name%:*}" >/dev/null 2>&1 || skip_script "$0 needs ${name%:*}; install Debian's package ${name#*:}"
+    done
+}
+
+needs_namespaces() {
+    unshare --net --pid --mount-proc --fork true 2>/dev/null ||
+        skip_script "$0 cannot make namespaces; run it as root, and give a container --privileged"
+}
+
 # Installs Debian's packages for the commands that are missing: COMMAND, or COMMAND:PACKAGE if the names differ.
 # Scripts that run side by side could not share apt.
 install_missing() {
     local name missing=()
     for name in "$@"; do type "${name%:*}" >/dev/null 2>&1 || missing+=("${name#*:}"); done
-    if [ ${#missing[@]} -gt 0 ] && [ "$(id -u)" = 0 ]; then
+    [ ${#missing[@]} -gt 0 ] || return 0
+    if [ "$(id -u)" = 0 ]; then
         apt-get -q update >/dev/null
         apt-get -q -y -o DPkg::Lock::Timeout=300 install --no-install-recommends "${missing[@]}" >/dev/null
+    elif ! dpkg --status "${missing[@]}" >/dev/null 2>&1; then
+        .ci/skip "$0 lacks tools; run it as root, or install Debian's packages ${missing[*]}"
     fi
 }
 

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 pytest.register_assert_rewrite("lib")
+pytest_plugins = ["lib.skips"]
 # pytest is the first process of its PID namespace, which gets no signal that it does not handle.
 signal.signal(signal.SIGTERM, signal.default_int_handler)
 

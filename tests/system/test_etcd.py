@@ -4,7 +4,7 @@
   same      random requests to one node and to etcd give the same answers and events (--size requests, 10000)
   linear    eight clients see a linearizable store while nodes are killed and links are cut (--size seconds, 120)
 
-They are skipped if tests/system/install finds no etcd 3.4. SEED chooses the random requests.
+They need etcd 3.4, which tests/system/install fetches. SEED chooses the random requests.
 """
 
 import collections

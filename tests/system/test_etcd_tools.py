@@ -4,7 +4,7 @@
   coredns      CoreDNS 1.8.4, whose client sends no valid `:authority`, answers from the store
   kubernetes   kube-apiserver stores a ConfigMap of 900 KB and CRDs (--size, 500) while a member is killed
 
-etcdctl comes from PyPI, and the others from conda-forge. Without micromamba their tests are skipped.
+etcdctl comes from PyPI, and the others from conda-forge, which needs micromamba.
 """
 
 import json
@@ -23,7 +23,7 @@ from lib.etcd import start_etcd_devnet
 from lib.waiting import wait
 
 PROGRAMS = CACHE / "kubernetes/bin"
-needs_conda = pytest.mark.skipif(not PROGRAMS.exists(), reason="there is no micromamba here")
+needs_conda = pytest.mark.skipif(not PROGRAMS.exists(), reason="Kubernetes and CoreDNS are missing; install micromamba")
 
 
 def etcdctl(hosts, *words):

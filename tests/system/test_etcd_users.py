@@ -3,7 +3,7 @@
   libraries   Python's etcd3gw and npm's etcd3
   patroni     two Patronis with PostgreSQL elect a leader, and fail over when it is killed with its node
 
-They come from Debian and npm. The tests are skipped without micromamba or etcd 3.4 on the PATH.
+They come from Debian and npm. The tests also need micromamba or etcd 3.4 on the PATH.
 """
 
 import json

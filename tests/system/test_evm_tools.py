@@ -4,7 +4,7 @@
   forge     forge script deploys with CREATE2, beside --size transactions a second (100)
   confirm   ethers, viem, web3.js, web3.py and cast wait for confirmations on an idle chain, by HTTP and by WebSocket
   release   a member with release 0.2.0 gets the same chain, and the same root
-  schemas   every served method fits ethereum/execution-apis. It is skipped unless EXECUTION_APIS names a checkout
+  schemas   every served method fits ethereum/execution-apis, of which EXECUTION_APIS must name a checkout
 
 Needs node and npm.
 """
@@ -188,7 +188,10 @@ def test_member_of_the_release_has_the_same_new_chain(network):
     wait("one root", 180, lambda: len((net[1].status()["spaces"][0]["root"] or {}).get("agree", [])) == 4)
 
 
-@pytest.mark.skipif("EXECUTION_APIS" not in os.environ, reason="EXECUTION_APIS names no checkout")
+@pytest.mark.skipif(
+    not os.environ.get("EXECUTION_APIS"),
+    reason="the schemas are missing; set EXECUTION_APIS to a checkout of ethereum/execution-apis",
+)
 def test_served_methods_fit_the_schemas(network):
     server, specification, checked = begin(network)[0], Specification(os.environ["EXECUTION_APIS"]), set()
 

@@ -304,9 +304,8 @@ def measure_history_write(story, board):
     return written
 
 
+@pytest.mark.only_with_defaults
 def test_costs_of_200_healthy_services(network):
-    if not network.has_defaults:
-        pytest.skip("costs are measured with --defaults")
     story = Story(network)
     idle = measure_costs(story, 2)
     side_by_side(lambda it: story.services.add_many(it, MONITORS_PER_MEMBER, 60), story.everybody)

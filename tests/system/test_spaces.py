@@ -4,7 +4,7 @@
   gateways     three gateways write records while they and the nodes are killed (--size records each, 10000)
   coordinator  the same with a real etcd as coordinator, whose leader is paused (--size records each, 10000)
 
-The last two are skipped without micromamba or etcd 3.4 on the PATH. SEED chooses the faults.
+The last two need micromamba or etcd 3.4 on the PATH. SEED chooses the faults.
 """
 
 import base64

@@ -5,6 +5,7 @@ import subprocess
 from pathlib import Path
 
 REPOSITORY = Path(__file__).resolve().parents[3]
+SKIP = REPOSITORY / ".ci/skip"
 CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"), "hypernode")
 
 

@@ -8,7 +8,7 @@ from .etcd_cluster import ETCD, ETCDCTL
 from .gateway import Gateway
 from .waiting import wait
 
-needs_etcd = pytest.mark.skipif(not ETCD, reason="there is neither etcd nor micromamba here")
+needs_etcd = pytest.mark.skipif(not ETCD, reason="etcd 3.4 is missing; put it or micromamba on the PATH")
 
 
 def etcdctl(host, *words):

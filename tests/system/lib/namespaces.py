@@ -4,6 +4,8 @@ import ctypes
 import os
 import subprocess
 
+from .commands import SKIP
+
 PORT = 6969
 CLONE_NEWNET = 0x40000000
 LIBC = ctypes.CDLL(None, use_errno=True)
@@ -16,8 +18,8 @@ def address(node):
 def binary():
     """The program: that of HYPERNODE, or built now. Ends this script if there can be no namespaces."""
     if os.geteuid() != 0 or not os.path.exists("/dev/net/tun"):
-        print("skipped, network namespaces cannot be made here")
-        raise SystemExit(0)
+        reason = "network namespaces need root and /dev/net/tun; run this as root, and give a container --privileged"
+        raise SystemExit(subprocess.call([SKIP, reason]))
     os.chdir(os.path.dirname(os.path.abspath(__file__)) + "/../../..")
     found = os.environ.get("HYPERNODE")
     if not found:
