@@ -72,9 +72,11 @@ conda_tool() {
 
 # Runs each argument as a line of shell, all at once, and then shows what each has said. Fails if one has failed,
 # or has taken longer than TIME_LIMIT.
-side_by_side() {
+side_by_side() (
     local logs at failed=0 jobs=() lines=("$@")
     logs=$(mktemp -d)
+    # A run that is ended from outside still shows what the lines have said.
+    trap 'kill "${jobs[@]}" 2>/dev/null || true; wait' INT TERM
     for at in "${!lines[@]}"; do
         timeout "${TIME_LIMIT:-30m}" bash -ec "${lines[at]}"$'\necho "took $SECONDS s"' >"$logs/$at" 2>&1 &
         jobs+=($!)
@@ -86,12 +88,4 @@ side_by_side() {
     done
     rm -r "$logs"
     return "$failed"
-}
-
-# Builds what the scripts run, and names it. HYPERNODE may name an optimised program that is built already, such as a
-# release's own.
-build_for_scripts() {
-    [ -n "${HYPERNODE:-}" ] || cargo build --locked --release
-    [ -x target/debug/examples/strangers ] || cargo build --locked --example strangers
-    export HYPERNODE=${HYPERNODE:-target/release/hypernode} STRANGERS=target/debug/examples/strangers
-}
+)
