@@ -5,7 +5,44 @@ on:
 permissions:
   contents: write
 jobs:
+  check:
+    permissions:
+      contents: read
+    strategy:
+      fail-fast: false
+      matrix:
+        # The parts of one job share their builds, and arm64 tries the database that armhf has left.
+        parts: [install, armhf arm64, reproduce, boot card card-update, orange-pi]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    # The build mounts and enters a Debian root of its own.
+    container:
+      image: rust:1.95-bookworm
+      options: --privileged --init --shm-size=2g
+      volumes:
+        # Nodes under test keep their data here. It should be a real file system, and not the container's overlay.
+        - scratch:/tmp
+        - /usr/local/lib/android:/unused/android
+        - /usr/share/dotnet:/unused/dotnet
+    steps:
+      # GitHub promises only 14 GB of free disk.
+      - name: Remove the runner's unused SDKs
+        run: find /unused -mindepth 2 -delete
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - run: .ci/prepare
+      - if: contains(matrix.parts, 'card')
+        run: git clone --depth 1 https://github.com/raspberrypi/rpi-imager target/rpi-imager
+      - run: .ci/full ${{ matrix.parts }}
+        env:
+          RPI_IMAGER: target/rpi-imager
   release:
+    needs: check
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     # The build mounts and enters a Debian root of its own.
