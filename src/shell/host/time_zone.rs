@@ -7,6 +7,10 @@ const DATABASE_SOURCE: &str = "/usr/share/zoneinfo/tzdata.zi";
 
 /// Browsers still use old names such as `Asia/Calcutta`, for which newer systems have no file.
 pub(crate) fn find(name: &str) -> Option<TimeZone> {
+    // Exported monitors name it, and must open on a system without the database.
+    if name.eq_ignore_ascii_case("UTC") {
+        return Some(TimeZone::UTC);
+    }
     TimeZone::get(name).ok().or_else(|| {
         let source = std::fs::read_to_string(DATABASE_SOURCE).ok()?;
         let mut links = source.lines().filter_map(|line| line.strip_prefix("L ")?.split_once(' '));
