@@ -149,13 +149,17 @@ pub(crate) struct ChainBuilder {
     pub plans: Rc<Plans>,
     pub anchor: Rc<Anchor>,
     pub verifier: Verifier,
+    /// The founders' keys. To derive them for each block would cost more than to sign it.
+    keys: BTreeMap<Address, SecretKey>,
 }
 
 impl ChainBuilder {
     pub(crate) fn new(network: Rc<Network>) -> ChainBuilder {
         let anchor = Rc::new(Anchor::genesis(&network));
         let plans = Rc::new(Plans::new(network.clone(), anchor.clone()));
-        ChainBuilder { network, plans, anchor, verifier: Verifier::default() }
+        let keys = (1..=u8::MAX).take(network.founders.len()).map(key);
+        let keys = keys.map(|key| (network.address_of(&key.public()), key)).collect();
+        ChainBuilder { network, plans, anchor, verifier: Verifier::default(), keys }
     }
 
     /// The plan of a round whose anchor is genesis.
@@ -183,8 +187,7 @@ impl ChainBuilder {
         after_ms: u64,
     ) -> Block {
         let juror = *self.plan(at.0).juror(at.1).expect("a forging slot");
-        let founders = u8::try_from(self.network.founders.len()).expect("few");
-        let forger = (1..=founders).map(key).find(|key| self.address(key) == juror);
+        let forger = self.keys.get(&juror).cloned();
         let parent = parent.as_parent();
         let messages = messages.into_iter().map(|tx| IdentifiedTx { id: tx.id(), tx });
         let time = self.network.clock.start_of(at.0, at.1).plus(after_ms);
@@ -197,8 +200,7 @@ impl ChainBuilder {
     pub(crate) fn with_messages(&self, block: Block, messages: Vec<Tx>) -> Block {
         let ids: Vec<_> = messages.iter().map(Tx::id).collect();
         let header = Header { messages_root: messages_root(&ids), ..block.header.header };
-        let mut keys = (1..).take(self.network.founders.len()).map(key);
-        let forger = keys.find(|key| key.public() == header.forger).expect("a founder");
+        let forger = self.keys[&self.network.address_of(&header.forger)].clone();
         Block { header: header.sign(&forger, &self.network, &self.verifier), messages }
     }
 

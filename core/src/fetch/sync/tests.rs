@@ -78,8 +78,12 @@ fn tip_of(blocks: &[Block]) -> Tip {
 
 impl Fixture {
     fn new() -> Fixture {
-        let builder =
-            ChainBuilder::new(fixture::network(9, &[("slot_seconds = 180", "slot_seconds = 2")]));
+        // Drawing the members' tests for thousands of slots would take half of the time.
+        let edits = [
+            ("slot_seconds = 180", "slot_seconds = 2"),
+            ("tests_per_slot = 10", "tests_per_slot = 0"),
+        ];
+        let builder = ChainBuilder::new(fixture::network(9, &edits));
         let disk = Disk::default();
         Fixture {
             chain: builder.chain(&disk),
