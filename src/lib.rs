@@ -14,3 +14,6 @@ mod services;
 
 /// The commands.
 pub mod cli;
+
+#[doc(hidden)]
+pub mod internal;

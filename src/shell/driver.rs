@@ -38,7 +38,7 @@ use super::disk::mount;
 use super::disk::sign_state_file::SignStateFile;
 use super::disk::store::Store;
 use super::engine::recording::Recorder;
-use super::engine::{Engine, Parts, StepOutcome};
+use super::engine::{Engine, Parts, StepOutcome, random_seed};
 use super::host::clock::SystemClock;
 use super::host::process::{Control, ControlSignals, Tie};
 use super::host::service_manager::ServiceManager;
@@ -310,8 +310,8 @@ impl Driver {
             is_metered: options.is_metered,
         };
         service_manager.starting("reading the chain");
-        let engine = Engine::open_with(parts, clock.now(), recorder).map_err(RunError::Engine)?;
-        let engine = Rc::new(RefCell::new(engine));
+        let opened = Engine::open_with(parts, clock.now(), random_seed(), recorder);
+        let engine = Rc::new(RefCell::new(opened.map_err(RunError::Engine)?));
         let mut tcp = Tcp::new(executor, network.id(), &options.bounds);
         tcp.listen_with(&tasks, listener).map_err(RunError::System)?;
         let (sender, submissions) = smol::channel::bounded(QUEUED_SUBMISSIONS_MAX);

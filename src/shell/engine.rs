@@ -202,17 +202,18 @@ impl Parts {
 impl Engine {
     /// Opens the core from its database and its sign state.
     pub fn open(parts: Parts, now: Now) -> Result<Engine, EngineError> {
-        Engine::open_with(parts, now, None)
+        Engine::open_with(parts, now, random_seed(), None)
     }
 
-    /// Like [`Engine::open`], and records the core's inputs if a recorder is given.
+    /// Like [`Engine::open`], with the core's seed. Records its inputs if a recorder is given.
     pub(crate) fn open_with(
         parts: Parts,
         now: Now,
+        seed: Hash,
         mut recorder: Option<Recorder>,
     ) -> Result<Engine, EngineError> {
         let verifier = Verifier::remembering(parts.limits.verified);
-        let node = open_node(&parts, &verifier, now, &mut recorder)?;
+        let node = open_node(&parts, &verifier, now, seed, &mut recorder)?;
         Ok(Engine {
             last_record: LastRecordFile::beside(parts.guard.path()),
             is_last_record_new: true,
@@ -552,7 +553,7 @@ impl Engine {
             // The core is down. It will use the new file when it is reopened.
             return Ok(Step::default());
         }
-        match open_node(&self.parts, &self.verifier, now, &mut self.recorder) {
+        match open_node(&self.parts, &self.verifier, now, random_seed(), &mut self.recorder) {
             Ok(node) => {
                 self.install_core(node);
                 Ok(StepOutcome::core_failed().into())
@@ -635,9 +636,9 @@ impl Engine {
             return;
         }
         let recovered = self.parts.store.recover().map_err(EngineError::Store);
-        match recovered
-            .and_then(|()| open_node(&self.parts, &self.verifier, now, &mut self.recorder))
-        {
+        match recovered.and_then(|()| {
+            open_node(&self.parts, &self.verifier, now, random_seed(), &mut self.recorder)
+        }) {
             Ok(node) => {
                 log::info!("the node goes on");
                 self.install_core(node);
@@ -674,18 +675,24 @@ impl From<StepOutcome> for Step {
     }
 }
 
+/// Draws the seed of a core.
 #[allow(clippy::disallowed_methods, reason = "the core is seeded, and this is where")]
-fn open_node(
-    parts: &Parts,
-    verifier: &Verifier,
-    now: Now,
-    recorder: &mut Option<Recorder>,
-) -> Result<Node, EngineError> {
+pub(crate) fn random_seed() -> Hash {
     let mut seed = Hash::default();
     // The seed only drives jitter and arbitrary choices, so a fixed one is an acceptable fallback.
     if getrandom::fill(&mut seed.0).is_err() {
         log::warn!("the system gives no random bytes");
     }
+    seed
+}
+
+fn open_node(
+    parts: &Parts,
+    verifier: &Verifier,
+    now: Now,
+    seed: Hash,
+    recorder: &mut Option<Recorder>,
+) -> Result<Node, EngineError> {
     let seen = parts.store.mirrored_sign_state().map_err(EngineError::Store)?.unwrap_or_default();
     let setup = Setup {
         network: Rc::clone(&parts.network),

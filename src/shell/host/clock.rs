@@ -21,17 +21,31 @@ const UNSYNCHRONISED_ERROR_MICROS: c_long = 16_000_000;
 pub struct SystemClock {
     start: Instant,
     last_sync_check: Cell<Option<(Instant, bool)>>,
+    /// If set, the clock shows this time and reads none of the machine's.
+    virtual_time: Cell<Option<Now>>,
 }
 
 #[allow(clippy::disallowed_methods, reason = "here the clocks are read, for the whole node")]
 impl SystemClock {
     /// Creates a clock whose monotonic time starts at zero.
     pub fn start() -> SystemClock {
-        SystemClock { start: Instant::now(), last_sync_check: Cell::new(None) }
+        SystemClock {
+            start: Instant::now(),
+            last_sync_check: Cell::new(None),
+            virtual_time: Cell::new(None),
+        }
+    }
+
+    /// Stops the clock at `now`, until the next call.
+    pub(crate) fn set_virtual_time(&self, now: Now) {
+        self.virtual_time.set(Some(now));
     }
 
     /// Reads the wall time, the monotonic time, and whether the wall time is synchronised.
     pub fn now(&self) -> Now {
+        if let Some(now) = self.virtual_time.get() {
+            return now;
+        }
         let at = Instant::now();
         // A clock before 1970 is as wrong as one in 1970.
         let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

@@ -109,6 +109,8 @@ pub fn old_paths(files: &[Source]) -> Vec<String> {
                 None => paths(item["use ".len()..].split(';').next().unwrap_or_default()),
             };
             let names = names.iter().filter_map(|path| path.rsplit("::").next());
+            // `internal` is hidden because it is not offered, and is there for our own use.
+            let names = names.filter(|last| *last != "internal");
             hidden.extend(names.map(|last| format!("{name}::{last}")));
         }
     }
