@@ -19,11 +19,10 @@ use hypernode_core::types::clock::DAY_MS;
 use hypernode_core::types::codec;
 use hypernode_core::types::hash::Hash;
 
-use mesh::Mesh;
+use harness::mesh::{self, Mesh};
 
-#[path = "../tests/it/mesh.rs"]
-#[allow(dead_code, reason = "tests use the rest")]
-mod mesh;
+#[path = "../tests/harness/lib.rs"]
+mod harness;
 
 const FIVE_YEARS: u64 = 1_826;
 /// Thirty days are kept, and pruning runs once a day.
@@ -56,7 +55,7 @@ fn mib(bytes: u64) -> String {
 /// hours.
 fn friends() {
     let mut mesh = Mesh::new(5, 10, 5, 4 * 1_440);
-    mesh.engines.values_mut().skip(1).for_each(|engine| engine.set_keep(Keep::For(DAY_MS / 4)));
+    (1..5).for_each(|node| mesh.engine(node).set_keep(Keep::For(DAY_MS / 4)));
     let rows = |db: &dyn Reader| {
         let all = Table::ALL.into_iter().flat_map(|table| tables::entries(db, table, Vec::new()));
         all.map(|(key, value)| (key.len() + value.len()) as u64).sum::<u64>()
@@ -69,10 +68,10 @@ fn friends() {
         let mut lowest = u64::MAX;
         for _ in 0..60 {
             mesh.pass(1);
-            lowest = lowest.min(mesh.engines[&1].read(rows).unwrap());
+            lowest = lowest.min(mesh.engine(1).read(rows).unwrap());
         }
         let [all, pruned] =
-            [0, 1].map(|node| mesh.engines[&node].status(mesh.now()).unwrap().disk.unwrap());
+            [0, 1].map(|node| mesh.engine(node).status(mesh.now()).unwrap().disk.unwrap());
         println!(
             "| {day} | {} | {} | {} | {lowest} |",
             mib(all.used_bytes),
@@ -164,8 +163,8 @@ fn hand_over(mesh: &mut Mesh, old: usize) -> usize {
         mesh.pass(rounds);
     }
     mesh.pass(rounds);
-    assert_eq!(mesh.engines[&heir].node().unwrap().sealed_state().voters.len(), 1);
-    assert!(!mesh.engines[&old].status(mesh.now()).unwrap().masternode);
+    assert_eq!(mesh.engine(heir).node().unwrap().sealed_state().voters.len(), 1);
+    assert!(!mesh.engine(old).status(mesh.now()).unwrap().masternode);
     (heir..heir + 4).chain([old]).for_each(|node| mesh.close(node));
     fs::remove_dir_all(mesh.dir(heir).join("data")).unwrap();
     fs::rename(mesh.dir(old).join("data"), mesh.dir(heir).join("data")).unwrap();

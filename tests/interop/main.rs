@@ -12,11 +12,10 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use mesh::Mesh;
+use harness::mesh::{self, Mesh};
 
-#[path = "../it/mesh.rs"]
-#[allow(dead_code, reason = "others use the rest")]
-mod mesh;
+#[path = "../harness/lib.rs"]
+mod harness;
 mod release;
 mod s3;
 

@@ -9,8 +9,8 @@ use hypernode_core::types::hex;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-use super::mesh::Running;
 use super::{Mesh, json, program, seal, wait_until};
+use crate::harness::process::NodeProcess;
 
 const URL: &str = "s3://bucket/my nodes/ä+1";
 const SECRET: &str = r#"dummy "secret"\/+"#;
@@ -33,7 +33,7 @@ impl Minio {
         }
     }
 
-    fn start(&self, mesh: &Mesh) -> Running {
+    fn start(&self, mesh: &Mesh) -> NodeProcess {
         let mut server = Command::new(program("MINIO"));
         server
             .args(["server", "--address", &self.address, "--certs-dir", "certs", "data"])
@@ -44,7 +44,8 @@ impl Minio {
             ("MINIO_UPDATE", "off"),
             ("MINIO_BROWSER", "off"),
         ]);
-        let server = Running(server.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+        let server =
+            NodeProcess(server.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
         let is_ready =
             || self.code(mesh, 9, &["restore", "s3://bucket/nothing"]) == "archive_missing";
         wait_until("MinIO is ready", || TcpStream::connect(&self.address).is_ok() && is_ready());
@@ -106,7 +107,7 @@ fn past(rounds: u64) -> Mesh {
     mesh
 }
 
-fn start_all(mesh: &Mesh) -> Vec<Running> {
+fn start_all(mesh: &Mesh) -> Vec<NodeProcess> {
     (0..NODES).map(|node| mesh.start(node, &[])).collect()
 }
 

@@ -7,66 +7,11 @@ use std::os::fd::OwnedFd;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
 
-use hypernode_sim::Options;
 use serde_json::Value;
 
-/// A command that runs the binary with an empty environment.
-pub fn command(arguments: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_hypernode"));
-    command.args(arguments).env_clear().stdin(Stdio::null());
-    command
-}
-
-pub fn run(arguments: &[&str]) -> Output {
-    command(arguments).output().expect("the binary starts")
-}
-
-pub fn stdout(output: &Output) -> String {
-    String::from_utf8(output.stdout.clone()).expect("output is text")
-}
-
-pub fn stderr(output: &Output) -> String {
-    String::from_utf8(output.stderr.clone()).expect("messages are text")
-}
-
-/// Runs a command that must succeed, and returns its output.
-pub fn good(arguments: &[&str]) -> String {
-    let output = run(arguments);
-    assert_eq!(output.status.code(), Some(0), "{arguments:?}: {}", stderr(&output));
-    stdout(&output)
-}
-
-/// The one line on standard error of a command that ends with `code`; standard output stays empty.
-pub fn bad(code: i32, arguments: &[&str]) -> String {
-    let output = run(arguments);
-    assert_eq!(output.status.code(), Some(code), "{arguments:?}: {}", stderr(&output));
-    assert_eq!(stdout(&output), "", "{arguments:?}");
-    let text = stderr(&output);
-    assert_eq!(text.lines().count(), 1, "{arguments:?}: {text}");
-    // The message must say what is wrong, and what to do about it.
-    assert!(text.contains("; "), "{arguments:?}: {text}");
-    text
-}
-
-/// The JSON error of a command that ends with `code`; standard error stays empty.
-pub fn bad_json(code: i32, arguments: &[&str]) -> Value {
-    let output = run(arguments);
-    assert_eq!(output.status.code(), Some(code), "{arguments:?}: {}", stderr(&output));
-    assert_eq!(stderr(&output), "", "{arguments:?}");
-    let value: Value = serde_json::from_slice(&output.stdout).expect("one JSON object");
-    let error = value["error"].as_object().expect("an error");
-    let keys: Vec<&str> = error.keys().map(String::as_str).collect();
-    assert_eq!(keys, ["action", "code", "message"]);
-    assert!(error["action"].is_string(), "{arguments:?}: {error:?}");
-    value["error"].clone()
-}
-
-pub fn json(text: &str) -> Value {
-    assert_eq!(text.lines().count(), 1, "one object on one line: {text}");
-    serde_json::from_str(text).expect("JSON")
-}
+use crate::harness::cli::{bad, bad_json, command, good, json, run, stderr, stdout};
 
 fn golden(name: &str) -> Value {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(name);
@@ -428,22 +373,10 @@ fn node_says_why_it_does_not_start() {
 }
 
 #[test]
-fn simulation_reports_seals_in_json() {
-    let fields = |seed: &str, rounds: u32, faults: &str| {
-        let count = rounds.to_string();
-        let said = ["--seed", seed, "--nodes", "4", "--rounds", &count, "--faults", faults];
-        let said = json(&good(&[&["sim", "--json"], &said[..]].concat()));
-        let faults = faults.parse().expect("a mix");
-        let report =
-            hypernode_sim::run(&Options { seed: seed.to_owned(), nodes: 4, rounds, faults });
-        assert_eq!((&said["violations"], &said["blocks"]), (&0.into(), &report.blocks.into()));
-        let fields = [report.seals, report.views, report.halted];
-        assert_eq!(["seals", "views", "halted"].map(|name| said[name].clone()), fields);
-        fields
-    };
-    assert_eq!(fields("1", 3, "none"), [3, 3, 0], "each round in its first view");
-    // Half of the voters are Byzantine. After a change of the rules, another seed may be needed to
-    // break agreement.
-    let [seals, views, halted] = fields("42", 4, "byzantine=2");
-    assert!(views > seals && halted > 0, "{seals} seals, {views} views, {halted} halted");
+fn simulation_without_faults_fills_each_slot_and_seals_in_the_first_view() {
+    let said = json(&good(&[
+        "sim", "--json", "--seed", "1", "--nodes", "2", "--rounds", "3", "--faults", "none",
+    ]));
+    let counts = ["violations", "blocks", "seals", "views", "halted"].map(|key| said[key].clone());
+    assert_eq!(counts, [0, 57, 3, 3, 0]);
 }

@@ -6,7 +6,7 @@
 use std::fs;
 use std::process::Command;
 
-use crate::cli::{bad, good};
+use crate::harness::cli::{bad, good};
 
 /// What bash offers for a line; the last word is the one before the cursor.
 fn offered(folder: &std::path::Path, words: &[&str]) -> Vec<String> {

@@ -7,7 +7,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::cli::{bad, bad_json, command, good, json, run, stderr, stdout};
+use crate::harness::cli::{bad, bad_json, command, good, json, run, stderr, stdout};
 
 const EXAMPLE: &str = include_str!("../../config/hypernode.toml");
 

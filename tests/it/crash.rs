@@ -5,7 +5,6 @@
 #![cfg(debug_assertions)]
 
 use std::collections::BTreeMap;
-use std::io::Write;
 use std::path::Path;
 
 use hypernode::shell::disk::sign_state_file::{SignStateError, SignStateFile};
@@ -64,28 +63,28 @@ fn expected(steps: u32) -> disk::Content {
     all
 }
 
-#[test]
-fn child_writes_until_it_is_killed() {
-    let Some(dir) = disk::dir() else { return };
-    let mut guard = SignStateFile::begin(&dir, NETWORK, KEY).unwrap();
-    let mut store = Store::open(&dir, NETWORK, 1 << 20).unwrap();
+#[allow(clippy::print_stdout, reason = "the parent reads it")]
+fn write_as_child(dir: &Path) {
+    let mut guard = SignStateFile::begin(dir, NETWORK, KEY).unwrap();
+    let mut store = Store::open(dir, NETWORK, 1 << 20).unwrap();
     for step in 0..STEPS {
         guard.record(record(step, 1)).unwrap();
         guard.record(vote(step, 1)).unwrap();
-        writeln!(std::io::stdout(), "guarded").unwrap();
+        println!("guarded");
         // Where the driver has written and not yet sent.
         crash::point();
         store.persist(&batch(step)).unwrap();
-        writeln!(std::io::stdout(), "persisted").unwrap();
+        println!("persisted");
     }
     store.close().unwrap();
-    writeln!(std::io::stdout(), "closed").unwrap();
+    println!("closed");
 }
 
 /// Kills a child at crash point `at`, and checks its files. Returns whether the child finished
 /// before that point.
 fn die_at(at: u64, dir: &Path) -> bool {
-    let mut command = disk::command("crash::child_writes_until_it_is_killed", dir);
+    let mut command =
+        disk::command("crash::process_killed_at_any_write_loses_nothing_acknowledged", dir);
     let output = command.env(crash::VARIABLE, at.to_string()).output().unwrap();
     let words = disk::words(&output);
     let count = |word| u32::try_from(words.matches(word).count()).unwrap();
@@ -121,6 +120,9 @@ fn die_at(at: u64, dir: &Path) -> bool {
 
 #[test]
 fn process_killed_at_any_write_loses_nothing_acknowledged() {
+    if let Some(dir) = disk::dir() {
+        return write_as_child(&dir);
+    }
     let mut at = 1;
     loop {
         let dir = tempfile::tempdir().unwrap();

@@ -23,18 +23,16 @@ use hypernode_core::types::hash::{Hash, hash};
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::seal::{Quorum, Seal};
 
-use crate::cli::{bad, bad_json, good, json, run, stderr, stdout};
 use crate::disk;
+use crate::harness::cli::{bad, bad_json, good, json, run, stderr, stdout};
+use crate::harness::sample::Sample;
 use crate::history::{History, committed, equivocation};
-use crate::sample::Sample;
 
 const MAP: u64 = 1 << 20;
 /// LMDB's flag of a branch page.
 const BRANCH: u8 = 1;
-/// The default number of bit flips.
+/// The number of bit flips in a full run.
 const FLIPS: u64 = 300;
-/// The environment variable that overrides `FLIPS`.
-const CAMPAIGN: &str = "HYPERNODE_FLIPS";
 
 /// Writes a chain of six rounds with seals, and something in every table but that of a halt.
 fn build(dir: &Path, sample: &Sample) {
@@ -133,11 +131,10 @@ fn digest(reader: &dyn Reader) -> Hash {
     hash("test", &[format!("{odd} {all:?}").as_bytes()])
 }
 
-#[test]
-fn child_reads_a_damaged_database() {
-    let Some(dir) = disk::dir() else { return };
+#[allow(clippy::print_stdout, reason = "the parent reads it")]
+fn read_as_child(dir: &Path) {
     let network = sample().network.id();
-    let said = match Store::open(&dir, network, MAP) {
+    let said = match Store::open(dir, network, MAP) {
         Ok(store) => {
             let reader = store.reader();
             let found = digest(&reader);
@@ -145,12 +142,13 @@ fn child_reads_a_damaged_database() {
         }
         Err(error) => error.to_string(),
     };
-    writeln!(std::io::stdout(), "read: {said}").unwrap();
+    println!("read: {said}");
 }
 
 /// Reads the database in a child process. Returns the child's result, or the signal that killed it.
 fn read(dir: &Path) -> String {
-    let output = disk::command("damage::child_reads_a_damaged_database", dir).output().unwrap();
+    let output =
+        disk::command("damage::each_flipped_bit_is_found_or_harmless", dir).output().unwrap();
     if let Some(signal) = output.status.signal() {
         return format!("signal {signal}");
     }
@@ -162,7 +160,9 @@ fn read(dir: &Path) -> String {
 
 #[test]
 fn each_flipped_bit_is_found_or_harmless() {
-    let campaign = disk::variable(CAMPAIGN).map(|count| count.to_str().unwrap().parse().unwrap());
+    if let Some(dir) = disk::dir() {
+        return read_as_child(&dir);
+    }
     let folder = disk::quick();
     let dir = folder.path();
     let sample = sample();
@@ -181,7 +181,7 @@ fn each_flipped_bit_is_found_or_harmless() {
     let (mut tables, mut outcomes) = (BTreeMap::new(), BTreeMap::new());
     let mut harmless = 0;
     let mut rng = Rng::from_text("flips");
-    let flips = campaign.unwrap_or(FLIPS);
+    let flips = hypernode_seeds::scaled(FLIPS);
     for flip in 0..flips {
         let at = usize::try_from(rng.below(whole.len() as u64)).unwrap();
         let bit = 1 << rng.below(8);

@@ -1,7 +1,7 @@
 //! What several tests of the disk need.
 //!
-//! Tests that must end in a process of their own run this same program again, with one of its tests
-//! and a variable set. Without the variable such a test does nothing: its parent runs it.
+//! A test that needs a second process starts itself again, with a variable set. When it finds that
+//! variable, it does the child's work.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

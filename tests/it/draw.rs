@@ -2,7 +2,7 @@
 //! hypernode.
 //!
 //! The beacons are fixed, so the figures are the same in every run.
-//! `cargo test --test it draw -- --nocapture` shows them.
+//! `TEST_SCALE=10 cargo test --test it draw -- --nocapture` shows them.
 
 use std::collections::BTreeMap;
 
@@ -11,10 +11,18 @@ use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::hash::hash;
 
-use crate::sample::Sample;
+use crate::harness::sample::Sample;
 
-const BEACONS: u64 = 20_000;
 const SLOTS: u64 = 19;
+
+fn beacons() -> u64 {
+    hypernode_seeds::scaled(20_000)
+}
+
+/// Whether a count is within four standard deviations of its share.
+fn is_fair(count: u64, share: u64) -> bool {
+    count.abs_diff(share) <= 4 * share.isqrt()
+}
 
 /// How often each founder is a juror, with its weight.
 fn counts(weights: &[u8]) -> Vec<(u64, u64)> {
@@ -22,7 +30,7 @@ fn counts(weights: &[u8]) -> Vec<(u64, u64)> {
     let sample = Sample::edited(weights, &edits);
     let mut state = sample.anchor.state.clone();
     let mut counts: BTreeMap<Address, u64> = BTreeMap::new();
-    for number in 0..BEACONS {
+    for number in 0..beacons() {
         state.beacon = hash("draw", &[&number.to_be_bytes()]);
         let plan = Plan::new(&sample.network, &state, Round(1));
         assert_eq!(plan.jurors.len() as u64, SLOTS);
@@ -46,12 +54,16 @@ fn equal_hns_forge_equally_often() {
     let most = counts.iter().map(|(_, count)| *count).max().expect("100 HNs");
     let least = counts.iter().map(|(_, count)| *count).min().expect("100 HNs");
     println!(
-        "100 equal HNs, {BEACONS} draws of {SLOTS}: {least} to {most} around a fair {}, max/min {} (Python node: 7.74)",
-        BEACONS * SLOTS / 100,
+        "100 equal HNs, {} draws of {SLOTS}: {least} to {most} around a fair {}, max/min {} (Python node: 7.74)",
+        beacons(),
+        beacons() * SLOTS / 100,
         ratio(most, least)
     );
-    assert_eq!(counts.iter().map(|(_, count)| count).sum::<u64>(), BEACONS * SLOTS);
-    assert!(most * 100 < least * 115, "{least} to {most}");
+    assert_eq!(counts.iter().map(|(_, count)| count).sum::<u64>(), beacons() * SLOTS);
+    assert!(
+        [least, most].iter().all(|it| is_fair(*it, beacons() * SLOTS / 100)),
+        "{least} to {most}"
+    );
 }
 
 #[test]
@@ -61,13 +73,13 @@ fn hn_forges_in_proportion_to_its_tickets() {
     let tickets: u64 = counts.iter().map(|(weight, _)| weight).sum();
     let mut worst = 0;
     for (weight, count) in &counts {
-        let share = BEACONS * SLOTS * weight / tickets;
+        let share = beacons() * SLOTS * weight / tickets;
         worst = worst.max(count.abs_diff(share) * 10_000 / share);
-        assert!(count.abs_diff(share) * 20 <= share, "{count} of weight {weight}, {share} are due");
+        assert!(is_fair(*count, share), "{count} of weight {weight}, {share} are due");
     }
     for weight in 1..=3 {
         let drawn = counts.iter().filter(|(of, _)| *of == weight).map(|(_, count)| count);
-        println!("weight {weight}: {} of {} tickets drawn", drawn.sum::<u64>(), BEACONS * SLOTS);
+        println!("weight {weight}: {} of {} tickets drawn", drawn.sum::<u64>(), beacons() * SLOTS);
     }
     println!("the count furthest from its share of tickets is {}% off", ratio(worst, 100));
 }

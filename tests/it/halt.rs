@@ -19,7 +19,7 @@ use hypernode_core::types::network::Network;
 use hypernode_core::types::seal::Quorum;
 use serde_json::Value;
 
-use crate::sample::network_text;
+use crate::harness::sample::network_text;
 
 fn network() -> Network {
     Network::parse(&network_text(&[1], &[])).unwrap()

@@ -17,7 +17,7 @@ use hypernode_core::types::header::{Header, SignedHeader};
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::tx::{Body, Tx};
 
-use crate::sample::{Sample, identified};
+use crate::harness::sample::{Sample, identified};
 
 /// A block of a history, with what undoes it and the state before it.
 pub struct Step {

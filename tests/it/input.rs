@@ -3,72 +3,13 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on says so")]
 
 use std::fs;
-use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Output;
 
-use super::cli::{command, good, json, run, stderr, stdout};
-
-fn released(name: &str) -> String {
-    format!("{}/tests/released/0.1.0/{name}", env!("CARGO_MANIFEST_DIR"))
-}
-
-fn put(folder: &Path, name: &str, bytes: impl AsRef<[u8]>) -> String {
-    fs::write(folder.join(name), bytes).unwrap();
-    folder.join(name).display().to_string()
-}
-
-/// The ways in which editors save one text.
-fn saved(text: &str) -> Vec<Vec<u8>> {
-    let wide = |text: &str| text.encode_utf16().flat_map(u16::to_le_bytes).collect();
-    let windows = text.replace('\n', "\r\n");
-    vec![
-        format!("\u{feff}{windows}\u{1a}").into(),
-        text.replace('\n', "\r").into(),
-        wide(&format!("\u{feff}{windows}")),
-        wide(text),
-        [b"# J\xfcrgen\n", text.as_bytes()].concat(),
-        text.replace(" = ", "\u{a0}= ").into(),
-    ]
-}
+use crate::harness::cli::{command, json, run, stderr, stdout};
+use crate::harness::editors::{put, saved};
 
 fn all_said(output: &Output) -> String {
     stdout(output) + &stderr(output)
-}
-
-#[test]
-fn proof_from_a_mail_is_verified_by_both_programs() {
-    let folder = tempfile::tempdir().unwrap();
-    let network = released("network.toml");
-    let id = json(&good(&["network", "show", "--json", "--network", &network]))["id"].clone();
-    let file = put(folder.path(), "a\n\u{1b}[8m", fs::read(released("contract.txt")).unwrap());
-    let verify = |proof: &[u8]| {
-        let proof = put(folder.path(), "proof", proof);
-        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/verify.py");
-        let python =
-            Command::new("python3").args([script, &file, &proof, id.as_str().unwrap()]).output();
-        [run(&["verify", &file, &proof, "--network", &network]), python.unwrap()]
-    };
-    let proof = fs::read_to_string(released("contract.txt.proof")).unwrap();
-    let wrapped = |end: &str| {
-        let pieces = proof.lines().flat_map(|line| line.as_bytes().chunks(71));
-        pieces.map(|piece| String::from_utf8_lossy(piece) + end).collect::<String>()
-    };
-    let mails = [
-        format!("Hi Ben,\n\n{proof}\n\nAda\n"),
-        format!("> {}", wrapped("\n> ")),
-        wrapped("=\r\n"),
-    ];
-    for variant in mails.map(String::into_bytes).into_iter().chain(saved(&proof)) {
-        for output in verify(&variant) {
-            let said = all_said(&output);
-            assert!(output.status.success() && said.contains(r"\u{1b}[8m existed on"), "{said}");
-            assert_eq!(said.lines().count(), 2, "{said}");
-        }
-    }
-    let end = proof.len() - 40;
-    for damaged in [&proof[..end], &format!("{}x{}", &proof[..end], &proof[end + 1..]), "hello"] {
-        assert!(verify(damaged.as_bytes()).iter().all(|output| output.status.code() == Some(1)));
-    }
 }
 
 #[test]

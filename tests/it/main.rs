@@ -1,40 +1,33 @@
-//! Tests of the whole from outside: one binary, so that it links once.
+//! Tests of the whole from outside that only compute: none starts a node that keeps real time.
 
-mod blocked_output;
+#[path = "../harness/lib.rs"]
+mod harness;
+
+mod archives;
 mod boards;
 mod cli;
-mod cluster;
 mod completions;
 mod config;
-mod control;
 mod crash;
-mod crash_while_forging;
 mod damage;
 mod disk;
 mod draw;
-mod duplicate_key;
-mod file_permissions;
 mod golden;
 mod halt;
 mod history;
-mod hostile;
 mod input;
 mod limits;
-mod mesh;
 mod migrate;
-mod monitor_commands;
+mod networks;
 mod power;
 mod property;
-mod pruning;
 mod refusals;
 mod registry;
 mod released;
 mod rules;
-mod sample;
 mod shapes;
 mod sign_state;
 mod sign_state_file;
 mod store;
-mod test_node;
 mod tidy;
 mod update;

@@ -11,25 +11,24 @@ use std::process::Output;
 use hypernode::shell::disk::directory::Lock;
 use hypernode_core::types::hex;
 use serde_json::Value;
-use tempfile::TempDir;
 
-use crate::cli::{command, json, stderr, stdout};
-use crate::cluster::Devnet;
-use crate::released::copy_of;
+use crate::harness::cli::{command, json, stderr, stdout};
+use crate::harness::folder::Folder;
+use crate::harness::released::copy_of;
 
 const NODES: [&str; 3] = ["node-1", "node-2", "node-3"];
 /// The tip that the old devnet reported at its end.
 const TIP: &str = "e11bcbf405d6ddc09a3e34a287aaea69018dcd5f160c09e6bf1d06dfd49d157a";
 
-fn old_devnet() -> TempDir {
+fn old_devnet() -> Folder {
     copy_of("format-1", &NODES)
 }
 
-fn run(dir: &TempDir, line: &str) -> Output {
-    command(&line.split(' ').collect::<Vec<_>>()).current_dir(dir).output().unwrap()
+fn run(dir: &Folder, line: &str) -> Output {
+    command(&line.split(' ').collect::<Vec<_>>()).current_dir(dir.path()).output().unwrap()
 }
 
-fn migrate(dir: &TempDir, node: &str) -> Value {
+fn migrate(dir: &Folder, node: &str) -> Value {
     let output = run(dir, &format!("db migrate --config {node}/hypernode.toml --json"));
     assert!(output.status.success(), "{output:?}");
     json(&stdout(&output))
@@ -54,13 +53,8 @@ fn exported(report: &Value, kind: &str) -> Vec<Value> {
 }
 
 #[test]
-fn three_founders_get_one_network_that_seals_and_nothing_is_deleted() {
+fn three_founders_get_one_network_and_nothing_is_deleted() {
     let dir = old_devnet();
-    // Addresses of its own, so that this test can run twice at once.
-    let [.., middle, low] = std::process::id().to_be_bytes();
-    let network = dir.path().join("network.toml");
-    let text = fs::read_to_string(&network).unwrap();
-    fs::write(network, text.replace("127.111.246.", &format!("127.{middle}.{low}."))).unwrap();
     let before = files(dir.path());
 
     let ids = NODES.map(|node| migrate(&dir, node)["network_id"].to_string());
@@ -79,11 +73,6 @@ fn three_founders_get_one_network_that_seals_and_nothing_is_deleted() {
         config.lines().any(|it| it.starts_with("lives_with") && it.contains("none")),
         "{config}"
     );
-
-    let mut devnet = Devnet::kept_in(dir);
-    for node in 1..=3 {
-        devnet.wait_for_seal_of(node);
-    }
 }
 
 #[test]

@@ -35,9 +35,8 @@ const KEY: PublicKey = PublicKey([2; 32]);
 const MAP: u64 = 256 * 1024;
 /// The number of disk operations that a child performs.
 const WORKS: u32 = 120;
-/// The default number of power cuts. The variable `CAMPAIGN` names overrides it.
+/// The number of power cuts in a full run.
 const CUTS: u64 = 2_000;
-const CAMPAIGN: &str = "HYPERNODE_CUTS";
 /// The number of power cuts that are replayed from one recording.
 const CUTS_PER_RECORDING: u64 = 500;
 /// The environment variable with a child's seed.
@@ -110,10 +109,8 @@ fn batch(rng: &mut Rng, keys: &mut BTreeSet<(Table, Vec<u8>)>) -> Batch {
     Batch(batch)
 }
 
-#[test]
 #[allow(clippy::disallowed_methods, reason = "a test has no other arguments")]
-fn child_writes_until_it_is_killed() {
-    let Some(dir) = disk::dir() else { return };
+fn work_as_child(dir: &Path) {
     let works = works(&std::env::var(SEED).unwrap());
     let mut done = fs::File::create(dir.join(DONE)).unwrap();
     let dir = dir.join(HOME);
@@ -177,7 +174,7 @@ fn record(seed: &str, recorder: &Path) -> Vec<Operation> {
     let dir = tempfile::tempdir().unwrap();
     let (log, work) = (dir.path().join("log"), dir.path().join("work"));
     fs::create_dir(&work).unwrap();
-    let output = disk::command("power::child_writes_until_it_is_killed", &work)
+    let output = disk::command("power::power_cut_at_any_write_loses_nothing_acknowledged", &work)
         .env(SEED, seed)
         .env("LD_PRELOAD", recorder)
         .env("RECORDER_LOG", &log)
@@ -255,13 +252,15 @@ fn look(dir: &Path, done: Option<usize>, expected: &[Expected], what: &str) {
 
 #[test]
 fn power_cut_at_any_write_loses_nothing_acknowledged() {
+    if let Some(dir) = disk::dir() {
+        return work_as_child(&dir);
+    }
     // Avoid /tmp, which may be mounted with `noexec`.
     let tools = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let recorder = build_recorder(tools.path());
-    let asked = disk::variable(CAMPAIGN).map(|number| number.to_str().unwrap().parse().unwrap());
-    let cuts: u64 = asked.unwrap_or(CUTS);
+    let cuts = hypernode_seeds::scaled(CUTS);
     let mut counts = BTreeMap::new();
-    for number in 0..cuts.div_ceil(CUTS_PER_RECORDING) {
+    for number in hypernode_seeds::seeds(0..CUTS / CUTS_PER_RECORDING) {
         let seed = format!("power {number}");
         let works = works(&seed);
         let expected = expected(&works);

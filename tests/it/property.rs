@@ -1,6 +1,5 @@
 //! What holds for all values: drawn at random from a fixed seed, so that a failure is there again
-//! the next time. `PROPTEST_RNG_SEED=n cargo test --test it property` tries others,
-//! `PROPTEST_CASES=n` more.
+//! the next time. `TEST_SEED` tries others, and `TEST_SCALE` more.
 
 mod arbitrary;
 mod beacon;
@@ -14,16 +13,12 @@ mod voters;
 
 use proptest::test_runner::{Config, RngSeed};
 
-/// The configuration of a test with this many cases, unless the environment asks for another number
-/// or seed.
-#[allow(clippy::disallowed_methods, reason = "the environment sets how long a test runs")]
-fn cases(number: u32) -> Config {
-    let mut config = Config { failure_persistence: None, ..Config::default() };
-    if std::env::var_os("PROPTEST_CASES").is_none() {
-        config.cases = number;
+/// The configuration of a test that has this many cases in a full run.
+fn cases(full: u64) -> Config {
+    Config {
+        cases: hypernode_seeds::scaled(full).try_into().unwrap_or(u32::MAX),
+        rng_seed: RngSeed::Fixed(hypernode_seeds::first_seed().unwrap_or(7)),
+        failure_persistence: None,
+        ..Config::default()
     }
-    if config.rng_seed == RngSeed::Random {
-        config.rng_seed = RngSeed::Fixed(7);
-    }
-    config
 }

@@ -20,9 +20,9 @@ use hypernode_core::types::network::Network;
 use hypernode_core::types::sign::SignState;
 use hypernode_core::validator::timekeeper::Timekeeper;
 
-use crate::cli::{bad, good};
 use crate::disk;
-use crate::sample;
+use crate::harness::cli::{bad, good};
+use crate::harness::sample;
 
 const OTHER: Hash = Hash([9; 32]);
 const MAP: u64 = 1 << 20;

@@ -1,17 +1,10 @@
-//! The promise to users of each release: what they have stored opens whole, and what they have
-//! written against it keeps working. `tests/released/README.md` says how its files were made, and
-//! `tests/system/test_upgrade.py` runs the released programs themselves.
+//! What users have written against a release keeps working: Rust paths, commands and JSON keys.
+//! `tests/released/README.md` says how the lists were made.
 
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 
-#[cfg(target_pointer_width = "64")]
-mod answers;
 mod json_keys;
-#[cfg(target_pointer_width = "64")]
-mod old_node;
 mod published;
-#[cfg(target_pointer_width = "64")]
-mod stored;
 mod usage;
 
 #[rustfmt::skip]
@@ -41,71 +34,3 @@ mod paths_0_3_0;
 #[rustfmt::skip]
 #[path = "../released/0.4.0/paths.rs"]
 mod paths_0_4_0;
-
-use std::fs;
-use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
-
-use serde_json::Value;
-
-use crate::test_node::copy;
-
-/// The oldest first.
-const RELEASES: [&str; 4] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0"];
-/// The files of a public network.
-const PUBLIC: &str = "0.4.0/public";
-
-/// A file or directory below `tests/released`.
-pub fn kept(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(name)
-}
-
-/// A copy of such a directory to work in. git does not keep the mode that keys must have.
-pub fn copy_of(name: &str, nodes: &[&str]) -> tempfile::TempDir {
-    let folder = tempfile::tempdir().unwrap();
-    copy(&kept(name), folder.path());
-    for node in nodes {
-        let key = folder.path().join(node).join("key.pem");
-        fs::set_permissions(key, fs::Permissions::from_mode(0o600)).unwrap();
-    }
-    folder
-}
-
-/// The checkout of the newest release, if its lists are to be written.
-#[allow(clippy::disallowed_methods, reason = "the environment says whether to write")]
-fn checkout() -> Option<PathBuf> {
-    std::env::var_os("RELEASED").map(PathBuf::from)
-}
-
-/// The program under test, or that of the newest release if its lists are to be written.
-fn program() -> PathBuf {
-    let of_release = checkout().map(|checkout| checkout.join("target/debug/hypernode"));
-    of_release.unwrap_or_else(|| env!("CARGO_BIN_EXE_hypernode").into())
-}
-
-fn command_in(dir: &Path) -> Command {
-    let mut command = Command::new(program());
-    command.current_dir(dir).env_clear().stdin(Stdio::null());
-    command
-}
-
-/// The JSON of a command that has to succeed.
-fn json_in(dir: &Path, line: &str) -> Value {
-    let output = command_in(dir).args(line.split(' ')).arg("--json").output().unwrap();
-    assert!(output.status.success(), "{line}: {output:?}");
-    serde_json::from_slice(&output.stdout).unwrap()
-}
-
-fn read_json(path: &Path) -> Value {
-    serde_json::from_slice(&fs::read(path).unwrap()).unwrap()
-}
-
-/// The lines that a release has given, where today's code gives `found`.
-fn listed(release: &str, name: &str, found: &[String]) -> Vec<String> {
-    let path = kept(release).join(name);
-    if checkout().is_some() && RELEASES.last().is_some_and(|newest| release.starts_with(newest)) {
-        fs::write(&path, found.join("\n") + "\n").unwrap();
-    }
-    fs::read_to_string(path).unwrap().lines().map(str::to_owned).collect()
-}

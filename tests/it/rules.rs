@@ -23,7 +23,9 @@ use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{Network, Setting};
 use hypernode_core::types::tx::{Body, Tx};
 
-use crate::sample::{BY_LEDGER, Sample, any_hash, identified, key, network_text, parent_of};
+use crate::harness::sample::{
+    BY_LEDGER, Sample, any_hash, identified, key, network_text, parent_of,
+};
 
 type Verdict = Result<(), Refusal>;
 

@@ -16,7 +16,7 @@ use hypernode_core::types::sign::{BlockRecord, Lock, SignRecord, VoteRecord};
 use serde_json::{Value, json};
 
 use crate::disk;
-use crate::sample::network_text;
+use crate::harness::sample::network_text;
 
 /// A node made by `init`, that does not run.
 struct Node {

@@ -265,21 +265,26 @@ fn fail_and_go_on(dir: &Path, fill: impl FnOnce(), free: impl FnOnce()) -> Store
     error
 }
 
-#[test]
-fn child_writes_up_to_a_file_size_limit() {
-    let Some(dir) = disk::dir() else { return };
+fn write_up_to_a_file_size_limit(dir: &Path) {
     let limit = |bytes| {
         let maximum = getrlimit(Resource::Fsize).maximum;
         setrlimit(Resource::Fsize, Rlimit { current: bytes, maximum }).unwrap();
     };
-    let error = fail_and_go_on(&dir, || limit(Some(500_000)), || limit(None));
+    let error = fail_and_go_on(dir, || limit(Some(500_000)), || limit(None));
     assert!(matches!(error, StoreError::Io { doing: "write", .. }), "{error:?}");
 }
 
 #[test]
 fn store_goes_on_after_a_refused_write() {
+    if let Some(dir) = disk::dir() {
+        return write_up_to_a_file_size_limit(&dir);
+    }
+    // `tests/system/test_disks.py` has the write refused by a full disk instead, which needs root.
+    if let Some(dir) = disk::variable("HYPERNODE_TEST_SMALL_DISK") {
+        return write_until_the_disk_is_full(&dir);
+    }
     let dir = tempfile::tempdir().unwrap();
-    let child = disk::command("store::child_writes_up_to_a_file_size_limit", dir.path());
+    let child = disk::command("store::store_goes_on_after_a_refused_write", dir.path());
     // Past the limit a process gets a signal, unless it ignores it; only a shell can say so without
     // unsafe code.
     let mut shell = std::process::Command::new("sh");
@@ -292,13 +297,10 @@ fn store_goes_on_after_a_refused_write() {
     assert!(output.status.success(), "{}", disk::words(&output));
 }
 
-/// `tests/system/test_disks.py` runs this on a small disk of its own.
-#[test]
-fn store_goes_on_after_a_full_disk() {
-    let Some(dir) = disk::variable("HYPERNODE_TEST_SMALL_DISK") else { return };
+fn write_until_the_disk_is_full(dir: &Path) {
     let ballast = dir.join("ballast");
     fs::write(&ballast, vec![0; 1_000_000]).unwrap();
-    let error = fail_and_go_on(&dir, || (), || fs::remove_file(&ballast).unwrap());
+    let error = fail_and_go_on(dir, || (), || fs::remove_file(&ballast).unwrap());
     assert!(matches!(error, StoreError::DiskFull { .. }), "{error:?}");
 }
 

@@ -2,147 +2,15 @@
 //! words of its own.
 
 use std::fs::{self, Permissions};
-use std::io::{Read, Write};
-use std::net::TcpListener;
+use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use blake2::digest::consts::U32;
-use blake2::{Blake2b, Blake2b512, Digest};
-use ct_codecs::{Base64, Encoder};
-use ed25519_compact::{KeyPair, Seed};
+use blake2::Digest;
 use serde_json::Value;
-use tempfile::TempDir;
 
-use crate::cli::{bad, bad_json, good, json};
-
-const DEB: &str = "hypernode_99.0.0-1.deb";
-const CONTENT: &[u8] = b"a package";
-
-/// A publisher's key of minisign.
-struct Publisher {
-    pair: KeyPair,
-    id: [u8; 8],
-}
-
-impl Publisher {
-    fn new(number: u8) -> Publisher {
-        Publisher { pair: KeyPair::from_seed(Seed::new([number; 32])), id: [number; 8] }
-    }
-
-    fn public(&self) -> String {
-        base64(&[b"Ed", &self.id[..], &self.pair.pk[..]].concat())
-    }
-
-    /// Four lines, as `minisign -S` writes them.
-    fn sign(&self, text: &str) -> String {
-        let signature = self.pair.sk.sign(Blake2b512::digest(text), None);
-        let comment = "timestamp:1800000000\tfile:release.toml\thashed";
-        let whole = self.pair.sk.sign([&signature[..], comment.as_bytes()].concat(), None);
-        let line = base64(&[b"ED", &self.id[..], &signature[..]].concat());
-        let head = "untrusted comment: signature from minisign secret key";
-        format!("{head}\n{line}\ntrusted comment: {comment}\n{}\n", base64(&whole[..]))
-    }
-}
-
-fn base64(bytes: &[u8]) -> String {
-    Base64::encode_to_string(bytes).expect("it is short")
-}
-
-/// A directory with a release and the settings of a machine that trusts three publishers.
-struct ReleaseDir {
-    dir: TempDir,
-    publishers: [Publisher; 3],
-}
-
-impl ReleaseDir {
-    fn new() -> ReleaseDir {
-        let place = ReleaseDir {
-            dir: tempfile::tempdir().expect("a directory"),
-            publishers: [1, 2, 3].map(Publisher::new),
-        };
-        fs::create_dir(place.path("release")).expect("it is new");
-        fs::create_dir(place.path("here")).expect("it is new");
-        fs::write(place.path("release").join(DEB), CONTENT).expect("it is ours");
-        let keys = place.publishers.each_ref().map(Publisher::public);
-        place.settings(&format!("source = {:?}\nkeys = {keys:?}\n", place.path("release")));
-        place.publish(&release(), &[0, 1]);
-        place
-    }
-
-    fn path(&self, name: &str) -> PathBuf {
-        self.dir.path().join(name)
-    }
-
-    fn settings(&self, text: &str) {
-        fs::write(self.path("update.toml"), text).expect("it is ours");
-    }
-
-    /// Writes a release description, signed by the publishers in `signers`.
-    fn publish(&self, text: &str, signers: &[usize]) {
-        let signatures: String =
-            signers.iter().map(|signer| self.publishers[*signer].sign(text)).collect();
-        self.write(text, &signatures);
-    }
-
-    fn write(&self, text: &str, signatures: &str) {
-        let release = self.path("release");
-        fs::write(release.join("release.toml"), text).expect("it is ours");
-        fs::write(release.join("release.toml.minisig"), signatures).expect("it is ours");
-    }
-
-    fn arguments(&self, command: &str) -> Vec<String> {
-        let config = self.path("update.toml").display().to_string();
-        ["update", command, "--config", &config].map(str::to_owned).to_vec()
-    }
-
-    fn check(&self) -> Value {
-        let arguments = self.arguments("check");
-        json(&good(&[&words(&arguments)[..], &["--json"]].concat()))
-    }
-
-    /// The code with which the release is refused.
-    fn refused(&self) -> String {
-        let arguments = self.arguments("check");
-        let error = bad_json(1, &[&words(&arguments)[..], &["--json"]].concat());
-        error["code"].as_str().expect("a code").to_owned()
-    }
-}
-
-fn words(arguments: &[String]) -> Vec<&str> {
-    arguments.iter().map(String::as_str).collect()
-}
-
-/// A description of a version that follows ours, with a package for this machine.
-fn release() -> String {
-    let architecture = match std::env::consts::ARCH {
-        "x86_64" => "amd64",
-        "aarch64" => "arm64",
-        "arm" => "armhf",
-        other => other,
-    };
-    let hash: String =
-        Blake2b::<U32>::digest(CONTENT).iter().map(|byte| format!("{byte:02x}")).collect();
-    format!(
-        r#"product = "hypernode"
-channel = "stable"
-sequence = 7
-version = "99.0.0"
-oldest = "0.1.0"
-expires = 2999-12-31
-urgency = "security"
-sign_state_format = 3
-later = "a key that this version does not know"
-
-[[packages]]
-architecture = "{architecture}"
-file = "{DEB}"
-size = {}
-blake2b = "{hash}"
-"#,
-        CONTENT.len()
-    )
-}
+use crate::harness::cli::{bad, good};
+use crate::harness::publishers::{CONTENT, DEB, Publisher, ReleaseDir, release, words};
 
 #[test]
 fn signed_release_is_found_and_its_package_is_downloaded() {
@@ -273,58 +141,6 @@ fn settings_name_publishers_and_a_place() {
     fs::remove_file(place.path("update.toml")).expect("it is there");
     let said = bad(66, &words(&place.arguments("check")));
     assert!(said.contains("no publisher of updates is trusted"), "{said}");
-}
-
-/// This test is skipped without apt, whose helper does the download.
-#[test]
-#[allow(clippy::disallowed_methods, reason = "a server beside the command that waits for it")]
-fn release_is_downloaded_from_a_web_server_but_not_without_end() {
-    if !Path::new("/usr/lib/apt/apt-helper").exists() {
-        println!("skipped: there is no apt here");
-        return;
-    }
-    let place = ReleaseDir::new();
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let address = listener.local_addr().expect("it has one");
-    let root = place.path("release");
-    // The server thread ends with the process.
-    std::thread::spawn(move || listener.incoming().flatten().for_each(|it| serve(it, &root)));
-    let source = format!("http://{address}");
-    let arguments = place.arguments("check");
-    let arguments = [&words(&arguments)[..], &["--source", &source]].concat();
-    let found = json(&good(&[&arguments[..], &["--json"]].concat()));
-    assert_eq!(found["newer"], true);
-
-    fs::remove_file(place.path("release/release.toml.minisig")).expect("it is there");
-    let said = bad(69, &arguments);
-    assert!(said.contains("404"), "{said}");
-    fs::remove_file(place.path("release/release.toml")).expect("it is there");
-    std::os::unix::fs::symlink("/dev/zero", place.path("release/release.toml")).expect("a link");
-    let said = bad(69, &arguments);
-    assert!(said.contains("larger than"), "{said}");
-}
-
-/// Answers one request. A device has no length: it is said to be very long.
-fn serve(mut stream: std::net::TcpStream, root: &Path) {
-    let mut request = [0; 4096];
-    let length = stream.read(&mut request).unwrap_or(0);
-    let request = String::from_utf8_lossy(&request[..length]).into_owned();
-    let name = request.split(' ').nth(1).unwrap_or_default().trim_start_matches('/');
-    let answer = match fs::File::open(root.join(name)) {
-        Ok(mut file) => {
-            let length =
-                file.metadata().map_or(0, |it| if it.is_file() { it.len() } else { 1 << 40 });
-            write!(
-                stream,
-                "HTTP/1.1 200 OK\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n"
-            )
-            .and_then(|()| std::io::copy(&mut file, &mut stream).map(|_| ()))
-        }
-        Err(_) => stream
-            .write_all(b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"),
-    };
-    // A client may hang up.
-    let _ = answer;
 }
 
 #[test]

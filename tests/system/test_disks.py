@@ -56,7 +56,7 @@ def test_database_goes_on_after_a_full_disk(network):
     disk = network.directory / "disk"
     network.mount_tmpfs(disk, 4)
     # With the packages of a plain `cargo test`, so that its build is reused.
-    words = ["cargo", "test", "--locked", "--test", "it", "--", "--exact", "store::store_goes_on_after_a_full_disk"]
+    words = ["cargo", "test", "--locked", "--test", "it", "--", "--exact", "store::store_goes_on_after_a_refused_write"]
     assert "1 passed" in run("env", "-C", REPOSITORY, f"HYPERNODE_TEST_SMALL_DISK={disk}", *words, seconds=None)
 
 

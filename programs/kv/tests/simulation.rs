@@ -4,7 +4,7 @@
 //! start from snapshots, and have wrong clocks. The chain stalls, loses its quorum, is pruned, and
 //! is restored to an older height. One member writes anything at all. All states must be equal and
 //! as a plain model says, no member may use more fuel than its budget, and no lease may end early
-//! or never. `SEED=17` runs that seed alone.
+//! or never. `TEST_SEED=17` begins with that seed.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "what fails here fails the test")]
 
@@ -86,17 +86,16 @@ fn simulate(seed: u64, coverage: &mut Coverage) {
 }
 
 #[test]
-#[allow(clippy::disallowed_methods, reason = "the environment only picks the seeds")]
 fn stores_stay_equal_and_leases_hold_whatever_the_seed() {
-    if let Ok(seed) = std::env::var("SEED") {
-        return simulate(seed.parse().unwrap(), &mut Coverage::default());
-    }
     let mut seen = Coverage::default();
-    for seed in 0..SEEDS {
+    for seed in hypernode_seeds::seeds(0..SEEDS) {
         let run = std::panic::AssertUnwindSafe(|| simulate(seed, &mut seen));
         assert!(std::panic::catch_unwind(run).is_ok(), "seed {seed} has failed");
     }
     let faults = [seen.crashes, seen.transactions_lost, seen.snapshots_loaded, seen.states_dropped];
     let calls = [seen.leases_ended, seen.waits_for_fuel, seen.signed_groups, seen.long_calls];
-    assert!(faults.iter().chain(&calls).all(|count| *count >= SEEDS / 4), "{seen:?}");
+    assert!(
+        faults.iter().chain(&calls).all(|count| *count >= hypernode_seeds::scaled(SEEDS) / 4),
+        "{seen:?}"
+    );
 }

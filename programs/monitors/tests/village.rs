@@ -1,6 +1,6 @@
 //! Runs networks of the shipped `Monitors` in virtual time, and judges what their owners receive.
 //!
-//! `SEEDS=1000` runs each test with so many seeds, and `SEED=7` with only that one. With
+//! `TEST_SCALE=100` runs each test with more seeds, and `TEST_SEED=7` from that one on. With
 //! `--nocapture`, the tests of outages print how late their latest messages came.
 
 #[path = "village/drawn.rs"]
@@ -34,11 +34,9 @@ const BEN: usize = 1;
 const CLEO: usize = 2;
 const DORA: usize = 3;
 
-/// Runs a test with `count` seeds, or with those that the environment asks for.
-#[allow(clippy::disallowed_methods, reason = "the environment only chooses the seeds")]
+/// Runs a test with each seed. A full run has `count` of them.
 fn for_seeds(count: u64, mut test: impl FnMut(u64)) {
-    let read = |name| std::env::var(name).ok().map(|it| it.parse::<u64>().expect("a number"));
-    let seeds = read("SEED").map_or(0..read("SEEDS").unwrap_or(count), |seed| seed..seed + 1);
+    let seeds = hypernode_seeds::seeds(0..count);
     let failed: Vec<_> =
         seeds.filter(|seed| catch_unwind(AssertUnwindSafe(|| test(*seed))).is_err()).collect();
     assert!(failed.is_empty(), "these seeds have failed: {failed:?}");

@@ -1,5 +1,5 @@
 //! Scenarios in which hostile members or strangers follow a script. Each says what it measures, and
-//! tests in `tests/sim` say what must come out.
+//! tests in `sim/tests/sim` say what must come out.
 //!
 //! May import: `runner`.
 

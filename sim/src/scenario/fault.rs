@@ -1,5 +1,5 @@
 //! Scenarios in which everybody is honest, and clocks, links, disks or power fail. Each says what
-//! it measures, and tests in `tests/sim` say what must come out.
+//! it measures, and tests in `sim/tests/sim` say what must come out.
 //!
 //! May import: `runner`.
 

@@ -1,5 +1,5 @@
 //! Scenarios in which members join, move, vanish, decide or test each other. Each says what it
-//! measures, and tests in `tests/sim` say what must come out.
+//! measures, and tests in `sim/tests/sim` say what must come out.
 //!
 //! May import: `runner`.
 

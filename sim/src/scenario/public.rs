@@ -2,14 +2,12 @@
 //! without one. Owners register, sell and vanish, readers fail, and the restart keys step in
 //! (`docs/protocol.md` §2, §5).
 //!
-//! `PUBLIC_SEEDS=1..300 cargo test -p hypernode-sim --lib drawn_public` runs a campaign.
+//! `TEST_SCALE=500 cargo sim drawn_public` runs a campaign.
 //!
 //! May import: `membership`.
 
 mod coin;
 mod stage;
-
-use std::ops::RangeInclusive;
 
 use hypernode_core::contract::event::step::Input;
 use hypernode_core::contract::registry_status::{ReaderState, RegistrySource, StuckCause};
@@ -190,20 +188,13 @@ fn two_restarts_for_one_seal_halt_all_nodes() {
 
 #[test]
 fn drawn_public_networks_never_go_on_with_different_seals() {
-    for seed in seeds() {
+    for seed in hypernode_seeds::seeds(1..7) {
         let seed = format!("public-{seed}");
         let (mut stage, mut rng) = (Stage::launched(&seed), Rng::from_text(&seed));
         trouble_readers(&mut stage, &mut rng);
         restart_beside_returning_voters(&mut stage, &mut rng);
         stage.check();
     }
-}
-
-#[allow(clippy::disallowed_methods, reason = "the environment sets how long the test runs")]
-fn seeds() -> RangeInclusive<u64> {
-    let text = std::env::var("PUBLIC_SEEDS").unwrap_or_else(|_| "1..6".to_owned());
-    let (first, last) = text.split_once("..").expect("PUBLIC_SEEDS is FIRST..LAST");
-    first.parse().expect("a number")..=last.parse().expect("a number")
 }
 
 /// One holder sells and another registers, while up to two readers are late, forked or lying.

@@ -113,11 +113,11 @@ mod tests {
     #[test]
     fn times_are_local_and_only_utc_is_named() {
         for (zone, text) in [
-            ("Europe/Berlin", "from 23:00 on 1 January to 00:00 on 2 January"),
-            ("Asia/Calcutta", "from 03:30 to 04:30 on 2 January"),
-            ("../unknown", "from 22:00 to 23:00 UTC on 1 January"),
+            (TimeZone::posix("CET-1").unwrap(), "from 23:00 on 1 January to 00:00 on 2 January"),
+            (TimeZone::posix("IST-5:30").unwrap(), "from 03:30 to 04:30 on 2 January"),
+            (time_zone::find_or_utc(Some("../unknown")), "from 22:00 to 23:00 UTC on 1 January"),
         ] {
-            let wording = Wording(time_zone::find_or_utc(Some(zone)));
+            let wording = Wording(zone);
             assert_eq!(wording.span(Timestamp(22 * 3_600_000), Timestamp(23 * 3_600_000)), text);
         }
     }

@@ -1,11 +1,10 @@
-//! Whole nodes in one process: real sockets, real disks, real time.
+//! Why a node fails to start, with real sockets and files.
 
 use std::fs;
 use std::net::Ipv4Addr;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
-use hypernode_core::contract::status::Status;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::network::Network;
 
@@ -65,61 +64,6 @@ fn options(network: &Network, dir: &Path, node: u8) -> RunOptions {
 /// A reload callback for tests that never reload.
 fn unread() -> Reload {
     Box::new(|| Err("nothing is there to be read".to_owned()))
-}
-
-/// Runs nodes until `is_done` says so of their status, then stops them all.
-fn run(options: Vec<RunOptions>, mut is_done: impl FnMut(&[Status]) -> bool) -> Vec<Status> {
-    let executor = Rc::new(LocalExecutor::new());
-    smol::block_on(executor.run(async {
-        let (mut stops, mut engines, mut ends) = (Vec::new(), Vec::new(), Vec::new());
-        for options in options {
-            let (stop, control) = smol::channel::bounded(1);
-            let mut driver =
-                Driver::start(options, None, unread(), &executor, control).expect("it starts");
-            engines.push((Rc::clone(&driver.engine), Rc::clone(&driver.clock)));
-            stops.push(stop);
-            ends.push(executor.spawn(async move {
-                driver.run_until_stopped().await.expect("it is asked to stop");
-                driver.stop().await
-            }));
-        }
-        let statuses = loop {
-            let statuses: Vec<Status> = engines
-                .iter()
-                .map(|(engine, clock)| engine.borrow().status(clock.now()).expect("it runs"))
-                .collect();
-            if is_done(&statuses) {
-                break statuses;
-            }
-            smol::Timer::after(Duration::from_millis(20)).await;
-        };
-        drop((stops, engines));
-        for end in ends {
-            end.await;
-        }
-        statuses
-    }))
-}
-
-#[test]
-fn two_nodes_forge_one_chain_and_go_on_with_it_after_a_restart() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let network = network(1, 2);
-    let nodes = || vec![options(&network, dir.path(), 1), options(&network, dir.path(), 2)];
-    let agree = |above: u64| {
-        move |all: &[Status]| {
-            let forged = all.iter().all(|status| status.duties.forged > 0 || above > 0);
-            forged && all[0].tip.point.height.0 > above + 1 && all[0].tip == all[1].tip
-        }
-    };
-    let before = run(nodes(), agree(0));
-    for node in nodes() {
-        let store = Store::open(&node.data_dir, network.id(), 1 << 20).expect("it was closed");
-        assert!(store.was_clean());
-        assert!(!node.api_socket.exists());
-    }
-    let after = run(nodes(), agree(before[0].tip.point.height.0));
-    assert!(after.iter().all(|status| status.refused_signature == 0));
 }
 
 #[test]

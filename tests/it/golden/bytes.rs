@@ -37,7 +37,7 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use super::compare;
-use crate::sample::{Sample, any_hash, key, parent_of};
+use crate::harness::sample::{Sample, any_hash, key, parent_of};
 
 fn bytes<T: Serialize>(value: &T) -> String {
     hex::encode(&encode(value))

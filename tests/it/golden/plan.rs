@@ -5,7 +5,7 @@ use hypernode_core::types::address::Address;
 use serde_json::{Map, Value, json};
 
 use super::compare;
-use crate::sample::{Sample, key};
+use crate::harness::sample::{Sample, key};
 
 /// Weights of the networks, with what they are there for.
 fn networks() -> Vec<(&'static str, Sample)> {

@@ -13,8 +13,8 @@ use hypernode_core::types::tx::{Body, Tx};
 use serde_json::{Value, json};
 
 use super::compare;
+use crate::harness::sample::{Sample, any_hash};
 use crate::history::{History, committed, equivocation, proof};
-use crate::sample::{Sample, any_hash};
 
 fn message(tx: &Tx) -> Value {
     json!({

@@ -9,7 +9,7 @@ use hypernode_core::types::seal::Vote;
 use serde_json::Value;
 
 use super::read;
-use crate::sample::Sample;
+use crate::harness::sample::Sample;
 
 #[test]
 fn verdicts_on_signatures_are_those_of_ed25519_compact() {

@@ -10,8 +10,8 @@ use hypernode_core::types::clock::Round;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::tx::Tx;
 
+use crate::harness::sample::Sample;
 use crate::history::{History, committed, equivocation, proof};
-use crate::sample::Sample;
 
 /// How many secrets the cheating forger tries.
 const SECRETS: u64 = 10_000;

@@ -15,7 +15,7 @@ use proptest::prelude::*;
 use proptest::sample::Index;
 
 use super::cases;
-use crate::sample::{Sample, any_hash, identified, key};
+use crate::harness::sample::{Sample, any_hash, identified, key};
 
 /// A message from a small set, so that keys often collide.
 fn unsigned(round: u64, sender: u8, kind: Option<u32>) -> Tx {

@@ -32,7 +32,7 @@ use serde::de::DeserializeOwned;
 
 use super::arbitrary::{self, Damage};
 use super::cases;
-use crate::sample::{Sample, network_text};
+use crate::harness::sample::{Sample, network_text};
 
 /// Reads a frame as a connection does: head, then body. Nothing when it is refused or for a later
 /// version.

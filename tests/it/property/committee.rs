@@ -9,8 +9,8 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::cases;
+use crate::harness::sample::Sample;
 use crate::history::{History, committed, equivocation, proof};
-use crate::sample::Sample;
 
 /// So many members of weight 1; they lose their tickets after two full seals, their votes after
 /// four.

@@ -11,7 +11,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::cases;
-use crate::sample::{Sample, key};
+use crate::harness::sample::{Sample, key};
 
 /// Reads the eight-byte number at index `place` of a hash, modulo `of`.
 fn pick(score: &Hash, place: usize, of: usize) -> usize {

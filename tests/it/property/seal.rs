@@ -21,8 +21,8 @@ use proptest::prelude::*;
 use proptest::sample::Index;
 
 use super::cases;
+use crate::harness::sample::Sample;
 use crate::history::{History, committed, equivocation, proof};
-use crate::sample::Sample;
 
 const SLOTS: u32 = 5;
 

@@ -13,9 +13,8 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::pow::PowAddress;
 use hypernode_core::types::rng::Rng;
 
-use super::cases;
+use crate::harness::sample::{BY_LEDGER, Sample};
 use crate::history::{History, committed};
-use crate::sample::{BY_LEDGER, Sample};
 
 /// Plays a round without the members in `away`. Seals it if the others are a quorum, and returns
 /// whether they were.
@@ -57,8 +56,7 @@ fn entry(sample: &Sample, at: usize, weight: u8) -> Registered {
 
 #[test]
 fn no_change_of_the_registry_stops_a_network_whose_machines_run() {
-    // The long form: PROPTEST_CASES=1000.
-    for seed in 0..cases(100).cases {
+    for seed in hypernode_seeds::seeds(0..100) {
         let mut rng = Rng::from_text(&format!("registry {seed}"));
         let founders = 1 + rng.index(6);
         let weights: Vec<u8> = (0..founders).map(|_| [1, 1, 2, 3][rng.index(4)]).collect();
@@ -93,7 +91,7 @@ fn no_change_of_the_registry_stops_a_network_whose_machines_run() {
 
 #[test]
 fn every_round_is_sealed_in_which_three_of_four_members_run() {
-    for seed in 0..cases(10).cases {
+    for seed in hypernode_seeds::seeds(0..10) {
         let mut rng = Rng::from_text(&format!("away {seed}"));
         let sample = Sample::new(&[1; 4]);
         let mut history = History::new(&sample);

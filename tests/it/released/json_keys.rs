@@ -1,12 +1,13 @@
 //! Every JSON key of each release is still written under its name.
 //!
-//! `answers.rs` sees only the keys of one quiet node. Others appear when a node has halted, or
+//! `tests/live/released/answers.rs` sees only the keys of one quiet node.
+//! Others appear when a node has halted, or
 //! updates itself. So this reads the source: the fields and variants of all types that derive
 //! `Serialize`, with the attributes that decide their names.
 
 use std::path::Path;
 
-use super::{RELEASES, checkout, listed};
+use crate::harness::released::{RELEASES, checkout, listed};
 use crate::tidy::source::{Source, repository_at};
 
 /// What changes the name of a key, or whether it is written.

@@ -8,7 +8,7 @@ use std::path::Path;
 use hypernode_core::types::network::Network;
 use serde_json::{Value, json};
 
-use super::{PUBLIC, copy_of, json_in, kept, read_json};
+use crate::harness::released::{PUBLIC, copy_of, json_in, kept, read_json};
 
 fn read_network(path: &Path) -> Network {
     Network::parse(&fs::read_to_string(path).unwrap()).unwrap()

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
-use super::{RELEASES, listed, program};
+use crate::harness::released::{RELEASES, listed, program};
 
 fn output(words: &[&str]) -> String {
     String::from_utf8(Command::new(program()).args(words).output().unwrap().stdout).unwrap()

@@ -7,7 +7,7 @@ use hypernode_core::types::record::Record;
 use hypernode_core::types::tx::{Body, Tx};
 
 use super::{WEIGHTS, check_body, sorted};
-use crate::sample::{Sample, identified};
+use crate::harness::sample::{Sample, identified};
 
 fn record(sample: &Sample, founder: usize, number: u64, content: &str) -> Tx {
     let record = Record { number, topic: "log/a".to_owned(), content: content.to_owned() };

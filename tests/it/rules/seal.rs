@@ -17,8 +17,8 @@ use hypernode_core::types::seal::{Step, Vote};
 use hypernode_core::types::tx::Tx;
 
 use super::{Verdict, WEIGHTS};
+use crate::harness::sample::{Sample, any_hash, key, network_text};
 use crate::history::{History, committed, equivocation, proof};
-use crate::sample::{Sample, any_hash, key, network_text};
 
 /// A block of a slot with another header, signed by the forger that it names.
 fn changed(sample: &Sample, block: &Block, change: impl Fn(&mut Header)) -> SignedHeader {

@@ -133,7 +133,7 @@ fn head_of(test: &Fixture, blocks: &[Block], rng: &mut Rng) -> (ChainTip, Disk) 
 #[test]
 fn order_of_arrival_does_not_change_the_best_chain() {
     let test = Fixture::new();
-    for seed in 0..12 {
+    for seed in hypernode_seeds::seeds(0..12) {
         let mut rng = Rng::from_text(&format!("tree {seed}"));
         let blocks = test.tree(&mut rng, 40);
         let (head, first) = head_of(&test, &blocks, &mut rng);

@@ -234,7 +234,7 @@ impl Model {
 
 #[test]
 fn counts_match_a_recount_after_random_changes() {
-    for seed in 0..40 {
+    for seed in hypernode_seeds::seeds(0..40) {
         let mut rng = Rng::from_text(&format!("mempool {seed}"));
         let mut test = Fixture::new();
         let mut model = Model::default();

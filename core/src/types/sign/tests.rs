@@ -163,7 +163,7 @@ fn slots_unknown_to_the_state_count_as_signed() {
 fn no_slot_is_ever_signed_twice_however_the_clock_jumps() {
     let mut rng = Rng::from_text("clock jumps");
     let mut in_gaps = 0;
-    for run in 0..200 {
+    for run in hypernode_seeds::seeds(0..200) {
         let mut signed = BTreeSet::new();
         let mut state = SignState::default();
         let mut copies = vec![state];
@@ -196,7 +196,7 @@ fn no_slot_is_ever_signed_twice_however_the_clock_jumps() {
             assert!(signed.iter().all(|at| !state.is_free(Round(at.0), Slot(at.1))), "run {run}");
         }
     }
-    assert!(in_gaps > 1_000, "{in_gaps} signatures before a later one");
+    assert!(in_gaps > hypernode_seeds::scaled(1_000), "{in_gaps} signatures before a later one");
 }
 
 #[test]

@@ -343,7 +343,7 @@ fn random_history(rng: &mut Rng, rounds: u64) -> (SingleNode, Vec<Block>, Vec<Se
 
 #[test]
 fn blocks_and_seals_in_any_order_lead_to_the_same_chain() {
-    for seed in 0..12 {
+    for seed in hypernode_seeds::seeds(0..12) {
         let mut rng = Rng::from_text(&format!("seals {seed}"));
         let (single_node, blocks, seals) = random_history(&mut rng, 8);
         for _ in 0..4 {

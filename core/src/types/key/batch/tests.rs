@@ -79,7 +79,7 @@ fn golden_cases_get_their_verdicts_alone_and_at_each_place_in_a_batch() {
 fn batch_is_accepted_exactly_if_ed25519_compact_accepts_each_signature() {
     let (mut checker, mut rng) = (BatchChecker::default(), Rng::from_text("batches"));
     let mut verdicts = [0, 0];
-    for case in 0..1_500 {
+    for case in 0..hypernode_seeds::scaled(1_500) {
         let count = 1 + rng.below(if case % 50 == 0 { 2 * BATCH_MAX as u64 } else { 5 });
         let batch: Vec<Claim> = (0..count)
             .map(|_| if rng.one_in(count + 1) { odd(&mut rng) } else { valid(&mut rng) })
@@ -92,7 +92,7 @@ fn batch_is_accepted_exactly_if_ed25519_compact_accepts_each_signature() {
         assert_eq!(verifier.verify_all(batch), expected, "case {case}");
         verdicts[usize::from(expected)] += 1;
     }
-    assert!(verdicts.iter().all(|count| *count > 500), "{verdicts:?}");
+    assert!(verdicts.iter().all(|count| *count > hypernode_seeds::scaled(500)), "{verdicts:?}");
 }
 
 #[test]

@@ -304,14 +304,13 @@ fn inspection_counts_the_journal_and_a_clean_close_leaves_no_trace_of_it() {
 }
 
 /// The number that the writing child stores last.
-const WRITER_LAST_NUMBER: u64 = 30_000;
+fn last_number() -> u64 {
+    hypernode_seeds::scaled(30_000)
+}
 
-#[test]
-#[allow(clippy::disallowed_methods, reason = "a test has no other arguments")]
-fn child_counts_up_through_the_journal() {
-    let Some(dir) = std::env::var_os(WRITER_DIR_VARIABLE) else { return };
-    let mut store = open(Path::new(&dir));
-    for number in 1..=WRITER_LAST_NUMBER {
+fn count_up_as_child(dir: &Path) {
+    let mut store = open(dir);
+    for number in 1..=last_number() {
         let mut batch = put(number, 1_000);
         batch.0.extend(delete(number - 1).0);
         store.append(&batch).unwrap();
@@ -322,12 +321,16 @@ fn child_counts_up_through_the_journal() {
 }
 
 #[test]
+#[allow(clippy::disallowed_methods, reason = "a test has no other arguments")]
 fn reader_in_another_process_never_goes_back_while_intakes_overwrite_the_journal() {
+    if let Some(dir) = std::env::var_os(WRITER_DIR_VARIABLE) {
+        return count_up_as_child(Path::new(&dir));
+    }
     let dir = in_memory();
     drop(journaling(dir.path()));
     let read_only = ReadOnlyStore::open(dir.path(), NETWORK).unwrap();
     let mut writer = Command::new(std::env::current_exe().unwrap())
-        .arg("child_counts_up_through_the_journal")
+        .arg("reader_in_another_process_never_goes_back")
         .env(WRITER_DIR_VARIABLE, dir.path())
         .stdout(Stdio::null())
         .spawn()
@@ -342,5 +345,5 @@ fn reader_in_another_process_never_goes_back_while_intakes_overwrite_the_journal
     };
     assert!(status.success());
     let wrong = seen.windows(2).find(|pair| pair[1].len() != 1 || pair[1] < pair[0]);
-    assert_eq!((wrong, seen.last()), (None, Some(&vec![WRITER_LAST_NUMBER])));
+    assert_eq!((wrong, seen.last()), (None, Some(&vec![last_number()])));
 }

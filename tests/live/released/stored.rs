@@ -1,0 +1,318 @@
+//! What releases have stored beside their databases opens today, and holds what
+//! `tests/released/record` has put there.
+//! The state of `evm1` of 0.2.0 is opened by `programs/evm/src/chain/released.rs`.
+
+use std::fs;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
+use hypernode::shell::disk::key_file;
+use hypernode::shell::disk::store::Store;
+use hypernode::shell::host::clock::SystemClock;
+use hypernode_core::node::{Node, Setup};
+use hypernode_core::types::clock::{DAY_MS, Monotonic, Now, Timestamp};
+use hypernode_core::types::network::Network;
+use serde_json::{Value, json};
+
+use super::answers::lost_values;
+use super::old_node::{OldNode, get};
+use crate::harness::process::{free_endpoint, wait_for};
+use crate::harness::released::{PUBLIC, read_json};
+
+const RELEASES: [&str; 3] = ["0.2.0", "0.3.0", "0.4.0"];
+/// The releases that have a journal and a login.
+const SINCE_0_3_0: [&str; 2] = ["0.3.0", "0.4.0"];
+const STORE: &str = "node/data/programs/kv1-default";
+
+/// The HTTP status and the JSON with which a TCP port answers. A request with a body is a POST.
+fn request(server: &str, path: &str, header: &str, body: &str) -> (u16, Value) {
+    let mut stream = wait_for("the port", || TcpStream::connect(server).ok());
+    let (method, length) = (if body.is_empty() { "GET" } else { "POST" }, body.len());
+    let head =
+        format!("Host: {server}\r\nConnection: close\r\nContent-Length: {length}\r\n{header}");
+    write!(stream, "{method} {path} HTTP/1.1\r\n{head}\r\n\r\n{body}").unwrap();
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).unwrap();
+    let (head, body) = answer.split_once("\r\n\r\n").unwrap();
+    (head.split(' ').nth(1).unwrap().parse().unwrap(), serde_json::from_str(body).unwrap())
+}
+
+/// Waits for the last write of the recording, and then looks at the first.
+fn assert_store_is_whole(node: &OldNode) {
+    wait_for("the last key", || {
+        let listed = node.json("kv list --config node --stale window");
+        (listed["keys"][0]["value"] == "open").then_some(())
+    });
+    let first = node.json("kv get --config node --stale --revision 2 door");
+    assert_eq!(first["value"], "shut", "{first}");
+}
+
+#[test]
+fn export_and_archive_of_the_release_make_a_database_with_its_records_and_keys() {
+    for release in RELEASES {
+        for command in ["db import export.zst", "archive restore archive"] {
+            let mut node = OldNode::of(release);
+            let before = node.json("db check --config node");
+            fs::remove_dir_all(node.dir.join("node/data/chain")).unwrap();
+            fs::remove_dir_all(node.dir.join(STORE)).unwrap();
+            fs::create_dir(node.dir.join(STORE)).unwrap();
+            node.json(&format!("{command} --config node"));
+            let after = node.json("db check --config node");
+            assert_eq!(after["sealed_height"], before["sealed_height"], "{command}");
+            node.start();
+            let greeting = node.json("read --config node --topic greeting");
+            assert_eq!(greeting["content"], "Grüße from the release", "{command}: {greeting}");
+            assert_store_is_whole(&node);
+        }
+    }
+}
+
+#[test]
+fn store_starts_from_a_snapshot_of_the_release() {
+    for release in RELEASES {
+        let mut node = OldNode::of(release);
+        fs::remove_file(node.dir.join(STORE).join("data.mdb")).unwrap();
+        node.start();
+        assert_store_is_whole(&node);
+        // It could also have run all calls again.
+        wait_for("the snapshot in the log", || {
+            let log = fs::read_to_string(node.dir.join("log")).unwrap();
+            log.contains("kv1:default starts from the snapshot").then_some(())
+        });
+    }
+}
+
+#[test]
+fn tokens_of_the_release_allow_what_they_did() {
+    for release in RELEASES {
+        let (mut node, port) = (OldNode::of(release), free_endpoint());
+        node.start_with(&[("HYPERNODE_HTTP", &port)]);
+        // The record is broken, so 400 says that the token has passed.
+        for (name, expected) in
+            [("reader", [200, 403]), ("writer", [200, 400]), ("revoked", [401, 401])]
+        {
+            let token = fs::read_to_string(node.dir.join(format!("{name}.token"))).unwrap();
+            let header = format!("Authorization: Bearer {}", token.trim());
+            let statuses = ["", "{"].map(|body| request(&port, "/v1/records", &header, body).0);
+            assert_eq!(statuses, expected, "{name}");
+        }
+    }
+}
+
+#[test]
+fn gateway_knows_the_done_and_the_waiting_write_in_a_journal_of_the_release() {
+    for release in RELEASES {
+        let (mut node, [port, nobody]) = (OldNode::of(release), [free_endpoint(), free_endpoint()]);
+        node.spawn(&format!("gateway --dir gateway --listen {port} --nodes http://{nobody}"), &[]);
+        let post =
+            |path, key, body| request(&port, path, &format!("Idempotency-Key: {key}"), body).1;
+        // No member answers, so only the journal can know these.
+        let done = post("/v1/kv/put", "done", r#"{"key": "gate", "value": "open"}"#);
+        assert_eq!(done["revision"], 5, "{done}");
+        let record = r#"{"topic": "gate", "content": "waits", "wait": "stored"}"#;
+        let numbers =
+            ["new", "waiting"].map(|key| post("/v1/kv/records", key, record)["number"].take());
+        assert_eq!(numbers, [json!(2), json!(1)]);
+    }
+}
+
+#[test]
+fn last_record_of_a_killed_node_is_read_from_its_journal() {
+    for release in SINCE_0_3_0 {
+        let mut node = OldNode::of(release);
+        node.start();
+        let last = node.json("read --config node --topic last");
+        assert_eq!(last["content"], "only in the journal", "{last}");
+    }
+}
+
+#[test]
+fn export_and_archive_of_the_release_bring_their_snapshot() {
+    for (release, name) in [("0.3.0", "snapshot-23"), ("0.4.0", "snapshot-49")] {
+        for command in ["db import export.zst", "archive restore archive"] {
+            let node = OldNode::of(release);
+            let snapshot = node.dir.join(STORE).join(name);
+            let before = fs::read(&snapshot).unwrap();
+            fs::remove_dir_all(node.dir.join("node/data")).unwrap();
+            node.json(&format!("{command} --config node"));
+            assert_eq!(fs::read(&snapshot).unwrap(), before, "{command}");
+        }
+    }
+}
+
+#[test]
+fn password_and_login_of_the_release_still_work() {
+    for release in SINCE_0_3_0 {
+        let (mut node, port) = (OldNode::of(release), free_endpoint());
+        node.start_with(&[("HYPERNODE_HTTP", &port)]);
+        let token = fs::read_to_string(node.dir.join("login.token")).unwrap();
+        let header = format!("Authorization: Bearer {}", token.trim());
+        let (_, settings) = request(&port, "/v1/settings", &header, "");
+        assert_eq!(settings["contact"], "mailto:owner@example.invalid", "{settings}");
+        let body = r#"{"password": "the password of the release"}"#;
+        let (status, answer) = request(&port, "/login", "Content-Type: application/json", body);
+        assert_eq!(status, 200, "{answer}");
+    }
+}
+
+#[test]
+fn monitors_of_the_release_keep_their_secrets_and_their_files_are_understood() {
+    for (release, count, secret) in [
+        ("0.3.0", 3, "c10fac686d3bf56e16e5d256684aa31e"),
+        ("0.4.0", 6, "292e0e7dc80a54117dd797c0e4b362b0"),
+    ] {
+        let mut node = OldNode::of(release);
+        node.start();
+        let monitors = wait_for("the monitors", || {
+            let answer = get(&node.socket(), "/v1/monitors")?;
+            answer["monitors"].as_array().filter(|it| it.len() == count).cloned()
+        });
+        assert_eq!(monitors[0]["ping_path"], format!("/ping/{secret}"));
+        assert_eq!(monitors[1]["target"], "tcp://127.0.0.1:9");
+        // Their history ages, so it cannot be compared. A file that is not understood is moved aside.
+        for file in fs::read_dir(node.dir.join("node/data/monitors")).unwrap() {
+            let name = file.unwrap().file_name();
+            assert!(!name.to_string_lossy().contains("damaged"), "{name:?}");
+        }
+    }
+}
+
+/// Outages are forgotten after 90 days, so this opens the core at the time of the recording.
+#[test]
+fn outage_of_the_release_keeps_its_times_and_its_cause() {
+    for (release, times) in [
+        ("0.3.0", (1_798_716_818_456, 1_798_716_818_508)),
+        ("0.4.0", (1_798_844_203_437, 1_798_844_203_624)),
+    ] {
+        let old = OldNode::of(release);
+        let network =
+            Network::parse(&fs::read_to_string(old.dir.join("network.toml")).unwrap()).unwrap();
+        let store = Store::open(&old.dir.join("node/data"), network.id(), 64 << 20).unwrap();
+        let now = Now {
+            wall: network.clock.origin.plus(600_000),
+            mono: Monotonic(0),
+            synchronised: true,
+        };
+        let setup = Setup {
+            listen: network.founders[0].endpoint.unwrap(),
+            network: network.into(),
+            key: key_file::read_key(&old.dir.join("node/key.pem")).unwrap(),
+            seed: Default::default(),
+            built: Timestamp(0),
+            signed: Default::default(),
+            seen: Default::default(),
+            verifier: Default::default(),
+            limits: Default::default(),
+            public: None,
+            entry_points: Vec::new(),
+            contact: None,
+            is_metered: false,
+        };
+        let node = Node::open(setup, now, &store.reader()).unwrap();
+        let own = node.sealed_state().registered(&node.address());
+        let stop = node.outages(now, own.into_iter()).next().unwrap().1.outages()[0];
+        assert_eq!(stop.cause.name(), "stopped");
+        assert_eq!((stop.from.0, stop.to.unwrap().0), times);
+    }
+}
+
+#[test]
+fn backup_file_of_the_release_brings_keys_settings_and_monitors_to_a_new_board() {
+    let (mut old, [port, listen]) = (OldNode::of("0.4.0"), [free_endpoint(), free_endpoint()]);
+    old.spawn(&format!("setup --dir new --http {port} --listen {listen}"), &[]);
+    let header = "Content-Type: application/json";
+    let (_, login) = request(&port, "/claim", header, r#"{"password": "that of the new board"}"#);
+    let header = format!("{header}\r\nAuthorization: Bearer {}", login["token"].as_str().unwrap());
+    let (file, password) = (old.read("node.hnbackup"), "the password of the release");
+    // The first way unlocks the cold key. It makes no node, because no member answers.
+    for way in ["cold_key", "same_key"] {
+        let order = json!({"file": file, "password": password, "way": way});
+        let (status, answer) = request(&port, "/setup/restore", &header, &order.to_string());
+        assert_eq!(status, 200, "{way}: {answer}");
+    }
+    let settings = wait_for("the new node", || get(&old.dir.join("new/api.sock"), "/v1/settings"));
+    assert_eq!(settings["second_contact"], "mailto:second@example.invalid", "{settings}");
+    assert_eq!(old.read("new/key.pem"), old.read("node/key.pem"));
+    assert!(old.read("new/data/restore.json").contains("X-Secret: of the release"));
+    // Each board notes a digest of every part of the file: the old one as it wrote it, and the new
+    // one as it read it.
+    let [written, read] =
+        ["node", "new"].map(|it| read_json(&old.dir.join(it).join("data/backup.json")));
+    assert_eq!(lost_values(&written, &read), [""; 0]);
+}
+
+#[test]
+fn monitors_that_the_release_has_exported_are_those_of_its_node() {
+    let mut node = OldNode::of("0.4.0");
+    node.start();
+    let imported = node.json("monitor import --config node monitors.toml");
+    let monitors = imported["monitors"].as_array().unwrap();
+    assert_eq!(monitors.iter().map(|it| &it["outcome"]).collect::<Vec<_>>(), ["unchanged"; 6]);
+    // The import would also change nothing if both the file and the chain had lost a setting.
+    let exported = node.json("monitor export --config node --secrets");
+    let parse = |text: &str| text.parse::<toml::Table>().unwrap();
+    assert_eq!(parse(exported["text"].as_str().unwrap()), parse(&node.read("monitors.toml")));
+}
+
+#[test]
+fn payouts_of_the_release_are_computed_alike_and_continued() {
+    let mut node = OldNode::of(PUBLIC);
+    node.start();
+    let pay = "rewards --config node --amount 700 --payout";
+    // The second payout has the rounds that the restart has sealed.
+    for (from, to) in [(0, 3), (4, 9)] {
+        node.json(&format!("{pay} again --from {from} --to {to}"));
+        let [old, new] = ["payouts", "again"].map(|it| format!("{it}/payout-db060c04-{from}-{to}"));
+        assert_eq!(node.read(&format!("{new}.csv")), node.read(&format!("{old}.csv")));
+        let [old, new] = [old, new].map(|it| read_json(&node.dir.join(it + ".json")));
+        assert_eq!(lost_values(&old, &new), [""; 0]);
+    }
+    assert_eq!(node.json(&format!("{pay} payouts"))["from"], 10);
+}
+
+/// Adds to all times in a file of verdicts, and returns the verdicts.
+fn shift_verdicts(file: &mut Value, shift_ms: i64) -> Vec<Value> {
+    if file.get("kind").is_some() {
+        for key in ["from", "to"] {
+            file[key] = json!(file[key].as_i64().unwrap() + shift_ms);
+        }
+        return vec![file.clone()];
+    }
+    match file {
+        Value::Array(all) => all.iter_mut().flat_map(|it| shift_verdicts(it, shift_ms)).collect(),
+        Value::Object(all) => {
+            all.values_mut().flat_map(|it| shift_verdicts(it, shift_ms)).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// A node lists only the verdicts of the last week, so this moves them to yesterday.
+#[test]
+fn verdicts_of_the_release_are_listed_and_its_last_mark_gives_another() {
+    let mut node = OldNode::of("0.4.0");
+    let path = node.dir.join("node/data/line/verdicts.json");
+    let mut file = read_json(&path);
+    let yesterday = i64::try_from(SystemClock::start().now().wall.0 - DAY_MS).unwrap();
+    let shift_ms = yesterday - file["own"][0]["from"].as_i64().unwrap();
+    let stored = shift_verdicts(&mut file, shift_ms);
+    for kind in ["stopped", "power_off", "line_down"] {
+        assert!(stored.iter().any(|it| it["kind"] == kind), "{kind}");
+    }
+    fs::write(&path, file.to_string()).unwrap();
+    // With a contact, the node would send mails about these outages.
+    fs::remove_file(node.dir.join("node/data/settings.json")).unwrap();
+
+    node.start();
+    let line = wait_for("the verdicts", || get(&node.socket(), "/v1/line"));
+    for verdict in &stored {
+        let mut listed = line["verdicts"].as_array().unwrap().iter();
+        assert!(listed.any(|it| lost_values(verdict, it).is_empty()), "{verdict} is not in {line}");
+    }
+
+    // The mark is that of a running node in another boot. Where the kernel's boot id is hidden, the
+    // node may take that for a crash.
+    node.stop();
+    let added = read_json(&path)["own"][file["own"].as_array().unwrap().len()].clone();
+    assert!(added["kind"] == "power_off" || added["kind"] == "stopped", "{added}");
+}
