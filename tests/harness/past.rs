@@ -1,7 +1,6 @@
 //! A long past with records, which tests prune, export and archive.
 
 use std::fs::{self};
-use std::io::Read;
 use std::process::Output;
 
 use hypernode_core::rules::proof::Proof;

@@ -1,7 +1,6 @@
 //! A release that its publishers have signed, and a machine that trusts them.
 
 use std::fs::{self};
-use std::io::Write;
 use std::path::PathBuf;
 
 use blake2::digest::consts::U32;

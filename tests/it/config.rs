@@ -154,7 +154,8 @@ fn example_configuration_equals_file_in_repository_and_is_valid() {
     ]
     .iter()
     .fold(EXAMPLE.to_owned(), |text, key| text.replace(&format!("# {key} ="), &format!("{key} =")));
-    fs::write(&config, whole).unwrap();
+    // Only UTC is known without tzdata.
+    fs::write(&config, whole.replace("Europe/Berlin", "UTC")).unwrap();
     good(&["config", "check", "--config", &config]);
     let shown = json(&good(&["config", "show", "--config", &config, "--json"]));
     for row in shown["settings"].as_array().unwrap() {

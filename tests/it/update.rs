@@ -2,11 +2,9 @@
 //! words of its own.
 
 use std::fs::{self, Permissions};
-use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use blake2::Digest;
 use serde_json::Value;
 
 use crate::harness::cli::{bad, good};

@@ -18,10 +18,13 @@ fn count_in_log(node: &TestNode, words: &str) -> usize {
 }
 
 /// Sends a signal, and waits for one more line with these words.
-fn signal_and_wait(node: &TestNode, signal: Signal, words: &str) {
+fn signal_and_wait(node: &mut TestNode, signal: Signal, words: &str) {
     let before = count_in_log(node, words);
     node.signal(signal);
-    wait_for(words, || (count_in_log(node, words) > before).then_some(()));
+    wait_for(words, || {
+        assert_eq!(node.has_ended(), None, "{words}");
+        (count_in_log(node, words) > before).then_some(())
+    });
 }
 
 #[test]
@@ -34,16 +37,16 @@ fn sighup_applies_valid_configuration_and_ignores_a_bad_one() {
     let anew = "goes on with the new network file";
 
     node.edit("hypernode.toml", "log = ", "lgo = ");
-    signal_and_wait(&node, Signal::HUP, &format!("{refused}hypernode: "));
+    signal_and_wait(&mut node, Signal::HUP, &format!("{refused}hypernode: "));
     assert_eq!(count_in_log(&node, "unknown key \"lgo\""), 1, "{}", node.log());
     node.edit("hypernode.toml", "lgo = ", "log = ");
     node.edit("network.toml", "messages_max = 1000", "messages_max = 999");
-    signal_and_wait(&node, Signal::HUP, "it is another network; stop the node");
+    signal_and_wait(&mut node, Signal::HUP, "it is another network; stop the node");
     node.edit("network.toml", "messages_max = 999", "messages_max = 1000");
     node.edit("network.toml", "name = \"sample\"", "name = \"other\"");
-    signal_and_wait(&node, Signal::HUP, "it is another network; stop the node");
+    signal_and_wait(&mut node, Signal::HUP, "it is another network; stop the node");
     node.edit("network.toml", "name = \"other\"", "name = \"sample\"");
-    signal_and_wait(&node, Signal::HUP, "the network is as it was, the log is DEBUG");
+    signal_and_wait(&mut node, Signal::HUP, "the network is as it was, the log is DEBUG");
     assert_eq!(count_in_log(&node, anew), 0);
 
     // Change a founder's endpoint, the log level, and a setting that needs a restart.
@@ -52,7 +55,7 @@ fn sighup_applies_valid_configuration_and_ignores_a_bad_one() {
     node.log_at("info");
     node.edit("hypernode.toml", "map_size = \"1MiB\"", "map_size = \"2MiB\"");
     let before = node.status().unwrap();
-    signal_and_wait(&node, Signal::HUP, anew);
+    signal_and_wait(&mut node, Signal::HUP, anew);
     assert_eq!(count_in_log(&node, "map_size has changed: it counts from the next start"), 1);
     let height = before.tip.point.height;
     assert!(node.status().unwrap().tip.point.height >= height, "the chain stays");
@@ -102,7 +105,7 @@ fn service_manager_is_told_each_step_and_sigusr1_logs_the_status() {
     assert!(!reloaded.iter().any(|line| line.contains("STOPPING")));
     hear("READY=1");
 
-    signal_and_wait(&node, Signal::USR1, " forged, ");
+    signal_and_wait(&mut node, Signal::USR1, " forged, ");
     for words in ["status: height ", "status: round ", "sealed up to height", "clock trusted"] {
         assert!(count_in_log(&node, words) > 0, "{words}: {}", node.log());
     }

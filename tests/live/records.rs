@@ -1,6 +1,6 @@
 //! Members write and read, with commands and over the API.
 
-use std::io::{Read, Write};
+use std::io::Write;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -5,8 +5,6 @@ use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::path::Path;
 
-use blake2::Digest;
-
 use crate::harness::cli::{bad, good, json};
 use crate::harness::publishers::{ReleaseDir, words};
 
