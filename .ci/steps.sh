@@ -28,7 +28,7 @@ needs_tools() {
 
 needs_namespaces() {
     unshare --net --pid --mount-proc --fork true 2>/dev/null ||
-        skip_script "$0 cannot make namespaces; run it as root, and give a container --privileged"
+        skip_script "$0 cannot make namespaces; run it as root. A container also needs --privileged"
 }
 
 # Installs Debian's packages for the commands that are missing: COMMAND, or COMMAND:PACKAGE if the names differ.
@@ -68,6 +68,13 @@ conda_tool() {
         micromamba create --quiet --yes --prefix "$tools" --channel conda-forge "$1=$2" >&2 || return
     fi
     echo "$tools/bin/$1"
+}
+
+# run_conda_tool NAME VERSION ARGUMENT... runs such a program, or skips the script if it cannot be had.
+run_conda_tool() {
+    local program
+    program=$(conda_tool "$1" "$2") || skip_script "$0 needs $1; install it, or micromamba"
+    "$program" "${@:3}"
 }
 
 # Runs each argument as a line of shell, all at once, and then shows what each has said. Fails if one has failed,
