@@ -21,7 +21,8 @@ fn registered_nodes_seal_one_chain_and_go_on_with_it_after_a_restart() {
     net.finish();
 
     net.again(&["--keep"]);
-    let round = net.wait_until_answering(1)["round"].as_u64().unwrap();
+    // The present round may have been sealed before the restart.
+    let round = net.wait_until_answering(1)["round"].as_u64().unwrap() + 1;
     let after = [1, 2, 3].map(|node| net.wait_for_seal(node, round));
     for (before, after) in before.iter().zip(&after) {
         assert_eq!(after["ledger"]["registered"], 3, "{after}");
