@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use hypernode::shell::disk::ledger::Watch;
 use hypernode_core::contract::event::Event;
 use hypernode_core::contract::ledger_news::LedgerNews;
-use hypernode_core::membership::ledger::LedgerFollower;
+use hypernode_core::internal::registry::ledger::LedgerFollower;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::network::Network;

@@ -1,7 +1,7 @@
 //! What commands and services both build on: failures, text formats, the configuration, and the
 //! client of a node's API.
 //!
-//! May import: `shell`.
+//! May import: `units`, `settings`, `documents`, `shell`.
 
 pub(crate) mod check;
 pub(crate) mod exit;

@@ -4,7 +4,7 @@
 //! Each group of the help is a folder, and each command a file in it. Rules of the protocol are in
 //! the core, and jobs that run unattended are in `services`.
 //!
-//! May import: `shell`, `base`, `services`, `hypernode_sim`.
+//! May import: `units`, `settings`, `documents`, `shell`, `base`, `services`, `hypernode_sim`.
 
 use std::ffi::OsString;
 
@@ -30,15 +30,8 @@ mod records;
 mod start;
 mod tools;
 
-// The paths of release 0.1.0, for programs that were written against it. Our own code uses the
-// folders.
 #[doc(hidden)]
-pub use maintain::{sign_state, update};
-#[doc(hidden)]
-pub mod config {
-    pub use super::input::config::*;
-    pub use super::maintain::config as command;
-}
+pub use crate::compat::cli::{config, sign_state, update};
 
 /// A proof-of-stake masternode for small boards. Start with `hypernode devnet`: a private network
 /// on this machine.

@@ -6,6 +6,12 @@
 
 #![warn(unreachable_pub)]
 
+mod units;
+
+mod settings;
+
+mod documents;
+
 /// The node on a real machine: disk, sockets, clock.
 pub mod shell;
 
@@ -17,3 +23,5 @@ pub mod cli;
 
 #[doc(hidden)]
 pub mod internal;
+
+mod compat;

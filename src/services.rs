@@ -3,7 +3,7 @@
 //! A service knows nothing of arguments. It logs to standard error and returns its results, which
 //! the command in `cli` prints.
 //!
-//! May import: `shell`, `base`.
+//! May import: `units`, `settings`, `documents`, `shell`, `base`.
 
 pub(crate) mod alerts;
 pub(crate) mod change;

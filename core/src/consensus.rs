@@ -25,7 +25,7 @@
 //!
 //! To understand the algorithm, read `algorithm.rs` with the paper beside it, then `instance.rs`.
 //!
-//! May import: `types`, `rules`, `contract`, `p2p`, `blocks`, `finality`, `membership`.
+//! May import: `types`, `rules`, `contract`, `p2p`, `blocks`, `finality`, `registry`.
 
 pub mod algorithm;
 mod conditions;
@@ -50,12 +50,11 @@ use std::rc::Rc;
 use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::{EventContext, SIGNATURES_PER_EVENT_MAX, SignatureConsumer};
-use crate::contract::status::QuickSealStatus;
-use crate::contract::status::{RegistryMismatch, SealStatus};
+use crate::contract::status::{QuickSealStatus, RegistryMismatch, SealStatus};
 use crate::contract::tables::{self, Overlay, Reader, Table};
 use crate::finality::certificates::Certificates;
-use crate::membership::readers::RegistrySources;
 use crate::p2p::peers::Peers;
+use crate::registry::readers::RegistrySources;
 use crate::rules::names::Names;
 use crate::rules::pace::FIRST_SINGLE_BLOCK_VIEW;
 use crate::rules::sealed::SealedState;

@@ -24,7 +24,10 @@ pub mod blocks;
 /// Certificates of seals, and what happens when two of them conflict.
 pub mod finality;
 
-/// How members join and leave: the PoW ledger, ballots and requests to join.
+/// Registration on the PoW ledger.
+mod registry;
+
+/// Membership by vote: ballots and requests to join.
 pub mod membership;
 
 /// Fetches missing blocks from peers, and serves their requests.
@@ -33,11 +36,14 @@ pub mod fetch;
 /// The voting by which a round is sealed.
 pub mod consensus;
 
-/// What this node signs, and when it must not.
+/// The slot schedule, forging, and all else that this node signs.
 pub mod validator;
 
-/// How members watch over each other.
-pub mod monitor;
+/// How members watch over each other's homes.
+mod homes;
+
+/// The node's status and health.
+mod report;
 
 /// The records that members write into the chain, and their proofs.
 pub mod records;
@@ -52,4 +58,8 @@ pub mod node;
 mod fixture;
 
 #[doc(hidden)]
-pub mod machine;
+pub mod internal;
+
+mod compat;
+#[doc(hidden)]
+pub use compat::{machine, monitor};

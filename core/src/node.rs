@@ -12,7 +12,7 @@
 //! | `Reserve` | refusing records when disks are nearly full |
 //! | `Signing` | blocks, votes and heartbeats, and never signing one twice |
 //! | `Connections` | whom to dial, and at which addresses |
-//! | `Monitoring` | presence, outages, tests between members |
+//! | `Availability` | presence, outages, tests between members |
 //! | `Records` | what clients write, and fresh reads |
 //! | `Members` | the PoW ledger and its readers, our ballot, cold keys, upgrades |
 //! | `Joining` | invitations and requests to join |
@@ -27,22 +27,24 @@
 //! 4. The outputs are returned in order, and [`Node::next_wake`] says when to call again at the
 //!    latest.
 //!
-//! What drivers can ask without changing anything is in `node/queries.rs` and `node/status.rs`.
+//! What drivers can ask without changing anything is in `node/status.rs`, `node/facts.rs`,
+//! `node/peer_status.rs` and `node/queries.rs`.
 //!
 //! May import: `types`, `rules`, `contract`, `p2p`, `blocks`, `finality`, `membership`, `fetch`,
-//! `consensus`, `validator`, `monitor`, `records`, `retention`.
+//! `consensus`, `validator`, `registry`, `homes`, `report`, `records`, `retention`.
 
+mod availability;
 mod blocks;
 mod connections;
-mod holder;
+mod facts;
 #[cfg(test)]
 mod hostile;
 mod joining;
 mod members;
-mod monitoring;
 mod old_peers;
+pub(crate) mod outage_view;
+mod peer_status;
 mod queries;
-mod reach;
 mod records;
 mod replica;
 mod reserve;
@@ -58,7 +60,7 @@ mod tests;
 pub mod whereabouts;
 
 use crate::contract::event::step::{Input, Output};
-use crate::contract::event::{Effect, Event, Outbox, PeerId, Request, RequestId};
+use crate::contract::event::{Event, Outbox, PeerId, Request, RequestId};
 use crate::contract::event_context::{EventContext, SignatureBudget};
 use crate::contract::tables::{Overlay, Reader};
 use crate::fetch::serve::RequestQueue;
@@ -68,19 +70,20 @@ use crate::retention::policy::Retention;
 use crate::types::clock::{Monotonic, Now};
 use crate::types::message::Message;
 use crate::types::network::Source;
+use availability::Availability;
 use blocks::Blocks;
 use connections::Connections;
 use joining::Joining;
 use members::Members;
-use monitoring::Monitoring;
 use records::Records;
 use replica::Replica;
 use reserve::Reserve;
 use signing::Signing;
 use storage::Storage;
 
+pub use crate::homes::line::MemberLink;
 pub use members::SwitchStatus;
-pub use reach::{MemberConnectivity, MemberLink, RelayedMember};
+pub use peer_status::{MemberConnectivity, RelayedMember};
 pub use restart::RestartRefusal;
 pub use setup::{OpenError, Setup};
 
@@ -99,7 +102,7 @@ pub struct Node {
     reserve: Reserve,
     signing: Signing,
     connections: Connections,
-    monitoring: Monitoring,
+    availability: Availability,
     records: Records,
     members: Members,
     joining: Joining,
@@ -126,7 +129,7 @@ impl Node {
             reserve: Reserve::default(),
             signing: Signing::open(&setup, &replica, now, db),
             connections: Connections::open(&setup, db),
-            monitoring: Monitoring::open(&setup, &replica, db),
+            availability: Availability::open(&setup, &replica, db),
             records: Records::open(&replica, setup.signed.vote, db),
             members: Members::open(&replica, &recent, db),
             joining: Joining::open(db),
@@ -137,25 +140,6 @@ impl Node {
             next_wake: now.mono,
             quiet_until: now.mono,
         })
-    }
-
-    /// [`Node::step`] for a driver that knows only events and effects. To its peers, such a node is
-    /// like one of release 0.2.0.
-    pub fn handle(&mut self, now: Now, event: Event, db: &dyn Reader) -> Vec<Effect> {
-        self.handle_with(now, event, Vec::new(), db)
-    }
-
-    /// Like [`Node::handle`], with the requests of clients that have come at the same time. The
-    /// event and the requests share one flush.
-    pub fn handle_with(
-        &mut self,
-        now: Now,
-        event: Event,
-        requests: Vec<(RequestId, Request)>,
-        db: &dyn Reader,
-    ) -> Vec<Effect> {
-        let outputs = self.step(now, event.into(), requests, db);
-        outputs.into_iter().filter_map(Output::into_effect).collect()
     }
 
     /// Handles one input, and the requests of clients that have come at the same time. The caller
@@ -285,7 +269,7 @@ impl Node {
             self.reserve.due(replica, now.mono),
             Some(self.signing.due(now)),
             self.connections.due(),
-            self.monitoring.due(replica, &self.signing, now),
+            self.availability.due(replica, &self.signing, now),
             self.records.due(replica, &self.signing, now),
             self.members.due(replica, self.storage.record_index(), now.mono),
             self.joining.due(),
@@ -335,10 +319,10 @@ impl Node {
         self.signing.on_seal_adopted(&self.replica);
         self.connections.on_seal_adopted(ctx, &self.replica);
         self.joining.on_seal_adopted(ctx, &self.replica);
-        self.monitoring.on_seal_adopted(ctx, &self.replica);
+        self.availability.on_seal_adopted(ctx, &self.replica);
         let (state, network) = (self.replica.sealed_state(), &self.replica.network);
         for (former, present) in self.members.seats().replaced(state, network) {
-            self.monitoring.move_outages(ctx.now, former, present);
+            self.availability.move_outages(ctx.now, former, present);
         }
         self.greet_new_members(ctx);
     }
@@ -358,30 +342,35 @@ impl Node {
     /// Does what a member must do besides forging: tests, the heartbeat, the ballot, and votes on
     /// seals.
     fn settle_duties(&mut self, ctx: &mut EventContext) {
-        let Node { replica, storage, signing, connections, monitoring, members, .. } = self;
-        monitoring.run_member_tests(ctx, replica, connections, members.ledger());
+        let Node { replica, storage, signing, connections, availability, members, .. } = self;
+        availability.run_member_tests(ctx, replica, connections, members.ledger());
         if let Some(round) = signing.send_heartbeat_if_due(ctx, replica) {
-            monitoring.send_test_reports(ctx, replica, round);
+            availability.send_test_reports(ctx, replica, round);
         }
         members.read_cold_orders(ctx, replica, storage.record_index());
         members.send_ballot(ctx, replica, storage, signing);
         members.track_registry(ctx, replica, connections);
-        signing.advance_consensus(ctx, replica, monitoring.presence(), members.registry_sources());
+        signing.advance_consensus(
+            ctx,
+            replica,
+            availability.presence(),
+            members.registry_sources(),
+        );
     }
 
     /// Sends peers what is new, opens and closes connections, and tells the parts which peers are
     /// gone.
     fn settle_peers(&mut self, ctx: &mut EventContext) {
-        let Node { replica, storage, signing, connections, monitoring, members, .. } = self;
-        self.joining.settle(ctx, replica, signing, monitoring, members);
+        let Node { replica, storage, signing, connections, availability, members, .. } = self;
+        self.joining.settle(ctx, replica, signing, availability, members);
         replica.blocks.exchange_with_peers(ctx, &mut replica.peers);
-        connections.review_addresses(ctx, replica, signing, monitoring.presence());
+        connections.review_addresses(ctx, replica, signing, availability.presence());
         members.inquire(ctx, replica, connections);
-        monitoring.watch_members(ctx, replica);
+        availability.watch_members(ctx, replica);
         replica.peers.tick(ctx);
         for closed in replica.peers.take_closed() {
             let peer = closed.peer.id;
-            monitoring.on_disconnected(ctx.now, &closed);
+            availability.on_disconnected(ctx.now, &closed);
             signing.on_disconnected(peer);
             self.requests.on_disconnected(peer);
             storage.on_disconnected(peer);
@@ -389,8 +378,8 @@ impl Node {
             let owes_answer = replica.blocks.on_disconnected(ctx.now.mono, peer);
             replica.peers.left(&closed, owes_answer);
         }
-        monitoring.record_outages(ctx, replica, signing, connections.address_book());
-        monitoring.track_progress(replica, storage, ctx.now.mono);
+        availability.record_outages(ctx, replica, signing, connections.address_book());
+        availability.track_progress(replica, storage, ctx.now.mono);
     }
 
     /// If a new round has begun, drops messages that are too old for it, and dials the masternodes
@@ -432,7 +421,7 @@ impl Node {
             self.send_addresses_and_joins(ctx, member);
         }
         for member in self.replica.member_peers() {
-            self.monitoring.greet(ctx, &self.replica, member.id);
+            self.availability.greet(ctx, &self.replica, member.id);
         }
     }
 
@@ -456,7 +445,7 @@ impl Node {
         if let Some(member) = self.replica.peers.get(peer).filter(|peer| peer.masternode) {
             self.send_addresses_and_joins(ctx, member);
             self.signing.greet(ctx, peer);
-            self.monitoring.greet(ctx, &self.replica, peer);
+            self.availability.greet(ctx, &self.replica, peer);
         }
     }
 

@@ -1,7 +1,8 @@
 //! How much of the past a node holds. It owns pruning, the jump to the newest seal, the older
 //! blocks that are fetched afterwards, and what an export holds.
 //!
-//! May import: `types`, `rules`, `contract`, `p2p`, `membership`, `blocks`, `finality`, `records`.
+//! May import: `types`, `rules`, `contract`, `p2p`, `registry`, `membership`, `blocks`, `finality`,
+//! `records`.
 
 mod audit;
 pub(crate) mod backfill;

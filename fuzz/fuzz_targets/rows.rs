@@ -13,7 +13,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use hypernode::shell::disk::ledger::LedgerFile;
-use hypernode_core::membership::ledger::LedgerFollower;
+use hypernode_core::internal::registry::ledger::LedgerFollower;
 use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::rules::registry::{Registry, Undo};
 use hypernode_core::types::address::Address;

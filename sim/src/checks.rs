@@ -16,8 +16,8 @@ use std::rc::Rc;
 use hypernode_core::contract::event::{Answer, StopReason};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::note::{MissReason, Note, Ruling};
-use hypernode_core::contract::status::Status;
 use hypernode_core::contract::tables::{self, Reader};
+use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::block::genesis;
 use hypernode_core::types::clock::{Height, Round, Slot};
@@ -487,7 +487,7 @@ impl InvariantChecker {
     }
 
     /// Checks that a node's mempool, forks and connections stay within their limits.
-    pub(crate) fn check_limits(&mut self, time: u64, index: usize, status: &Status) {
+    pub(crate) fn check_limits(&mut self, time: u64, index: usize, status: &NodeStatus) {
         let limits = Limits::default();
         let connections = u64::from(status.peers.dialled) + u64::from(status.peers.accepted);
         let bounds = [

@@ -8,7 +8,8 @@ use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::note::ClockDistrust;
 use hypernode_core::contract::pruned::Floor;
 use hypernode_core::contract::tables::{self, Reader, StoredSeal, Table};
-use hypernode_core::monitor::health::{Reason, judge};
+use hypernode_core::internal::report::health::Reason;
+use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::node::{Node, Setup};
 use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::rules::sealed::Anchor;
@@ -68,7 +69,7 @@ impl World {
     /// instead, if its own key has signed later slots.
     fn check_health_reason(&mut self, hosts: Vec<usize>, code: &str) {
         for index in hosts {
-            let reasons = self.status(index).map(|status| judge(&status).reasons);
+            let reasons = self.verdict(index).map(|verdict| verdict.reasons);
             let says_so = |reason: &Reason| reason.code == code || reason.code == "clock";
             if !reasons.is_some_and(|it| it.iter().any(says_so)) {
                 let what = format!("does not say why it waits ({code})");
@@ -327,10 +328,10 @@ impl World {
                 contact: None,
                 is_metered: false,
             };
-            let said = node.status(now).tip;
+            let said = NodeStatus::of(node, now).tip;
             let what = match Node::open(setup, now, &host.disk) {
                 Err(error) => Some(format!("cannot be opened again: {error}")),
-                Ok(opened) if opened.status(now).tip != said => {
+                Ok(opened) if NodeStatus::of(&opened, now).tip != said => {
                     Some("has another tip when it is opened again".to_owned())
                 }
                 Ok(_) if said.point != self.checks.tips[index] => {

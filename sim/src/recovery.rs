@@ -9,7 +9,7 @@ mod clients;
 
 use std::fmt;
 
-use hypernode_core::monitor::health::{Health, judge};
+use hypernode_core::internal::report::health::Health;
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::network::Profile;
 use hypernode_core::types::rng::Rng;
@@ -203,8 +203,8 @@ impl BusyNetwork {
     fn check_nobody_is_healthy(&mut self) {
         let world = &mut self.world;
         for host in 0..world.hosts.len() {
-            let status = world.status(host).filter(|_| world.hosts[host].frozen_inputs.is_none());
-            if status.is_some_and(|it| judge(&it).health == Health::Healthy) {
+            let verdict = world.verdict(host).filter(|_| world.hosts[host].frozen_inputs.is_none());
+            if verdict.is_some_and(|it| it.health == Health::Healthy) {
                 world.checks.blame(world.now, host, "is healthy without a quorum");
             }
         }
@@ -236,7 +236,8 @@ impl BusyNetwork {
     /// What a host may be waiting for.
     fn describe(&self, host: usize) -> String {
         let Some(status) = self.world.status(host) else { return "not running".to_owned() };
-        let reasons: Vec<String> = judge(&status).reasons.into_iter().map(|it| it.code).collect();
+        let reasons = self.world.verdict(host).into_iter().flat_map(|it| it.reasons);
+        let reasons: Vec<String> = reasons.map(|it| it.code).collect();
         let voting = status.seal.open.as_ref().map(|it| (it.view, it.step));
         let newest = status.seal.quick.map(|it| (it.index, it.height));
         let (seal, sealed) = newest.unwrap_or((status.seal.index, status.seal.height));

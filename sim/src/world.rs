@@ -21,7 +21,10 @@ use std::rc::Rc;
 use hypernode_core::contract::discovery::{DialFailure, Discovery};
 use hypernode_core::contract::event::{Answer, Event, Fault as PeerFault, PeerId, RequestId};
 use hypernode_core::contract::limits::Limits;
-use hypernode_core::contract::status::Status;
+use hypernode_core::internal::report::facts::Facts;
+use hypernode_core::internal::report::health::Verdict;
+use hypernode_core::internal::report::judge::judge;
+use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::extension::relay::Ticket;
@@ -44,7 +47,6 @@ use super::script::{EventObserver, HostView, Script, ScriptContext};
 use super::trace::Trace;
 use super::traffic::Traffic;
 use super::watch_client::WatchClient;
-
 use controls::VoteDropRule;
 use cut::VotePartition;
 use link::ConnectionOrigin;
@@ -272,9 +274,15 @@ impl World {
     }
 
     /// The status of a host's node, if it is running.
-    pub(crate) fn status(&self, host: usize) -> Option<Status> {
+    pub(crate) fn status(&self, host: usize) -> Option<NodeStatus> {
         let host = &self.hosts[host];
-        host.node().map(|node| node.status(host.clock.now(self.now)))
+        host.node().map(|node| NodeStatus::of(node, host.clock.now(self.now)))
+    }
+
+    /// The health of a host's node, if it runs.
+    pub(crate) fn verdict(&self, host: usize) -> Option<Verdict> {
+        let host = &self.hosts[host];
+        host.node().map(|node| judge(&Facts::gather(node, host.clock.now(self.now))))
     }
 
     /// What a host's wrapper sees.

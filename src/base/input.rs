@@ -4,7 +4,7 @@
 //! May import: `exit`, `failure`, `text`.
 
 pub(crate) mod api;
-pub mod config;
+pub(crate) mod config;
 pub(crate) mod file;
 pub(crate) mod home;
 pub(crate) mod host_name;

@@ -1,12 +1,9 @@
-//! Text formats for numbers, times and tables, and writing to standard output and standard error.
+//! Text formats such as tables, and writing to standard output and standard error.
 //!
 //! May import: `exit`, `failure`.
 
 pub(crate) mod csv;
-pub(crate) mod date;
-pub(crate) mod duration;
 pub(crate) mod network_summary;
-pub(crate) mod number;
 pub(crate) mod output;
 pub(crate) mod progress;
 pub(crate) mod repeat;

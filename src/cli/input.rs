@@ -6,4 +6,4 @@ pub(super) mod archive_url;
 pub(super) mod cold_file;
 pub(super) mod peer_client;
 
-pub use crate::base::input::config;
+pub use crate::compat::config;

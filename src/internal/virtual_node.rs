@@ -11,7 +11,7 @@ use hypernode_core::types::hash::Hash;
 use smol::LocalExecutor;
 use smol::channel::Receiver;
 
-use crate::shell::disk::store::StoreError;
+use crate::shell::disk::lmdb::StoreError;
 use crate::shell::engine::{Engine, EngineError, Failure, Parts};
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::api::{self, Api, ApiContext, ApiState, SocketError, Submission};

@@ -27,14 +27,14 @@ use std::fs::OpenOptions;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use toml::{Table, Value};
-
 use hypernode_core::types::compact::CompactSort;
+use toml::{Table, Value};
 
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::{config, file, toml_text};
 use crate::base::text::output::print_stderr;
+use crate::settings;
 use crate::shell::disk::directory::folder_of;
 use crate::shell::http::login::LoginFile;
 use section::{Accounts, ParsedSection, SSHD_CONFIG_FILE};
@@ -92,7 +92,7 @@ impl PageState {
             return Ok(PageState::WithNode);
         }
         // The owner's settings matter more, since they may be needed to repair this.
-        if let Err(failure) = open_first_claim(&place(config::DATA_DIR)) {
+        if let Err(failure) = open_first_claim(&place(settings::DATA_DIR)) {
             print_stderr(failure.line());
         }
         Ok(PageState::WithoutNode)

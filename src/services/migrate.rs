@@ -21,10 +21,11 @@ use serde::Serialize;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::config::Layers;
-use crate::base::input::config::raw::{Key, Source};
+use crate::base::input::config::fault::Source;
 use crate::base::input::{file, secret};
-use crate::base::text::number::format_count;
+use crate::settings::SettingKey;
 use crate::shell::disk::sign_state_file::SignStateFile;
+use crate::units::number::format_count;
 use chain::{Export, OldDatabase};
 use network::OldNetwork;
 use sign_state::OldSignState;
@@ -35,7 +36,7 @@ pub(crate) mod network;
 mod sign_state;
 
 #[derive(Serialize)]
-pub(crate) struct Report {
+pub(crate) struct Migration {
     /// False if nothing was old.
     pub migrated: bool,
     pub network: String,
@@ -46,7 +47,7 @@ pub(crate) struct Report {
     pub warnings: Vec<String>,
 }
 
-pub(crate) fn migrate(layers: &Layers) -> Result<Report, Failure> {
+pub(crate) fn migrate(layers: &Layers) -> Result<Migration, Failure> {
     // Whatever can be refused is refused before the first file changes.
     let old_network = layers.network_file().map(|it| OldNetwork::read(&it)).transpose()?.flatten();
     let network: Network = match &old_network {
@@ -61,7 +62,7 @@ pub(crate) fn migrate(layers: &Layers) -> Result<Report, Failure> {
     let old_sign_state = OldSignState::lock(&layers.sign_state_dir(), key)?;
     let is_old = old_network.is_some() || old_sign_state.is_some();
     let old_database = OldDatabase::lock(&layers.data_dir(), is_old)?;
-    let mut report = Report {
+    let mut report = Migration {
         migrated: is_old || old_database.is_some(),
         network: network.name.clone(),
         network_id: network.id(),
@@ -107,7 +108,7 @@ pub(crate) fn migrate(layers: &Layers) -> Result<Report, Failure> {
 /// Removes `lives_with` from a devnet node's configuration, so that it can run without the devnet.
 /// Returns the path of the backup.
 fn detach_from_devnet(layers: &Layers) -> Result<Option<PathBuf>, Failure> {
-    let source = layers.raw.setting(Key::LivesWith).map(|setting| &setting.source);
+    let source = layers.raw.get(SettingKey::LivesWith).map(|setting| &setting.source);
     let Some(Source::Line(path, number)) = source else { return Ok(None) };
     let text = file::read(path, u64::from(u32::MAX), "configuration")?;
     let lines = (1..).zip(text.split_inclusive('\n'));

@@ -3,7 +3,7 @@
 //!
 //! With `--send` or `--on-change` it sends each message to the owner. Then it also does what other
 //! members ask of this node: it writes to their owners when they are away
-//! (`core/src/monitor/watchers.rs`). And it probes the targets of monitors and sends their alerts
+//! (`core/src/homes/watchers.rs`). And it probes the targets of monitors and sends their alerts
 //! (`monitor_worker`).
 //!
 //! It polls the node every few seconds for the present situation, and compares that with what it
@@ -26,8 +26,9 @@ use super::alerts::sender::Sender;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::ApiClient;
 use crate::base::input::config::Layers;
+use crate::documents::{OwnerDocument, SentNotice, WatchOrder};
+use crate::settings::SettingKey;
 use crate::shell::host::clock::SystemClock;
-use crate::shell::http::document::{OwnerDocument, SentNotice, WatchOrder};
 use crate::shell::outbound::instant;
 use condition::PollFindings;
 use memory::Memory;
@@ -110,8 +111,10 @@ impl WatchService {
     /// Takes the owner's contacts from the configuration, in case the node is down from the start.
     pub(crate) fn load_contacts(&mut self, config: Option<&Path>) {
         let Ok(layers) = Layers::read(config) else { return };
-        let mut configured = Vec::from_iter(layers.alert_contact().ok().flatten());
-        configured.extend(layers.alert_preferences().ok().and_then(|it| it.second_contact));
+        let mut configured =
+            Vec::from_iter(layers.value(SettingKey::Contact, |it| it.contact).ok().flatten());
+        configured
+            .extend(layers.value(SettingKey::SecondContact, |it| it.second_contact).ok().flatten());
         configured.dedup();
         if !configured.iter().all(|it| self.memory.owner.contacts.contains(it)) {
             self.memory.owner.contacts = configured;

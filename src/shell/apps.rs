@@ -5,7 +5,7 @@
 //! owns its state, its task and its table of routes. It reads the node and writes records through
 //! [`ApiState`], as the masternode's own handlers do.
 //!
-//! May import: `host`, `disk`, `net`, `outbound`, `line`, `engine`, `http`, `health`.
+//! May import: `host`, `disk`, `net`, `outbound`, `engine`, `http`, `health`.
 
 use std::process::Command;
 use std::rc::Rc;
@@ -21,7 +21,7 @@ use super::http::api::node_change::OwnMonitors;
 use super::http::api::{APPS_MEMORY_BYTES, ApiState, AppRoutes};
 use backup::BackupApp;
 use line::LineApp;
-pub(crate) use monitors::MonitorOptions;
+pub(crate) use monitors::FallbackWorker;
 use monitors::MonitorsApp;
 use reconnect::ReconnectApp;
 use store::StoreApp;
@@ -78,15 +78,16 @@ impl Apps {
         ]
     }
 
-    /// Starts the tasks. `store` is the store's command, and whether to run it before its first use.
+    /// Starts the tasks. `store` is the store's command.
     pub(crate) fn start(
         &mut self,
         executor: &Rc<LocalExecutor<'static>>,
         service: &Rc<ApiState>,
-        store: Option<(Command, bool)>,
-        monitors: MonitorOptions,
+        store: Option<Command>,
+        worker: Option<FallbackWorker>,
     ) {
-        if let Some((command, is_needed)) = store {
+        if let Some(command) = store {
+            let is_needed = service.settings.configured.etcd_listen.is_some();
             let run = Rc::clone(&self.store).run(Rc::clone(service), command, is_needed);
             self.tasks.push(executor.spawn(run));
         }
@@ -99,7 +100,7 @@ impl Apps {
             reconnect::run(Rc::clone(&self.reconnect), Rc::clone(service), self.frames.clone());
         self.tasks.push(executor.spawn(search));
         let app = Rc::clone(&self.monitors);
-        self.tasks.push(monitors::MonitorTask::spawn(executor, app, Rc::clone(service), monitors));
+        self.tasks.push(monitors::MonitorTask::spawn(executor, app, Rc::clone(service), worker));
     }
 
     /// Passes a peer's frame to the application that it is for, if any.

@@ -1,4 +1,4 @@
-//! Every file that a node reads or writes. It owns the database, the sign state, the key and the
+//! Every file that a node reads or writes. It owns the LMDB database, the sign state, the key and the
 //! PoW ledger, with their locks and permissions.
 //!
 //! May import: `host`.
@@ -13,6 +13,7 @@ pub(crate) mod json_file;
 pub mod key_file;
 pub(crate) mod last_record_file;
 pub mod ledger;
+pub(crate) mod lmdb;
 pub(crate) mod login_file;
 pub mod mount;
 pub(super) mod path;
@@ -23,8 +24,9 @@ pub mod sign_state_file;
 pub mod sign_state_mirror;
 pub(crate) mod snapshot_file;
 pub(crate) mod status_history;
-pub mod store;
 pub mod text_encoding;
 pub(crate) mod tokens;
 pub(crate) mod toml_syntax;
 pub(crate) mod update_status;
+
+pub use crate::compat::store;

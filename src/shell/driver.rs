@@ -4,39 +4,31 @@
 //! wake-ups, and what connections bring, in this order: no peer can keep an operator or the clock
 //! waiting.
 //!
-//! May import: `host`, `telemetry`, `disk`, `net`, `http`, `engine`, `health`, `memory`, `apps`,
-//! `outbound`.
+//! May import: `host`, `telemetry`, `disk`, `net`, `http`, `engine`, `health`, `memory`, `apps`.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::process::Command;
 use std::rc::Rc;
 use std::time::Duration;
 
-use hypernode_core::contract::event::step::IntendedRegistration;
 use hypernode_core::contract::event::step::{Input, Output};
 use hypernode_core::contract::event::{Answer, Effect, Event, Request, RequestId, StopReason};
 use hypernode_core::node::Node;
-use hypernode_core::retention::policy::Keep;
 use hypernode_core::types::clock::{Height, Timestamp};
-use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::extension::ExtensionMessage;
-use hypernode_core::types::extension::preferences::AlertPreferences;
-use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::message::{ByeReason, Message};
-use hypernode_core::types::network::{LedgerReader, Network, Source};
+use hypernode_core::types::network::Source;
 use smol::LocalExecutor;
 use smol::channel::{Receiver, Sender};
 use smol::future::{FutureExt, yield_now};
 
-use super::apps::{AppFrame, Apps, own_monitors};
-use super::disk::key_file;
+use super::apps::{AppFrame, Apps, FallbackWorker, own_monitors};
 use super::disk::ledger::Watch;
-use super::disk::mount;
+use super::disk::lmdb::Store;
 use super::disk::sign_state_file::SignStateFile;
-use super::disk::store::Store;
+use super::disk::{key_file, mount};
 use super::engine::recording::Recorder;
 use super::engine::{Engine, Parts, StepOutcome, random_seed};
 use super::host::clock::SystemClock;
@@ -44,13 +36,13 @@ use super::host::process::{Control, ControlSignals, Tie};
 use super::host::service_manager::ServiceManager;
 use super::host::tasks::JobSupervisor;
 use super::http::api::change_state::ChangeFiles;
-use super::http::api::node_change;
-use super::http::api::{self, Api, ApiContext, ApiState, HttpPortConfig, Submission};
-use super::memory::Bounds;
+use super::http::api::{self, Api, ApiContext, ApiState, Submission, node_change};
 use super::net::discovery::{Discoverer, DiscoveryOptions};
 use super::net::tcp::{self, Tcp};
-use super::outbound::mailbox::MailboxConfig;
 use super::telemetry::logging;
+use crate::settings::Settings;
+use crate::settings::memory::Bounds;
+use crate::settings::value::HttpPortConfig;
 
 mod alarm;
 mod error;
@@ -58,7 +50,7 @@ mod reload;
 mod report;
 mod watching;
 
-pub(crate) use super::apps::MonitorOptions;
+pub use crate::compat::driver::{RunOptions, drive, run};
 pub use error::RunError;
 pub use reload::{Fresh, Reload};
 
@@ -77,55 +69,31 @@ const INPUTS_PER_YIELD_MAX: u32 = 16;
 const RESTART: &str = "the owner has asked for a restart";
 
 /// What a node is started with.
-#[derive(Debug, Clone)]
-pub struct RunOptions {
-    pub network: Network,
-    /// The file with the node's secret key: PEM, mode 0600.
-    pub key_file: PathBuf,
-    pub listen: Endpoint,
-    /// Where other nodes listen.
-    pub peers: Vec<HostPort>,
-    /// The name or address under which other members should dial this node, if the operator has
-    /// configured one.
-    pub public: Option<HostPort>,
-    pub discovery: DiscoveryOptions,
-    /// Where the owner wants to be told when this node is away.
-    pub contact: Option<Contact>,
-    /// Whether the owner pays for traffic.
-    pub is_metered: bool,
-    /// The directory whose subdirectory `chain` holds the database.
-    pub data_dir: PathBuf,
-    pub sign_dir: PathBuf,
-    /// The path of the API's Unix socket. It has at most 107 bytes, and its directory must exist.
-    pub api_socket: PathBuf,
-    /// The PoW ledger to read.
-    pub ledger: Option<PathBuf>,
-    /// The limits on memory and connections, and the initial size of the database's map.
+pub(crate) struct Launch {
+    pub settings: Settings,
     pub bounds: Bounds,
     /// When this software was built: a clock before it is wrong.
     pub built: Timestamp,
-    /// The id of another process. The node stops when that process exits.
-    pub lives_with: Option<u32>,
-}
-
-/// What a node can be started with beyond its `RunOptions`.
-#[derive(Default)]
-pub(crate) struct ExtraOptions {
-    pub port: Option<HttpPortConfig>,
-    pub keep: Keep,
-    /// The owner and the reward address in the configuration.
-    pub registration: IntendedRegistration,
-    /// The readers that replace those of the network file, if any.
-    pub readers: Vec<LedgerReader>,
-    /// The members about which the owner wants alerts.
-    pub follow: Vec<String>,
-    pub alerts: AlertPreferences,
-    /// The command that runs the key-value store, and whether to start it at once.
-    pub store: Option<(Command, bool)>,
+    /// The command that runs the key-value store.
+    pub store: Option<Command>,
+    pub fallback_worker: Option<FallbackWorker>,
     pub recorder: Option<Recorder>,
     pub change_files: Option<Box<dyn ChangeFiles>>,
-    pub monitors: MonitorOptions,
-    pub mailbox: MailboxConfig,
+}
+
+impl Launch {
+    /// A node that starts no other process, and records nothing.
+    pub(crate) fn new(settings: Settings, built: Timestamp) -> Launch {
+        Launch {
+            bounds: settings.bounds(),
+            settings,
+            built,
+            store: None,
+            fallback_worker: None,
+            recorder: None,
+            change_files: None,
+        }
+    }
 }
 
 /// What is to follow when a node has stopped without an error.
@@ -136,16 +104,8 @@ pub(crate) enum AfterStop {
 }
 
 /// Runs a node until SIGTERM or SIGINT. On SIGHUP it calls `reload` and applies the result.
-pub fn run(options: RunOptions, reload: Reload) -> Result<(), RunError> {
-    run_with((options, ExtraOptions::default()), reload).map(drop)
-}
-
-/// Like [`run`], with the additional settings in [`ExtraOptions`].
-pub(crate) fn run_with(
-    (options, extras): (RunOptions, ExtraOptions),
-    reload: Reload,
-) -> Result<AfterStop, RunError> {
-    let tie = match options.lives_with {
+pub(crate) fn run_node(launch: Launch, reload: Reload) -> Result<AfterStop, RunError> {
+    let tie = match launch.settings.lives_with {
         Some(process) => Tie::to(process).map_err(RunError::Tie)?,
         None => Tie::None,
     };
@@ -167,54 +127,24 @@ pub(crate) fn run_with(
     });
     // As a task, the driver takes turns with the connections inside the executor. As the main
     // future, it would go through the reactor for each turn, which takes five system calls.
-    let driver = executor.spawn(drive_with(options, extras, reload, Rc::clone(&executor), control));
+    let driver = executor.spawn(drive_node(launch, reload, Rc::clone(&executor), control));
     smol::block_on(executor.run(driver))
 }
 
 /// Runs a node on an executor until `control` asks it to stop or is closed.
-pub async fn drive(
-    options: RunOptions,
-    reload: Reload,
-    executor: Rc<LocalExecutor<'static>>,
-    control: Receiver<Control>,
-) -> Result<(), RunError> {
-    drive_with(options, ExtraOptions::default(), reload, executor, control).await.map(drop)
-}
-
-async fn drive_with(
-    options: RunOptions,
-    extras: ExtraOptions,
+pub(crate) async fn drive_node(
+    mut launch: Launch,
     reload: Reload,
     executor: Rc<LocalExecutor<'static>>,
     control: Receiver<Control>,
 ) -> Result<AfterStop, RunError> {
-    let ExtraOptions {
-        change_files,
-        port,
-        keep,
-        registration,
-        readers,
-        follow,
-        alerts,
-        store,
-        recorder,
-        monitors,
-        mailbox,
-    } = extras;
-    let memory_bytes = options.bounds.bytes();
-    let mut driver = Driver::start(options, recorder, reload, &executor, control)?;
-    log::info!("uses at most {} MiB of memory", memory_bytes >> 20);
-    driver.engine.borrow_mut().set_keep(keep);
-    driver.engine.borrow_mut().registration_mut().configured = registration;
-    driver.engine.borrow_mut().set_readers(readers);
-    port.map_or(Ok(()), |port| driver.open_http_port(port))?;
-    driver.api.service.settings.configure_follow(follow);
-    driver.api.service.settings.configure_alerts(&driver.api.service.context, alerts);
-    driver.api.service.settings.configure_mailbox(mailbox);
+    let mut driver = Driver::start(&mut launch, reload, &executor, control)?;
+    log::info!("uses at most {} MiB of memory", launch.bounds.bytes() >> 20);
+    launch.settings.http_port().map_or(Ok(()), |port| driver.open_http_port(port))?;
     driver.service_manager.ready();
-    driver.apps.start(&executor, &driver.api.service, store, monitors);
+    driver.apps.start(&executor, &driver.api.service, launch.store, launch.fallback_worker);
     let service = Rc::clone(&driver.api.service);
-    service.change.files.replace(change_files);
+    service.change.files.replace(launch.change_files);
     let changing = executor.spawn(async move { node_change::work(&service, own_monitors).await });
     let why = driver.run_until_stopped().await;
     changing.cancel().await;
@@ -274,45 +204,46 @@ enum LoopEvent {
 
 impl Driver {
     fn start(
-        options: RunOptions,
-        recorder: Option<Recorder>,
+        launch: &mut Launch,
         reload: Reload,
         executor: &Rc<LocalExecutor<'static>>,
         control: Receiver<Control>,
     ) -> Result<Driver, RunError> {
         let (service_manager, tasks) = (ServiceManager::new(), JobSupervisor::default());
-        let network = Rc::new(options.network);
-        let key = key_file::read_key(&options.key_file).map_err(RunError::Key)?;
-        mount::check(&options.sign_dir, &options.data_dir).map_err(RunError::Unmounted)?;
+        let (settings, network) = (&launch.settings, &launch.settings.network);
+        let key = key_file::read_key(&settings.key).map_err(RunError::Key)?;
+        mount::check(&settings.sign_dir, &settings.data_dir).map_err(RunError::Unmounted)?;
         service_manager.starting("opening the database");
-        let store = Store::open(&options.data_dir, network.id(), options.bounds.map_bytes)
+        let store = Store::open(&settings.data_dir, network.id(), launch.bounds.map_bytes)
             .map_err(RunError::Store)?;
-        let guard = SignStateFile::open(&options.sign_dir, network.id(), key.public())
+        let guard = SignStateFile::open(&settings.sign_dir, network.id(), key.public())
             .map_err(RunError::SignStateFile)?;
-        mount::remember(&options.sign_dir, &options.data_dir);
-        let listener = listen(options.listen)?;
-        let socket = api::bind(&options.api_socket).map_err(RunError::Socket)?;
+        mount::remember(&settings.sign_dir, &settings.data_dir);
+        let listener = listen(settings.listen)?;
+        let socket = api::bind(&settings.api_socket).map_err(RunError::Socket)?;
         let clock = Rc::new(SystemClock::start());
         let address = network.address_of(&key.public());
-        let own = (options.listen, network.id(), key.public());
-        let discoverer = Discoverer::start_with(executor, &tasks, options.discovery, own);
+        let own = (settings.listen, network.id(), key.public());
+        let Settings { port_mapping, local_discovery, .. } = *settings;
+        let discovery = DiscoveryOptions { port_mapping, local_discovery };
+        let discoverer = Discoverer::start_with(executor, &tasks, discovery, own);
         let parts = Parts {
-            network: Rc::clone(&network),
+            network: Rc::clone(network),
             key,
-            built: options.built,
+            built: launch.built,
             store,
             guard,
-            limits: options.bounds.limits,
-            listen: options.listen,
-            public: options.public,
-            entry_points: options.peers,
-            contact: options.contact,
-            is_metered: options.is_metered,
+            limits: launch.bounds.limits,
+            listen: settings.listen,
+            public: settings.public.clone(),
+            entry_points: settings.peers.clone(),
+            contact: settings.contact.clone(),
+            is_metered: settings.is_metered,
         };
         service_manager.starting("reading the chain");
-        let opened = Engine::open_with(parts, clock.now(), random_seed(), recorder);
+        let opened = Engine::open_with(parts, clock.now(), random_seed(), launch.recorder.take());
         let engine = Rc::new(RefCell::new(opened.map_err(RunError::Engine)?));
-        let mut tcp = Tcp::new(executor, network.id(), &options.bounds);
+        let mut tcp = Tcp::new(executor, network.id(), &launch.bounds);
         tcp.listen_with(&tasks, listener).map_err(RunError::System)?;
         let (sender, submissions) = smol::channel::bounded(QUEUED_SUBMISSIONS_MAX);
         let view = ApiContext {
@@ -321,13 +252,14 @@ impl Driver {
             refused: tcp.refused(),
             submissions: sender,
         };
-        let (apps, mut service) = (Apps::new(), ApiState::new(view, Some(&options.data_dir)));
+        let mut service = ApiState::configured(view, Some(&settings.data_dir), settings.clone());
+        let apps = Apps::new();
         (service.apps, service.tasks) = (apps.routes(), tasks.clone());
-        let api = Api::start_with(executor, socket, &options.api_socket, Rc::new(service));
-        let ledger = options.ledger.filter(|_| network.source == Source::Ledger);
+        let api = Api::start_with(executor, socket, &settings.api_socket, Rc::new(service));
+        let ledger = settings.ledger.as_ref().filter(|_| network.source == Source::Ledger);
         let ledger = ledger.inspect(|path| log::info!("the PoW ledger is {}", path.display()));
-        let ledger = ledger.map(|path| Watch::new(&path, &options.data_dir, network.clock.slot_ms));
-        let (name, at, socket) = (&network.name, options.listen, options.api_socket.display());
+        let ledger = ledger.map(|path| Watch::new(path, &settings.data_dir, network.clock.slot_ms));
+        let (name, at, socket) = (&network.name, settings.listen, settings.api_socket.display());
         log::info!("{address} on network {name} listens on {at}, answers on {socket}");
         Ok(Driver {
             clock,

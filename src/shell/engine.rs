@@ -2,64 +2,63 @@
 //! failure. The [`Supervisor`] decides the order and the timing (`docs/internals/architecture.md`,
 //! the contract, 1, 2 and 8).
 //!
-//! Nothing leaves the process here. Effects for peers and clients are returned as [`Outward`], once
+//! Nothing leaves the process here. Effects for peers and clients are returned to the driver, once
 //! the writes that must precede them are on disk. No clock is read.
 //!
-//! May import: `host`, `telemetry`, `disk`, `line`.
+//! May import: `host`, `telemetry`, `disk`.
 
 use std::collections::VecDeque;
 use std::fmt;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::step::{Input, Output, RestoredKey};
-use hypernode_core::contract::event::{
-    Answer, Effect, Event, PeerId, Request, RequestId, StopReason,
-};
+use hypernode_core::contract::event::step::{Input, IntendedRegistration, Output, RestoredKey};
+use hypernode_core::contract::event::{Effect, Request, RequestId, StopReason};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::note::Note;
-use hypernode_core::contract::status::Status;
 use hypernode_core::contract::tables::Reader;
-use hypernode_core::monitor::health::Reason;
+use hypernode_core::internal::OutageView;
+use hypernode_core::internal::homes::line::HomeLine;
+use hypernode_core::internal::report::facts::{BoardFacts, Facts};
+use hypernode_core::internal::report::health::{Reason, Verdict};
+use hypernode_core::internal::report::judge::judge;
+use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::node::supervisor::Supervisor;
 use hypernode_core::node::{Node, OpenError, Setup};
 use hypernode_core::retention::policy::Keep;
 use hypernode_core::rules::names::Names;
-use hypernode_core::types::clock::{Monotonic, Now, Round, Slot, Timestamp};
+use hypernode_core::types::clock::{Monotonic, Now, Timestamp};
 use hypernode_core::types::cold_key::{ColdOrder, Role};
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
-use hypernode_core::types::extension::restart::Restart;
 use hypernode_core::types::hash::Hash;
-use hypernode_core::types::host_port::{HostName, HostPort};
+use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::{PublicKey, SecretKey, Verifier};
-use hypernode_core::types::message::{ByeReason, Message};
-use hypernode_core::types::name::Name;
-use hypernode_core::types::network::{LedgerReader, Network, Source};
-use hypernode_core::types::point::Point;
+use hypernode_core::types::message::Message;
+use hypernode_core::types::network::{Network, Source};
 use hypernode_core::types::sign::SignRecord;
-use serde::{Deserialize, Serialize};
 
 use super::disk::last_record_file::LastRecordFile;
+use super::disk::lmdb::{Store, StoreError};
 use super::disk::sign_state_file::{SignStateError, SignStateFile};
 use super::disk::sign_state_mirror;
-use super::disk::store::{Store, StoreError};
 use super::host::crash;
-use super::line::Line;
 use super::telemetry::log_throttle::LogThrottle;
 use super::telemetry::logging;
+use crate::settings::Settings;
 use disk_monitor::DiskMonitor;
-pub(crate) use outages::OutageView;
+use inputs::InputQueue;
 use recording::{Recorder, RecordingReader};
-use registration::RegistrationSettings;
 use trace::MessageTrace;
 
 mod addresses;
 mod disk_monitor;
 mod growth;
-mod outages;
+mod inputs;
 pub(crate) mod recording;
-mod registration;
 pub(crate) mod trace;
+
+pub use crate::compat::engine::{Outward, Step};
+pub use crate::documents::RecentBlock;
 
 /// How many recent blocks are remembered for the display of forks: a few rounds' worth.
 const RECENT_BLOCKS_MAX: usize = 256;
@@ -93,55 +92,17 @@ pub struct Engine {
     supervisor: Supervisor<Failure>,
     refused_signature_count: u64,
     last_record: LastRecordFile,
-    /// Whether the core has not been told the number in `last_record` yet.
-    is_last_record_new: bool,
+    /// What the core must learn before its next input.
+    inputs: InputQueue,
     recent: VecDeque<RecentBlock>,
     log_throttle: LogThrottle,
     disk_monitor: DiskMonitor,
     recorder: Option<Recorder>,
     trace: MessageTrace,
-    /// The problems found outside the core, which every health report includes.
-    pub(crate) shell_health_problems: Vec<Reason>,
+    /// What the tasks beside the core have found. `judge` adds the state of the line.
+    pub(crate) board: BoardFacts,
     /// The verdicts about lines and power. They outlast a core that is reopened.
-    pub(crate) line: Line,
-    /// The readers that the operator has named in place of those of the network file.
-    own_readers: Vec<LedgerReader>,
-    /// Whether the core has not been told of `own_readers` yet.
-    are_readers_new: bool,
-    /// Set if the key comes from a backup file, until its sign state is proven.
-    restored_key: Option<RestoredKey>,
-    /// Whether the core has not been told of `restored_key` yet.
-    is_restored_key_new: bool,
-    /// How many monitors of an earlier board are still to be added.
-    pub(crate) monitors_to_restore: usize,
-    /// Whether a cold key has asked the members to admit this node, so that it needs no request.
-    pub(crate) is_named_by_cold_key: bool,
-    /// Whether the core has not been told of `parts.public` yet.
-    is_public_host_new: bool,
-    /// New hosts of members, until the core gets them. Each member has at most one entry.
-    moved_members: Vec<(PublicKey, Vec<HostPort>)>,
-    /// A restart that the operator has handed in, until the core gets it.
-    submitted_restart: Option<Box<Restart>>,
-    /// Whether the core has not been told of `parts.contact` yet.
-    is_contact_new: bool,
-    /// Whether a program has written urgent calls since the core was last told so.
-    has_urgent_calls: bool,
-    registration: RegistrationSettings,
-    /// Whether the owner wants this node to be dropped, so that health reports call it no fault.
-    pub(crate) has_asked_to_leave: bool,
-}
-
-/// A valid block that came in or that we made, on whatever fork.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RecentBlock {
-    #[serde(flatten)]
-    pub point: Point,
-    pub round: Round,
-    pub slot: Slot,
-    pub forger: PublicKey,
-    pub forger_name: Option<Name>,
-    /// The number of messages in the block.
-    pub messages: u32,
+    pub(crate) line: HomeLine,
 }
 
 /// Why the core does not run.
@@ -152,31 +113,11 @@ pub struct Failure {
     pub action: &'static str,
 }
 
-/// An effect on the network or on an API client. The caller must perform these in order.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Outward {
-    Send { peers: Vec<PeerId>, message: Rc<Message> },
-    Dial { endpoint: Endpoint },
-    Resolve { name: HostName, member: Option<PublicKey> },
-    Close { peer: PeerId, reason: ByeReason },
-    Reply { id: RequestId, answer: Answer },
-}
-
-/// The result of handling one event.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub struct Step {
-    pub outward: Vec<Outward>,
-    /// Whether the core has failed or was replaced. If so, the caller must drop all connections and
-    /// pending requests.
-    pub is_lost: bool,
-    /// Set if the core asks for the process to stop.
-    pub stop: Option<StopReason>,
-}
-
-/// Like [`Step`], but also with the outputs that [`Outward`] cannot express.
+/// The result of handling one input.
 #[derive(Debug, Default)]
 pub(crate) struct StepOutcome {
     pub outward: Vec<Output>,
+    /// Whether the core has failed or was replaced, so that its connections must be dropped.
     pub is_lost: bool,
     pub stop: Option<StopReason>,
 }
@@ -214,9 +155,12 @@ impl Engine {
     ) -> Result<Engine, EngineError> {
         let verifier = Verifier::remembering(parts.limits.verified);
         let node = open_node(&parts, &verifier, now, seed, &mut recorder)?;
+        let (last_record, mut inputs) =
+            (LastRecordFile::beside(parts.guard.path()), InputQueue::default());
+        inputs.start_over(last_record.number());
         Ok(Engine {
-            last_record: LastRecordFile::beside(parts.guard.path()),
-            is_last_record_new: true,
+            last_record,
+            inputs,
             parts,
             verifier,
             supervisor: Supervisor::new(node),
@@ -226,33 +170,14 @@ impl Engine {
             disk_monitor: DiskMonitor::default(),
             recorder,
             trace: MessageTrace::default(),
-            shell_health_problems: Vec::new(),
-            line: Line::default(),
-            own_readers: Vec::new(),
-            are_readers_new: false,
-            restored_key: None,
-            is_restored_key_new: false,
-            monitors_to_restore: 0,
-            is_named_by_cold_key: false,
-            is_public_host_new: false,
-            moved_members: Vec::new(),
-            submitted_restart: None,
-            is_contact_new: false,
-            has_urgent_calls: false,
-            registration: RegistrationSettings::default(),
-            has_asked_to_leave: false,
+            board: BoardFacts::default(),
+            line: HomeLine::default(),
         })
     }
 
     /// Says for how long blocks without records are kept, from the next event on.
     pub fn set_keep(&mut self, keep: Keep) {
         self.disk_monitor.set_retention_setting(keep);
-    }
-
-    /// Passes an event to the core, performs its writes, and returns its effects for peers and
-    /// clients. Outputs that [`Outward`] cannot express are dropped.
-    pub fn handle(&mut self, now: Now, event: Event) -> Step {
-        self.step(now, event.into(), Vec::new()).into()
     }
 
     /// Passes an input and a batch of client requests to the core, performs its writes, and returns
@@ -263,7 +188,9 @@ impl Engine {
         input: Input,
         requests: Vec<(RequestId, Request)>,
     ) -> StepOutcome {
-        let Some(news) = self.take_news() else { return self.step_core(now, input, requests) };
+        let Some(news) = self.next_queued_input() else {
+            return self.step_core(now, input, requests);
+        };
         let mut first = self.step_core(now, news, Vec::new());
         if first.is_lost || first.stop.is_some() {
             return first;
@@ -277,37 +204,65 @@ impl Engine {
         }
     }
 
-    /// A change in the shell that the core must learn before its next input.
-    fn take_news(&mut self) -> Option<Input> {
-        if std::mem::take(&mut self.is_last_record_new) && self.last_record.number() > 0 {
-            return Some(Input::LastRecordNumber(self.last_record.number()));
+    /// Inputs wait while the core is down.
+    fn next_queued_input(&mut self) -> Option<Input> {
+        self.node().ok()?;
+        self.inputs.pop().or_else(|| self.disk_monitor.take_change())
+    }
+
+    /// Gives the core this input once, before its next one.
+    pub(crate) fn tell(&mut self, input: Input) {
+        self.inputs.push(input);
+    }
+
+    /// Settings that change nothing in the engine, and name no server.
+    pub(crate) fn settings_without_configuration(&self) -> Settings {
+        Settings {
+            contact: self.parts.contact.clone(),
+            public: self.parts.public.clone(),
+            keep: self.disk_monitor.keep,
+            stun_servers: Vec::new(),
+            ..Settings::defaults(Rc::clone(&self.parts.network))
         }
-        if std::mem::take(&mut self.is_restored_key_new) && self.restored_key.is_some() {
-            return self.restored_key.clone().map(Input::RestoredKey);
+    }
+
+    /// Puts into force those settings that the core knows, from its next input on.
+    pub(crate) fn apply_settings(
+        &mut self,
+        settings: &Settings,
+        registration: IntendedRegistration,
+    ) {
+        if settings.keep != self.disk_monitor.keep {
+            self.set_keep(settings.keep);
         }
-        if std::mem::take(&mut self.is_contact_new) {
-            return Some(Input::Contact(self.contact().map(|it| it.as_str().to_owned())));
+        let [contact, _] = settings.contacts_by_reach();
+        if contact != self.parts.contact {
+            self.parts.contact = contact;
+            self.inform_watchers();
         }
-        if std::mem::take(&mut self.are_readers_new) && !self.own_readers.is_empty() {
-            return Some(Input::Readers(self.own_readers.clone()));
+        if settings.public != self.parts.public {
+            self.parts.public.clone_from(&settings.public);
+            self.tell(Input::PublicHost(settings.public.clone()));
         }
-        if std::mem::take(&mut self.is_public_host_new) {
-            return Some(Input::PublicHost(self.parts.public.clone()));
+        if !settings.readers.is_empty() {
+            self.inputs.set(Input::Readers(settings.readers.clone()));
         }
-        if let Some((member, hosts)) = self.moved_members.pop() {
-            return Some(Input::MemberMoved { member, hosts });
+        if self.network().source == Source::Ledger {
+            self.inputs.set(Input::Registration(registration));
         }
-        if std::mem::take(&mut self.has_urgent_calls) {
-            return Some(Input::UrgentCalls);
+    }
+
+    /// Has the core send its request to our watchers again, and dial those that are not connected.
+    pub(crate) fn inform_watchers(&mut self) {
+        self.tell(Input::Contact(self.contact().map(|it| it.as_str().to_owned())));
+    }
+
+    /// Says whether the key comes from a backup file, from the next input on.
+    pub(crate) fn set_restored_key(&mut self, key: Option<RestoredKey>) {
+        match key {
+            Some(key) => self.inputs.set(Input::RestoredKey(key)),
+            None => self.inputs.unset(&Input::RestoredKey(RestoredKey::default())),
         }
-        if let Some(restart) = self.submitted_restart.take() {
-            return Some(Input::Restart(restart));
-        }
-        if std::mem::take(&mut self.registration.is_new) && self.network().source == Source::Ledger
-        {
-            return Some(Input::Registration(self.registration.intended()));
-        }
-        self.disk_monitor.take_change()
     }
 
     fn step_core(
@@ -360,51 +315,9 @@ impl Engine {
         self.parts.contact.as_ref()
     }
 
-    /// Has the core send its request to our watchers again, and dial those that are not connected.
-    pub(crate) fn inform_watchers(&mut self) {
-        self.is_contact_new = true;
-    }
-
-    /// Replaces the contact, from the next input on.
-    pub(crate) fn set_contact(&mut self, contact: Option<Contact>) {
-        self.is_contact_new |= contact != self.parts.contact;
-        self.parts.contact = contact;
-    }
-
-    /// Says whether the key comes from a backup file, from the next input on.
-    pub(crate) fn set_restored_key(&mut self, key: Option<RestoredKey>) {
-        (self.restored_key, self.is_restored_key_new) = (key, true);
-    }
-
     /// The node's secret key as PEM, for a backup file.
     pub(crate) fn export_key(&self) -> String {
         self.parts.key.to_pem()
-    }
-
-    /// Names the readers, from the next input on. Without any, those of the network file count.
-    pub(crate) fn set_readers(&mut self, readers: Vec<LedgerReader>) {
-        (self.own_readers, self.are_readers_new) = (readers, true);
-    }
-
-    /// Tells the core before its next input that a program writes urgent calls.
-    pub(crate) fn note_urgent_calls(&mut self) {
-        self.has_urgent_calls = true;
-    }
-
-    /// Gives the core a signed restart before its next input.
-    pub(crate) fn submit_restart(&mut self, restart: Restart) {
-        self.submitted_restart = Some(Box::new(restart));
-    }
-
-    /// What the operator wants the node's registration to contain.
-    pub(crate) fn registration(&self) -> &RegistrationSettings {
-        &self.registration
-    }
-
-    /// Lets the caller change the intended registration, from the next input on.
-    pub(crate) fn registration_mut(&mut self) -> &mut RegistrationSettings {
-        self.registration.is_new = true;
-        &mut self.registration
     }
 
     /// The hosts of other nodes that the operator has named.
@@ -500,12 +413,33 @@ impl Engine {
     }
 
     /// The core's status, or the failure that keeps it from running.
-    pub fn status(&self, now: Now) -> Result<Status, &Failure> {
-        let mut status = self.node()?.status(now);
+    pub(crate) fn node_status(&self, now: Now) -> Result<NodeStatus, &Failure> {
+        Ok(self.complete_status(NodeStatus::of(self.node()?, now), now))
+    }
+
+    /// The node's health, and the facts behind it. There are none while its storage has failed.
+    pub(crate) fn judge(&self, now: Now) -> (Verdict, Option<Facts>) {
+        let node = match self.node() {
+            Ok(node) => node,
+            Err(Failure { cause, action }) => {
+                return (Verdict::storage_failed(cause, action), None);
+            }
+        };
+        let mut facts = Facts::gather(node, now);
+        facts.status = self.complete_status(facts.status, now);
+        facts.board = BoardFacts {
+            line: self.line.state(),
+            is_isolated: self.line.is_isolated(),
+            unreachable: OutageView::new(node, &self.line).unreachable_names(),
+            ..self.board.clone()
+        };
+        (judge(&facts), Some(facts))
+    }
+
+    fn complete_status(&self, status: NodeStatus, now: Now) -> NodeStatus {
+        let disk = self.disk_monitor.status(now, status.round_ms);
         // The core's counter restarts when it is reopened. Ours covers the life of the process.
-        status.refused_signature = self.refused_signature_count;
-        status.disk = self.disk_monitor.status(now, status.round_ms);
-        Ok(status)
+        NodeStatus { refused_signature: self.refused_signature_count, disk, ..status }
     }
 
     /// Read access to the core, or the failure that keeps it from running.
@@ -547,16 +481,20 @@ impl Engine {
 
     /// Reopens the core with a new version of the network file, which may list other checkpoints or
     /// future parameters. If that fails, the old core and the old file stay in use.
-    pub fn renew(&mut self, network: Rc<Network>, now: Now) -> Result<Step, EngineError> {
+    pub(crate) fn replace_network(
+        &mut self,
+        network: Rc<Network>,
+        now: Now,
+    ) -> Result<StepOutcome, EngineError> {
         let before = std::mem::replace(&mut self.parts.network, network);
         if self.node().is_err() {
             // The core is down. It will use the new file when it is reopened.
-            return Ok(Step::default());
+            return Ok(StepOutcome::default());
         }
         match open_node(&self.parts, &self.verifier, now, random_seed(), &mut self.recorder) {
             Ok(node) => {
                 self.install_core(node);
-                Ok(StepOutcome::core_failed().into())
+                Ok(StepOutcome::core_failed())
             }
             Err(error) => {
                 self.parts.network = before;
@@ -572,10 +510,7 @@ impl Engine {
 
     fn install_core(&mut self, node: Node) {
         self.supervisor.run(node);
-        self.registration.is_new = true;
-        self.are_readers_new = true;
-        self.is_restored_key_new = true;
-        self.is_last_record_new = true;
+        self.inputs.start_over(self.last_record.number());
         self.disk_monitor.reset_reported();
     }
 
@@ -657,21 +592,6 @@ impl Failure {
 impl StepOutcome {
     fn core_failed() -> StepOutcome {
         StepOutcome { is_lost: true, ..StepOutcome::default() }
-    }
-}
-
-impl From<StepOutcome> for Step {
-    fn from(StepOutcome { outward, is_lost, stop }: StepOutcome) -> Step {
-        let effects = outward.into_iter().filter_map(Output::into_effect);
-        let outward = effects.filter_map(|effect| match effect {
-            Effect::Send { peers, message } => Some(Outward::Send { peers, message }),
-            Effect::Dial { endpoint } => Some(Outward::Dial { endpoint }),
-            Effect::Resolve { name, member } => Some(Outward::Resolve { name, member }),
-            Effect::Close { peer, reason } => Some(Outward::Close { peer, reason }),
-            Effect::Reply { id, answer } => Some(Outward::Reply { id, answer }),
-            Effect::Guard(_) | Effect::Persist(_) | Effect::Note(_) | Effect::Stop(_) => None,
-        });
-        Step { outward: outward.collect(), is_lost, stop }
     }
 }
 

@@ -3,7 +3,6 @@
 //!
 //! May import: nothing else of the program.
 
-pub(super) mod bounds;
 pub(super) mod child;
 pub mod clock;
 pub(crate) mod container;
@@ -15,5 +14,4 @@ pub mod service_manager;
 pub(crate) mod signal;
 pub(crate) mod tasks;
 pub(crate) mod ticker;
-pub(crate) mod time_zone;
 pub(crate) mod worker;

@@ -1,122 +1,26 @@
 //! Memory classes: how much a node may hold on the machine it runs on
 //! (`docs/internals/architecture.md`).
 //!
-//! Every buffer that peers or clients can fill has a limit. This module chooses the limits by the
-//! machine's memory, and adds them up.
+//! Every buffer that peers or clients can fill has a limit. `settings/memory.rs` chooses the limits,
+//! and this module adds them up.
 //!
 //! May import: `host`, `disk`, `net`, `http`.
 
 use hypernode_core::blocks::chain;
 use hypernode_core::consensus;
-use hypernode_core::contract::limits::Limits;
-use hypernode_core::monitor::outages;
+use hypernode_core::internal::homes::outages;
 use hypernode_core::rules::sealed::STATE_BYTES_MAX;
 use hypernode_core::types::message::SEALS_BYTES_MAX;
-use rustix::system::sysinfo;
 
-use super::disk::{ledger, store};
-pub use super::host::bounds::Bounds;
+use super::disk::{ledger, lmdb};
 use super::http::api;
 use super::net::{connection, connection_limits, tcp};
+use crate::settings::memory::MIB;
+pub use crate::settings::memory::{Bounds, MemoryClass};
 
-const MIB: u64 = 1 << 20;
 /// Up to nine readers send a registry at once, and eight are kept. The largest has half a MiB.
 /// A node that has a registry from its own ledger does not fetch it.
 const READINGS_BYTES: u64 = 9 * MIB;
-
-/// A class of machines by their memory. A 32-bit process is always `Small32`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MemoryClass {
-    /// A 32-bit process, which is treated as having 512 MB.
-    Small32,
-    /// A machine with 512 MB.
-    Small,
-    /// A machine with 1 to 2 GB.
-    Medium,
-    /// A machine with 4 GB or more.
-    Large,
-}
-
-impl MemoryClass {
-    /// All classes, the smallest first.
-    pub const ALL: [MemoryClass; 4] =
-        [MemoryClass::Small32, MemoryClass::Small, MemoryClass::Medium, MemoryClass::Large];
-
-    /// The class of this machine.
-    #[allow(
-        clippy::useless_conversion,
-        reason = "the kernel counts with 32 bits on a 32-bit machine"
-    )]
-    pub fn of_machine() -> MemoryClass {
-        let info = sysinfo();
-        let bytes = u64::from(info.totalram).saturating_mul(u64::from(info.mem_unit));
-        MemoryClass::of(bytes, cfg!(target_pointer_width = "32"))
-    }
-
-    /// The class of a machine with `bytes` of memory left after the kernel and graphics.
-    pub fn of(bytes: u64, is_32_bit: bool) -> MemoryClass {
-        match bytes / MIB {
-            _ if is_32_bit => MemoryClass::Small32,
-            ..700 => MemoryClass::Small,
-            700..3_000 => MemoryClass::Medium,
-            3_000.. => MemoryClass::Large,
-        }
-    }
-
-    /// The class's name in the configuration.
-    pub fn name(self) -> &'static str {
-        match self {
-            MemoryClass::Small32 => "512MB-32bit",
-            MemoryClass::Small => "512MB",
-            MemoryClass::Medium => "1GB",
-            MemoryClass::Large => "4GB",
-        }
-    }
-
-    /// The limit on the total encoded size of the key-value store's large responses.
-    pub(crate) fn kv_response_bytes_max(self) -> usize {
-        match self {
-            MemoryClass::Small32 | MemoryClass::Small => 24 << 20,
-            MemoryClass::Medium => 64 << 20,
-            MemoryClass::Large => 192 << 20,
-        }
-    }
-
-    /// How many connections the port of the key-value store takes. Kubernetes opens one for each
-    /// kind of resource.
-    pub(crate) fn kv_connections_max(self) -> usize {
-        match self {
-            MemoryClass::Small32 | MemoryClass::Small => 1_024,
-            MemoryClass::Medium => 2_048,
-            MemoryClass::Large => 4_096,
-        }
-    }
-
-    /// The limits on a node's connections, queues and caches in this class.
-    pub fn bounds(self) -> Bounds {
-        let usual = Limits::default();
-        let (limits, dialled, sending, map) = match self {
-            MemoryClass::Small32 => {
-                let (messages, message_bytes) = (8_192, 2 << 20);
-                let verified = 8_192;
-                let peers = Limits { accepted: 32, observers: 8, greeting: 32, asked: 4, ..usual };
-                (Limits { messages, message_bytes, verified, ..peers }, 48, 8, 64)
-            }
-            MemoryClass::Small => {
-                let peers = Limits { accepted: 48, observers: 12, greeting: 32, asked: 4, ..usual };
-                (Limits { messages: 8_192, verified: 8_192, ..peers }, 48, 8, 64)
-            }
-            MemoryClass::Medium => (usual, 128, 32, 256),
-            MemoryClass::Large => {
-                let (messages, message_bytes) = (32_768, 8 << 20);
-                let verified = 65_536;
-                let peers = Limits { accepted: 192, observers: 48, asked: 32, ..usual };
-                (Limits { messages, message_bytes, verified, ..peers }, 256, 64, 1024)
-            }
-        };
-        Bounds { limits, dialled, sending_bytes: sending << 20, map_bytes: map * MIB }
-    }
-}
 
 impl Bounds {
     /// The worst-case memory of each part in bytes, when all connections and queues are full.
@@ -139,7 +43,7 @@ impl Bounds {
             ("votes and seals", count(consensus::VERIFICATION_QUEUE_BYTES + 2 * SEALS_BYTES_MAX)),
             ("sealed states and outages", count(STATE_BYTES_MAX + outages::MEMORY_BYTES)),
             ("PoW ledger", ledger::MEMORY_BYTES.max(READINGS_BYTES)),
-            ("clients and database", count(api::MEMORY_BYTES + store::MEMORY_BYTES)),
+            ("clients and database", count(api::MEMORY_BYTES + lmdb::MEMORY_BYTES)),
         ]
     }
 
@@ -167,7 +71,7 @@ mod tests {
             assert!(bounds.bytes() <= most, "{}: {:?}", class.name(), bounds.parts());
             // A part with zero bytes would mean that its limit was forgotten.
             assert!(bounds.parts().iter().all(|(_, bytes)| *bytes > 0));
-            assert!(bounds.map_bytes <= store::MAP_MAX_BYTES);
+            assert!(bounds.map_bytes <= crate::settings::memory::MAP_MAX_BYTES);
         }
     }
 

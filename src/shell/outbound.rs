@@ -16,7 +16,6 @@ pub(crate) use crate::shell::net::token_bucket::now as instant;
 pub(crate) mod curl;
 pub(crate) mod guard;
 pub(crate) mod mailbox;
-pub(crate) mod providers;
 pub(crate) mod stun;
 
 /// Waits for `work`. Returns `None` if the deadline comes first.

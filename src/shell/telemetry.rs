@@ -5,4 +5,3 @@
 pub mod log_throttle;
 pub mod logging;
 pub mod nonblocking_writer;
-pub(crate) mod parts;

@@ -69,13 +69,31 @@ fn generate_page_types(definitions: &Definitions, config: &Value, openapi: &str)
     output::format_typedefs(&schemas)
 }
 
+/// The types of `/v1/settings`, whose fields come from the table of settings.
+fn page_settings() -> Source {
+    let (mut shown, mut changed) = (String::new(), String::new());
+    for (key, description, is_list) in hypernode::internal::page_settings() {
+        let (answer, request) = if is_list { ("Vec", "Vec<String>") } else { ("Option", "String") };
+        shown += &format!("/// {description}\n{key}: {answer}<String>,\n");
+        changed += &format!("/// {description}\n{key}: Option<{request}>,\n");
+    }
+    let text = format!(
+        "#[derive(serde::Serialize)] struct PageValues {{ {shown} }}
+         /// The body of `POST /v1/settings`, with values as people type them. An empty one means
+         /// none, and what is left out stays as it is.
+         #[derive(Deserialize)] #[serde(deny_unknown_fields)] struct SettingsChange {{ {changed} }}"
+    );
+    Source::new("src/page_settings.rs", &text)
+}
+
 #[test]
 #[allow(clippy::disallowed_methods, reason = "BLESS asks for the files to be written")]
 fn openapi_schemas_and_page_types_match_the_rust_types() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let read = |path: &str| std::fs::read_to_string(root.join(path)).unwrap();
     let config: Value = toml::from_str(&read("tests/it/shapes/schemas.toml")).unwrap();
-    let definitions = Definitions::parse(&repository());
+    let definitions =
+        Definitions::parse(&Vec::from_iter(repository().into_iter().chain([page_settings()])));
     let openapi = generate_openapi(&definitions, &config, &read(OPENAPI));
     let page_types = generate_page_types(&definitions, &config, &openapi);
     for (path, new) in [(OPENAPI, openapi), (text(&config["page_file"]), page_types)] {

@@ -9,6 +9,7 @@ mod core_word;
 mod document;
 mod import;
 mod layer;
+mod promise;
 pub mod source;
 
 use std::collections::BTreeSet;
@@ -19,10 +20,11 @@ use source::{Source, repository};
 
 type Rule = fn(&[Source]) -> Vec<String>;
 
-const RULES: [(&str, Rule); 18] = [
+const RULES: [(&str, Rule); 19] = [
     ("circles", circle::circles),
     ("layers", layer::layers),
-    ("old_paths", layer::old_paths),
+    ("views", promise::views),
+    ("new_paths", promise::new_paths),
     ("core_words", core_word::core_words),
     ("lines", code::lines),
     ("names", code::names),
@@ -124,7 +126,7 @@ fn samples(long: &str) -> Vec<(&str, &str, &str, &str)> {
 #[test]
 fn each_rule_fails_on_a_bad_sample_and_only_on_it() {
     let long = "//! x\n".to_owned() + &"\n".repeat(LINES_MAX);
-    let mut shown = BTreeSet::from(["circles", "old_paths", "dependencies", "sections"]);
+    let mut shown = BTreeSet::from(["circles", "views", "new_paths", "dependencies", "sections"]);
     for (name, path, bad, good) in samples(&long) {
         let (_, rule) = RULES.iter().find(|(rule, _)| *rule == name).expect("a rule");
         let run = |text: &str| rule(&[Source::new(path, text)]);

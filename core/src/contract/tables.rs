@@ -79,7 +79,7 @@ pub enum Table {
     /// number → height of the block that holds this record of ours, or held it before it was
     /// undone. Also what [`RowKind`] lists.
     OwnRecords,
-    /// public key → [`Watched`](crate::monitor::watchers::Watched), a member whose owner wants to
+    /// public key → [`Watched`](crate::homes::watchers::Watched), a member whose owner wants to
     /// be told; with our own key what we ask of others.
     Watched,
     /// round → [`Figures`](crate::rules::figures::Figures), the reading of the seal of this round.

@@ -8,18 +8,18 @@ use super::Node;
 use crate::contract::event::PeerId;
 use crate::contract::event::step::RestoreProgress;
 use crate::contract::pruned;
-use crate::contract::status::{BannedPeer, EndedPeer, PeerStatus, PoolEntry, UnreachedMember};
+use crate::contract::status::PoolEntry;
 use crate::contract::tables::{self, Reader};
 use crate::finality::halt::HaltRecord;
+use crate::homes::outages::History;
+use crate::homes::presence::Presence;
+use crate::homes::watchers::Watchers;
 use crate::membership::admission::AdmissionProgress;
 use crate::membership::join_requests::Invited;
-use crate::membership::ledger::LedgerFollower;
-use crate::monitor::outages::History;
-use crate::monitor::presence::Presence;
-use crate::monitor::watchers::Watchers;
 use crate::p2p::peers::{MemberAddresses, Peer};
 use crate::records::index::RecordIndex;
 use crate::records::proofs;
+use crate::registry::ledger::LedgerFollower;
 use crate::rules::decisions::{self, Ballots};
 use crate::rules::names::Names;
 use crate::rules::plan::Plan;
@@ -40,7 +40,7 @@ use crate::types::network::{Listed, Parameter};
 use crate::types::point::SealRef;
 use crate::types::tx::Tx;
 use crate::types::watch::WatchMessage;
-use crate::validator::duty::has_quorum_alone;
+use crate::validator::forging::has_quorum_alone;
 
 /// The longest definition of a network that is sent to a newcomer, in bytes. It must fit into a
 /// frame of the usual size, which is too small for more than 1,000 founders.
@@ -97,7 +97,7 @@ impl Node {
     /// Whether a past slot needed a block. `None` unless this node was connected at the time, and
     /// has run since.
     pub fn was_block_needed(&self, round: Round, slot: Slot) -> Option<bool> {
-        self.signing.duty().was_block_needed(self.replica.network.clock.start_of(round, slot))
+        self.signing.schedule().was_block_needed(self.replica.network.clock.start_of(round, slot))
     }
 
     /// When the vote on the seal of a round begins, by the present rules.
@@ -279,16 +279,6 @@ impl Node {
         is_over.then(|| chain.checkpoint_with_new_voters(point, stays, &[], db)).flatten()
     }
 
-    /// All connections, in the order of their numbers.
-    pub fn peers(&self, now: Now) -> Vec<PeerStatus> {
-        self.replica.peers.all().map(|peer| peer.status(now, self.replica.names())).collect()
-    }
-
-    /// The members that we dial and are not connected with, and why not.
-    pub fn unreached(&self) -> Vec<UnreachedMember> {
-        self.replica.peers.unreached(self.replica.names())
-    }
-
     /// The peers that have proven who they are.
     pub fn ready_peers(&self) -> Vec<PeerId> {
         self.replica.peers.ready().map(|peer| peer.id).collect()
@@ -307,16 +297,6 @@ impl Node {
     /// The IP addresses of the members.
     pub fn member_addresses(&self) -> &MemberAddresses {
         self.replica.peers.member_addresses()
-    }
-
-    /// The last connections that have ended, and why, the newest first.
-    pub fn ended(&self, now: Now) -> Vec<EndedPeer> {
-        self.replica.peers.disconnects().status(now.mono, self.replica.names())
-    }
-
-    /// The peers banned last, the newest ban first.
-    pub fn banned(&self, now: Now) -> Vec<BannedPeer> {
-        self.replica.peers.banned(now.mono, self.replica.names())
     }
 
     /// The hosts at which this node can be reached, as far as it knows.
@@ -345,18 +325,18 @@ impl Node {
 
     /// Which members are up, as far as this node knows.
     pub fn presence(&self) -> &Presence {
-        self.monitoring.presence()
+        self.availability.presence()
     }
 
     /// The members that alert our owner when this node is down.
     pub fn watchers(&self) -> &Watchers {
-        self.monitoring.watchers()
+        self.availability.watchers()
     }
 
     /// The message that the driver sends to all peers before a clean stop, so that nobody takes the
     /// stop for a failure. `None` if we are not a member.
     pub fn farewell(&self, now: Now) -> Option<Message> {
-        let sign = || self.monitoring.presence().farewell(now, self.replica.identity());
+        let sign = || self.availability.presence().farewell(now, self.replica.identity());
         self.replica
             .is_masternode()
             .then(|| Message::Watch(Box::new(WatchMessage::LifeSign(sign()))))
@@ -368,7 +348,8 @@ impl Node {
         now: Now,
         members: impl Iterator<Item = &'a Registered>,
     ) -> impl Iterator<Item = (&'a Registered, History)> {
-        let (review, state) = (self.monitoring.outages().review(now), self.replica.sealed_state());
+        let (review, state) =
+            (self.availability.outages().review(now), self.replica.sealed_state());
         members.map(move |member| {
             let joined = state.figures.of(&member.address).map_or(state.round, |it| it.since);
             // A new board has new figures, but its member's outages go on.
@@ -377,7 +358,7 @@ impl Node {
             let joined = seated.map_or(joined, |round| round.min(joined));
             let joined = self.replica.network.clock.start_of(joined, Slot(0));
             let mut history = review.history(&member.address, joined);
-            self.monitoring.discard_unproven_presence(&self.replica, member, now, &mut history);
+            self.availability.discard_unproven_presence(&self.replica, member, now, &mut history);
             (member, history)
         })
     }
@@ -452,11 +433,16 @@ impl Node {
 
     /// The progress of these keys' requests to join, as we would report it to their owners.
     pub fn admissions(&self, keys: &[PublicKey], now: Now) -> Vec<AdmissionProgress> {
-        let Node { replica, signing, monitoring, members, .. } = self;
+        let Node { replica, signing, availability, members, .. } = self;
         let title = |it: &Address| title(replica.names().at(it), &it.to_string());
-        let reports = keys
-            .iter()
-            .zip(self.joining.reports_on(replica, signing, monitoring, members, keys, now));
+        let reports = keys.iter().zip(self.joining.reports_on(
+            replica,
+            signing,
+            availability,
+            members,
+            keys,
+            now,
+        ));
         reports.map(|(key, report)| AdmissionProgress::new(*key, &report, title)).collect()
     }
 }

@@ -24,7 +24,7 @@ use crate::types::message::past::OldBlock;
 use crate::types::message::space::{SnapshotPart, SpaceMessage};
 use crate::types::sign::{ProtectionState, VoteRecord};
 use crate::types::tx::{Body, Tx, TxKey};
-use crate::validator::duty::has_quorum_alone;
+use crate::validator::forging::has_quorum_alone;
 
 /// A chain whose last block is more than this many rounds old may lack records of ours.
 const ROUNDS_BEHIND_MAX: u64 = 2;

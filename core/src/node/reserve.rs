@@ -23,9 +23,9 @@ use super::replica::Replica;
 use crate::contract::event::PeerId;
 use crate::contract::event::step::DiskReserve;
 use crate::contract::event_context::EventContext;
-use crate::monitor::health::{Health, Reason, Verdict};
 use crate::records::index::RecordIndex;
 use crate::records::stored_bytes::StoredBytes;
+use crate::report::facts::{SpaceFacts, Writers};
 use crate::rules::quorum::is_two_thirds;
 use crate::types::clock::Monotonic;
 use crate::types::compact::CollectTree;
@@ -33,7 +33,6 @@ use crate::types::extension::ExtensionMessage;
 use crate::types::extension::relay::FULL_MESH_MEMBERS_MAX;
 use crate::types::extension::reserve::Refused;
 use crate::types::key::PublicKey;
-use crate::types::network::Source;
 
 /// Tracks whose records this node and its peers refuse for lack of disk space.
 #[derive(Default)]
@@ -72,47 +71,24 @@ impl Reserve {
         }
     }
 
-    /// Adds a reason to a health verdict if records are refused because this node or other members
-    /// lack disk space.
-    pub(super) fn explain_refused_records(&self, replica: &Replica, verdict: &mut Verdict) {
+    /// Whose records are refused because this node or other members lack disk space.
+    pub(super) fn facts(&self, replica: &Replica) -> SpaceFacts {
         let (own, binding) = (self.locally_refused_writers(), &self.quorum_blocking_since);
-        let is_stopped = binding.contains_key(&Refused::Everybody);
-        let health = if is_stopped { Health::Degraded } else { Health::Healthy };
-        let mut add = |code, text: String| verdict.add(Reason::new(code, text).with_health(health));
-        let (way_out, request) = match replica.network.source {
-            Source::Members => (", so `hypernode members drop` works", "; ask there for more room"),
-            Source::Ledger => ("", ""),
+        let writers = |refused: &Refused| match refused {
+            Refused::Nobody => None,
+            Refused::Member(key) => Some(Writers::Member(replica.display_name(key))),
+            Refused::Everybody => Some(Writers::All),
         };
-        if self.disk_level != DiskReserve::Untouched {
-            let effect = match own {
-                Refused::Nobody => "this node will refuse new records".to_owned(),
-                _ if binding.contains_key(&own) => {
-                    format!("this node refuses {}", describe_refused(replica, own))
-                }
-                _ => format!(
-                    "this node forges no {}, but still has to store those that the others seal",
-                    describe_refused(replica, own).trim_start_matches("all ")
-                ),
-            };
-            let text = format!(
-                "the disk is down to its reserve, so {effect}; make room, or move the database to a larger disk. Ballots and \
-                 seals go on{way_out}"
-            );
-            add("disk_reserve", text);
-        }
-        // `Everybody` sorts last, and includes all other refusals.
-        if let Some(refused) = binding.keys().next_back().filter(|it| **it != own) {
-            let voters = self
-                .refused_writers_by_voter(replica)
-                .into_iter()
-                .filter(|(_, it)| *it != Refused::Nobody);
-            let names: Vec<String> = voters.map(|(key, _)| replica.display_name(&key)).collect();
-            let text = format!(
-                "the members refuse {}, because disk space is short at {}{request}",
-                describe_refused(replica, *refused),
-                names.join(", ")
-            );
-            add("records_refused", text);
+        let voters = self.refused_writers_by_voter(replica).into_iter();
+        let short = voters.filter(|(_, it)| *it != Refused::Nobody);
+        SpaceFacts {
+            is_in_reserve: self.disk_level != DiskReserve::Untouched,
+            refused_here: writers(&own),
+            is_own_refusal_binding: binding.contains_key(&own),
+            // `Everybody` sorts last, and includes all other refusals.
+            refused_by_members: binding.keys().next_back().and_then(writers),
+            short_of_space: short.map(|(key, _)| replica.display_name(&key)).collect(),
+            evicted_below: None,
         }
     }
 
@@ -234,14 +210,5 @@ impl Reserve {
             .filter(|it| *it != Refused::Nobody)
             .filter(is_binding)
             .collect_tree()
-    }
-}
-
-fn describe_refused(replica: &Replica, refused: Refused) -> String {
-    match refused {
-        Refused::Member(key) => {
-            format!("new records of {}, who has stored most", replica.display_name(&key))
-        }
-        Refused::Nobody | Refused::Everybody => "all new records".to_owned(),
     }
 }

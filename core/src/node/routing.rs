@@ -31,7 +31,7 @@ impl Node {
             Input::Relayed { peer, ticket, channel } => {
                 self.replica.peers.on_relayed_connection(ctx, peer, ticket, channel)
             }
-            Input::Stopping => self.monitoring.on_stopping(ctx),
+            Input::Stopping => self.availability.on_stopping(ctx),
             Input::DiskReserve(level) => self.reserve.set_level(level),
             Input::DiskOutgrown(is_outgrown) => self.storage.set_disk_outgrown(is_outgrown),
             Input::LastRecordNumber(number) => {
@@ -48,7 +48,7 @@ impl Node {
             Input::Registration(intended) => self.members.set_intended_registration(intended),
             Input::Contact(text) => {
                 let contact = text.and_then(|it| Contact::parse_own(&it).ok());
-                self.monitoring.set_contact(ctx, &self.replica, contact);
+                self.availability.set_contact(ctx, &self.replica, contact);
             }
         }
     }
@@ -60,11 +60,11 @@ impl Node {
         message: &ExtensionMessage,
         bytes: u32,
     ) {
-        let Node { replica, monitoring, .. } = self;
+        let Node { replica, availability, .. } = self;
         match message {
             ExtensionMessage::Relay(message) => replica.peers.on_relay_message(ctx, from, message),
             ExtensionMessage::Outage(message) => {
-                monitoring.on_outage_message(ctx, replica, from, message)
+                availability.on_outage_message(ctx, replica, from, message)
             }
             ExtensionMessage::Inquiry(message) => {
                 self.members.on_inquiry_message(ctx, replica, from, message)
@@ -120,7 +120,7 @@ impl Node {
         id: RequestId,
         request: Request,
     ) {
-        let Node { replica, storage, signing, monitoring, records, members, .. } = self;
+        let Node { replica, storage, signing, availability, records, members, .. } = self;
         let answer = match request {
             Request::Fresh => return records.begin_fresh_read(ctx, id),
             Request::SnapshotPart { part, source } => {
@@ -142,9 +142,9 @@ impl Node {
                 signing.request_heartbeat();
                 Answer::Voted(Ok(()))
             }
-            Request::Watch(call) => Answer::Watched(monitoring.poll_alerts(ctx, replica, &call)),
+            Request::Watch(call) => Answer::Watched(availability.poll_alerts(ctx, replica, &call)),
             Request::Sending(report) => {
-                monitoring.on_own_alert_channels(ctx, replica, *report);
+                availability.on_own_alert_channels(ctx, replica, *report);
                 Answer::Watched(Vec::new())
             }
             Request::Invitation(order) => {
@@ -169,7 +169,7 @@ impl Node {
         message: &Message,
         bytes: u32,
     ) {
-        let Node { replica, storage, signing, connections, monitoring, records, members, .. } =
+        let Node { replica, storage, signing, connections, availability, records, members, .. } =
             self;
         if !signing.scan_for_own_signatures(ctx, replica, from, message) {
             return;
@@ -247,14 +247,16 @@ impl Node {
             Message::Revoked(list) => {
                 self.joining.on_revocations(ctx, replica, connections.address_book(), from, list)
             }
-            Message::Sending(sending) => monitoring.on_peer_alert_channels(replica, from, *sending),
-            Message::Watch(message) => monitoring.on_watch_message(ctx, replica, from, message),
+            Message::Sending(sending) => {
+                availability.on_peer_alert_channels(replica, from, *sending)
+            }
+            Message::Watch(message) => availability.on_watch_message(ctx, replica, from, message),
             Message::Space(message) => {
                 records.on_space_message(ctx, replica, signing, from, message, bytes)
             }
             Message::Test(message) => {
                 let ledger = members.ledger();
-                monitoring.on_test_message(ctx, replica, connections, ledger, from, message);
+                availability.on_test_message(ctx, replica, connections, ledger, from, message);
             }
         }
     }

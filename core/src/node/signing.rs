@@ -15,8 +15,8 @@ use crate::contract::event::step::{RestoreProgress, RestoredKey};
 use crate::contract::event_context::EventContext;
 use crate::contract::note::{ClockDistrust, MissReason, Note};
 use crate::contract::tables::{self, Reader, Table};
-use crate::membership::readers::RegistrySources;
-use crate::monitor::presence::Presence;
+use crate::homes::presence::Presence;
+use crate::registry::readers::RegistrySources;
 use crate::rules::beacon::commitment_to;
 use crate::rules::beats::Beats;
 use crate::types::checkpoint::Checkpoint;
@@ -28,8 +28,9 @@ use crate::types::sign::{ProtectionState, SignRecord, SignState};
 use crate::types::tx::Body;
 use crate::types::version;
 use crate::validator::double_sign::{DoubleSignProtection, ListeningInputs, SignatureCheck};
-use crate::validator::duty::{self, DutyKeeper, ForgedBlock};
+use crate::validator::forging::{self, ForgedBlock};
 use crate::validator::newcomer::NewcomerSeal;
+use crate::validator::slot_schedule::SlotSchedule;
 use crate::validator::timekeeper::Timekeeper;
 use crate::validator::waking::WakeHeartbeats;
 use restore::RestoreWait;
@@ -49,7 +50,7 @@ pub(super) struct Signing {
     /// When this program was built. A clock before that is wrong.
     build_time: Timestamp,
     consensus: Consensus,
-    duty: DutyKeeper,
+    schedule: SlotSchedule,
     wake_heartbeats: WakeHeartbeats,
     /// The index of the seal after which our operator allows one block without peers
     /// (`Request::ForgeAlone`).
@@ -77,7 +78,7 @@ impl Signing {
             timekeeper: Timekeeper::default(),
             build_time: setup.built,
             consensus: Consensus::new(network.clone(), key.clone(), verifier.clone()),
-            duty: DutyKeeper::open(replica.own_address, network, now, db),
+            schedule: SlotSchedule::open(replica.own_address, network, now, db),
             wake_heartbeats: WakeHeartbeats::new(chain.sealed(), &key.public(), sign_state.vote),
             may_forge_alone_after_seal: None,
         }
@@ -99,8 +100,8 @@ impl Signing {
         &self.consensus
     }
 
-    pub(super) fn duty(&self) -> &DutyKeeper {
-        &self.duty
+    pub(super) fn schedule(&self) -> &SlotSchedule {
+        &self.schedule
     }
 
     pub(super) fn wake_heartbeats(&self) -> &WakeHeartbeats {
@@ -119,7 +120,7 @@ impl Signing {
 
     /// When voting, forging or the heartbeat next has work.
     pub(super) fn due(&self, now: Now) -> Monotonic {
-        self.consensus.due().min(now.mono.plus(self.duty.due_in_ms(now.wall)))
+        self.consensus.due().min(now.mono.plus(self.schedule.due_in_ms(now.wall)))
     }
 
     /// Decides whether the wall clock can be trusted. Returns true if there is no change to report.
@@ -202,14 +203,18 @@ impl Signing {
         replica: &Replica,
     ) -> Option<ForgedBlock> {
         let inputs = self.forge_inputs(ctx, replica);
-        let forged = self.duty.tick(ctx, &inputs, &self.sign_state)?;
+        let forged = self.schedule.tick(ctx, &inputs, &self.sign_state)?;
         self.sign_state = forged.signed;
         Some(forged)
     }
 
-    fn forge_inputs<'a>(&self, ctx: &EventContext, replica: &'a Replica) -> duty::ForgeInputs<'a> {
+    fn forge_inputs<'a>(
+        &self,
+        ctx: &EventContext,
+        replica: &'a Replica,
+    ) -> forging::ForgeInputs<'a> {
         let chain = replica.chain();
-        duty::ForgeInputs {
+        forging::ForgeInputs {
             network: &replica.network,
             chain,
             peers: &replica.peers,
@@ -235,7 +240,7 @@ impl Signing {
         forged: &ForgedBlock,
         is_accepted: bool,
     ) {
-        self.duty.record_forged(ctx, forged, is_accepted);
+        self.schedule.record_forged(ctx, forged, is_accepted);
     }
 
     /// Makes us send a heartbeat soon, even if the network is idle.
@@ -250,7 +255,7 @@ impl Signing {
         replica: &mut Replica,
     ) -> Option<Round> {
         let (round, _) = replica.network.clock.at(ctx.now.wall)?;
-        if self.duty.has_sent_heartbeat(round) || round < replica.network.first_round {
+        if self.schedule.has_sent_heartbeat(round) || round < replica.network.first_round {
             return None;
         }
         let wakes = self.wake_heartbeats.is_heartbeat_wanted
@@ -265,7 +270,7 @@ impl Signing {
         if !replica.is_eligible_sender() || !may_sign || !self.is_clock_trusted() {
             return None;
         }
-        if self.duty.take_due_heartbeat(
+        if self.schedule.take_due_heartbeat(
             ctx.now,
             round,
             &replica.network,
@@ -435,7 +440,7 @@ impl Signing {
                 }
                 ConsensusOutcome::NeedsBlock => {
                     let inputs = self.forge_inputs(ctx, replica);
-                    let forged = duty::forge_as_proposer(ctx, &inputs, &self.sign_state);
+                    let forged = forging::forge_as_proposer(ctx, &inputs, &self.sign_state);
                     let stored =
                         forged.filter(|it| replica.blocks.add_own_proposers_block(ctx, it));
                     self.consensus.set_own_block(stored.map(|it| it.point));

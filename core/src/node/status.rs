@@ -6,17 +6,15 @@ use super::Node;
 use super::members::SwitchStatus;
 use crate::contract::registry_status::RegistryStatus;
 use crate::contract::status::{
-    BeatStatus, ClockStatus, FreshReadFailure, PeerCounts, RulesStatus, Status, TipStatus,
-    UpdateStatus,
+    BeatStatus, ClockStatus, FreshReadFailure, RulesStatus, TipStatus, UpdateStatus,
 };
 use crate::fetch::fresh;
-use crate::monitor::health::{self, Health, Verdict};
+use crate::report::status::NodeStatus;
 use crate::rules::beats::Beats;
 use crate::types::clock::{Monotonic, Now, Slot};
 use crate::types::compact::CollectTree;
 use crate::types::key::PublicKey;
 use crate::types::name::{Name, title};
-use crate::validator::duty;
 
 /// How many pieces of evidence a status lists.
 const EVIDENCE_SHOWN_MAX: usize = 64;
@@ -25,22 +23,26 @@ const LEAVING_MEMBERS_SHOWN_MAX: usize = 16;
 /// For this long after a start, missing voters are assumed to be still connecting.
 const STARTUP_CONNECT_GRACE_MS: u64 = 20_000;
 
-impl Node {
-    /// The state of the node at this moment.
-    pub fn status(&self, now: Now) -> Status {
-        let Node { replica, storage, signing, connections, monitoring, members, .. } = self;
+impl NodeStatus {
+    /// The state of a node at this moment.
+    pub fn of(node: &Node, now: Now) -> NodeStatus {
+        let Node { replica, storage, signing, connections, availability, members, .. } = node;
         let at = replica.network.clock.at(now.wall);
         let distrust = signing.timekeeper().distrust();
-        Status {
+        NodeStatus {
             network: replica.network.name.clone(),
             address: replica.own_address.to_string(),
             name: replica.names().at(&replica.own_address),
             public_key: replica.key.public(),
-            applicants: self.applicants(),
+            applicants: node.applicants(),
             masternode: replica.is_masternode(),
             standing: Some(replica.blocks.membership_status()),
-            leaving: self.leaving_members(),
-            alerts: Some(monitoring.watchers().status(now, monitoring.presence(), replica.names())),
+            leaving: node.leaving_members(),
+            alerts: Some(availability.watchers().status(
+                now,
+                availability.presence(),
+                replica.names(),
+            )),
             time: now.wall,
             uptime_ms: now.mono.since(replica.started_at),
             slot_ms: replica.network.clock.slot_ms,
@@ -49,7 +51,7 @@ impl Node {
             slot: at.map(|(_, slot)| slot),
             seal_slot: at.is_some_and(|(_, slot)| !replica.network.clock.is_forging(slot)),
             juror: replica.blocks.present_juror(now),
-            tip: self.tip_status(),
+            tip: node.tip_status(),
             seal: signing.consensus().status(now, replica.chain()),
             ledger: members
                 .ledger()
@@ -57,19 +59,19 @@ impl Node {
             sync: replica.blocks.sync().status(
                 replica.chain(),
                 storage.is_behind(replica, now.mono),
-                now.mono.since(monitoring.progress().last_progress_at),
+                now.mono.since(availability.progress().last_progress_at),
             ),
-            rules: self.rules_status(now),
-            beats: self.beat_status(now.mono),
+            rules: node.rules_status(now),
+            beats: node.beat_status(now.mono),
             kept: Some(storage.status(replica)),
             disk: None,
-            peers: self.peer_counts(now.mono),
+            peers: node.peer_counts(now.mono),
             ports: connections.reachability().status(),
             wrong_name: connections.reachability().host_name_mismatch(),
-            unreached: self.unreached(),
+            unreached: node.unreached(),
             unreached_peers: replica.peers.unreached_entry_points(),
             mempool: replica.blocks.mempool().status(),
-            duties: signing.duty().status(now.wall, &replica.network, replica.chain()),
+            duties: signing.schedule().status(now.wall, &replica.network, replica.chain()),
             clock: ClockStatus {
                 trusted: distrust.is_none(),
                 distrust,
@@ -79,8 +81,8 @@ impl Node {
             },
             sign_state: signing.double_sign().status(signing.sign_state()),
             halt: replica.blocks.halt().status(),
-            update: self.software_update_status(now),
-            refused_signature: signing.duty().refused_signature_count(),
+            update: node.software_update_status(now),
+            refused_signature: signing.schedule().refused_signature_count(),
             evidence: replica.blocks.evidence().list(
                 replica.chain().state(),
                 replica.names(),
@@ -97,7 +99,9 @@ impl Node {
                 .collect_tree(),
         }
     }
+}
 
+impl Node {
     /// How this node learns who is registered. `None` on a network without a PoW ledger.
     pub fn registry_status(&self, now: Now) -> Option<RegistryStatus> {
         let has_ledger = !self.replica.is_membership_by_vote();
@@ -115,23 +119,6 @@ impl Node {
         self.members.switch_status(&self.replica, now)
     }
 
-    /// Adds a reason to a health verdict if records are refused because this node or other members
-    /// lack disk space.
-    pub fn explain_low_disk_space(&self, verdict: &mut Verdict) {
-        self.reserve.explain_refused_records(&self.replica, verdict);
-        self.storage.eviction_reason().into_iter().for_each(|reason| verdict.add(reason));
-    }
-
-    /// Adds a reason to a healthy verdict if too few voters answer. Under rules 1, the `Status` from
-    /// which the verdict was made lacks this fact.
-    pub fn explain_missing_quorum(&self, status: &Status, verdict: &mut Verdict) {
-        let now = self.replica.started_at.plus(status.uptime_ms);
-        if verdict.health == Health::Healthy && !self.monitoring.reaches_quorum(&self.replica, now)
-        {
-            verdict.add(health::too_few_voters(status));
-        }
-    }
-
     /// Why a fresh read has just failed.
     pub fn fresh_read_failure(&self, now: Now) -> FreshReadFailure {
         let replica = &self.replica;
@@ -144,10 +131,10 @@ impl Node {
         if now.mono.since(replica.started_at) < STARTUP_CONNECT_GRACE_MS {
             return FreshReadFailure::Connecting;
         }
-        if replica.sealed_state().has_rules_2() && self.monitoring.lacks_online_quorum(replica) {
+        if replica.sealed_state().has_rules_2() && self.availability.lacks_online_quorum(replica) {
             return FreshReadFailure::VotersAway;
         }
-        let presence = self.monitoring.presence();
+        let presence = self.availability.presence();
         let may_run = |key: &&PublicKey| {
             let is_silent = presence.away(key).is_some() || presence.is_state_unknown(key);
             connected.contains(key) || !presence.was_lost_lately(key, now.mono) && !is_silent
@@ -201,14 +188,14 @@ impl Node {
     }
 
     fn beat_status(&self, now: Monotonic) -> Option<BeatStatus> {
-        let Node { replica, signing, monitoring, .. } = self;
+        let Node { replica, signing, availability, .. } = self;
         let beat_rounds = Beats::decided(replica.sealed_state(), &replica.network)?.rounds();
         let waiting = replica
             .blocks
             .mempool()
             .waiting()
             .filter_map(|id| Some(replica.blocks.mempool().get(&id)?.round));
-        let unsealed = monitoring.progress().unsealed_since;
+        let unsealed = availability.progress().unsealed_since;
         let waiting_since = waiting.chain(unsealed).min();
         Some(BeatStatus {
             beat_rounds,
@@ -216,27 +203,7 @@ impl Node {
             awaits_vote: signing
                 .wake_heartbeats()
                 .has_not_voted_since_start(signing.sign_state().vote),
-            lacks_voters: !monitoring.reaches_quorum(replica, now),
+            lacks_voters: !availability.reaches_quorum(replica, now),
         })
-    }
-
-    fn peer_counts(&self, now: Monotonic) -> PeerCounts {
-        let replica = &self.replica;
-        let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
-        let (dial_list, sharing_tip) =
-            replica.peers.count_sharing_tip(&replica.chain().tip().point);
-        let seals_alone = duty::has_quorum_alone(replica.sealed_state(), &replica.key.public());
-        PeerCounts {
-            dialled: count(replica.peers.ready().filter(|peer| peer.dialled).count()),
-            accepted: count(replica.peers.ready().filter(|peer| !peer.dialled).count()),
-            masternodes: count(replica.member_peers().count()),
-            to_dial: replica.peers.dial_list_len(),
-            dial_list,
-            sharing_tip,
-            needed: if seals_alone { 0 } else { replica.network.constants.forge_peers_min },
-            apart_ms: self.monitoring.progress().tip_diverged_since.map(|since| now.since(since)),
-            banned: count(replica.peers.ban_count()),
-            other_network: replica.peers.has_met_incompatible(),
-        }
     }
 }

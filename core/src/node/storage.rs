@@ -13,7 +13,6 @@ use crate::contract::status::KeptStatus;
 use crate::contract::tables::{self, Reader};
 use crate::finality::certificates::Certificates;
 use crate::membership::versions::MemberVersions;
-use crate::monitor::health::Reason;
 use crate::records::index::RecordIndex;
 use crate::retention::backfill::{Backfill, PageOutcome};
 use crate::retention::eviction::Evictor;
@@ -100,14 +99,9 @@ impl Storage {
         self.evictor.set_disk_outgrown(is_outgrown);
     }
 
-    /// Tells the owner that this node no longer has all records.
-    pub(super) fn eviction_reason(&self) -> Option<Reason> {
-        let text = format!(
-            "the disk is too small for all records, so this node has deleted those below block {}, which the other \
-             members have. To get them back, move the database to a larger disk and set keep = \"all\"",
-            self.evicted_below?
-        );
-        Some(Reason::new("records_evicted", text))
+    /// The height below which records were deleted to make room, if any were.
+    pub(super) fn evicted_below(&self) -> Option<Height> {
+        self.evicted_below
     }
 
     /// Goes on with a network that lists another checkpoint.

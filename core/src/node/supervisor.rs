@@ -184,8 +184,8 @@ mod tests {
 
     #[test]
     fn nothing_after_a_failed_write_happens() {
-        type Report = fn(&mut Supervisor<()>, Monotonic, ());
-        for report in [Supervisor::failed as Report, Supervisor::refused] {
+        type OnFailure = fn(&mut Supervisor<()>, Monotonic, ());
+        for report in [Supervisor::failed as OnFailure, Supervisor::refused] {
             let mut supervisor = Supervisor::new(node());
             supervisor.perform(effects());
             assert!(matches!(supervisor.next_effect(), Some(Effect::Persist(_))));

@@ -15,7 +15,7 @@
 //!
 //! [`Rules::build_block`] checks the messages and the revealed secret with the same functions, so a
 //! forger puts nothing into its block that others would refuse, and a new rule has one place. It
-//! does not check the header. Whether the slot is ours is asked before (`validator/duty.rs`), and
+//! does not check the header. Whether the slot is ours is asked before (`validator/slot_schedule.rs`), and
 //! our own chain checks the finished block like that of anybody else.
 
 use std::collections::BTreeSet;

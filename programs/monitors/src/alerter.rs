@@ -6,7 +6,7 @@
 //! is better than none. A board that could have sent the alert itself does not believe one that
 //! comes after it.
 
-use hypernode_core::monitor::alert_limits::{
+use hypernode_core::internal::homes::alert_limits::{
     DAILY_FOREIGN_ALERTS_MAX, MONITOR_RETRY_MS, SEND_MS_MAX,
 };
 use hypernode_core::types::clock::{DAY_MS, Timestamp};

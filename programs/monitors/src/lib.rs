@@ -5,7 +5,7 @@
 //! `tests/village.rs` can run whole networks of it. The node feeds [`Monitors`] with records and
 //! frames, and `hypernode watch` makes the probes and sends the alerts.
 //!
-//! Read `scheduler.rs` for who probes when, `verdict.rs` for when a target is down, `told.rs` for
+//! Read `probe_schedule.rs` for who probes when, `verdict.rs` for when a target is down, `told.rs` for
 //! when the owner needs a message, and `alerter.rs` for who sends it.
 
 #![warn(unreachable_pub)]
@@ -33,10 +33,10 @@ mod own_line;
 mod patience;
 mod ping_query;
 pub mod probe;
+mod probe_schedule;
 mod record;
 pub mod request;
 mod saved;
-mod scheduler;
 mod surroundings;
 mod target;
 mod told;

@@ -23,9 +23,9 @@ use crate::job_proof::{self, JobProof};
 use crate::job_reports::JobSignal;
 use crate::own_line::LineEvidence;
 use crate::probe::{Delivery, Outcome, Work};
+use crate::probe_schedule::ProbeSchedule;
 use crate::record::{IncidentReport, MonitorRecord};
 use crate::saved::{SavedHistory, SavedState};
-use crate::scheduler::Scheduler;
 use crate::surroundings::{MemberNames, Surroundings};
 use crate::tracker::{LastingState, Tracker, Transition};
 use crate::view::MonitorsView;
@@ -38,7 +38,7 @@ pub struct Monitors {
     is_catalog_changed: bool,
     trackers: BTreeMap<MonitorId, Tracker>,
     homes: Homes,
-    scheduler: Scheduler,
+    scheduler: ProbeSchedule,
     alerters: BTreeMap<PublicKey, Alerter>,
     incidents: IncidentLog,
     checkpoints: Checkpoints,
@@ -61,7 +61,7 @@ impl Monitors {
             is_catalog_changed: false,
             trackers: BTreeMap::new(),
             homes: Homes::new(own_key, now),
-            scheduler: Scheduler::default(),
+            scheduler: ProbeSchedule::default(),
             alerters: BTreeMap::new(),
             incidents: IncidentLog::default(),
             checkpoints: Checkpoints::default(),

@@ -14,7 +14,7 @@ use crate::document::{
 use crate::homes::Homes;
 use crate::incidents::IncidentLog;
 use crate::probe::{Obstacle, Outcome};
-use crate::scheduler::FIRST_CHECK_MS;
+use crate::probe_schedule::FIRST_CHECK_MS;
 use crate::surroundings::MemberNames;
 use crate::tracker::{PROBERS_MAX, Tracker};
 

@@ -7,7 +7,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use hypernode_core::contract::event::{Effect, Event};
-use hypernode_core::monitor::health::{Health, judge};
+use hypernode_core::internal::report::health::Health;
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::network::{BEAT_ROUNDS, Setting};
 use hypernode_core::types::rng::Rng;
@@ -54,7 +54,7 @@ fn vote_for_beat_rounds(world: &mut World, value: u64) {
 }
 
 pub(crate) fn health(world: &World, host: usize) -> Health {
-    judge(&world.status(host).unwrap()).health
+    world.verdict(host).unwrap().health
 }
 
 fn rounds_with_blocks(world: &World, from: u64) -> Vec<u64> {
@@ -125,7 +125,7 @@ fn seal_is_late_when_a_beat_or_a_record_has_none() {
         (1..NODES).skip(2).for_each(|host| world.switch_off(host));
         writes.then(|| world.write_texts(0, Round(12), 1));
         let is_late = |world: &World| {
-            judge(&world.status(0).unwrap()).reasons.iter().any(|it| {
+            world.verdict(0).unwrap().reasons.iter().any(|it| {
                 ["votes_missing", "no_seal"].contains(&&*it.code) && it.text.starts_with("no round")
             })
         };
@@ -141,7 +141,7 @@ fn voters_that_only_seem_away_are_no_reason_to_go_on_without_them() {
     let mut world = quiet_network("away");
     (3..NODES).for_each(|host| world.switch_off(host));
     run_to(&mut world, 17);
-    let reasons = judge(&world.status(0).unwrap()).reasons;
+    let reasons = world.verdict(0).unwrap().reasons;
     let reason = reasons.iter().find(|it| it.code == "votes_missing").unwrap();
     assert!(!reason.text.contains("members gone"), "{reason:?}");
 }
@@ -155,7 +155,7 @@ fn idle_member_misses_its_quorum_within_seconds() {
             begin(&mut world, host);
             // A ping goes out at least every 20 s.
             world.run_until(world.now + 26_000);
-            let reasons = judge(&world.status(0).unwrap()).reasons;
+            let reasons = world.verdict(0).unwrap().reasons;
             assert_eq!(reasons.iter().any(|it| it.code == "votes_missing"), is_missed);
         }
     }

@@ -8,7 +8,6 @@ use std::rc::Rc;
 use hypernode_core::contract::event::step::{DiskReserve, Input};
 use hypernode_core::contract::event::{PeerId, Request, WriteOrder};
 use hypernode_core::contract::pruned::{self, Floor};
-use hypernode_core::monitor::health::judge;
 use hypernode_core::retention::policy::{Keep, Retention, Room};
 use hypernode_core::types::address::Address;
 use hypernode_core::types::cold_key::{self, ColdOrder, Role};
@@ -83,9 +82,7 @@ fn time_write_seconds(world: &mut World) -> u64 {
 }
 
 fn health_reason_codes(world: &World, host: usize) -> Vec<String> {
-    let mut verdict = judge(&world.status(host).unwrap());
-    world.hosts[host].node().unwrap().explain_low_disk_space(&mut verdict);
-    verdict.reasons.into_iter().map(|it| it.code).collect()
+    world.verdict(host).unwrap().reasons.into_iter().map(|it| it.code).collect()
 }
 
 fn address(world: &World, key: &SecretKey) -> Address {

@@ -5,8 +5,8 @@
 
 use hypernode_core::contract::event::Request;
 use hypernode_core::contract::tables::{self, Table};
-use hypernode_core::membership::leavers;
-use hypernode_core::monitor::health::{Health, judge};
+use hypernode_core::internal::registry::leavers;
+use hypernode_core::internal::report::health::Health;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::network::{BEAT_ROUNDS, PACE_MS, PRIVATE, Parameter, Setting};
@@ -27,7 +27,7 @@ fn vote_on_upgrade(world: &mut World, host: usize, is_for: bool) {
 fn switch_is_offered_after_a_day_and_brings_the_values_for_friends() {
     let mut world = network_with_settings("offer", 900, &[]);
     let is_offered = |world: &World, host| {
-        judge(&world.status(host).unwrap()).reasons.iter().any(|it| it.code == "upgrade_ready")
+        world.verdict(host).unwrap().reasons.iter().any(|it| it.code == "upgrade_ready")
     };
     assert!(!is_offered(&world, 0), "after 18 hours");
     run_to(&mut world, 17);

@@ -2,7 +2,6 @@
 //! `alarms.rs`.
 
 use hypernode_core::contract::event::{Answer, Request};
-use hypernode_core::monitor::health::judge;
 use hypernode_core::node::Node;
 use hypernode_core::types::watch::{Notice, Occasion, WATCHERS_MAX, WatchCall};
 
@@ -145,7 +144,7 @@ impl World {
             return None;
         }
         let status = self.status(host)?;
-        let mut reasons = judge(&status).reasons.into_iter();
+        let mut reasons = self.verdict(host)?.reasons.into_iter();
         if let Some(reason) = reasons.find(|it| CUT_OFF_REASONS.contains(&it.code.as_str())) {
             return Some(format!("false alarm: is unhealthy while all are up: {}", reason.code));
         }

@@ -1,6 +1,6 @@
 //! Every member lists the outages that have really happened, with their causes, and no others.
 
-use hypernode_core::monitor::outages::OutageCause as Listed;
+use hypernode_core::internal::homes::outages::OutageCause as Listed;
 use hypernode_core::types::network::Profile;
 use hypernode_seeds::seeds;
 use hypernode_sim::Router::{self, Open, Ordinary, Random};

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use hypernode_core::contract::status::Status;
-use hypernode_core::monitor::health;
+use hypernode_core::internal::report::reasons;
+use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::point::Point;
 use rustix::process::{Signal, kill_process};
@@ -17,10 +17,10 @@ use super::config::Layers;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::text::output::Output;
+use crate::documents::{HeadersDocument, StatusDocument};
 use crate::shell::disk::tokens::TokenFile;
 use crate::shell::http::api::SOCKET_PATH_MAX;
 use crate::shell::http::client::{self, Answer, ClientError, RemoteNode};
-use crate::shell::http::document::{HeadersDocument, StatusDocument};
 
 const BAD_REQUEST: u16 = 400;
 const DENIED_STATUSES: [u16; 2] = [401, 403];
@@ -126,7 +126,7 @@ impl ApiClient {
     }
 
     /// The status of the node. Fails with the node's reasons if its storage has failed.
-    pub(crate) fn status(&self) -> Result<Status, Failure> {
+    pub(crate) fn status(&self) -> Result<NodeStatus, Failure> {
         let StatusDocument { status, verdict, .. } = self.fetch_json("/v1/status")?;
         status.ok_or_else(|| {
             let texts: Vec<String> = verdict.reasons.into_iter().map(|it| it.text).collect();
@@ -137,7 +137,7 @@ impl ApiClient {
     /// Why no seal can be expected at present, if the node says so.
     pub(crate) fn why_no_seal(&self) -> Option<String> {
         let StatusDocument { verdict, .. } = self.fetch_json("/v1/status").ok()?;
-        health::why_no_seal(&verdict).map(str::to_owned)
+        reasons::why_no_seal(&verdict).map(str::to_owned)
     }
 
     /// Fails if the node was named by a URL. Commands that change the node's files need its local

@@ -12,10 +12,10 @@ use hypernode_core::types::codec;
 use super::file;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
+use crate::documents::pasted;
 use crate::shell::disk::text_encoding;
-use crate::shell::http::pasted;
 
-pub(crate) use crate::shell::http::document::{ENDPOINTS_MAX, Invitation, one_time_key};
+pub(crate) use crate::documents::{ENDPOINTS_MAX, Invitation, one_time_key};
 
 /// The longest text in which an invitation is looked for, in bytes.
 const SEARCHED_TEXT_BYTES_MAX: u64 = 1024 * 1024;

@@ -10,8 +10,8 @@ use super::invitation::Invitation;
 use super::{file, network_file, toml_text};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
+use crate::documents::join_line::{self, LineError};
 use crate::shell::disk::text_encoding;
-use crate::shell::http::join_line::{self, LineError};
 
 /// A text in which a line begins with one of these is meant as a network file, even if it is cut.
 const NETWORK_FILE_MARKS: [&str; 4] = ["slot_seconds", "seal_slots", "[ledger]", "[[founders]]"];

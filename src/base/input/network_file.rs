@@ -8,7 +8,7 @@ use hypernode_core::types::network::{Network, NetworkError};
 use super::toml_text;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
-use crate::shell::http::document::ListingDocument;
+use crate::documents::ListingDocument;
 
 /// The largest network file in bytes. 4,096 founders and 400 sets of parameters take 1 MiB.
 pub(crate) const FILE_BYTES_MAX: u64 = 2 * 1024 * 1024;

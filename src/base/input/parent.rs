@@ -6,9 +6,11 @@ use std::process::Command;
 use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
 
 use super::config::Layers;
-use super::config::raw::{Key, Setting, Source};
+use super::config::fault::Source;
+use super::config::raw::Setting;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
+use crate::settings::SettingKey;
 
 /// Passes our process id to a child, so that the child exits when we do.
 pub(crate) fn make_child_exit_with_us(command: &mut Command) {
@@ -19,7 +21,7 @@ pub(crate) fn make_child_exit_with_us(command: &mut Command) {
 /// is checked after the signal is set up, so that an earlier exit is not missed.
 pub(crate) fn exit_with_parent(layers: &Layers) -> Result<(), Failure> {
     let Some(Setting { text, source: Source::Environment(name) }) =
-        layers.raw.setting(Key::LivesWith)
+        layers.raw.get(SettingKey::LivesWith)
     else {
         return Ok(());
     };

@@ -5,8 +5,8 @@ use hypernode_core::types::hash::Hash;
 use hypernode_core::types::network::Network;
 use serde::Serialize;
 
-use super::number::format_count;
-use crate::shell::http::join_line;
+use crate::documents::join_line;
+use crate::units::number::format_count;
 
 /// Which network it is, and whom its nodes trust. `join` and the setup page show the same words.
 #[derive(Debug, Serialize)]

@@ -2,7 +2,7 @@
 
 use hypernode_core::contract::status::OpenSeal;
 
-use super::duration::words;
+use crate::units::duration::words;
 
 /// Describes a late seal: how much weight has voted, and how long the vote has been open.
 pub(crate) fn describe_late(open: &OpenSeal) -> String {

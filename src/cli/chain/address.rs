@@ -13,11 +13,11 @@ use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::ApiClient;
 use crate::base::input::network_file;
-use crate::base::text::number::parse_unsigned;
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
-use crate::shell::http::document::AccountDocument;
+use crate::documents::AccountDocument;
+use crate::units::number::parse_unsigned;
 
 /// Show what a node's chain says of an address; or, with --network, print the address of a public
 /// key or check one.
@@ -43,7 +43,7 @@ pub(crate) struct Address {
 }
 
 #[derive(Serialize)]
-struct Report {
+struct AddressReport {
     network: String,
     address: String,
 }
@@ -61,7 +61,7 @@ impl Address {
                 return Err(Failure::usage(message));
             }
         };
-        let report = Report { network: network.name, address };
+        let report = AddressReport { network: network.name, address };
         out.report(global.json, "address", &report, verdict.unwrap_or(&report.address))
     }
 

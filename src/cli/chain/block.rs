@@ -5,13 +5,11 @@ use hypernode_core::types::name::title;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::text::number::{parse_positive, parse_unsigned};
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
-use crate::shell::http::document::{
-    BlockDocument, BlocksDocument, HeaderDocument, HeadersDocument,
-};
+use crate::documents::{BlockDocument, BlocksDocument, HeaderDocument, HeadersDocument};
+use crate::units::number::{parse_positive, parse_unsigned};
 
 /// Show a block of the best chain.
 #[derive(FromArgs, ArgsInfo, Debug)]

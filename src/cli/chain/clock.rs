@@ -7,11 +7,11 @@ use serde::Serialize;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::network_file;
-use crate::base::text::duration::words;
-use crate::base::text::number::parse_seconds_as_ms;
 use crate::base::text::output::Output;
 use crate::cli::global_options::GlobalOptions;
 use crate::shell::host::clock::SystemClock;
+use crate::units::duration::words;
+use crate::units::number::parse_seconds_as_ms;
 
 /// Print the round and slot of a network, now or at another time.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -27,7 +27,7 @@ pub(crate) struct Clock {
 }
 
 #[derive(Serialize)]
-struct Report {
+struct ClockReport {
     network: String,
     round: u64,
     slot: u32,
@@ -52,7 +52,7 @@ impl Clock {
                 .action("ask for a later time with --at")
         })?;
         let ends = clock.end_of(round, slot);
-        let report = Report {
+        let report = ClockReport {
             network: network.name,
             round: round.0,
             slot: slot.0,

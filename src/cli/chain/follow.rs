@@ -10,11 +10,11 @@ use serde::Serialize;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::ApiClient;
-use crate::base::text::number::parse_unsigned;
 use crate::base::text::output::{Output, print_stderr};
 use crate::cli::global_options::GlobalOptions;
+use crate::documents::{BlockDocument, BlocksDocument};
 use crate::shell::host::clock::sleep;
-use crate::shell::http::document::{BlockDocument, BlocksDocument};
+use crate::units::number::parse_unsigned;
 
 /// The time between two polls of the node.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -140,7 +140,7 @@ mod tests {
     use hypernode_core::types::hash::{BlockHash, Hash};
 
     use super::*;
-    use crate::shell::http::document::HeaderDocument;
+    use crate::documents::HeaderDocument;
 
     fn block(height: u64, byte: u8, below: u8) -> BlockDocument {
         let hash = |byte| Some(BlockHash(Hash([byte; 32])));

@@ -9,11 +9,11 @@ use hypernode_core::types::point::Point;
 use serde::Serialize;
 
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::text::number::format_count;
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
-use crate::shell::http::document::PeersDocument;
+use crate::documents::PeersDocument;
+use crate::units::number::format_count;
 
 /// Show how many chains are out there: the tips of a node and of its peers, and whether they lie on
 /// one chain.

@@ -8,7 +8,7 @@ use crate::base::failure::CommandResult;
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
-use crate::shell::http::document::MempoolDocument;
+use crate::documents::MempoolDocument;
 
 /// List the messages that wait for a block.
 #[derive(FromArgs, ArgsInfo, Debug)]

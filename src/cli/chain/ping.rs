@@ -17,12 +17,12 @@ use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::Layers;
 use crate::base::input::network_file;
-use crate::base::text::number::parse_positive;
 use crate::base::text::output::Output;
 use crate::cli::global_options::GlobalOptions;
 use crate::cli::input::peer_client::{PeerClient, with_peer};
 use crate::shell::host::clock::SystemClock;
 use crate::shell::outbound::instant;
+use crate::units::number::parse_positive;
 
 /// The time between two pings.
 const PING_INTERVAL: Duration = Duration::from_millis(100);

@@ -1,20 +1,20 @@
 //! `round`: whose slots a round has, and what became of them.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::monitor::health;
+use hypernode_core::internal::report::reasons;
 use hypernode_core::types::clock::Timestamp;
 
 use crate::base::exit::Exit;
 use crate::base::failure::CommandResult;
 use crate::base::input::api::ApiClient;
-use crate::base::text::duration::words;
-use crate::base::text::number::{format_count, parse_unsigned};
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
-use crate::shell::http::document::{
+use crate::documents::{
     ADVICE_TO_WRITE, RoundWithOutcomes, SlotDocument, SlotOutcome, SlotWithOutcome, StatusDocument,
 };
+use crate::units::duration::words;
+use crate::units::number::{format_count, parse_unsigned};
 
 const IDLE_RESULT: &str = "idle: nothing to forge or seal";
 
@@ -41,7 +41,7 @@ impl Round {
         let document: RoundWithOutcomes = api.fetch_json(&path)?;
         let status: StatusDocument = api.fetch_json("/v1/status")?;
         let now = status.status.map_or(document.ends_at, |status| status.time);
-        let why_no_seal = match health::why_no_seal(&status.verdict) {
+        let why_no_seal = match reasons::why_no_seal(&status.verdict) {
             _ if now >= document.ends_at => None,
             Some(why) => Some(why.to_owned()),
             None => document.is_idle().then(|| why_no_quorum(&api)).flatten(),

@@ -7,12 +7,12 @@ use hypernode_core::types::name::{Name, title};
 
 use crate::base::exit::Exit;
 use crate::base::failure::CommandResult;
-use crate::base::text::date;
-use crate::base::text::number::parse_unsigned;
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
-use crate::shell::http::document::{SealDocument, VoterDocument};
+use crate::documents::{SealDocument, VoterDocument};
+use crate::units::date;
+use crate::units::number::parse_unsigned;
 
 /// Show a seal, the newest round seal by default: its block, who signed it, who votes on the next
 /// one.

@@ -10,13 +10,13 @@ use serde::{Deserialize, Serialize};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::ApiClient;
-use crate::base::text::date::format_to_millisecond;
-use crate::base::text::number::parse_unsigned;
 use crate::base::text::output::Output;
 use crate::base::text::progress::Progress;
 use crate::cli::global_options::GlobalOptions;
+use crate::documents::{FoundDocument, SentDocument};
 use crate::shell::engine::trace::{Stage, TraceStep};
-use crate::shell::http::document::{FoundDocument, SentDocument};
+use crate::units::date::format_to_millisecond;
+use crate::units::number::parse_unsigned;
 
 /// How many blocks the search goes back at a time.
 const SEARCH_STEP_BLOCKS: u64 = 4_096;

@@ -1,12 +1,13 @@
 //! Whether anybody would tell the owner when something is wrong, in the words of `status` and
 //! `check`.
 
-use hypernode_core::contract::status::{AlertStatus, Status};
+use hypernode_core::contract::status::AlertStatus;
+use hypernode_core::internal::report::status::NodeStatus;
 
 use crate::base::check::{Finding, Level};
-use crate::base::text::date;
-use crate::base::text::number::format_count;
-use crate::shell::http::contact::{why_not_public, why_unusable};
+use crate::settings::contact::{why_not_public, why_unusable};
+use crate::units::date;
+use crate::units::number::format_count;
 
 /// The command that enables alerts on a board.
 pub(crate) const START_WATCH_COMMAND: &str = "`sudo systemctl enable --now hypernode-watch`";
@@ -17,7 +18,7 @@ const NOBODY_TELLS: &str = "nobody would tell you when this board vanishes";
 
 /// Describes which alerts the owner would get. A note is a limit that the owner may intend, and a
 /// warning means that wanted messages would not arrive. An old node reports nothing.
-pub(crate) fn describe(status: &Status) -> Vec<Finding> {
+pub(crate) fn describe(status: &NodeStatus) -> Vec<Finding> {
     let Some(alerts) = &status.alerts else { return Vec::new() };
     if let Some(why) = alerts.contact.as_ref().and_then(why_unusable) {
         let advice = "correct `contact` in the configuration, and restart the node";
@@ -55,7 +56,7 @@ pub(crate) fn describe(status: &Status) -> Vec<Finding> {
 }
 
 /// Describes which members would alert the owner if this node went offline.
-fn describe_watchers(status: &Status, alerts: &AlertStatus) -> String {
+fn describe_watchers(status: &NodeStatus, alerts: &AlertStatus) -> String {
     let tell = "would tell you when this board vanishes";
     let (able, unable) = (alerts.watchers.join(", "), alerts.cannot_send.join(", "));
     if status.ledger.is_some() {
@@ -68,7 +69,7 @@ fn describe_watchers(status: &Status, alerts: &AlertStatus) -> String {
 }
 
 /// Says why no member watches. On a public network the owner neither knows them nor can ask them.
-fn explain_no_watchers(status: &Status, alerts: &AlertStatus) -> Finding {
+fn explain_no_watchers(status: &NodeStatus, alerts: &AlertStatus) -> Finding {
     let note = |why: &str| Finding::note(SUBJECT, format!("{NOBODY_TELLS}: {why}"));
     let warning = |why: &str| Finding { level: Level::Warning, ..note(why) };
     let (is_public, unable) = (status.ledger.is_some(), alerts.cannot_send.join(", "));

@@ -4,16 +4,15 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::compact::CompactSort;
 use serde::Serialize;
 
-use super::status::{beside, holder};
+use super::status::beside;
 use crate::base::check::{Finding, Level};
 use crate::base::exit::Exit;
 use crate::base::failure::CommandResult;
-use crate::base::input::api;
 use crate::base::input::config::Layers;
 use crate::base::text::output::Output;
 use crate::base::text::style::Style;
 use crate::cli::global_options::GlobalOptions;
-use crate::shell::http::document::StatusDocument;
+use crate::documents::StatusDocument;
 
 mod machine;
 mod node;
@@ -59,13 +58,11 @@ impl Check {
 }
 
 fn run_checks(global: &GlobalOptions) -> Vec<Finding> {
-    let read =
-        Layers::read(global.config()).and_then(|it| Ok((it.requires_token()?, it.validate()?)));
-    let (requires_token, config) = match read {
-        Ok(read) => read,
+    let config = match Layers::read(global.config()).and_then(|it| it.settings()) {
+        Ok(config) => config,
         Err(failure) => return vec![Finding::from_failure("configuration", &failure)],
     };
-    let tokens = if requires_token { "; require_token is on" } else { "" };
+    let tokens = if config.requires_token { "; require_token is on" } else { "" };
     let mut findings = vec![match config.network.founders.is_empty() {
         false => Finding::good("configuration", format!("network {}{tokens}", config.network.name)),
         true => Finding::critical(
@@ -74,10 +71,9 @@ fn run_checks(global: &GlobalOptions) -> Vec<Finding> {
             "name the file of a network that has founders",
         ),
     }];
-    let json = global.client().and_then(|api| api.fetch_text("/v1/status"));
-    let away = json.as_deref().map(beside::describe_away_members).unwrap_or_default();
-    let holder = json.as_deref().ok().and_then(holder::find_in);
-    let status = json.and_then(|json| api::parse::<StatusDocument>(&json));
+    let status = global.client().and_then(|api| api.fetch_json::<StatusDocument>("/v1/status"));
+    let away = status.iter().flat_map(|it| &it.away).map(beside::away_sentence).collect();
+    let holder = status.as_ref().ok().and_then(|it| it.holder.as_ref());
     findings.extend(machine::check(&config, &status));
     let is_ready = findings.iter().all(|finding| finding.level != Level::Critical);
     findings.extend(holder.and_then(|it| node::registration_finding(&it.status)));

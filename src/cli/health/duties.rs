@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::contract::note::MissReason;
-use hypernode_core::contract::status::{Duties as Report, Duty, Status};
-use hypernode_core::monitor::health::{idle_ms_until_next_beat, why_unsigned};
+use hypernode_core::contract::status::{Duties as Report, Duty};
+use hypernode_core::internal::report::progress::idle_ms_until_next_beat;
+use hypernode_core::internal::report::signing::why_unsigned;
+use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::compact::CompactSort;
 use serde::Serialize;
@@ -13,12 +15,12 @@ use serde::Serialize;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::ApiClient;
-use crate::base::text::duration::words;
 use crate::base::text::output::Output;
 use crate::base::text::style::Style;
 use crate::cli::global_options::GlobalOptions;
+use crate::documents::{RoundWithOutcomes, SlotOutcome};
 use crate::shell::host::clock::sleep;
-use crate::shell::http::document::{RoundWithOutcomes, SlotOutcome};
+use crate::units::duration::words;
 
 /// The time between two polls with `--wait`.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -39,7 +41,7 @@ pub(crate) struct Duties {
 
 /// A node's status, with the rounds around the current one.
 struct Schedule {
-    status: Status,
+    status: NodeStatus,
     /// From two rounds ago to the next one; none before the network begins.
     rounds: Vec<RoundWithOutcomes>,
 }
@@ -78,7 +80,7 @@ impl Duties {
             false => Schedule::fetch(&api)?,
         };
         let will_forge = schedule.rounds.iter().flat_map(upcoming_slots).collect();
-        let Status { masternode, time, .. } = schedule.status;
+        let NodeStatus { masternode, time, .. } = schedule.status;
         let (why_unsigned, idle_ms) =
             (why_unsigned(&schedule.status), idle_ms_until_next_beat(&schedule.status));
         let Report { forged, missed, mut recent, .. } = schedule.status.duties;
@@ -220,7 +222,7 @@ mod tests {
     use hypernode_core::types::hash::{BlockHash, Hash};
 
     use super::*;
-    use crate::shell::http::document::{SlotDocument, SlotState, SlotWithOutcome};
+    use crate::documents::{SlotDocument, SlotState, SlotWithOutcome};
 
     #[test]
     fn duties_list_future_slots_first_and_misses_with_reason() {

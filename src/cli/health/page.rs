@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::config::raw::{Key, Raw};
+use crate::base::input::config::raw::Raw;
 use crate::base::input::config::{self, Layers};
 use crate::base::input::file;
 use crate::base::text::output::{Output, escape_path, print_stderr};
@@ -17,6 +17,7 @@ use crate::cli::global_options::GlobalOptions;
 use crate::cli::maintain::token::{NO_HTTP_PORT_ADVICE, TokenStore};
 use crate::services::setup;
 pub(super) use crate::services::setup::port_url;
+use crate::settings::{self, SettingKey};
 use crate::shell::disk::directory::folder_of;
 use crate::shell::disk::tokens::TokenFile;
 use crate::shell::http::login::LoginFile;
@@ -49,7 +50,7 @@ pub(crate) struct Page {
 }
 
 #[derive(Serialize)]
-struct Report {
+struct PageReport {
     link: String,
     /// The name of the link's token, for `token revoke`.
     name: String,
@@ -96,7 +97,7 @@ impl Page {
         }
         // A browser does not send what follows the #, so no log has the token.
         let link = format!("{}/#token={}", self.base_url(at), made.token);
-        let report = Report { link, name: made.known.name, write: made.known.write };
+        let report = PageReport { link, name: made.known.name, write: made.known.write };
         if global.json {
             return out.json("page", &report).map(|()| Exit::Done);
         }
@@ -182,15 +183,15 @@ fn waiting_setup(global: &GlobalOptions) -> Result<Option<Layers>, Failure> {
     }
     let mut waiting = files.iter().filter_map(|file| {
         let data_dir = match file == installed {
-            true => config::DATA_DIR.into(),
+            true => settings::DATA_DIR.into(),
             false => std::path::absolute(folder_of(file).join(setup::DATA_DIR_NAME)).ok()?,
         };
         Some((file, setup::address(&data_dir)?, data_dir))
     });
     let Some((file, at, data_dir)) = waiting.next() else { return Ok(None) };
     let mut raw = Raw::default();
-    raw.flag("setup", Key::Http, Some(at.to_string()));
-    raw.flag("setup", Key::DataDir, Some(data_dir.to_string_lossy().into_owned()));
+    raw.set_by_flag("setup", SettingKey::Http, Some(at.to_string()));
+    raw.set_by_flag("setup", SettingKey::DataDir, Some(data_dir.to_string_lossy().into_owned()));
     Layers::of(raw, Some(file)).map(Some)
 }
 

@@ -14,11 +14,11 @@ use hypernode_core::types::text::plain;
 use super::status::reach;
 use crate::base::exit::Exit;
 use crate::base::failure::CommandResult;
-use crate::base::text::duration::words;
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
-use crate::shell::http::document::{PeersDocument, WithReachability};
+use crate::documents::{PeersDocument, WithReachability};
+use crate::units::duration::words;
 
 /// The columns for tip hash and version, which are left out on a narrow terminal.
 const COLUMNS_HIDDEN_WHEN_NARROW: Range<usize> = 4..6;

@@ -8,7 +8,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api;
 use crate::base::text::output::Output;
 use crate::cli::global_options::GlobalOptions;
-use crate::shell::http::document::{ReconnectChange, ReconnectDocument};
+use crate::documents::{ReconnectChange, ReconnectDocument};
 
 const PATH: &str = "/v1/reconnect";
 

@@ -1,11 +1,11 @@
 //! `replay`: runs what `run --record` has kept through the core again.
 
-use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::time::UNIX_EPOCH;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_core::internal::report::judge::judge;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::text::plain;
 use serde_json::json;
@@ -13,14 +13,14 @@ use serde_json::json;
 use super::status::{Lines, add_status};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::text::date::format_to_millisecond;
-use crate::base::text::duration::format_precise;
-use crate::base::text::number::{format_count, parse_positive};
 use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::base::text::progress::Progress;
 use crate::cli::global_options::GlobalOptions;
+use crate::documents::StatusDocument;
 use crate::shell::engine::recording::{self, Difference, ReplayError};
-use crate::shell::http::document::StatusDocument;
+use crate::units::date::format_to_millisecond;
+use crate::units::duration::format_precise;
+use crate::units::number::{format_count, parse_positive};
 
 /// Run a recording through the core again, check its effects, and show the status at its end.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -60,7 +60,7 @@ impl Replay {
                 escape_path(file)
             ));
         }
-        let (status, at) = replay.status().ok_or_else(|| {
+        let (facts, at) = replay.facts().ok_or_else(|| {
             let message =
                 format!("there is no whole recording in {}", escape_path(&self.recording));
             Failure::new(Exit::Missing, "recording", message)
@@ -74,12 +74,7 @@ impl Replay {
         if was_to_stop && !has_stopped && replay.difference.is_none() {
             print_stderr(format_args!("the recording ends before that, at {end}"));
         }
-        let status = StatusDocument {
-            // These two would describe the replaying process, not the recorded one.
-            open_files_max: None,
-            bytes_written: None,
-            ..StatusDocument::new(Ok(status), &BTreeMap::new(), 0)
-        };
+        let status = StatusDocument::of_core(judge(&facts), Some(facts.status));
         let recording::Replay {
             events,
             unchecked_events,

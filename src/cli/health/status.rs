@@ -6,10 +6,11 @@ use std::time::Duration;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::contract::note::{ClockDistrust, Ruling};
 use hypernode_core::contract::status::{
-    ClockStatus, ConflictStatus, EvidenceStatus, PeerCounts, SealStatus, Status as Report,
-    SyncStatus,
+    ClockStatus, ConflictStatus, EvidenceStatus, PeerCounts, SealStatus, SyncStatus,
 };
-use hypernode_core::monitor::health::{Health, Verdict, idle_ms_until_next_beat, seal_age};
+use hypernode_core::internal::report::health::{Health, Verdict};
+use hypernode_core::internal::report::progress::{idle_ms_until_next_beat, seal_age};
+use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::name::title;
 use hypernode_core::types::text::plain;
@@ -20,16 +21,16 @@ use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::{self, ApiClient};
 use crate::base::input::config::Layers;
-use crate::base::text::date;
-use crate::base::text::duration::{self, format_precise, words};
-use crate::base::text::number::format_count;
 use crate::base::text::output::{Output, shorten_address};
 use crate::base::text::repeat::print_every_second;
 use crate::base::text::rules;
 use crate::base::text::seal::{describe_late, describe_missing_voters};
 use crate::base::text::style::Style;
 use crate::cli::global_options::GlobalOptions;
-use crate::shell::http::document::StatusDocument;
+use crate::documents::StatusDocument;
+use crate::units::date;
+use crate::units::duration::{self, format_precise, words};
+use crate::units::number::format_count;
 
 pub(crate) mod beside;
 mod history;
@@ -147,8 +148,8 @@ fn render(
         return Ok((text, exit));
     }
     let mut lines = Lines::new(style);
-    if let (Some(document), Some(status)) = (holder::find_in(&text), &answer.status) {
-        holder::add_holder(&mut lines, &document, status.time, global.config());
+    if let (Some(document), Some(status)) = (&answer.holder, &answer.status) {
+        holder::add_holder(&mut lines, document, status.time, global.config());
         holder::remove_repeated_reasons(&document.status, &mut answer.verdict);
     }
     add_status(&mut lines, &answer);
@@ -156,13 +157,13 @@ fn render(
         lines.put("network", format!("begins on {}", date::format_in_words(start)));
         lines.move_up();
     }
-    beside::add_extra_status(&mut lines, &text, monitor::summarise_own(api))?;
+    beside::add_extra_status(&mut lines, &answer, monitor::summarise_own(api));
     Ok((lines.render(), exit))
 }
 
 /// When the network begins, if it has not begun. The node does not report that, so it is read from
 /// the configured network file. A node that `--api` names may be on another network.
-fn find_future_start(global: &GlobalOptions, report: &Report) -> Option<Timestamp> {
+fn find_future_start(global: &GlobalOptions, report: &NodeStatus) -> Option<Timestamp> {
     if report.round.is_some() || global.api.is_some() {
         return None;
     }
@@ -250,13 +251,13 @@ pub(super) fn add_status(lines: &mut Lines, answer: &StatusDocument) {
     lines.put("uptime", words(report.uptime_ms) + &writes);
 }
 
-fn beat_interval_ms(report: &Report) -> Option<u64> {
+fn beat_interval_ms(report: &NodeStatus) -> Option<u64> {
     let quiet = report.beats.filter(|beats| beats.beat_rounds > 1);
     quiet.map(|beats| beats.beat_rounds * report.round_ms)
 }
 
 /// The lines about peers, about members that are missing among them, and about our own port.
-fn add_connections(lines: &mut Lines, report: &Report) {
+fn add_connections(lines: &mut Lines, report: &NodeStatus) {
     let peers = report.peers;
     let PeerCounts { to_dial, dial_list, sharing_tip, dialled, accepted, .. } = peers;
     let banned = match peers.banned {
@@ -288,7 +289,7 @@ fn add_connections(lines: &mut Lines, report: &Report) {
 }
 
 /// Adds the lines that say who would alert the owner.
-fn add_alerts(lines: &mut Lines, report: &Report) {
+fn add_alerts(lines: &mut Lines, report: &NodeStatus) {
     let mut label = "alerts";
     for Finding { level, message, action, .. } in alerts::describe(report) {
         let text = action.map(|it| format!("{message}; {it}")).unwrap_or(message);
@@ -369,15 +370,15 @@ fn paint(health: Health, text: &str, style: Style) -> String {
 
 /// Who this node is. Other commands and other people ask for the address, so it is shown beside the
 /// name.
-fn describe_identity(report: &Report, style: Style) -> String {
-    let Report { name, address, network, .. } = report;
+fn describe_identity(report: &NodeStatus, style: Style) -> String {
+    let NodeStatus { name, address, network, .. } = report;
     match name {
         Some(name) => format!("{} on {network}, {address}", style.bold(name)),
         None => format!("{} on {network}", style.bold(address)),
     }
 }
 
-fn round_and_slot(report: &Report) -> String {
+fn round_and_slot(report: &NodeStatus) -> String {
     match (report.round, report.slot) {
         (Some(round), Some(slot)) => {
             if let Some(ms) = idle_ms_until_next_beat(report) {
@@ -423,7 +424,7 @@ fn describe_sync(sync: &SyncStatus) -> String {
     text
 }
 
-fn describe_duties(report: &Report, style: Style) -> String {
+fn describe_duties(report: &NodeStatus, style: Style) -> String {
     let (duties, now_ms) = (&report.duties, report.time.0);
     let verb = if beat_interval_ms(report).is_some() { "may forge" } else { "forges" };
     let next = match duties.next {

@@ -14,12 +14,12 @@ use crate::base::input::api::{self, ApiClient};
 use crate::base::input::config::Layers;
 use crate::base::input::parent;
 use crate::base::text::output::{Output, print_stderr};
-use crate::base::text::{date, duration};
 use crate::cli::global_options::GlobalOptions;
+use crate::documents::{WatchDocument, WatchOrder};
 use crate::services::alerts::sender::{self, Sender};
 use crate::services::watch::{POLL_INTERVAL, WatchService, now};
 use crate::shell::host::clock::sleep;
-use crate::shell::http::document::{WatchDocument, WatchOrder};
+use crate::units::{date, duration};
 
 /// The latest Unix time until which alerts can be muted: the end of the year 9999.
 const MUTE_UNTIL_UNIX_MAX: u64 = 253_402_300_799;

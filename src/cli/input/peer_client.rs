@@ -16,7 +16,7 @@ use smol::{LocalExecutor, Timer};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::secret;
-use crate::shell::memory::MemoryClass;
+use crate::settings::memory::MemoryClass;
 use crate::shell::net::tcp::Tcp;
 
 /// The time limit for connecting to one address and the whole exchange with it.

@@ -12,7 +12,6 @@ use super::transfer::{
 };
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::text::number::{format_bytes, format_count, parse_positive};
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::progress::Progress;
 use crate::cli::global_options::GlobalOptions;
@@ -22,6 +21,7 @@ use crate::shell::archive::object_store::ObjectStore;
 use crate::shell::archive::objects::{self, Pushed};
 use crate::shell::archive::state::ArchiveState;
 use crate::shell::host::clock::SystemClock;
+use crate::units::number::{format_bytes, format_count, parse_positive};
 
 const OBJECT_KIB_DEFAULT: u64 = 8 * 1024;
 const OBJECT_KIB_MAX: u64 = 64 * 1024;

@@ -8,11 +8,11 @@ use serde::Serialize;
 
 use crate::base::exit::Exit;
 use crate::base::failure::CommandResult;
-use crate::base::input::config::fault::Fault;
-use crate::base::input::config::raw::{AnyKey, Source};
+use crate::base::input::config::fault::{Fault, Source};
 use crate::base::input::config::{FILE, Layers};
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
+use crate::settings::SettingKey;
 
 /// An example configuration with every key and its default.
 pub const EXAMPLE: &str = include_str!("../../../config/hypernode.toml");
@@ -67,7 +67,7 @@ pub struct Check {
 pub struct Example {}
 
 #[derive(Serialize)]
-struct Report<'a> {
+struct ShownConfig<'a> {
     /// The main configuration file, or null if there is none.
     file: Option<&'a Path>,
     /// The main file and those in `conf.d`. Later ones override earlier ones.
@@ -131,18 +131,18 @@ impl Config {
 fn show(out: &mut Output, json: bool, file: Option<&Path>) -> CommandResult {
     let layers = Layers::read(file)?;
     if json {
-        let row = |key: AnyKey| {
-            let (value, source) = layers.effective_of_any(key);
+        let row = |key: SettingKey| {
+            let (value, source) = layers.text_and_source(key);
             Row { key: key.name(), value, origin: origin(source) }
         };
-        let settings = AnyKey::all().map(row).collect();
+        let settings = SettingKey::all().map(row).collect();
         let (file, files) = (layers.file.as_deref(), layers.raw.files());
-        out.json("config.show", &Report { file, files, settings })?;
+        out.json("config.show", &ShownConfig { file, files, settings })?;
         return Ok(Exit::Done);
     }
     let mut table = Table::new(&["key", "value", "from"]);
-    for key in AnyKey::all() {
-        let (value, source) = layers.effective_of_any(key);
+    for key in SettingKey::all() {
+        let (value, source) = layers.text_and_source(key);
         let from = source.map_or("built in".to_owned(), Source::to_string);
         table.add_row(vec![key.name().to_owned(), value.unwrap_or("none".to_owned()), from]);
     }
@@ -208,8 +208,8 @@ fn origin(read_from: Option<&Source>) -> Origin {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::input::config::default_value;
-    use crate::base::input::config::raw::{Key, Raw};
+    use crate::base::input::config::raw::Raw;
+    use crate::settings::SettingKey;
 
     #[test]
     fn example_lists_every_key_with_its_default() {
@@ -218,9 +218,9 @@ mod tests {
         std::fs::write(&file, EXAMPLE).expect("the folder is ours");
         let raw = Raw::read(&file).expect("it can be read");
         assert_eq!(raw.faults(), []);
-        for key in Key::ALL {
-            let text = raw.setting(key).map(|setting| setting.text.as_str());
-            assert_eq!(text, default_value(key), "{}", key.name());
+        for key in SettingKey::all() {
+            let text = raw.get(key).map(|setting| setting.text.as_str());
+            assert_eq!(text.or(key.row().default), key.row().default, "{}", key.name());
             let mut lines = EXAMPLE.lines().map(|line| line.strip_prefix("# ").unwrap_or(line));
             let head = format!("{} = ", key.name());
             assert!(lines.any(|line| line.starts_with(&head)), "no line for {}", key.name());

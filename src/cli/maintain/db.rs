@@ -19,7 +19,6 @@ use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::Layers;
 use crate::base::input::file;
-use crate::base::text::number::format_bytes;
 use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::base::text::progress::Progress;
 use crate::base::text::table::Table;
@@ -27,8 +26,9 @@ use crate::cli::global_options::GlobalOptions;
 use crate::shell::archive::disks;
 use crate::shell::archive::file::{export, import};
 use crate::shell::disk::draft::Draft;
-use crate::shell::disk::store::{Depth, Flaw, Flaws, Inspection, StoreError, inspect};
+use crate::shell::disk::lmdb::{Depth, Flaw, Flaws, Inspection, StoreError, inspect};
 use crate::shell::driver::RunError;
+use crate::units::number::format_bytes;
 
 /// Show what is in the database of a stopped node, check it, export, import or migrate it.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -108,7 +108,7 @@ struct Exported<'a> {
 }
 
 #[derive(Serialize)]
-struct Report {
+struct DatabaseReport {
     dir: PathBuf,
     network: Option<Hash>,
     tables: Vec<Row>,
@@ -199,7 +199,7 @@ impl InspectedDb {
             }
             (None, Some(dir)) => (dir, None),
             (config, None) => {
-                let config = Layers::read(config)?.validate()?;
+                let config = Layers::read(config)?.settings()?;
                 (config.data_dir, Some(config.network.id()))
             }
         };
@@ -219,13 +219,13 @@ impl InspectedDb {
         Ok(InspectedDb { inspection: found.map_err(store_failure)?, dir })
     }
 
-    fn report(self) -> Report {
+    fn report(self) -> DatabaseReport {
         let InspectedDb { dir, inspection: found } = self;
         let rows = tables::Table::ALL.into_iter().map(|table| {
             let extent = found.tables.get(&table).copied().unwrap_or_default();
             Row { table: table.name(), entries: extent.entries, bytes: extent.bytes }
         });
-        Report {
+        DatabaseReport {
             dir,
             network: found.network,
             tables: rows.collect(),
@@ -304,7 +304,7 @@ fn missing_database_advice(dir: &Path) -> &'static str {
     }
 }
 
-fn print(report: &Report, out: &mut Output) -> Result<(), Failure> {
+fn print(report: &DatabaseReport, out: &mut Output) -> Result<(), Failure> {
     let mut table = Table::new(&["table", ">entries", ">bytes"]);
     for Row { table: name, entries, bytes } in &report.tables {
         table.add_row(vec![(*name).to_owned(), entries.to_string(), bytes.to_string()]);

@@ -8,16 +8,16 @@ use hypernode_core::types::checkpoint::Checkpoint;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::api;
-use crate::base::input::config::{Config, Layers};
-use crate::base::input::file;
-use crate::base::text::duration::words;
+use crate::base::input::config::Layers;
+use crate::base::input::{api, file};
 use crate::base::text::output::Output;
 use crate::cli::global_options::GlobalOptions;
-use crate::shell::disk::store::{ReadOnlyStore, Store, StoreError, StoreReader};
+use crate::documents::{Document, Evidence, HaltDocument};
+use crate::settings::Settings;
+use crate::shell::disk::lmdb::{ReadOnlyStore, Store, StoreError, StoreReader};
 use crate::shell::driver::RunError;
 use crate::shell::host::clock::SystemClock;
-use crate::shell::http::document::{Document, Evidence, HaltDocument};
+use crate::units::duration::words;
 
 /// Show why a node has halted, or let it go on.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -61,7 +61,7 @@ impl Show {
             Err(failure) if failure.is_not_running() && global.api.is_none() => {
                 // The database is opened read-only, so that the evidence can be saved from a full
                 // or read-only disk.
-                let config = Layers::read(global.config())?.validate()?;
+                let config = Layers::read(global.config())?.settings()?;
                 let database = ReadOnlyStore::open(data_dir(&config)?, config.network.id());
                 to_json(&read_halt_document(database.map_err(store_failure)?.reader())?)
             }
@@ -86,8 +86,8 @@ impl Show {
 
 impl Clear {
     fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let config = Layers::read(global.config())?.validate()?;
-        let store = Store::open(data_dir(&config)?, config.network.id(), config.bounds.map_bytes);
+        let config = Layers::read(global.config())?.settings()?;
+        let store = Store::open(data_dir(&config)?, config.network.id(), config.bounds().map_bytes);
         let mut store = store.map_err(store_failure)?;
         let document = read_halt_document(store.reader())?;
         // This also clears a halt record that cannot be decoded.
@@ -134,7 +134,7 @@ fn print(evidence: &Evidence, out: &mut Output) -> Result<(), Failure> {
 }
 
 /// The node's data directory, if it has a database.
-fn data_dir(config: &Config) -> Result<&Path, Failure> {
+fn data_dir(config: &Settings) -> Result<&Path, Failure> {
     let dir = config.data_dir.join("chain");
     if !file::exists(&dir.join("data.mdb"))? {
         let message = format!("there is no database in {}", dir.display());

@@ -84,7 +84,7 @@ pub(crate) struct Import {
 }
 
 #[derive(Serialize)]
-struct Report {
+struct KeyReport {
     file: PathBuf,
     public_key: PublicKey,
     addresses: Vec<NetworkAddress>,
@@ -144,7 +144,8 @@ impl Key {
         let public_key = key.public();
         let on =
             |it: Network| NetworkAddress { address: it.address_of(&public_key), network: it.name };
-        let report = Report { file, public_key, addresses: networks.into_iter().map(on).collect() };
+        let report =
+            KeyReport { file, public_key, addresses: networks.into_iter().map(on).collect() };
         if global.json {
             out.json(command, &report)?;
             return Ok(Exit::Done);

@@ -7,14 +7,14 @@ use argh::{ArgsInfo, FromArgs};
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::config::raw::Key;
 use crate::base::input::config::{CONFIG_FILE_NAME, Layers};
-use crate::base::text::number::format_count;
 use crate::base::text::output::{Output, print_stderr, shell_quote};
 use crate::cli::command_line::CommandLine;
 use crate::cli::global_options::GlobalOptions;
 use crate::services::migrate::chain::{self, Export};
-use crate::services::migrate::{Report, find_old_file, migrate, network};
+use crate::services::migrate::{Migration, find_old_file, migrate, network};
+use crate::settings::SettingKey;
+use crate::units::number::format_count;
 
 /// Carry a stopped node over from the early version with database format 1. The key stays, the old
 /// chain is written out as JSON lines, and all founders get the same new network. Nothing is
@@ -26,7 +26,7 @@ pub(crate) struct Migrate {}
 impl Migrate {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let layers = Layers::read(global.config())?;
-        if layers.raw.files().is_empty() && layers.raw.setting(Key::Network).is_none() {
+        if layers.raw.files().is_empty() && layers.raw.get(SettingKey::Network).is_none() {
             return Err(Failure::new(Exit::Missing, "file_missing", "there is no configuration")
                 .action("name that of the old node with --config"));
         }
@@ -40,8 +40,8 @@ impl Migrate {
     }
 }
 
-fn print(report: &Report, out: &mut Output) -> Result<(), Failure> {
-    let Report { network, network_id, .. } = report;
+fn print(report: &Migration, out: &mut Output) -> Result<(), Failure> {
+    let Migration { network, network_id, .. } = report;
     if !report.migrated {
         return out.line(format_args!("nothing to migrate: network {network}, id {network_id}"));
     }

@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::monitor::health::advice;
+use hypernode_core::internal::report::signing::advice;
 use hypernode_core::types::clock::DAY_MS;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::sign::{self, ProtectionState, SignRecord, UnprovenReason, VoteRecord};
@@ -125,7 +125,7 @@ impl SignState {
     pub fn run(self, out: &mut Output) -> CommandResult {
         match self.action {
             Action::Show(Show { config, json }) => {
-                let config = Layers::read(config.as_deref())?.validate()?;
+                let config = Layers::read(config.as_deref())?.settings()?;
                 let look = SignStateFile::look(&config.sign_dir).map_err(sign_state_failure)?;
                 show(out, json, &look, &config.network)
             }
@@ -139,7 +139,7 @@ impl SignState {
 }
 
 fn export(out: &mut Output, retire: bool, config: Option<&Path>) -> CommandResult {
-    let config = Layers::read(config)?.validate()?;
+    let config = Layers::read(config)?.settings()?;
     let key = secret::read(&config.key)?.public();
     let opened = SignStateFile::open_held(&config.sign_dir, config.network.id(), key);
     let mut guard = opened.map_err(export_failure)?;
@@ -175,7 +175,7 @@ fn import(
     config: Option<&Path>,
     file: Option<&Path>,
 ) -> CommandResult {
-    let config = Layers::read(config)?.validate()?;
+    let config = Layers::read(config)?.settings()?;
     let text = match file {
         Some(path) => file::read(path, IMPORT_BYTES_MAX, "export")?,
         None => file::read_stdin(IMPORT_BYTES_MAX)?,
@@ -239,7 +239,7 @@ fn bad_export(why: &str) -> Failure {
 }
 
 fn wait(out: &mut Output, json: bool, config: Option<&Path>) -> CommandResult {
-    let config = Layers::read(config)?.validate()?;
+    let config = Layers::read(config)?.settings()?;
     let key = secret::read(&config.key)?.public();
     let (dir, id) = (&config.sign_dir, config.network.id());
     let mut guard = match SignStateFile::open(dir, id, key) {

@@ -6,7 +6,6 @@ use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::{self, ApiClient};
 use crate::base::input::config::Layers;
-use crate::base::text::date;
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
@@ -14,6 +13,7 @@ use crate::shell::disk::file_permissions;
 use crate::shell::disk::tokens::{self, TokenError, TokenFile};
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::api::{NewToken, TokenOrder, TokensDocument};
+use crate::units::date;
 
 /// What to do about a node without an HTTP port.
 pub(crate) const NO_HTTP_PORT_ADVICE: &str =

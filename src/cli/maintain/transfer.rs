@@ -19,16 +19,17 @@ use serde::Serialize;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::config::{Config, Layers};
+use crate::base::input::config::Layers;
 use crate::base::input::file;
 use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::base::text::progress::Progress;
+use crate::settings::Settings;
 use crate::shell::archive::error::ArchiveError;
 use crate::shell::archive::loader::{ImportOutcome, RestoreTarget};
 use crate::shell::archive::s3;
 use crate::shell::archive::source::BackupSource;
+use crate::shell::disk::lmdb::{ReadOnlyStore, StoreError};
 use crate::shell::disk::sign_state_file::SignStateFile;
-use crate::shell::disk::store::{ReadOnlyStore, StoreError};
 use crate::shell::disk::{key_file, mount};
 use crate::shell::driver::RunError;
 use crate::shell::host::clock::SystemClock;
@@ -36,7 +37,7 @@ use crate::shell::http::client;
 
 /// The node whose database is copied or restored.
 pub(crate) struct Node {
-    pub config: Config,
+    pub config: Settings,
     retention: Keep,
 }
 
@@ -59,7 +60,8 @@ impl Node {
     /// The node of `--config`, or the installed one.
     pub(crate) fn read(config: Option<&Path>) -> Result<Node, Failure> {
         let layers = Layers::read(config)?;
-        Ok(Node { config: layers.validate()?, retention: layers.block_retention()? })
+        let config = layers.settings()?;
+        Ok(Node { retention: config.keep, config })
     }
 
     /// Gives `work` a read-only view of the database, whether or not the node runs. `place` names
@@ -69,7 +71,7 @@ impl Node {
         place: &str,
         work: impl FnOnce((ReadOnlyStore, &BackupSource<'_>)) -> Result<T, ArchiveError>,
     ) -> Result<T, Failure> {
-        let Config { network, data_dir, api_socket, .. } = &self.config;
+        let Settings { network, data_dir, api_socket, .. } = &self.config;
         let fetch_part = |snapshot: &ProgramSnapshot, part, member| {
             let ProgramSnapshot { topic, height, .. } = snapshot;
             let topic: String = form_urlencoded::byte_serialize(topic.as_bytes()).collect();
@@ -124,14 +126,14 @@ impl Node {
             &mut dyn FnMut(Height, Height),
         ) -> Result<ImportOutcome, ArchiveError>,
     ) -> Result<Filled, Failure> {
-        let Config { network, data_dir, sign_dir, bounds, .. } = &self.config;
+        let Settings { network, data_dir, sign_dir, .. } = &self.config;
         mount::check(sign_dir, data_dir).map_err(|error| {
             Failure::from_run_error("nothing is imported", &RunError::Unmounted(error))
         })?;
         let target = RestoreTarget {
-            network: Rc::new(network.clone()),
+            network: Rc::clone(network),
             data_dir,
-            map_bytes: bounds.map_bytes,
+            map_bytes: self.config.bounds().map_bytes,
             keep: self.retention,
             own: self.key()?,
             may_replace,

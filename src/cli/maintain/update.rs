@@ -7,7 +7,6 @@ use serde::Serialize;
 
 use crate::base::exit::Exit;
 use crate::base::failure::CommandResult;
-use crate::base::text::duration::words;
 use crate::base::text::output::{Output, print_stderr, shell_quote};
 use crate::services::update::memory::{Memory, Rejected};
 use crate::services::update::release::{Release, Urgency};
@@ -15,6 +14,7 @@ use crate::services::update::settings::{Policy, Settings};
 use crate::services::update::source::Source;
 use crate::services::update::trial::{HEALTH_CHECKS_MAX, Step, Trial};
 use crate::services::update::{VerifiedRelease, apply, enable, install, status};
+use crate::units::duration::words;
 
 pub use crate::services::update::{news, release, settings, version};
 
@@ -154,7 +154,7 @@ pub struct Pause {}
 pub struct Resume {}
 
 #[derive(Serialize)]
-struct Report<'a> {
+struct UpdateReport<'a> {
     /// The version of this program.
     version: version::Version,
     /// Whether the release is newer than this program.
@@ -275,7 +275,7 @@ impl Download {
 
 impl Status {
     fn run(self, out: &mut Output) -> CommandResult {
-        let report = status::Report::collect(self.config.as_deref())?;
+        let report = status::UpdaterReport::collect(self.config.as_deref())?;
         out.report(self.json, "update.status", &report, &status_text(&report))?;
         let is_well = report.problem.is_none() && !report.is_source_stale();
         Ok(if is_well { Exit::Done } else { Exit::Failed })
@@ -289,14 +289,14 @@ fn how_to_install(config: Option<&Path>, source: Option<&Source>) -> String {
     format!("to install it: sudo hypernode update apply{config}{source}")
 }
 
-fn report(found: &VerifiedRelease, newer: bool, package: Option<PathBuf>) -> Report<'_> {
+fn report(found: &VerifiedRelease, newer: bool, package: Option<PathBuf>) -> UpdateReport<'_> {
     let Release { version, sequence, channel, urgency, .. } = &found.release;
     let (version, sequence, urgency) = (*version, *sequence, *urgency);
     let release = Described { version, sequence, channel, urgency };
-    Report { version: found.machine.version, newer, release, package }
+    UpdateReport { version: found.machine.version, newer, release, package }
 }
 
-fn status_text(report: &status::Report) -> String {
+fn status_text(report: &status::UpdaterReport) -> String {
     let installed = match report.installed {
         Some(version) => format!("hypernode {version}"),
         None => "there is no /usr/bin/hypernode that answers".to_owned(),
@@ -380,7 +380,7 @@ mod tests {
 
     #[test]
     fn source_that_has_never_answered_is_a_problem_after_two_days() {
-        let report = |silent_ms| status::Report {
+        let report = |silent_ms| status::UpdaterReport {
             installed: None,
             running: None,
             no_answer: None,

@@ -9,7 +9,7 @@ use crate::base::input::host_name::parse_name;
 use crate::base::text::output::Output;
 use crate::base::text::repeat::print_every_second;
 use crate::cli::global_options::GlobalOptions;
-use crate::shell::http::document::{MemberOrder, WantedDecision};
+use crate::documents::{MemberOrder, WantedDecision};
 use vote::VoteClient;
 
 mod follow;

@@ -1,7 +1,8 @@
 //! `outages`: lists when members were out, and why.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::monitor::outages::{Outage, OutageCause};
+use hypernode_core::internal::homes::line::VerdictKind;
+use hypernode_core::internal::homes::outages::{Outage, OutageCause};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::name::title;
@@ -9,15 +10,13 @@ use hypernode_core::types::name::title;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::text::csv;
-use crate::base::text::date::{self, format_to_second};
-use crate::base::text::duration::{self, words};
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
+use crate::documents::{OutageDocument, OutagesDocument, UnattributedOutageDocument};
 use crate::shell::host::clock::SystemClock;
-use crate::shell::http::document::{
-    OutageDocument, OutagesDocument, UnattributedOutageDocument, VerdictKind,
-};
+use crate::units::date::{self, format_to_second};
+use crate::units::duration::{self, words};
 
 const CSV_HEAD: &str = "name,address,from,to,seconds,cause,from_known,to_known,confirmed";
 

@@ -14,13 +14,13 @@ use serde::{Serialize, Serializer};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::ApiClient;
-use crate::base::text::date;
-use crate::base::text::number::{format_count, parse_unsigned};
 use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
+use crate::documents::{FigureDocument, FiguresDocument, PeriodDocument};
 use crate::shell::host::clock::SystemClock;
-use crate::shell::http::document::{FigureDocument, FiguresDocument, PeriodDocument};
+use crate::units::date;
+use crate::units::number::{format_count, parse_unsigned};
 use payout::PayoutDirectory;
 
 mod payout;

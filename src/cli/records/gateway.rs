@@ -11,11 +11,11 @@ use super::kv::serve::{client_limits, etcd_id, listen, parse_space_name};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::{self, TOKEN_ENV_VAR};
-use crate::base::input::config::value;
 use crate::base::text::output::{escape_path, start_log};
+use crate::settings::memory::MemoryClass;
+use crate::settings::value;
 use crate::shell::disk::tokens::TokenFile;
 use crate::shell::http::api::DEFAULT_KEY_SPACE;
-use crate::shell::memory::MemoryClass;
 
 /// The environment variable with the token that clients on other machines must show.
 const CLIENT_TOKEN_ENV_VAR: &str = "HYPERNODE_GATEWAY_TOKEN";

@@ -12,10 +12,10 @@ use serde_json::{Value, json};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::file;
-use crate::base::text::number::{format_count, parse_positive, parse_unsigned};
 use crate::base::text::output::{Output, print_stderr};
 use crate::cli::global_options::GlobalOptions;
 use crate::shell::host::clock::sleep;
+use crate::units::number::{format_count, parse_positive, parse_unsigned};
 use client::{Client, field_bytes};
 use serve::parse_space_name;
 

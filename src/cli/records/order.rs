@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use hypernode_core::monitor::health;
+use hypernode_core::internal::report::reasons;
 
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::api::{self, ApiClient};
 use crate::base::text::output::print_stderr;
+use crate::documents::{NewRecord, RecordDocument, StatusDocument};
 use crate::shell::host::clock::{SystemClock, sleep};
 use crate::shell::http::api::QUOTA_WAIT_MS_MAX;
-use crate::shell::http::document::{NewRecord, RecordDocument, StatusDocument};
 
 /// The longest time between two polls of the node.
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(500);
@@ -142,7 +142,7 @@ impl WriteRequest<'_> {
         if let Some(reason) = dropped.filter(|_| record.height.is_none()) {
             return Err(Failure::new(Exit::Failed, "not_a_member", reason.text.as_str()));
         }
-        Ok((record, health::why_no_seal(&verdict).map(str::to_owned)))
+        Ok((record, reasons::why_no_seal(&verdict).map(str::to_owned)))
     }
 
     fn post(&self) -> Result<RecordDocument, Failure> {

@@ -13,13 +13,13 @@ use hypernode_core::types::text::plain;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::ApiClient;
-use crate::base::text::date;
-use crate::base::text::number::{parse_positive, parse_unsigned};
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::progress::Progress;
 use crate::cli::global_options::GlobalOptions;
+use crate::documents::{RecordDocument, RecordsDocument, RecordsPage};
 use crate::shell::host::clock::sleep;
-use crate::shell::http::document::{RecordDocument, RecordsDocument, RecordsPage};
+use crate::units::date;
+use crate::units::number::{parse_positive, parse_unsigned};
 
 /// The time between two polls for new blocks.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

@@ -19,11 +19,11 @@ use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::ApiClient;
 use crate::base::input::file;
-use crate::base::text::date;
 use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::base::text::progress::Progress;
 use crate::cli::global_options::GlobalOptions;
-use crate::shell::http::document::{NewRecord, ProofDocument};
+use crate::documents::{NewRecord, ProofDocument};
+use crate::units::date;
 
 /// How much of a file is read between two reports of progress.
 const PROGRESS_STEP_MIB: u64 = 16;

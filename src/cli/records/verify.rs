@@ -12,10 +12,10 @@ use super::stamp;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::network_file;
-use crate::base::text::date;
 use crate::base::text::output::{Output, escape_path};
 use crate::cli::global_options::GlobalOptions;
-use crate::shell::http::document::Verified;
+use crate::documents::Verified;
+use crate::units::date;
 
 /// Check a proof that a file existed. No node is needed, only the network file: it says who has
 /// founded the network.

@@ -11,11 +11,11 @@ use super::order::WriteRequest;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::{file, secret};
-use crate::base::text::number::parse_positive;
 use crate::base::text::output::{Output, print_stderr};
 use crate::cli::global_options::GlobalOptions;
+use crate::documents::NewRecord;
 use crate::shell::disk::text_encoding;
-use crate::shell::http::document::NewRecord;
+use crate::units::number::parse_positive;
 
 /// The most bytes that are read from standard input. In UTF-16, a CRLF takes four bytes for one of
 /// the record.

@@ -9,8 +9,6 @@ use hypernode_core::types::network::SLOTS_MAX;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::text::duration::{self, format_precise};
-use crate::base::text::number::{format_count, parse_positive};
 use crate::base::text::output::{BLOCKED_WRITE_TIMEOUT, Output};
 use crate::cli::global_options::GlobalOptions;
 use crate::services::devnet::directory::Directory;
@@ -18,6 +16,8 @@ use crate::services::devnet::files::{DevnetFiles, NETWORK_FILE, NetworkOptions};
 use crate::services::devnet::observations::Summary;
 use crate::services::devnet::runner::{RunOptions, Runner};
 use crate::shell::telemetry::nonblocking_writer::has_room;
+use crate::units::duration::{self, format_precise};
+use crate::units::number::{format_count, parse_positive};
 
 /// Nodes of one devnet: their addresses are 127.R.S.1 to 127.R.S.254.
 const NODES_MAX: u64 = 254;

@@ -16,7 +16,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::{config, network_file};
 use crate::base::text::output::Output;
 use crate::cli::global_options::GlobalOptions;
-use crate::shell::http::contact::parse_contact;
+use crate::settings::contact::parse_contact;
 
 /// Make a key, a configuration and the directories of a node. Nothing that exists is overwritten; a
 /// key that is there already is used.

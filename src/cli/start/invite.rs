@@ -14,14 +14,12 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::{self, ApiClient};
 use crate::base::input::invitation::{Invitation, one_time_key};
 use crate::base::input::secret;
-use crate::base::text::duration::words;
-use crate::base::text::number::format_count;
 use crate::base::text::output::{Output, print_stderr};
 use crate::cli::global_options::GlobalOptions;
+use crate::documents::{EndedInvitations, InvitationChange, InvitationDocument, StatusDocument};
 use crate::shell::host::clock::SystemClock;
-use crate::shell::http::document::{
-    EndedInvitations, InvitationChange, InvitationDocument, StatusDocument,
-};
+use crate::units::duration::words;
+use crate::units::number::format_count;
 
 /// Print a line of text for a friend who wants to join the network: `hypernode join` takes it. It
 /// works once, for a week. On a public network it prints the join line, which anybody can use.

@@ -25,20 +25,21 @@ use super::launch;
 use super::new_node::{NewNode, PagePort, parse_http_option, wildcard_endpoint};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::config::value::parse_listen;
 use crate::base::input::config::{Layers, PORT};
 use crate::base::input::host_name::{self, parse_name};
 use crate::base::input::invitation::Invitation;
 use crate::base::input::join_target::JoinTarget;
 use crate::base::input::secret;
-use crate::base::text::duration::words;
 use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::cli::global_options::GlobalOptions;
 use crate::cli::input::cold_file::{ColdKeyFile, cold_order_limit_failure};
 use crate::cli::input::peer_client::{NO_ROUTE_ADVICE, PeerClient, with_peer};
 use crate::cli::start::mailbox_question;
-use crate::shell::http::contact::parse_contact;
-use crate::shell::outbound::mailbox::MailboxChoice;
+use crate::settings::SettingKey;
+use crate::settings::contact::parse_contact;
+use crate::settings::mailbox::MailboxChoice;
+use crate::settings::value::parse_listen;
+use crate::units::duration::words;
 
 mod public;
 mod restore;
@@ -272,7 +273,9 @@ impl Join {
                 return Err(Failure::new(Exit::Failed, "exists", message)
                     .action("choose another place with --dir, and another port with --listen"));
             }
-            if self.contact.is_some() && layers.alert_contact()? != self.contact {
+            if self.contact.is_some()
+                && layers.value(SettingKey::Contact, |it| it.contact)? != self.contact
+            {
                 print_stderr(format_args!(
                     "the contact is not changed, since this node exists already: set it in {}",
                     escape_path(&node.config)

@@ -9,8 +9,8 @@ use super::new_node::config_and_data_dir;
 use crate::base::failure::Failure;
 use crate::base::input::file;
 use crate::base::text::output::Output;
+use crate::settings::mailbox::MailboxChoice;
 use crate::shell::disk::settings::SettingsFile;
-use crate::shell::outbound::mailbox::MailboxChoice;
 
 /// A script that was started at a terminal must not wait for ever.
 const ANSWER_TIMEOUT: Timespec = Timespec { tv_sec: 60, tv_nsec: 0 };

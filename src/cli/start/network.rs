@@ -14,12 +14,12 @@ use serde::Serialize;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::network_file;
-use crate::base::text::duration::words;
-use crate::base::text::number::parse_unsigned;
 use crate::base::text::output::Output;
 use crate::cli::global_options::GlobalOptions;
+use crate::documents::ListingDocument;
 use crate::shell::host::clock::SystemClock;
-use crate::shell::http::document::ListingDocument;
+use crate::units::duration::words;
+use crate::units::number::parse_unsigned;
 use launch_check::Risk;
 use line::Line;
 use new::New;
@@ -100,7 +100,7 @@ pub(crate) struct Checkpoint {
 }
 
 #[derive(Serialize)]
-struct Report<'a> {
+struct NetworkReport<'a> {
     network: &'a str,
     id: String,
     origin: u64,
@@ -231,9 +231,9 @@ impl Check {
     }
 }
 
-fn report(network: &Definition) -> Report<'_> {
+fn report(network: &Definition) -> NetworkReport<'_> {
     let clock = network.clock;
-    Report {
+    NetworkReport {
         network: &network.name,
         id: network.id().to_string(),
         origin: clock.origin.0 / 1000,

@@ -15,13 +15,14 @@ use hypernode_core::types::network::Network;
 use super::launch;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
-use crate::base::input::config::value::parse_http_port;
 use crate::base::input::{config, file, secret, sign_state};
 use crate::base::text::output::{Output, escape_path, print_stderr, shell_quote};
 use crate::services::setup::DATA_DIR_NAME;
+use crate::settings;
+use crate::settings::contact::why_not_public;
+use crate::settings::value::parse_http_port;
 use crate::shell::disk::{directory, draft};
 use crate::shell::http::api::SOCKET_PATH_MAX;
-use crate::shell::http::contact::why_not_public;
 
 /// A file beside the sign state, from the making of a key until its node is complete. It holds the
 /// public key. Without it, a command that is given again would take the key for one that may have
@@ -90,10 +91,10 @@ impl NewNode {
         let (config, data_dir) = config_and_data_dir(dir)?;
         let mut node = NewNode {
             config,
-            key: place("key.pem", config::KEY_FILE)?,
+            key: place("key.pem", settings::KEY_FILE)?,
             data_dir,
-            sign_state_dir: place("sign", config::SIGN_DIR)?,
-            api_socket: place("api.sock", config::API_SOCKET)?,
+            sign_state_dir: place("sign", settings::SIGN_DIR)?,
+            api_socket: place("api.sock", settings::API_SOCKET)?,
             public_key: PublicKey([0; 32]),
             key_existed: false,
             config_existed: false,
@@ -299,7 +300,7 @@ impl NewNode {
 /// The configuration and the data directory of the node in `dir`, or of the installed one.
 pub(crate) fn config_and_data_dir(dir: Option<&Path>) -> Result<(PathBuf, PathBuf), Failure> {
     let config = place(dir, config::CONFIG_FILE_NAME, config::FILE)?;
-    Ok((config, place(dir, DATA_DIR_NAME, config::DATA_DIR)?))
+    Ok((config, place(dir, DATA_DIR_NAME, settings::DATA_DIR)?))
 }
 
 fn place(dir: Option<&Path>, name: &str, installed: &str) -> Result<PathBuf, Failure> {

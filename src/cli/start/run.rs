@@ -12,18 +12,17 @@ use log::LevelFilter;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::config::raw::Key;
-use crate::base::input::config::{self, Config, Layers, NodeSettings};
+use crate::base::input::config::{self, Layers};
 use crate::base::input::parent;
-use crate::base::text::number::parse_byte_size;
 use crate::base::text::output::{escape_path, start_log};
 use crate::cli::global_options::GlobalOptions;
 use crate::services::change::install;
 use crate::services::change::prepare::Preparer;
+use crate::settings::{SettingKey, Settings};
 use crate::shell::disk::file_permissions;
-use crate::shell::driver::MonitorOptions;
-use crate::shell::driver::{self, AfterStop, ExtraOptions, Fresh, Reload, RunOptions};
+use crate::shell::driver::{self, AfterStop, Fresh, Launch, Reload};
 use crate::shell::engine::recording::Recorder;
+use crate::units::number::parse_byte_size;
 
 /// The default size limit of a recording. A replay holds the database in memory, so a board could
 /// not replay more.
@@ -66,37 +65,19 @@ impl Run {
         // That may have changed the configuration.
         let layers = self.config_layers(global)?;
         let settings = load_settings(&layers)?;
-        let NodeSettings { config, log_levels, http, keep, etcd_listen, probes_for_others, .. } =
-            &settings;
-        start_log(config.log)?;
-        log_levels.apply();
-        let store =
-            Some((kv_store_command(&layers, *etcd_listen, config.log), etcd_listen.is_some()));
-        let monitors = MonitorOptions {
-            probes_for_others: *probes_for_others,
-            fallback_worker: fallback_worker(&layers, &config.data_dir),
-        };
-        let (port, recorder) = (http.clone(), self.recorder()?);
-        let registration = settings.registration.clone();
+        start_log(settings.log.general)?;
+        settings.log.apply();
         let again = self.restart_command(layers.file.as_deref());
-        let extras = ExtraOptions {
-            change_files: Some(Box::new(Preparer::new(layers, config))),
-            port,
-            keep: *keep,
-            registration,
-            readers: settings.readers.clone(),
-            follow: settings.follow.clone(),
-            alerts: settings.alerts.clone(),
-            store,
-            recorder,
-            monitors,
-            mailbox: settings.mailbox.clone(),
+        let built = env!("HYPERNODE_BUILT").parse().expect("build.rs writes a number");
+        let launch = Launch {
+            store: Some(kv_store_command(&layers, settings.etcd_listen, settings.log.general)),
+            fallback_worker: fallback_worker(&layers, &settings.data_dir),
+            recorder: self.recorder()?,
+            change_files: Some(Box::new(Preparer::new(layers, &settings))),
+            ..Launch::new(settings.clone(), Timestamp::from_secs(built))
         };
-        let after = driver::run_with(
-            (options(config.clone()), extras),
-            self.reload_callback(global, settings),
-        )
-        .map_err(|error| Failure::from_run_error("the node cannot run", &error))?;
+        let after = driver::run_node(launch, self.reload_callback(global, settings))
+            .map_err(|error| Failure::from_run_error("the node cannot run", &error))?;
         match (after, again) {
             (AfterStop::Exit, _) => Ok(Exit::Done),
             (AfterStop::Restart, None) => Ok(Exit::Later),
@@ -151,13 +132,13 @@ impl Run {
 
     fn config_layers(&self, global: &GlobalOptions) -> Result<Layers, Failure> {
         let mut layers = Layers::read(global.config())?;
-        layers.raw.flag("--log", Key::Log, self.log.clone());
+        layers.raw.set_by_flag("--log", SettingKey::Log, self.log.clone());
         Ok(layers)
     }
 
     /// Returns the callback that rereads the configuration on SIGHUP, and compares it with the one
     /// that the node `started` with.
-    fn reload_callback(self, global: &GlobalOptions, started: NodeSettings) -> Reload {
+    fn reload_callback(self, global: &GlobalOptions, started: Settings) -> Reload {
         let global = global.clone();
         Box::new(move || {
             let fresh = self
@@ -165,11 +146,11 @@ impl Run {
                 .and_then(|it| load_settings(&it))
                 .map_err(|it| it.line())?;
             // The driver refuses another network, and then nothing may change.
-            if fresh.config.network.id() == started.config.network.id() {
-                fresh.log_levels.apply();
+            if fresh.network.id() == started.network.id() {
+                fresh.log.apply();
             }
             let later = started.changes_needing_restart(&fresh);
-            Ok(Fresh { network: fresh.config.network, log: fresh.config.log, later })
+            Ok(Fresh { network: Rc::unwrap_or_clone(fresh.network), log: fresh.log.general, later })
         })
     }
 }
@@ -181,9 +162,9 @@ fn parse_recording_limit(text: &str) -> Result<u64, String> {
 }
 
 /// Validates the configuration, and refuses a network that has no founders.
-fn load_settings(layers: &Layers) -> Result<NodeSettings, Failure> {
-    let settings = NodeSettings::read(layers)?;
-    let network = &settings.config.network;
+fn load_settings(layers: &Layers) -> Result<Settings, Failure> {
+    let settings = layers.settings()?;
+    let network = &settings.network;
     if network.founders.is_empty() {
         let message = format!("network {} is not launched yet: it has no founders", network.name);
         return Err(Failure::new(Exit::Configuration, "not_launched", message).action(
@@ -223,25 +204,4 @@ fn child_command(words: &[&str], config: Option<&Path>) -> Command {
     command.args(config.iter().flat_map(|file| ["--config".as_ref(), file.as_os_str()]));
     parent::make_child_exit_with_us(&mut command);
     command
-}
-
-fn options(config: Config) -> RunOptions {
-    let built = env!("HYPERNODE_BUILT").parse().expect("build.rs writes a number");
-    RunOptions {
-        network: config.network,
-        key_file: config.key,
-        listen: config.listen,
-        peers: config.peers,
-        public: config.public,
-        discovery: config.discovery,
-        contact: config.contact,
-        is_metered: config.is_metered,
-        data_dir: config.data_dir,
-        sign_dir: config.sign_dir,
-        api_socket: config.api_socket,
-        ledger: config.ledger,
-        bounds: config.bounds,
-        built: Timestamp::from_secs(built),
-        lives_with: config.lives_with,
-    }
 }

@@ -13,11 +13,12 @@ use super::new_node::{config_and_data_dir, parse_http_option};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::Layers;
-use crate::base::input::config::raw::{Key, Raw};
-use crate::base::input::config::value::parse_listen;
-use crate::base::text::number::parse_positive;
+use crate::base::input::config::raw::Raw;
 use crate::base::text::output::Output;
 use crate::services::setup::{CommandArguments, Ending, SetupPage};
+use crate::settings::SettingKey;
+use crate::settings::value::parse_listen;
+use crate::units::number::parse_positive;
 
 /// Where the page is if nothing else is said. Ports below 1024 need privileges.
 const DEFAULT_HTTP: &str = "home:8080";
@@ -84,13 +85,13 @@ impl Setup {
     /// the environment counts, as it will for the node.
     fn layers(&self, config: &Path) -> Result<(Layers, String), Failure> {
         let mut raw = Raw::default();
-        raw.flag(
+        raw.set_by_flag(
             "--http",
-            Key::Http,
+            SettingKey::Http,
             Some(self.http.as_deref().unwrap_or(DEFAULT_HTTP).to_owned()),
         );
         raw.read_environment(std::env::vars_os());
-        let http = raw.setting(Key::Http).map(|it| it.text.clone()).unwrap_or_default();
+        let http = raw.get(SettingKey::Http).map(|it| it.text.clone()).unwrap_or_default();
         Ok((Layers::of(raw, Some(config))?, http))
     }
 

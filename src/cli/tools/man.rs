@@ -10,6 +10,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config;
 use crate::base::text::output::Output;
 use crate::cli::maintain::config::EXAMPLE;
+use crate::settings;
 use roff::Page;
 
 mod roff;
@@ -25,14 +26,14 @@ pub(crate) struct Man {
 
 const FILES: [(&str, &str); 7] = [
     (config::FILE, "The configuration, with `conf.d/*.toml` beside it."),
-    (config::KEY_FILE, "The secret key, mode 0600. Who has it can sign as this node."),
-    (config::DATA_DIR, "The database. Without it a node fetches the chain from its peers."),
+    (settings::KEY_FILE, "The secret key, mode 0600. Who has it can sign as this node."),
+    (settings::DATA_DIR, "The database. Without it a node fetches the chain from its peers."),
     (
-        config::SIGN_DIR,
+        settings::SIGN_DIR,
         "The sign state, which keeps the key from signing twice. Never restore an old one, and never run one key in two \
          places.",
     ),
-    (config::API_SOCKET, "Where a running node answers commands."),
+    (settings::API_SOCKET, "Where a running node answers commands."),
     ("devnet/", "What `hypernode devnet` makes, in the working directory."),
     ("devnet/ledger.db", "The PoW ledger of `hypernode devnet --ledger`."),
 ];

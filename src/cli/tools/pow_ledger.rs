@@ -10,13 +10,13 @@ use hypernode_core::types::pow::{OrderKind, units_of_decimal};
 use serde::Serialize;
 
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::text::duration;
-use crate::base::text::number::{format_count, parse_positive, parse_seconds_as_ms};
 use crate::base::text::output::Output;
 use crate::cli::global_options::GlobalOptions;
 use crate::services::devnet::ledger::{FEE, ledger_failure, registry_transaction};
 use crate::shell::disk::ledger::{DummyError, DummyLedger, Sent};
 use crate::shell::host::clock::SystemClock;
+use crate::units::duration;
+use crate::units::number::{format_count, parse_positive, parse_seconds_as_ms};
 
 /// The most blocks that one command may mine.
 const POW_BLOCKS_PER_COMMAND_MAX: u64 = 100_000;
@@ -148,7 +148,7 @@ pub(crate) struct Rollback {
 }
 
 #[derive(Serialize)]
-struct Report {
+struct LedgerSummary {
     height: i64,
     /// The number of transactions that wait for a block.
     waiting: u64,
@@ -175,7 +175,7 @@ impl PowLedger {
             Action::Rollback(Rollback { blocks, file }) => (roll_back(&file, blocks), file),
         };
         let report = ledger
-            .and_then(|it| Ok(Report { height: it.height()?, waiting: it.waiting()? }))
+            .and_then(|it| Ok(LedgerSummary { height: it.height()?, waiting: it.waiting()? }))
             .map_err(|error| ledger_failure(&file, &error))?;
         let mut text = format!("{}: block {}", file.display(), report.height);
         if report.waiting > 0 {

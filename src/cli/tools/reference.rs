@@ -5,7 +5,8 @@
 use std::fmt::Write;
 use std::path::Path;
 
-use hypernode_core::monitor::health::{Reason, ReasonKind};
+use hypernode_core::internal::report::health::Reason;
+use hypernode_core::internal::report::reasons::ReasonKind;
 
 use super::help::GROUPS;
 use super::tree;

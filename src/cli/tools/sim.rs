@@ -11,10 +11,10 @@ use serde::Serialize;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::text::number::{format_count, parse_positive};
 use crate::base::text::output::{Output, print_stderr};
 use crate::cli::global_options::GlobalOptions;
 use crate::shell::host::clock::SystemClock;
+use crate::units::number::{format_count, parse_positive};
 
 /// The time budget for shrinking a failed run to the faults that matter.
 const SHRINK_BUDGET_MS: u64 = 30_000;

@@ -13,7 +13,7 @@ use crate::cli::global_options::GlobalOptions;
 pub(crate) struct Version {}
 
 #[derive(Serialize)]
-struct Report {
+struct VersionReport {
     version: &'static str,
     target: &'static str,
     commit: Option<&'static str>,
@@ -21,7 +21,7 @@ struct Report {
 
 impl Version {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let report = Report {
+        let report = VersionReport {
             version: env!("CARGO_PKG_VERSION"),
             target: env!("HYPERNODE_TARGET"),
             commit: option_env!("HYPERNODE_COMMIT"),

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::message::{Envelope, Source};
 use super::queue::{AlertQueue, Attempt};
 use super::wording::Wording;
-use crate::shell::http::document::OwnerDocument;
+use crate::documents::OwnerDocument;
 
 /// The most copies that are owed to one contact. The oldest are dropped, so the last word stays.
 const OWED_PER_CONTACT_MAX: usize = 20;

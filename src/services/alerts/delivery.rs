@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 use std::{env, fs};
 
 use ct_codecs::{Base64, Encoder};
-use hypernode_core::monitor::alert_limits::SEND_MS_MAX;
+use hypernode_core::internal::homes::alert_limits::SEND_MS_MAX;
 use tempfile::NamedTempFile;
 
 use crate::base::exit::Exit;
 use crate::base::input::api::non_empty_env_var;
+use crate::settings::providers::{Webhook, shorten};
 use crate::shell::outbound::curl::{Curl, format_ip};
-use crate::shell::outbound::providers::{Webhook, shorten};
 use crate::shell::outbound::{instant, memory_file};
 
 /// The mail account, unless `HN_MSMTPRC` names another.

@@ -10,8 +10,8 @@ use hypernode_core::types::watch::Occasion;
 use hypernode_monitors::probe::{Alert, AlertEvent};
 use serde::{Deserialize, Serialize};
 
-use crate::base::text::date;
-use crate::shell::http::document::{NoticeDocument, OwnerDocument};
+use crate::documents::{NoticeDocument, OwnerDocument};
+use crate::units::date;
 
 /// What a message is about. Programs find the name in `HN_EVENT`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -26,7 +26,7 @@ use std::path::{Path, PathBuf};
 use std::process;
 use std::time::{Duration, Instant};
 
-use hypernode_core::monitor::alert_limits::SEND_MS_MAX;
+use hypernode_core::internal::homes::alert_limits::SEND_MS_MAX;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::text::plain;
 use rustix::fs::{Access, access};
@@ -37,9 +37,9 @@ use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::api::non_empty_env_var;
 use crate::services::prober::first_reachable;
+use crate::settings::providers::{Webhook, shorten};
 use crate::shell::outbound::guard::{self, Allowed, HostError};
 use crate::shell::outbound::instant;
-use crate::shell::outbound::providers::{Webhook, shorten};
 
 /// So much of an error is reported to the node.
 const ERROR_BYTES_MAX: usize = 200;

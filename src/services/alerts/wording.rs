@@ -1,13 +1,14 @@
 //! The sentences about boards that are away or back. They are for readers who know what a power cut
 //! is, and nothing about nodes.
 
+use hypernode_core::internal::homes::line::VerdictKind;
 use hypernode_core::types::clock::Timestamp;
 use jiff::tz::TimeZone;
 use time::OffsetDateTime;
 
-use crate::base::text::date::date_time;
-use crate::shell::host::time_zone;
-use crate::shell::http::document::{OwnerDocument, VerdictKind};
+use crate::documents::OwnerDocument;
+use crate::units::date::date_time;
+use crate::units::time_zone;
 
 /// A board, as the reader of a message knows it.
 #[derive(Clone, Copy)]

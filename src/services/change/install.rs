@@ -18,14 +18,15 @@ use super::{
 };
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
-use crate::base::input::config::raw::{Key, Raw};
-use crate::base::input::config::value::parse_peers;
+use crate::base::input::config::raw::Raw;
 use crate::base::input::config::{self, CONFIG_FILE_NAME, Layers};
 use crate::base::input::sign_state::sign_state_failure;
 use crate::base::input::{file, network_file, secret, toml_text};
 use crate::base::text::output::print_stderr;
 use crate::services::first_boot::mailbox::{Mailbox, Progress};
 use crate::services::setup::DATA_DIR_NAME;
+use crate::settings::SettingKey;
+use crate::settings::value::parse_peers;
 use crate::shell::disk::directory::{self, Lock};
 use crate::shell::disk::draft::Draft;
 use crate::shell::disk::last_record_file;
@@ -130,7 +131,7 @@ fn new_configuration(
     let key = file::read(&next.join(KEY_FILE), TEXT_BYTES_MAX, "key")?;
     secret::parse(&key, "the new key")?;
     let made = Raw::read(&next.join(CONFIG_FILE_NAME))?;
-    let peers = made.setting(Key::Peers).and_then(|it| parse_peers(&it.text).ok());
+    let peers = made.get(SettingKey::Peers).and_then(|it| parse_peers(&it.text).ok());
     let old_text = toml_text::read(&config, TEXT_BYTES_MAX, "configuration")?;
     let text = with_new_network(&old_text, &peers.unwrap_or_default());
     Ok(vec![(layers.key(), key), (beside, network), (config, text)])

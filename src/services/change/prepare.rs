@@ -8,22 +8,23 @@ use serde_json::Value;
 
 use super::{KEY_FILE, NETWORK_FILE, NextFolder, Plan, copy, old_folder, write_private};
 use crate::base::failure::Failure;
-use crate::base::input::config::raw::{AnyKey, Key, Source};
-use crate::base::input::config::{CONFIG_FILE_NAME, Config, Layers};
+use crate::base::input::config::fault::Source;
+use crate::base::input::config::{CONFIG_FILE_NAME, Layers};
 use crate::base::input::join_target::JoinTarget;
 use crate::base::input::{file, network_file, secret};
 use crate::base::text::network_summary::NetworkSummary;
+use crate::documents::{Invitation, ListingDocument};
 use crate::services::first_boot::join::{Attempt, NodeMaker};
 use crate::services::first_boot::mailbox::{Mailbox, Progress};
 use crate::services::first_boot::wish::Wish;
 use crate::services::setup::DATA_DIR_NAME;
 use crate::services::setup::restore::RestoreOrder;
+use crate::settings::{SettingKey, Settings};
 use crate::shell::disk::directory;
 use crate::shell::http::api::ApiError;
 use crate::shell::http::api::change_state::{
     BackupOpener, ChangeFiles, ChangeProgress, ChangeState,
 };
-use crate::shell::http::document::{Invitation, ListingDocument};
 
 /// Prepares changes for the node of one configuration.
 pub(crate) struct Preparer {
@@ -36,7 +37,7 @@ pub(crate) struct Preparer {
 }
 
 impl Preparer {
-    pub(crate) fn new(layers: Layers, config: &Config) -> Preparer {
+    pub(crate) fn new(layers: Layers, config: &Settings) -> Preparer {
         let (next, network) = (NextFolder::in_dir(&config.sign_dir), &config.network);
         let (dir, listen) = (next.0.to_string_lossy(), config.listen.to_string());
         let slot = format!("{}s", network.clock.slot_ms / 1000);
@@ -58,14 +59,18 @@ impl Preparer {
     /// Fails if a new node would go on with the old network's settings, because they are not in the
     /// one file that starting over rewrites.
     fn check_configuration(&self) -> Result<(), ApiError> {
-        let sources = [Key::Network, Key::Peers, Key::LivesWith]
-            .map(AnyKey::Released)
-            .into_iter()
-            .chain([AnyKey::Owner, AnyKey::Reward])
-            .filter_map(|key| self.layers.raw.setting_of_any(key).map(|it| (key, &it.source)));
+        let sources = [
+            SettingKey::Network,
+            SettingKey::Peers,
+            SettingKey::LivesWith,
+            SettingKey::Owner,
+            SettingKey::Reward,
+        ]
+        .into_iter()
+        .filter_map(|key| self.layers.raw.get(key).map(|it| (key, &it.source)));
         for (key, source) in sources {
             let (message, action) = match source {
-                _ if matches!(key, AnyKey::Released(Key::LivesWith)) => {
+                _ if key == SettingKey::LivesWith => {
                     ("this node is part of a devnet".to_owned(), "start a new devnet instead")
                 }
                 Source::Line(file, _) if Some(file) == self.layers.file.as_ref() => continue,

@@ -16,10 +16,10 @@ use super::directory::Directory;
 use super::ledger::{self, LEDGER_FILE};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
-use crate::base::input::config::value::ETCD_PORT;
 use crate::base::input::config::{CONFIG_FILE_NAME, PORT};
 use crate::base::input::file::write_failure;
 use crate::base::input::{network_file, secret, sign_state};
+use crate::settings::value::ETCD_PORT;
 
 pub(crate) const NETWORK_FILE: &str = "network.toml";
 /// How many random loopback subnets are tried. Nearly all of the 64,516 are free.
@@ -290,9 +290,9 @@ mod tests {
         assert_eq!(files.nodes.len(), 3);
         for (number, member) in files.nodes.iter().enumerate() {
             assert_eq!(member.name, format!("node-{}", number + 1));
-            let config = Layers::read(Some(&member.config())).and_then(|layers| layers.validate());
+            let config = Layers::read(Some(&member.config())).and_then(|layers| layers.settings());
             let config = config.expect("the configuration is right");
-            assert_eq!(config.network, files.network);
+            assert_eq!(*config.network, files.network);
             assert_eq!(config.listen, member.endpoint);
             assert_eq!(config.api_socket, member.socket());
             assert_eq!(config.lives_with, Some(std::process::id()));

@@ -25,8 +25,8 @@ use super::files::{DevnetFiles, DevnetNode, NetworkOptions};
 use crate::base::failure::Failure;
 use crate::base::input::secret;
 use crate::base::input::sign_state::sign_state_failure;
+use crate::shell::disk::lmdb::Store;
 use crate::shell::disk::sign_state_file::SignStateFile;
-use crate::shell::disk::store::Store;
 use crate::shell::driver::RunError;
 use crate::shell::engine::recording::MemoryDatabase;
 

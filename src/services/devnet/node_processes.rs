@@ -17,8 +17,10 @@ use super::files::DevnetNode;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::config::Layers;
-use crate::base::input::config::raw::{ENVIRONMENT, Key, Source};
+use crate::base::input::config::fault::Source;
+use crate::base::input::config::raw::ENVIRONMENT;
 use crate::base::input::parent;
+use crate::settings::SettingKey;
 use crate::shell::disk::directory::{Lock, LockError};
 use crate::shell::host::clock::sleep;
 
@@ -149,7 +151,7 @@ fn spawn(binary: &Path, member: &DevnetNode, has_etcd: bool) -> std::io::Result<
     // The HTTP port is set in the environment, because an older version could not read a file with
     // that key.
     let layers = Layers::read(Some(&member.config())).ok();
-    let own = layers.as_ref().and_then(|it| it.raw.setting(Key::Http));
+    let own = layers.as_ref().and_then(|it| it.raw.get(SettingKey::Http));
     if !own.is_some_and(|it| matches!(it.source, Source::Line(..))) {
         command.env("HYPERNODE_HTTP", member.http().to_string());
     }

@@ -3,7 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hypernode_core::contract::status::{Duty, OpenSeal, Status};
+use hypernode_core::contract::status::{Duty, OpenSeal};
+use hypernode_core::internal::report::health::Health;
+use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::compact::{CollectTree, CompactSort};
@@ -15,8 +17,7 @@ use serde::Serialize;
 
 use super::files::DevnetFiles;
 use super::poll::PollResult;
-use crate::shell::engine::RecentBlock;
-use crate::shell::http::document::HeaderDocument;
+use crate::documents::{HeaderDocument, RecentBlock};
 
 mod seals;
 
@@ -37,7 +38,8 @@ const MISS_REASON_UNKNOWN: &str = "unknown";
 pub(crate) struct Observations {
     network: Network,
     members: Vec<(String, Address)>,
-    statuses: Vec<Option<Box<Status>>>,
+    statuses: Vec<Option<Box<NodeStatus>>>,
+    pub health: Vec<Option<Health>>,
     blocks: BTreeMap<(Round, Slot, BlockHash), RecentBlock>,
     duties: BTreeMap<(Round, Slot), Duty>,
     /// The index of each slot's juror, as reported during that slot.
@@ -95,6 +97,7 @@ impl Observations {
         let network = files.network.clone();
         Observations {
             members: files.nodes.iter().map(|node| (node.name.clone(), node.address)).collect(),
+            health: vec![None; files.nodes.len()],
             statuses: files.nodes.iter().map(|_| None).collect(),
             network,
             blocks: BTreeMap::new(),
@@ -117,7 +120,7 @@ impl Observations {
             }
         }
         if let Some(place) = self.statuses.get_mut(answer.node) {
-            *place = answer.status;
+            (*place, self.health[answer.node]) = (answer.status, answer.health);
         }
         for block in answer.blocks {
             let key = (block.round, block.slot, block.point.hash);
@@ -131,7 +134,7 @@ impl Observations {
     }
 
     /// The last status of a node; `None` when it did not answer.
-    pub(crate) fn status(&self, node: usize) -> Option<&Status> {
+    pub(crate) fn status(&self, node: usize) -> Option<&NodeStatus> {
         self.statuses.get(node).and_then(|status| status.as_deref())
     }
 
@@ -149,14 +152,14 @@ impl Observations {
     /// Whether all nodes have found their peers, and have a recent block. Without one a node
     /// refuses writes.
     pub(crate) fn are_nodes_up_to_date(&self) -> bool {
-        let is_up_to_date = |status: &Status| {
+        let is_up_to_date = |status: &NodeStatus| {
             status.peers.dial_list >= status.peers.to_dial
                 && status.tip.round.is_some_and(|it| Some(it.next()) >= status.round)
         };
         self.statuses.iter().all(|status| status.as_deref().is_some_and(is_up_to_date))
     }
 
-    fn record_status(&mut self, node: usize, status: &Status) {
+    fn record_status(&mut self, node: usize, status: &NodeStatus) {
         if let Some(place) = status.round.zip(status.slot) {
             self.nodes_heard_in_slot.insert((place.0, place.1, node));
             let address = status.juror.map(|key| self.network.address_of(&key));

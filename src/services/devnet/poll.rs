@@ -4,18 +4,18 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use hypernode_core::contract::status::Status;
+use hypernode_core::internal::report::health::Health;
+use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::point::Point;
 use serde::de::DeserializeOwned;
 use smol::channel::{Receiver, Sender};
 
-use crate::base::text::number::format_count;
-use crate::shell::engine::RecentBlock;
-use crate::shell::http::client::{self, ClientError};
-use crate::shell::http::document::{
-    HeaderDocument, HeadersDocument, NewRecord, RecentDocument, StatusDocument,
+use crate::documents::{
+    HeaderDocument, HeadersDocument, NewRecord, RecentBlock, RecentDocument, StatusDocument,
 };
+use crate::shell::http::client::{self, ClientError};
+use crate::units::number::format_count;
 
 /// Blocks asked for at a time. A slot brings one or two; what is older is seen at other nodes.
 const BLOCKS_PER_REQUEST: usize = 64;
@@ -31,7 +31,8 @@ pub(crate) struct PollResult {
     /// Index of the member.
     pub node: usize,
     /// `None` if the node did not answer, or its storage has failed.
-    pub status: Option<Box<Status>>,
+    pub status: Option<Box<NodeStatus>>,
+    pub health: Option<Health>,
     /// The valid blocks that the node has recently accepted, on any fork.
     pub blocks: Vec<RecentBlock>,
 }
@@ -93,8 +94,9 @@ fn poll_forever(
     let mut wrote_in = None;
     let mut polls = 0_u32;
     loop {
-        let answer = get(socket, "/v1/status").ok();
-        let answer = answer.and_then(|answer: StatusDocument| answer.status);
+        let answer: Option<StatusDocument> = get(socket, "/v1/status").ok();
+        let health = answer.as_ref().map(|it| it.verdict.health);
+        let answer = answer.and_then(|answer| answer.status);
         let mut blocks = Vec::new();
         if let Some(status) = &answer {
             let moved = tip.replace(status.tip.point) != Some(status.tip.point);
@@ -105,14 +107,14 @@ fn poll_forever(
             }
         }
         // A new devnet starts in a seal slot, when its nodes have nothing to tell yet.
-        let is_new_round = |it: &&Status| it.round != wrote_in && !it.seal_slot;
+        let is_new_round = |it: &&NodeStatus| it.round != wrote_in && !it.seal_slot;
         if let Some(status) = answer.as_ref().filter(|it| records && is_new_round(it)) {
             if write_sample_record(socket, status) {
                 wrote_in = status.round;
             }
         }
         polls = polls.wrapping_add(1);
-        let answer = PollResult { node, status: answer.map(Box::new), blocks };
+        let answer = PollResult { node, health, status: answer.map(Box::new), blocks };
         if sender.send_blocking(answer).is_err() {
             return;
         }
@@ -121,7 +123,7 @@ fn poll_forever(
 }
 
 /// Has a node write a sample record. Returns whether the node accepted it.
-fn write_sample_record(socket: &Path, status: &Status) -> bool {
+fn write_sample_record(socket: &Path, status: &NodeStatus) -> bool {
     let (others, height) =
         (format_count(status.peers.masternodes as u64, "member"), status.tip.point.height);
     let content = format!("I am connected to {others}, and our chain has {height} blocks");

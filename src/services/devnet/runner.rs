@@ -16,17 +16,16 @@ use smol::stream::StreamExt;
 
 use super::directory::Directory;
 use super::files::{DevnetFiles, NetworkOptions};
-use super::first_rounds;
 use super::ledger::{LEDGER_FILE, Miner};
 use super::node_processes::{NodeProcesses, ProcessState};
 use super::observations::{Observations, Summary, common_tip};
 use super::poll::{self, PollResult};
-use super::sample_monitor;
 use super::view::{DevnetView, FrameInput, pasteable_command};
+use super::{first_rounds, sample_monitor};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
+use crate::documents::HeaderDocument;
 use crate::shell::host::clock::SystemClock;
-use crate::shell::http::document::HeaderDocument;
 
 /// The time that nodes get to start before round 0, to which `STARTUP_MS_PER_NODE` is added for
 /// each.

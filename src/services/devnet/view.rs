@@ -4,22 +4,22 @@
 use std::io::{self, IsTerminal};
 use std::path::Path;
 
-use hypernode_core::contract::status::Status;
-use hypernode_core::monitor::health::{Health, judge};
+use hypernode_core::internal::report::health::Health;
+use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::types::clock::{Clock, Round, Slot, Timestamp};
 
 use super::files::{DevnetFiles, DevnetNode};
 use super::node_processes::ProcessState;
 use super::observations::{NewBlocksAndSeal, Observations, SeenSeal, SeenSlot};
 use super::sample_monitor::SAMPLE_MONITOR_NAME;
-use crate::base::text::duration::{format_precise, words};
-use crate::base::text::number::format_count;
 use crate::base::text::output::shell_quote;
 use crate::base::text::seal;
 use crate::base::text::style::Style;
 use crate::base::text::table::Table;
-use crate::shell::engine::RecentBlock;
+use crate::documents::RecentBlock;
 use crate::shell::telemetry::nonblocking_writer::{LineWriter, NonblockingWriter};
+use crate::units::duration::{format_precise, words};
+use crate::units::number::format_count;
 
 /// How many past slots the display lists.
 const SLOTS_SHOWN: usize = 5;
@@ -386,11 +386,10 @@ fn node_row(
     observed: &Observations,
 ) -> Vec<String> {
     let name = observed.name(node).to_owned();
-    let Some(status) = observed.status(node) else {
+    let Some((status, health)) = observed.status(node).zip(observed.health[node]) else {
         return [vec![name], vec![String::new(); 6], vec![state.to_string()]].concat();
     };
     let peers = status.peers.dialled + status.peers.accepted;
-    let health = judge(status).health;
     let state = match state {
         ProcessState::Running if health > Health::Starting => health.name().to_owned(),
         // An exited node that still answers was restarted by hand.
@@ -410,7 +409,7 @@ fn node_row(
 }
 
 /// Describes when a node forges next.
-fn describe_next_duty(status: &Status, now: Timestamp) -> String {
+fn describe_next_duty(status: &NodeStatus, now: Timestamp) -> String {
     let Some(next) = status.duties.next else { return String::new() };
     let when = match next.starts_at.since(now) {
         0 => "now".to_owned(),

@@ -5,7 +5,8 @@ use std::io::{self, Seek, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use crate::base::input::{config, file};
+use crate::base::input::file;
+use crate::settings;
 use crate::shell::disk::directory;
 use crate::shell::http::login::LoginFile;
 
@@ -51,7 +52,7 @@ impl SystemChange {
                 written.map_err(|failure| failure.message().to_owned())
             }
             SystemChange::Command { words, input } => run(words, input),
-            SystemChange::OpenClaim => LoginFile::in_dir(Path::new(config::DATA_DIR))
+            SystemChange::OpenClaim => LoginFile::in_dir(Path::new(settings::DATA_DIR))
                 .open_claim()
                 .map_err(|error| format!("the page's password cannot be reset: {error}")),
         }

@@ -20,10 +20,11 @@ use super::wish::{WISH_BYTES_MAX, Wish};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::{config, file};
+use crate::settings;
+use crate::settings::contact::why_not_public;
 use crate::shell::disk::restore_file::{LastBackup, PendingRestore};
 use crate::shell::disk::settings::SettingsFile;
 use crate::shell::host::clock::SystemClock;
-use crate::shell::http::contact::why_not_public;
 
 /// Where a card keeps the wish until the board is online. Only root can write there.
 pub(super) const PENDING_JOIN_FILE: &str = "/var/lib/hypernode-first-boot/network.toml";
@@ -85,8 +86,8 @@ pub(crate) fn run(
 ) -> CommandResult {
     let maker = NodeMaker {
         config: config::FILE.into(),
-        data_dir: config::DATA_DIR.into(),
-        mailbox: Mailbox::in_dir(Path::new(config::DATA_DIR)),
+        data_dir: settings::DATA_DIR.into(),
+        mailbox: Mailbox::in_dir(Path::new(settings::DATA_DIR)),
         pending: PENDING_JOIN_FILE.into(),
         arguments: Vec::new(),
         network_arguments: Vec::new(),

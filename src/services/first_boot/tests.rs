@@ -2,6 +2,7 @@
 
 use super::change::SystemChange;
 use super::*;
+use crate::settings;
 
 /// As Raspberry Pi Imager 2 writes it, with our section at its end.
 const IMAGER: &str = r#"config_version = "1.0"
@@ -243,7 +244,7 @@ fn only_a_new_card_with_the_setup_page_becomes_claimable_and_only_once() {
     let make = |path| {
         SystemChange::File { path: place(path), text: String::new(), mode: 0o644 }.apply().unwrap();
     };
-    let logins = LoginFile::in_dir(&place(config::DATA_DIR));
+    let logins = LoginFile::in_dir(&place(settings::DATA_DIR));
     let start = || (PageState::open(root.path()).unwrap(), logins.read().unwrap().claim_ms_left);
     assert_eq!(start(), (PageState::Absent, 0), "an older card whose package was updated");
     [SETUP_UNIT, config::FILE].into_iter().for_each(make);

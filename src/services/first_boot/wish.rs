@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::input::join_target::JoinTarget;
 use crate::base::input::{host_name, network_file};
+use crate::settings::contact::parse_contact;
+use crate::settings::saved::SavedSettings;
 use crate::shell::disk::backup_file::Backup;
-use crate::shell::disk::settings::Settings;
-use crate::shell::http::contact::parse_contact;
 
 /// The largest wish in bytes, as TOML or JSON. It may hold a network file with its quotes escaped.
 pub(crate) const WISH_BYTES_MAX: u64 = 2 * network_file::FILE_BYTES_MAX;
@@ -130,10 +130,10 @@ impl Wish {
     }
 
     /// The settings with which the node begins.
-    pub(super) fn settings(&self) -> Settings {
+    pub(super) fn settings(&self) -> SavedSettings {
         let old = self.backup().map(|it| it.settings).unwrap_or_default();
         let mailbox = self.mailbox.map(|is_on| if is_on { "on" } else { "off" }.to_owned());
-        Settings {
+        SavedSettings {
             contact: self.contact().ok().flatten().or(old.contact),
             mailbox: mailbox.or(old.mailbox),
             time_zone: self.time_zone.clone().or(old.time_zone),

@@ -20,7 +20,7 @@ use crate::base::failure::Failure;
 use crate::base::input::file;
 use crate::base::text::progress::Progress;
 use crate::shell::disk::directory::{self, Lock};
-use crate::shell::disk::store::raw;
+use crate::shell::disk::lmdb::raw;
 use types::{Header, StoredHeader, StoredSeal, Tx};
 
 mod types;

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use hypernode_core::types::clock::Timestamp;
 
-use crate::base::text::date;
+use crate::units::date;
 
 const DAY_MS: u64 = 86_400_000;
 /// The lifetimes of certificates that programs renew all the time: up to a day from Caddy and

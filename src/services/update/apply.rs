@@ -10,8 +10,8 @@ use super::version::Version;
 use super::{VerifiedRelease, install, node_link, status, system, turn};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
-use crate::base::text::duration::words;
 use crate::base::text::output::print_stderr;
+use crate::units::duration::words;
 
 /// Installs a newer release if it is due, or resumes a trial. Returns the result in words.
 pub(crate) fn run(

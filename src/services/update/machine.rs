@@ -5,9 +5,9 @@ use time::OffsetDateTime;
 
 use super::release::{Package, Refusal, Release};
 use super::version::Version;
-use crate::base::text::date::date_time;
+use crate::shell::disk::lmdb;
 use crate::shell::disk::sign_state_file::page;
-use crate::shell::disk::store;
+use crate::units::date::date_time;
 
 /// The facts about this machine that decide whether it can install a release.
 #[derive(Debug)]
@@ -62,7 +62,7 @@ impl Machine {
         }
         for (of, theirs, ours) in [
             ("sign state", release.sign_state_format, page::FORMAT),
-            ("database", release.database_format, store::FORMAT),
+            ("database", release.database_format, lmdb::FORMAT),
         ] {
             if theirs > ours {
                 return Err(Refusal::Format { of, theirs, ours });

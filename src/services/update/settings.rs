@@ -15,11 +15,11 @@ use super::source::Source;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::toml_text;
-use crate::base::text::duration;
-use crate::base::text::number::parse_unsigned;
 use crate::shell::disk::publishers::{
     FILE_BYTES_MAX, Publishers, PublishersState, TRUSTED_FILE, is_secret_key,
 };
+use crate::units::duration;
+use crate::units::number::parse_unsigned;
 
 /// How long a trial lasts if the settings do not say it.
 pub const TRIAL: Duration = Duration::from_secs(30 * 60);

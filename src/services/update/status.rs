@@ -15,7 +15,7 @@ use super::{VerifiedRelease, is_switched_off, release, system};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::api::ApiClient;
-use crate::base::text::duration::words;
+use crate::units::duration::words;
 
 /// The directory of the last fetched release (`systemd/hypernode-update-fetch.service`).
 const FETCH_DIR: &str = "/var/lib/hypernode-update-fetch";
@@ -23,7 +23,7 @@ const FETCH_DIR: &str = "/var/lib/hypernode-update-fetch";
 pub(crate) const SOURCE_STALE_AFTER_MS: u64 = 2 * DAY_MS;
 
 #[derive(Serialize)]
-pub(crate) struct Report {
+pub(crate) struct UpdaterReport {
     /// The version of the installed program, by its own word; null if it does not answer.
     pub installed: Option<Version>,
     /// The version of the running node, by its own word; null if no node answers.
@@ -49,9 +49,9 @@ pub(crate) struct Report {
     pub problem: Option<Failure>,
 }
 
-impl Report {
+impl UpdaterReport {
     /// Reads the settings and the saved state, and asks the installed program and the node.
-    pub(crate) fn collect(config: Option<&Path>) -> Result<Report, Failure> {
+    pub(crate) fn collect(config: Option<&Path>) -> Result<UpdaterReport, Failure> {
         let settings = Settings::read(config);
         let Memory { paused, trial, waiting, rejected, .. } = Memory::read()?;
         let fetched_ms = fetched_ms();
@@ -69,7 +69,7 @@ impl Report {
         };
         let problem = settings::permission_problem().filter(|_| config.is_none()).or(problem);
         let node = ApiClient::from_options(None, None).and_then(|api| api.version());
-        Ok(Report {
+        Ok(UpdaterReport {
             installed: system::installed_version(),
             no_answer: node.as_ref().err().map(|failure| failure.message().to_owned()),
             running: node.ok(),

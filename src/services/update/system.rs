@@ -15,7 +15,7 @@ use serde_json::Value;
 use super::memory;
 use super::trial::Health;
 use super::version::Version;
-use crate::shell::http::document::MembersDocument;
+use crate::documents::MembersDocument;
 
 const PROGRAM: &str = "/usr/bin/hypernode";
 const SERVICE: &str = "hypernode.service";

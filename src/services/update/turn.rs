@@ -17,7 +17,7 @@ use hypernode_core::types::hash::{Hash, hash};
 use super::memory::Waiting;
 use super::release::Release;
 use super::version::Version;
-use crate::shell::http::document::{MemberDocument, MemberState, MembersDocument};
+use crate::documents::{MemberDocument, MemberState, MembersDocument};
 
 /// Time is counted in runs of `systemd/hypernode-update.timer`, which fires every 15 minutes.
 const TIMER_RUNS_PER_HOUR: u32 = 4;

@@ -6,9 +6,12 @@
 use std::net::IpAddr;
 use std::path::Path;
 
-use hypernode_core::contract::status::{Duty, Status};
-use hypernode_core::monitor::health::{AlertKind, Health, Reason, ReasonKind, Verdict};
-use hypernode_core::monitor::holder::{HolderStatus, Stage};
+use hypernode_core::contract::status::Duty;
+use hypernode_core::internal::homes::line::{LineState, VerdictKind};
+use hypernode_core::internal::report::health::{Health, Reason, Verdict};
+use hypernode_core::internal::report::holder::{HolderStatus, Stage};
+use hypernode_core::internal::report::reasons::{AlertKind, ReasonKind};
+use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::name::title;
@@ -18,15 +21,14 @@ use crate::base::check;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::api::{self, ApiClient};
+use crate::documents::{
+    AwayDocument, DecisionDocument, FoundMembers, LineDocument, MemberDocument, MembersDocument,
+    NoticeDocument, OwnerDocument, StatusDocument, WatchAnswer, WatchDocument,
+};
 use crate::services::alerts::message::{Event, Message};
 use crate::services::alerts::wording::{Board, PastOutage, Wording};
 use crate::services::update;
 use crate::shell::host::clock::SystemClock;
-use crate::shell::http::document::{
-    AwayDocument, DecisionDocument, FoundMembers, LineDocument, LineState, MemberDocument,
-    MembersDocument, NoticeDocument, OwnerDocument, StatusDocument, VerdictKind, WatchAnswer,
-    WatchDocument,
-};
 
 /// A member is reported when it has not been heard for this long. A new address heals within two
 /// minutes, and the member was last heard up to 20 s before those began.
@@ -384,7 +386,7 @@ impl PollFindings {
         let told = told.filter(|it| !(may_be_restart && it.code == "votes_missing"));
         let told = told.filter(|it| !OUTAGE_REASONS.contains(&it.code.as_str()));
         self.conditions.extend(told.map(|reason| health_condition(reason, self.is_public)));
-        if let Some(Status { duties, disk, uptime_ms, ports, .. }) = status.status {
+        if let Some(NodeStatus { duties, disk, uptime_ms, ports, .. }) = status.status {
             let own = members.members.iter().find(|it| it.address == members.own);
             self.home_ips = own.map(|it| it.ips.clone()).unwrap_or_default();
             self.home_ips.extend(ports.iter().map(|it| it.endpoint.ip));

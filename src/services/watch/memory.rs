@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use hypernode_core::contract::note::MissReason;
+use hypernode_core::internal::homes::line::VerdictKind;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::contact::Contact;
 use serde::{Deserialize, Serialize};
@@ -14,11 +15,11 @@ use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::file;
 use crate::base::text::output::print_stderr;
+use crate::documents::OwnerDocument;
 use crate::services::alerts::copies::Copies;
 use crate::services::alerts::message::{Event, Message};
 use crate::services::alerts::outbox::Outbox;
 use crate::services::alerts::wording::{Board, PastOutage, Wording, test_text};
-use crate::shell::http::document::{OwnerDocument, VerdictKind};
 
 /// Problems that may end by themselves are reported only after this many seconds.
 const ALERT_GRACE_SECONDS: u64 = 120;

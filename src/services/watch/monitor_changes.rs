@@ -6,8 +6,8 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_monitors::document::{MonitorDocument, MonitorState, MonitorsDocument};
 
 use crate::base::input::api::ApiClient;
-use crate::base::text::date;
 use crate::services::alerts::message::{Event, Message};
+use crate::units::date;
 
 /// The names of the owner's monitors that were reported as down.
 #[derive(Default)]

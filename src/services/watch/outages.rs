@@ -11,14 +11,15 @@
 
 use std::collections::BTreeMap;
 
+use hypernode_core::internal::homes::line::VerdictKind;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::watch::Occasion;
 use serde::{Deserialize, Serialize};
 
 use super::condition::{ALARM_AFTER_MS, Condition, IsolationLevel, PollFindings};
+use crate::documents::{NoticeDocument, OwnerDocument};
 use crate::services::alerts::message::{Envelope, Event, Message, Source};
 use crate::services::alerts::wording::{Board, PastOutage, Wording, test_text};
-use crate::shell::http::document::{NoticeDocument, OwnerDocument, VerdictKind};
 
 /// How long an all-clear waits for the member to say why it was away.
 pub(super) const CAUSE_WAIT_SECONDS: u64 = 30;

@@ -3,6 +3,7 @@
 
 use std::path::PathBuf;
 
+use hypernode_core::internal::homes::line::LineState;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::watch::Occasion;
 
@@ -12,11 +13,11 @@ use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::api::{self, ApiClient};
 use crate::base::text::output::print_stderr;
+use crate::documents::{WatchAnswer, WatchOrder};
 use crate::services::alerts::message::Message;
 use crate::services::alerts::queue::describe_failure;
 use crate::services::alerts::sender::Sender;
 use crate::services::alerts::uplink::Uplink;
-use crate::shell::http::document::{LineState, WatchAnswer, WatchOrder};
 
 /// Seconds between two checks of what this machine can send.
 const SELF_CHECK_INTERVAL_SECONDS: u64 = 60;

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use smol::lock::Mutex;
 
 use super::monitors::MonitorsApp;
+use crate::settings::SettingKey;
 use crate::shell::disk::backup_file::{Backup, LockedColdKey};
 use crate::shell::disk::restore_file::LastBackup;
 use crate::shell::host::random;
@@ -121,12 +122,11 @@ async fn gather(request: &ApiRequest<'_>) -> Result<Backup, ApiError> {
     let (node, network) = (engine.node()?, engine.network());
     // A new board has no configuration, so what this one has there goes into the settings.
     let mut settings = chosen.saved().clone();
-    [settings.contact, settings.second_contact] = chosen.contacts();
-    (settings.follow, settings.time_zone) = (chosen.followed(), chosen.chosen_zone());
-    settings.mailbox = chosen.mailbox().map(|it| it.as_str().to_owned());
-    settings.public_name =
-        engine.public_host().filter(|it| it.name().is_some()).map(ToString::to_string);
-    settings.registration = engine.registration().intended();
+    let in_force = chosen.in_force();
+    SettingKey::on_page().for_each(|key| settings.copy(key, &in_force));
+    settings.mailbox = in_force.mailbox.as_ref().map(|it| it.as_str().to_owned());
+    settings.public_name = in_force.public_name().map(ToString::to_string);
+    settings.registration = chosen.registration();
     (settings.allowed_update, settings.has_asked_to_leave) = (None, false);
     let friends = node.sealed_state().registry.iter().filter(|_| network.source == Source::Members);
     let others = friends.filter(|it| it.address != node.address());

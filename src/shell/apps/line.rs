@@ -1,4 +1,4 @@
-//! The task that feeds [`Line`] with facts, tests the line for it, and stores its verdicts.
+//! The task that feeds [`HomeLine`] with observed, tests the line for it, and stores its verdicts.
 //!
 //! May import: no other application.
 
@@ -6,6 +6,9 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use hypernode_core::contract::event::PeerId;
+use hypernode_core::internal::homes::line::{
+    HomeLine, LineState, Observations, REPORT_BYTES_MAX, TestResult,
+};
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Monotonic, Now};
 use hypernode_core::types::contact::Contact;
@@ -17,12 +20,11 @@ use smol::channel::{self, Receiver, Sender};
 use smol::future;
 
 use super::AppFrame;
+use crate::settings::providers::Webhook;
 use crate::shell::engine::Engine;
 use crate::shell::host::ticker::period_end;
 use crate::shell::http::api::ApiState;
-use crate::shell::line::{Facts, Line, LineState, REPORT_BYTES_MAX, TestResult};
 use crate::shell::net::discovery::route::local_ip;
-use crate::shell::outbound::providers::Webhook;
 use caller::{Caller, Host};
 use files::LineFiles;
 
@@ -36,7 +38,7 @@ const RESTART_MS: u64 = 3 * 60_000;
 /// The most reports that wait for the next step. Each member has at most one among them.
 const WAITING_REPORTS_MAX: usize = 32;
 
-/// The IO around [`Line`], which itself is part of the engine.
+/// The IO around [`HomeLine`], which itself is part of the engine.
 pub(super) struct LineApp {
     service: Rc<ApiState>,
     files: RefCell<LineFiles>,
@@ -52,7 +54,7 @@ impl LineApp {
     pub(super) fn open(service: &Rc<ApiState>) -> Option<Rc<LineApp>> {
         let (files, mark, verdicts) = LineFiles::open(service.data_dir.as_deref()?);
         let now = service.context.clock.now();
-        let line = Line::open(now, files::read_boot(now.mono), mark, verdicts);
+        let line = HomeLine::open(now, files::read_boot(now.mono), mark, verdicts);
         service.context.engine.borrow_mut().line = line;
         Some(Rc::new(LineApp {
             service: Rc::clone(service),
@@ -113,11 +115,11 @@ impl LineApp {
     fn step(&self, start_test: &Sender<()>, was_down: &mut bool) -> Vec<(PeerId, Vec<u8>)> {
         let context = &self.service.context;
         let (mut engine, now) = (context.engine.borrow_mut(), context.clock.now());
-        let facts = self.gather_facts(&engine, now);
+        let observed = self.gather_facts(&engine, now);
         let line = &mut engine.line;
         self.reports.take().iter().for_each(|(sender, frame)| line.on_frame(*sender, frame));
-        let effects = line.step(now, &facts);
-        if let Some(deadline) = line.next_step(now.mono, &facts) {
+        let effects = line.step(now, &observed);
+        if let Some(deadline) = line.next_step(now.mono, &observed) {
             self.service.ticker.request_at(now.mono, deadline);
         }
         if effects.starts_test {
@@ -138,7 +140,7 @@ impl LineApp {
         while tests.recv().await.is_ok() {
             let contact = contact_host(&context.engine.borrow());
             let mut targets = context.engine.borrow().line.evidence.hosts.clone();
-            let contacts = self.service.settings.contacts();
+            let contacts = self.service.settings.in_force().contacts();
             let servers = contacts.iter().flatten().filter_map(server_of);
             targets.extend(servers.filter(|it| Some(it) != contact.as_ref()));
             let own_hosts = context.engine.borrow().node().map(Node::own_hosts).unwrap_or_default();
@@ -148,13 +150,13 @@ impl LineApp {
         }
     }
 
-    fn gather_facts(&self, engine: &Engine, now: Now) -> Facts {
+    fn gather_facts(&self, engine: &Engine, now: Now) -> Observations {
         let network = engine.network();
         if now.synchronised || network.constants.clock == ClockSource::Local {
             self.is_clock_right.set(true);
         }
         let contacts = usize::from(contact_host(engine).is_some());
-        Facts {
+        Observations {
             is_among_friends: network.source != Source::Ledger,
             is_clock_right: self.is_clock_right.get(),
             has_route: self.has_route(now.mono),
@@ -176,8 +178,8 @@ impl LineApp {
     }
 }
 
-/// The facts about the other members.
-fn observe_members(node: &Node, line: &Line, now: Now) -> Facts {
+/// The observed about the other members.
+fn observe_members(node: &Node, line: &HomeLine, now: Now) -> Observations {
     let (state, presence, links) = (node.sealed_state(), node.presence(), node.member_links(now));
     let is_member = |key: &PublicKey| state.member(&node.names().network.address_of(key)).is_some();
     let lost = || state.heard.iter().map(|it| it.public_key).take_while(|_| links.is_empty());
@@ -190,12 +192,12 @@ fn observe_members(node: &Node, line: &Line, now: Now) -> Facts {
     });
     let suspect = |key| Some((key, presence.away(&key).or(presence.suspected_away(&key))?.since));
     let is_over = |key: &&PublicKey| !is_member(key) || !links.is_empty() && presence.is_there(key);
-    Facts {
+    Observations {
         expects_members: has_others && !is_restarting && state.member(&node.address()).is_some(),
         suspects: lost().filter_map(suspect).filter(|(key, _)| is_member(key)).collect(),
         no_longer_missed: line.verdicts.unreachable().filter(is_over).copied().collect(),
         links,
-        ..Facts::default()
+        ..Observations::default()
     }
 }
 

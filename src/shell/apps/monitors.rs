@@ -17,7 +17,7 @@ use crate::shell::http::api::ApiError;
 use host::MonitorHost;
 pub(super) use routes::routes;
 use seat::SeatMonitors;
-pub(crate) use task::{MonitorOptions, MonitorTask};
+pub(crate) use task::{FallbackWorker, MonitorTask};
 
 mod changes;
 mod file_routes;

@@ -14,8 +14,8 @@ use hypernode_core::contract::event::PeerId;
 use hypernode_core::node::Node;
 use hypernode_core::types::key::PublicKey;
 
+use crate::settings::mailbox::{MailboxChoice, URL_BYTES_MAX};
 use crate::shell::engine::Engine;
-use crate::shell::outbound::mailbox::{MailboxChoice, URL_BYTES_MAX};
 pub(super) use routes::routes;
 pub(super) use task::run;
 

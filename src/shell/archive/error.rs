@@ -7,7 +7,7 @@ use hypernode_core::retention::export::ExportError;
 use hypernode_core::retention::import::ImportError;
 use hypernode_core::types::hash::Hash;
 
-use crate::shell::disk::store::StoreError;
+use crate::shell::disk::lmdb::StoreError;
 
 /// Why a backup or a restore failed, divided by what the owner has to do about it.
 #[derive(Debug)]

@@ -17,7 +17,7 @@ use super::snapshots::{self, Entry, NewestSnapshot};
 use super::source::{self, BackupSource, BackupSummary};
 use super::stream::{Reader, StreamKind, Writer};
 use super::view::{self, ChunkSink};
-use crate::shell::disk::store::ReadOnlyStore as Database;
+use crate::shell::disk::lmdb::ReadOnlyStore as Database;
 
 /// The first value of the stream.
 #[derive(Serialize, Deserialize)]

@@ -24,7 +24,7 @@ use super::error::ArchiveError;
 use super::snapshots;
 use super::spaces::LockedKeySpaces;
 use super::stream::Reader;
-use crate::shell::disk::store::{ReadOnlyStore, ReplacementDatabase, Store, StoreError};
+use crate::shell::disk::lmdb::{ReadOnlyStore, ReplacementDatabase, Store, StoreError};
 
 /// Items are written to the database in batches of about this size.
 const BATCH_BYTES: usize = 1024 * 1024;

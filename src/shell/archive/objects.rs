@@ -25,7 +25,7 @@ use super::source::{self, BackupSource, BackupSummary};
 use super::stored_snapshots;
 use super::stream::{Reader, StreamKind, Writer};
 use super::view::{self, ChunkSink};
-use crate::shell::disk::store::ReadOnlyStore as Database;
+use crate::shell::disk::lmdb::ReadOnlyStore as Database;
 
 /// The name of the object that lists an archive's segments and holds its newest state.
 pub(crate) const HEAD_OBJECT_NAME: &str = "head.zst";

@@ -16,7 +16,7 @@ use hypernode_core::retention::export::ExportError;
 use hypernode_core::retention::extent::StoredHistoryExtent;
 
 use super::error::ArchiveError;
-use crate::shell::disk::store::{ReadOnlyStore as Database, StoreReader};
+use crate::shell::disk::lmdb::{ReadOnlyStore as Database, StoreReader};
 
 /// A copy of up to this size is read in one transaction.
 const SMALL_COPY_BYTES_MAX: usize = 2 * 1024 * 1024;

@@ -9,7 +9,7 @@ use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::{PublicKey, SecretKey};
 use serde::{Deserialize, Serialize};
 
-use super::settings::Settings;
+use crate::settings::saved::SavedSettings;
 use crate::shell::host::key_derivation::derive_key;
 
 const INTRODUCTION: &str = "To restore this, open the page of a new board and choose \"Restore\".";
@@ -44,7 +44,7 @@ pub(crate) struct Backup {
     pub key: String,
     /// It has the same password as the file.
     pub cold_key: Option<LockedColdKey>,
-    pub settings: Settings,
+    pub settings: SavedSettings,
     pub monitors: Vec<CarriedMonitor>,
 }
 

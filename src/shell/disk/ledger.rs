@@ -9,16 +9,16 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
+use hypernode_core::internal::registry::ledger::PowBlockRef;
+use hypernode_core::types::hash::hash;
+use hypernode_core::types::pow::{DATA_MAX, LedgerTip, PowBlock};
 use rusqlite::{
     Connection, ErrorCode, OptionalExtension, Rows, Statement, params, params_from_iter,
 };
 
 use access::LedgerOpener;
 use gather::{BLOCK_ROWS_MAX, BlockBuilder, COMPRESSED_ROW_SENDERS, ParsedRow};
-use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
-use hypernode_core::membership::ledger::PowBlockRef;
-use hypernode_core::types::hash::hash;
-use hypernode_core::types::pow::{DATA_MAX, LedgerTip, PowBlock};
 
 mod access;
 mod cell;

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::backup_file::{Backup, CarriedMonitor, LockedColdKey};
 use super::file_io::if_found;
 use super::json_file;
-use super::settings::Settings;
+use crate::settings::saved::SavedSettings;
 
 const RESTORE_FILE: &str = "restore.json";
 const BACKUP_FILE: &str = "backup.json";
@@ -55,7 +55,7 @@ impl LastBackup {
         let Backup { monitors, settings, others, network, key, cold_key, .. } = backup;
         // A setting that an update adds must not make the backup look old. The mailbox's
         // members only follow the list of members.
-        let (mut chosen, defaults) = (json!(settings), json!(Settings::default()));
+        let (mut chosen, defaults) = (json!(settings), json!(SavedSettings::default()));
         if let Some(all) = chosen.as_object_mut() {
             all.retain(|key, value| defaults[key] != *value && key != "mailbox_members");
         }

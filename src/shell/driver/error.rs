@@ -7,9 +7,9 @@ use hypernode_core::types::endpoint::Endpoint;
 
 use crate::shell::disk::file_permissions;
 use crate::shell::disk::key_file::KeyError;
+use crate::shell::disk::lmdb::StoreError;
 use crate::shell::disk::mount::Unmounted;
 use crate::shell::disk::sign_state_file::SignStateError;
-use crate::shell::disk::store::StoreError;
 use crate::shell::engine::EngineError;
 use crate::shell::http::api::SocketError;
 

@@ -7,8 +7,8 @@ use hypernode_core::types::network::Network;
 use log::LevelFilter;
 
 use super::Driver;
+use crate::settings::log_levels::LogLevels;
 use crate::shell::telemetry::logging;
-use crate::shell::telemetry::parts::LogLevels;
 
 /// Reads the configuration again. An error says what is wrong with it and what to do.
 pub type Reload = Box<dyn Fn() -> Result<Fresh, String>>;
@@ -53,7 +53,7 @@ impl Driver {
         }
         // Let the old core shut down cleanly before a new one replaces it.
         self.handle_input(Input::Stopping);
-        let renewed = self.engine.borrow_mut().renew(Rc::new(network), now);
+        let renewed = self.engine.borrow_mut().replace_network(Rc::new(network), now);
         match renewed {
             Ok(step) => {
                 if step.is_lost {

@@ -1,16 +1,15 @@
 //! Describes the node's status in words: one line for the service manager, and several for the log
 //! on SIGUSR1. Both work even when the API socket does not.
 
-use hypernode_core::contract::status::Status;
-use hypernode_core::monitor::health::{Health, Verdict};
+use hypernode_core::internal::report::health::{Health, Verdict};
+use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::types::clock::{Monotonic, Now};
 use log::Level;
 
 use super::Driver;
+use crate::settings::log_levels::STATUS_REPORT_TARGET;
 use crate::shell::engine::Engine;
-use crate::shell::health::judge_health;
 use crate::shell::telemetry::log_throttle::LogThrottle;
-use crate::shell::telemetry::parts::STATUS_REPORT_TARGET;
 
 /// Says in the log when the health of the node or its reasons change.
 #[derive(Default)]
@@ -24,16 +23,15 @@ pub(super) struct HealthReporter {
 impl HealthReporter {
     /// Returns the node's status as one line, and logs the health if it has changed.
     pub(super) fn status_line(&mut self, engine: &Engine, now: Now) -> String {
-        let status = engine.status(now);
-        let verdict = judge_health(engine, &status);
+        let (verdict, facts) = engine.judge(now);
         self.log_health_change(&verdict, now.mono);
         let health = verdict.health.name();
-        match (&status, verdict.reasons.first()) {
-            (Ok(status), None) => format!("{health}, {}", summary(status)),
-            (Ok(status), Some(reason)) => {
+        match (facts.as_ref().map(|it| &it.status), verdict.reasons.first()) {
+            (Some(status), None) => format!("{health}, {}", summary(status)),
+            (Some(status), Some(reason)) => {
                 format!("{health}, {}: {}", summary(status), reason.text)
             }
-            (Err(_), reason) => {
+            (None, reason) => {
                 format!("{health}: {}", reason.map_or("", |reason| reason.text.as_str()))
             }
         }
@@ -65,26 +63,25 @@ impl Driver {
     /// Writes the node's status to the log.
     pub(super) fn log_status(&self) {
         let engine = self.engine.borrow();
-        let status = engine.status(self.clock.now());
-        let verdict = judge_health(&engine, &status);
+        let (verdict, facts) = engine.judge(self.clock.now());
         log::info!(target: STATUS_REPORT_TARGET, "status: {}", verdict.health.name());
         for reason in verdict.reasons {
             log::info!(target: STATUS_REPORT_TARGET, "status: {}: {}", reason.code, reason.text);
         }
         let tasks = self.tasks.reports().into_iter().filter_map(|it| it.describe());
-        for line in status.iter().flat_map(report_lines).chain(tasks) {
+        for line in facts.iter().flat_map(|it| report_lines(&it.status)).chain(tasks) {
             log::info!(target: STATUS_REPORT_TARGET, "status: {line}");
         }
     }
 }
 
-fn summary(status: &Status) -> String {
+fn summary(status: &NodeStatus) -> String {
     let peers = status.peers.dialled + status.peers.accepted;
     let (height, seal) = (status.tip.point.height, &status.seal);
     format!("height {height}, seal {}, {peers} peers", seal.newest_index())
 }
 
-fn report_lines(status: &Status) -> Vec<String> {
+fn report_lines(status: &NodeStatus) -> Vec<String> {
     let mut lines = vec![summary(status)];
     let at = match (status.round, status.slot) {
         (Some(round), Some(slot)) => format!("round {round} slot {slot}"),

@@ -9,7 +9,7 @@ use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::network::Network;
 
 use super::*;
-use crate::shell::memory::MemoryClass;
+use crate::settings::memory::MemoryClass;
 
 /// Founders on loopback addresses of this process and test, in slots of one second that begin in
 /// the next.

@@ -15,18 +15,6 @@ impl Engine {
         self.parts.public.as_ref()
     }
 
-    /// Replaces the owner's name or address, from the next input on.
-    pub(crate) fn set_public_host(&mut self, host: Option<HostPort>) {
-        self.is_public_host_new |= host != self.parts.public;
-        self.parts.public = host;
-    }
-
-    /// Has the core dial a member at these hosts, before its next input.
-    pub(crate) fn dial_moved_member(&mut self, member: PublicKey, hosts: Vec<HostPort>) {
-        self.moved_members.retain(|(key, _)| *key != member);
-        self.moved_members.push((member, hosts));
-    }
-
     pub(crate) fn shared_secret(&self, member: &PublicKey) -> Option<Hash> {
         self.parts.key.shared_secret(member, &self.network().id())
     }

@@ -20,7 +20,7 @@ use hypernode_core::retention::policy::{Keep, Retention, Room};
 use hypernode_core::types::clock::{DAY_MS, Monotonic, Now};
 
 use super::growth::{GrowthEstimator, SizeSample};
-use crate::shell::disk::store::{DiskUsage, Store};
+use crate::shell::disk::lmdb::{DiskUsage, Store};
 use crate::shell::host::ticker::period_end;
 
 const MEASURE_INTERVAL_MS: u64 = 5_000;
@@ -32,7 +32,7 @@ const FORECAST_DAYS_MAX: u64 = 100 * 365;
 /// Tracks disk usage and growth, from which follow the retention and the disk's status.
 #[derive(Default)]
 pub(crate) struct DiskMonitor {
-    retention_setting: Keep,
+    pub keep: Keep,
     usage: Option<DiskUsage>,
     /// The growth of the database, which fills its map, and the growth with the files of programs,
     /// which fills the disk.
@@ -49,7 +49,7 @@ pub(crate) struct DiskMonitor {
 impl DiskMonitor {
     /// Sets how long old blocks are kept. The core learns of it with the next event.
     pub(crate) fn set_retention_setting(&mut self, keep: Keep) {
-        self.retention_setting = keep;
+        self.keep = keep;
         self.next_measurement = Monotonic(0);
     }
 
@@ -128,13 +128,13 @@ impl DiskMonitor {
             limit,
             growth_bytes_per_day: growth,
             full_at: hours.map(|hours| now.wall.plus(hours * (DAY_MS / 24))),
-            will_prune: self.retention_setting == Keep::Auto && retention.keep_ms().is_none(),
+            will_prune: self.keep == Keep::Auto && retention.keep_ms().is_none(),
         })
     }
 
     fn retention(&self) -> Retention {
         Retention {
-            keep: self.retention_setting,
+            keep: self.keep,
             room: self.usage.map(|usage| usage.disk_pressure()).unwrap_or_default(),
         }
     }

@@ -3,13 +3,18 @@
 use std::net::Ipv4Addr;
 use std::path::Path;
 
+use hypernode_core::contract::event::{Event, PeerId};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::tables::{Batch, Table};
-use hypernode_core::monitor::health::judge;
-use hypernode_core::types::clock::{Height, Round, Slot};
+use hypernode_core::internal::report::judge::judge;
+use hypernode_core::types::clock::{DAY_MS, Height, Round, Slot};
 use hypernode_core::types::hash::BlockHash;
+use hypernode_core::types::message::ByeReason;
+use hypernode_core::types::point::Point;
 use hypernode_core::types::seal::Step as SealStep;
-use hypernode_core::types::sign::{BlockRecord, SignRecord, UnprovenReason, VoteRecord};
+use hypernode_core::types::sign::{
+    BlockRecord, ProtectionState, SignRecord, SignState, UnprovenReason, VoteRecord,
+};
 
 use super::*;
 
@@ -20,7 +25,10 @@ fn now(mono: u64) -> Now {
 /// The parts of an engine that knows no block, with its database and its sign state in these
 /// directories.
 pub fn parts(data: &Path, sign: &Path) -> Parts {
-    let network = Rc::new(Network::test());
+    parts_on(Rc::new(Network::test()), data, sign)
+}
+
+fn parts_on(network: Rc<Network>, data: &Path, sign: &Path) -> Parts {
     let key = SecretKey::from_seed([1; 32]);
     let store = Store::open(data, network.id(), 1 << 20).expect("a new one");
     let guard = SignStateFile::begin(sign, network.id(), key.public()).expect("a new one");
@@ -92,13 +100,82 @@ fn failed_write_stops_all_effects_until_core_is_reopened() {
     let mut engine = engine(&dir);
     let step = perform(&mut engine, now(1), vec![failing_persist(), persist(b"k"), send()]);
     assert_eq!(step, StepOutcome::core_failed().into());
-    assert!(engine.status(now(2)).is_err());
+    assert!(engine.node_status(now(2)).is_err());
     assert_eq!(engine.next_wake(), Monotonic(30_001));
     engine.handle(now(30_000), Event::Wake);
     assert!(engine.node().is_err(), "too early");
     engine.handle(now(30_001), Event::Wake);
     assert!(engine.node().is_ok());
     assert_eq!(engine.read(|db| db.get(Table::Duties, b"k")).expect("the disk is fine"), None);
+}
+
+/// Makes a write fail at this time, and waits until the core is open again.
+fn fail_and_reopen(engine: &mut Engine, ms: u64, meanwhile: impl FnOnce(&mut Engine)) -> Now {
+    perform(engine, now(ms), vec![failing_persist()]);
+    meanwhile(engine);
+    engine.handle(now(ms + 1), Event::Wake);
+    assert!(engine.node().is_err());
+    let reopened_at = now(engine.next_wake().0);
+    engine.handle(reopened_at, Event::Wake);
+    assert!(!engine.handle(reopened_at, Event::Wake).is_lost);
+    reopened_at
+}
+
+#[test]
+fn every_setting_is_in_force_after_a_storage_failure() {
+    let dir = tempfile::tempdir().unwrap();
+    let key = SecretKey::from_seed([1; 32]).public();
+    let network = format!(
+        "name = 'coin'\norigin = 900\nslot_seconds = 10\nslots = 3\nseal_slots = 1\nsource = 'ledger'\n\
+         [[founders]]\npublic_key = '{key}'\nendpoint = '203.0.113.1:6969'"
+    );
+    let network = Rc::new(Network::parse(&network).unwrap());
+    let mut parts =
+        parts_on(Rc::clone(&network), &dir.path().join("data"), &dir.path().join("sign"));
+    parts.listen = "[::]:6969".parse().unwrap();
+    let protection = ProtectionState::Unproven(UnprovenReason::Missing);
+    parts
+        .guard
+        .record(SignRecord::Correction(SignState { protection, ..parts.guard.state() }))
+        .unwrap();
+    let mut engine = Engine::open(parts, now(0)).unwrap();
+    let reader = |n: u8| SecretKey::from_seed([n; 32]).public();
+    let apply = |engine: &mut Engine, n: u8| {
+        let settings = Settings {
+            contact: format!("mailto:owner{n}@example.org").parse().ok(),
+            public: format!("home{n}.example.org:6969").parse().ok(),
+            readers: vec![format!("{}@203.0.113.{n}", reader(n)).parse().unwrap()],
+            keep: Keep::For(u64::from(n) * DAY_MS),
+            ..Settings::defaults(Rc::clone(&network))
+        };
+        let mut registration = IntendedRegistration::default();
+        registration.ip = Some(Ipv4Addr::new(198, 51, 100, n));
+        engine.apply_settings(&settings, registration);
+    };
+    let assert_in_force = |engine: &Engine, at: Now, n: u8| {
+        let (node, Facts { status, holder, .. }) =
+            (engine.node().unwrap(), engine.judge(at).1.unwrap());
+        let holder = holder.unwrap();
+        assert_eq!(
+            status.alerts.unwrap().contact.unwrap().as_str(),
+            format!("mailto:owner{n}@example.org")
+        );
+        assert_eq!(node.own_hosts()[0].to_string(), format!("home{n}.example.org:6969"));
+        assert_eq!(holder.registry.readers[0].key, reader(n));
+        assert_eq!(status.kept.unwrap().keep_ms, Some(u64::from(n) * DAY_MS));
+        assert_eq!(holder.transaction.unwrap().ip, Some(Ipv4Addr::new(198, 51, 100, n)));
+        assert!(node.restore_progress().is_some());
+    };
+    apply(&mut engine, 7);
+    engine.set_restored_key(Some(RestoredKey::new(5, None)));
+    engine.handle(now(1), Event::Wake);
+    assert_in_force(&engine, now(1), 7);
+
+    let at = fail_and_reopen(&mut engine, 2, |_| {});
+    assert_in_force(&engine, at, 7);
+
+    let at = fail_and_reopen(&mut engine, at.mono.0, |engine| apply(engine, 8));
+    assert_in_force(&engine, at, 8);
 }
 
 #[test]
@@ -193,12 +270,15 @@ fn node_whose_map_is_full_goes_on_once_it_may_prune() {
     let mut step = |engine: &mut Engine| {
         ms = engine.next_wake().0.max(ms + 1);
         engine.handle(now(ms), Event::Wake);
-        engine.status(now(ms)).ok()
+        engine.node_status(now(ms)).ok()
     };
     engine.set_keep(Keep::All);
     let (mut full, mut warned_at) = (0, None);
     while let Some(status) = step(&mut engine) {
-        let is_warned = judge(&status).reasons.iter().any(|it| it.code == "disk_fills");
+        let is_warned = judge(&Facts::of_status(status.clone()))
+            .reasons
+            .iter()
+            .any(|it| it.code == "disk_fills");
         (full, warned_at) =
             (status.seal.index, warned_at.or(is_warned.then_some(status.seal.index)));
     }

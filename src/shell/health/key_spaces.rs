@@ -8,13 +8,17 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
 
-use hypernode_core::monitor::health::{self, Health, Reason};
+use hypernode_core::internal::report::facts::Facts;
+use hypernode_core::internal::report::health::{Health, Reason};
+use hypernode_core::internal::report::judge::judge;
+use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::types::clock::{Monotonic, Now, words};
 use hypernode_core::types::text::plain;
 use hypernode_runner::{Phase, Report};
 
+use crate::documents::TaskReport;
 use crate::shell::engine::Engine;
-use crate::shell::host::tasks::{JobSupervisor, TaskReport};
+use crate::shell::host::tasks::JobSupervisor;
 
 /// The topic of the key space that the node runs itself.
 const BUILT_IN_STORE_TOPIC: &str = "kv1:default";
@@ -100,7 +104,7 @@ impl KeySpaces {
         let can_run_key_spaces = !self.reports.is_empty()
             && engine.node().is_ok_and(|node| {
                 node.sealed_state().has_rules_2()
-                    && health::judge(&node.status(now)).health == Health::Healthy
+                    && judge(&Facts::of_status(NodeStatus::of(node, now))).health == Health::Healthy
             });
         let store = tasks.reports().into_iter().find(|task| task.name == "store");
         let mut reasons = self.check(&NodeCondition { now: now.mono, store, can_run_key_spaces });

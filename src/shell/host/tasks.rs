@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
 use smol::future::FutureExt;
 use smol::{LocalExecutor, Task, Timer};
 
 use super::clock::SystemClock;
+use crate::documents::TaskReport;
 
 /// A supervised part of the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,16 +45,6 @@ enum FailurePolicy {
     Continue,
     /// The process exits, and the service manager restarts it.
     End,
-}
-
-/// The status of a supervised job.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct TaskReport {
-    pub name: String,
-    /// How often the job was restarted since the process started.
-    pub restarts: u64,
-    /// Why the job is down, or `None` while it works.
-    pub down: Option<String>,
 }
 
 /// The supervisor of a node's jobs. Clones share their state.
@@ -152,17 +142,6 @@ impl JobSupervisor {
     /// The status of each job of this node.
     pub(crate) fn reports(&self) -> Vec<TaskReport> {
         self.0.borrow().values().cloned().collect()
-    }
-}
-
-impl TaskReport {
-    /// Describes the job's failure or restarts for the owner. `None` if there is neither.
-    pub(crate) fn describe(&self) -> Option<String> {
-        let TaskReport { name, restarts, down } = self;
-        match down {
-            Some(cause) => Some(format!("{name} is down: {cause}")),
-            None => (*restarts > 0).then(|| format!("{name} runs; restarts: {restarts}")),
-        }
     }
 }
 

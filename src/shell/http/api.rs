@@ -28,6 +28,7 @@ use smol::io::{AsyncRead, AsyncWrite};
 use smol::lock::OnceCell;
 use smol::{LocalExecutor, Task};
 
+use crate::settings::value::HttpPortConfig;
 use crate::shell::engine::Engine;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::host::tasks::Job;
@@ -75,7 +76,6 @@ pub use error::ApiError;
 pub(crate) use exchange::HttpExchange;
 use exchange::{BODY_BYTES_MAX, HEAD_BYTES_MAX};
 pub(crate) use history::HistoryDocument;
-pub(crate) use port::{DEFAULT_PORT as HTTP_PORT, HttpPortConfig};
 pub(crate) use request::{ApiRequest, text_option};
 pub(crate) use service::ApiState;
 pub use socket::{SOCKET_PATH_MAX, SocketError, bind};

@@ -29,7 +29,7 @@ use super::connection::{Connection, Frame, Inbox, QueuedBytes, Stuck};
 use super::connection_limits::{ConnectionLimits, DialSlot, Refused};
 use super::noise::{Preamble, RECORD_PLAIN_MAX, Role, StaticKey};
 use super::read_rate_limit::{PeerClass, ReadRateLimit, Strangers};
-use crate::shell::host::bounds::Bounds;
+use crate::settings::memory::Bounds;
 use crate::shell::host::tasks::{Job, JobSupervisor};
 
 mod relay;

@@ -1,22 +1,17 @@
-//! The ntfy server on which members leave their addresses for each other (`docs/protocol.md` §26):
-//! the setting that names it, and the two requests.
+//! The ntfy server on which members leave their addresses for each other (`docs/protocol.md` §26).
 
 use std::io::{self, Read};
 use std::process::ChildStdout;
 use std::time::Duration;
 
-use hypernode_core::types::host_port::HostPort;
 use serde_json::Value;
 use smol::Async;
 use smol::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
-use url::Url;
 
 use super::curl::Curl;
 use super::{instant, until};
 use crate::shell::host::child::KillOnDrop;
 
-const DEFAULT_SERVER: &str = "https://ntfy.sh";
-pub(crate) const URL_BYTES_MAX: usize = 200;
 const FIRST_LINE_TIMEOUT: Duration = Duration::from_secs(15);
 /// ntfy sends a line every 45 s. Longer silence usually means that our own address has changed.
 const SILENCE_MAX: Duration = Duration::from_secs(55);
@@ -24,21 +19,6 @@ const SILENCE_MAX: Duration = Duration::from_secs(55);
 const LINE_BYTES_MAX: u64 = 32 << 10;
 /// The exit codes of curl for an unknown name, a failed connection and a timeout.
 const CURL_UNREACHABLE: [i32; 3] = [6, 7, 28];
-
-/// The owner's answer to whether the node may use a mailbox.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum MailboxChoice {
-    Off,
-    /// The URL of the server, without a slash at its end.
-    Server(String),
-}
-
-/// The keys `mailbox` and `stun` of the configuration.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct MailboxConfig {
-    pub choice: Option<MailboxChoice>,
-    pub stun_servers: Vec<HostPort>,
-}
 
 /// Why a request to the server has ended.
 #[derive(Debug)]
@@ -53,35 +33,6 @@ pub(crate) struct Events {
     curl: KillOnDrop,
     lines: BufReader<Async<ChildStdout>>,
     timeout: Duration,
-}
-
-impl MailboxChoice {
-    pub(crate) fn parse(text: &str) -> Result<MailboxChoice, String> {
-        match text.trim().to_lowercase().as_str() {
-            "on" | "true" | "yes" => return Ok(MailboxChoice::Server(DEFAULT_SERVER.to_owned())),
-            "off" | "false" | "no" => return Ok(MailboxChoice::Off),
-            _ => {}
-        }
-        // Members are told the URL, so it must hold no password, and not the topic of a contact.
-        let origin = |url: Url| {
-            let origin = url.origin().ascii_serialization();
-            let is_bare = url.as_str().strip_suffix('/') == Some(&origin);
-            (is_bare && origin.starts_with("http") && origin.len() <= URL_BYTES_MAX)
-                .then_some(origin)
-        };
-        Url::parse(text).ok().and_then(origin).map(MailboxChoice::Server).ok_or_else(|| {
-            "write on, off, or an ntfy server without topic or password, such as \
-             https://ntfy.example.org"
-                .to_owned()
-        })
-    }
-
-    pub(crate) fn as_str(&self) -> &str {
-        match self {
-            MailboxChoice::Off => "off",
-            MailboxChoice::Server(url) => url,
-        }
-    }
 }
 
 /// Asks for the messages that the server holds under these topics, and then for new ones.
@@ -136,18 +87,5 @@ impl MailboxError {
 impl From<io::Error> for MailboxError {
     fn from(error: io::Error) -> MailboxError {
         MailboxError::new(false, &format!("curl cannot be run; is it installed? {error}"))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn server_has_one_spelling_and_holds_no_secret() {
-        assert_eq!(MailboxChoice::parse(" HTTPS://Ntfy.sh:443/"), MailboxChoice::parse("on"));
-        for text in ["https://ntfy.sh/alerts", "https://a:b@ntfy.sh", "ftp://ntfy.sh", "maybe"] {
-            assert!(MailboxChoice::parse(text).is_err(), "{text}");
-        }
     }
 }

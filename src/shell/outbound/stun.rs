@@ -12,10 +12,6 @@ use super::guard::{self, Allowed};
 use super::{instant, until};
 use crate::shell::host::random;
 
-pub(crate) const DEFAULT_SERVERS: &str = "stun.cloudflare.com:3478, stun.nextcloud.com:3478";
-const DEFAULT_PORT: u16 = 3478;
-/// A command waits ten seconds for its node, which must be enough for all servers.
-const SERVERS_MAX: usize = 3;
 const TIMEOUT_PER_SERVER: Duration = Duration::from_millis(2_500);
 const RESEND_INTERVAL: Duration = Duration::from_millis(800);
 
@@ -25,24 +21,6 @@ const BINDING_REQUEST: [u8; 4] = [0, 1, 0, 0];
 const BINDING_SUCCESS: [u8; 2] = [1, 1];
 const XOR_MAPPED_ADDRESS: [u8; 2] = [0, 0x20];
 const FAMILY_IPV4: u8 = 1;
-
-/// Parses the `stun` setting: hosts with optional ports, or `off`.
-pub(crate) fn parse_servers(text: &str) -> Result<Vec<HostPort>, String> {
-    if text.trim().eq_ignore_ascii_case("off") {
-        return Ok(Vec::new());
-    }
-    let mut servers = Vec::new();
-    for word in text.split([',', ' ']).filter(|it| !it.is_empty()) {
-        let host = word.strip_prefix("stun:").unwrap_or(word);
-        let server = host.parse().or_else(|_| format!("{host}:{DEFAULT_PORT}").parse());
-        let advice = "write servers such as stun.example.org:3478, or off";
-        servers.push(server.map_err(|_| format!("{word:?}: {advice}"))?);
-    }
-    match servers.len() {
-        ..=SERVERS_MAX => Ok(servers),
-        _ => Err(format!("name at most {SERVERS_MAX} servers")),
-    }
-}
 
 /// Our public address, according to the first server that answers.
 pub(crate) async fn find_own_ip(servers: &[HostPort]) -> Option<IpAddr> {

@@ -20,7 +20,7 @@ use simplelog::{ConfigBuilder, WriteLogger, format_description};
 
 use super::log_throttle::LogThrottle;
 use super::nonblocking_writer::{LineWriter, NonblockingWriter};
-use super::parts::{self, LogLevels};
+use crate::settings::log_levels::{LogLevels, MEMPOOL_TARGET};
 
 static IS_LOSING_LINES: AtomicBool = AtomicBool::new(false);
 
@@ -159,7 +159,7 @@ fn journal_line(record: &Record<'_>) -> String {
 
 /// Logs a note of the core. Notes that peers can trigger at will are throttled.
 pub fn note(note: &Note, names: Names<'_>, log_throttle: &mut LogThrottle, now: Monotonic) {
-    let target = parts::log_target(note);
+    let target = log_target(note);
     if comes_with_each_write(note) && !log::log_enabled!(target: target, Level::Debug) {
         debug_assert_eq!(note_line(note, names).0, Level::Debug);
         return;
@@ -390,6 +390,42 @@ fn display_name(names: Names<'_>, key: &PublicKey) -> String {
 
 fn key_suffix(key: Option<PublicKey>) -> String {
     key.map(|key| format!(" ({key:?})")).unwrap_or_default()
+}
+
+/// The log target for a note of the core.
+fn log_target(note: &Note) -> &'static str {
+    match note {
+        Note::MessageAccepted { .. } | Note::MessagesMoved { .. } => MEMPOOL_TARGET,
+        Note::BlockStored { .. }
+        | Note::TipChanged { .. }
+        | Note::Forged { .. }
+        | Note::SlotMissed { .. }
+        | Note::BlockRefused { .. } => "hypernode/chain",
+        Note::ViewEntered { .. }
+        | Note::SealConflict { .. }
+        | Note::SealDiscarded { .. }
+        | Note::Sealed { .. }
+        | Note::Halted { .. } => "hypernode/seals",
+        Note::SyncStarted { .. }
+        | Note::SyncFinished
+        | Note::Jumped { .. }
+        | Note::JumpDisputed { .. }
+        | Note::RecordsFetched { .. } => "hypernode/sync",
+        Note::SignatureRefused { .. }
+        | Note::SignState { .. }
+        | Note::KeyElsewhere { .. }
+        | Note::ClockStepped { .. }
+        | Note::ClockTrust { .. } => "hypernode/signing",
+        Note::Equivocation(_)
+        | Note::JoinRequested { .. }
+        | Note::MemberAway { .. }
+        | Note::MemberBack { .. } => "hypernode/members",
+        Note::PeerReady { .. } | Note::PeerClosed { .. } | Note::PeerBanned { .. } => {
+            "hypernode/peers"
+        }
+        Note::LedgerState { .. } | Note::LedgerRolledBack { .. } => "hypernode/ledger",
+        Note::Pruned { .. } => "hypernode/disk",
+    }
 }
 
 #[cfg(test)]

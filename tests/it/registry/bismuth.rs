@@ -11,7 +11,7 @@ use std::rc::Rc;
 use hypernode::shell::disk::ledger::Watch;
 use hypernode_core::contract::event::Event;
 use hypernode_core::contract::ledger_news::LedgerNews;
-use hypernode_core::membership::ledger::LedgerFollower;
+use hypernode_core::internal::registry::ledger::LedgerFollower;
 use hypernode_core::types::network::Network;
 use serde_json::json;
 

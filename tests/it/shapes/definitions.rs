@@ -26,8 +26,10 @@ pub struct Definitions {
 impl Definitions {
     pub fn parse(files: &[Source]) -> Definitions {
         let mut definitions = Definitions::default();
-        // The commands have their own types for what they print, often with the API's names.
-        let files = files.iter().filter(|it| !it.path.starts_with("src/cli/"));
+        // The commands and the released views have their own types, often with the API's names.
+        let files = files
+            .iter()
+            .filter(|it| !it.path.starts_with("src/cli/") && !it.path.contains("/compat/"));
         for file in files.filter(|it| it.text.contains("serde::")) {
             let Some(module) = module_path(&file.path) else { continue };
             for item in syn::parse_file(&file.text).unwrap().items {

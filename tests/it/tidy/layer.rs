@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::circle::in_circles;
-use super::import::{imports, is_in, module, paths};
+use super::import::{imports, is_in, module};
 use super::source::{Source, has_word};
 
 /// The modules whose children are layers.
@@ -20,8 +20,9 @@ const LAYERED: [&str; 8] = [
     "hypernode::cli",
 ];
 
-/// Modules that are not layers: the paths of release 0.1.0, and what tests share.
-const EXEMPT: [&str; 2] = ["hypernode_core::machine", "hypernode_core::fixture"];
+/// Modules that are not layers: the released views, and what tests share.
+const EXEMPT: [&str; 3] =
+    ["hypernode_core::compat", "hypernode::compat", "hypernode_core::fixture"];
 
 const SENTENCE: &str = "May import:";
 
@@ -97,35 +98,6 @@ fn allowed(file: &Source, parent: &str) -> Option<BTreeSet<String>> {
     Some(sentence.split('`').skip(1).step_by(2).map(|name| format!("{parent}::{name}")).collect())
 }
 
-/// The paths that are kept for programs written against a release are hidden from rustdoc. Only
-/// `tests/released` uses them.
-pub fn old_paths(files: &[Source]) -> Vec<String> {
-    let mut hidden = Vec::new();
-    for file in files {
-        let Some(name) = module(file) else { continue };
-        for item in file.code.split("#[doc(hidden)]\npub ").skip(1) {
-            let names = match item.strip_prefix("mod ") {
-                Some(item) => paths(item.split([';', ' ']).next().unwrap_or_default()),
-                None => paths(item["use ".len()..].split(';').next().unwrap_or_default()),
-            };
-            let names = names.iter().filter_map(|path| path.rsplit("::").next());
-            // `internal` is hidden because it is not offered, and is there for our own use.
-            let names = names.filter(|last| *last != "internal");
-            hidden.extend(names.map(|last| format!("{name}::{last}")));
-        }
-    }
-    let mut complaints = Vec::new();
-    for file in files {
-        for import in imports(file) {
-            if hidden.iter().any(|old| is_in(&import.path, old)) {
-                let (path, line, old) = (&file.path, import.line, import.path);
-                complaints.push(format!("{path}:{line}: {old} is an old path: name its folder"));
-            }
-        }
-    }
-    complaints
-}
-
 #[test]
 fn import_that_its_folder_does_not_allow_is_reported() {
     let run = |net: &str, disk: &str, store: &str| {
@@ -160,14 +132,4 @@ fn service_that_does_the_work_of_a_command_is_reported() {
     assert_eq!(run("use crate::base::text::output::{Output, note};"), 1);
     assert_eq!(run("use crate::cli::Exit;"), 1);
     assert_eq!(run("use argh::FromArgs;"), 1);
-}
-
-#[test]
-fn use_of_an_old_path_is_reported() {
-    let shell = "#[doc(hidden)]\npub use disk::{mount, store};\n#[doc(hidden)]\npub mod old;";
-    let run = |path: &str, text: &str| {
-        old_paths(&[Source::new("src/shell.rs", shell), Source::new(path, text)]).len()
-    };
-    assert_eq!(run("src/shell/engine.rs", "use super::{disk::store, mount, old::x};"), 2);
-    assert_eq!(run("tests/it/x.rs", "use hypernode::shell::store::Store;"), 1);
 }

@@ -12,8 +12,8 @@ use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::status::Standing;
 use crate::membership::admission::{AdmissionForecast, AdmissionProgress, UnsealedBallot};
+use crate::node::availability::Availability;
 use crate::node::members::Members;
-use crate::node::monitoring::Monitoring;
 use crate::node::replica::Replica;
 use crate::node::signing::Signing;
 use crate::types::address::Address;
@@ -23,7 +23,7 @@ use crate::types::extension::join::{JoinMessage, JoinReport, JoinStage};
 use crate::types::key::PublicKey;
 use crate::types::name::title;
 use crate::types::tx::{Body, Statement, Subject, TxKey};
-use crate::validator::duty::FORGE_UNTIL_SLOT_PERCENT;
+use crate::validator::slot_schedule::FORGE_UNTIL_SLOT_PERCENT;
 
 /// Reports are computed at most this often, however many events strangers cause.
 const JOIN_REPORT_INTERVAL_MS: u64 = 1_000;
@@ -109,7 +109,7 @@ impl Joining {
         ctx: &mut EventContext,
         replica: &Replica,
         signing: &Signing,
-        monitoring: &Monitoring,
+        availability: &Availability,
         members: &Members,
     ) {
         let (reports, peers) = (&mut self.join_reports, &replica.peers);
@@ -120,7 +120,7 @@ impl Joining {
             self.ask_for_reports(ctx, replica);
         } else {
             self.join_reports.received.clear();
-            self.send_reports(ctx, replica, signing, monitoring, members);
+            self.send_reports(ctx, replica, signing, availability, members);
         }
     }
 
@@ -156,7 +156,7 @@ impl Joining {
         ctx: &mut EventContext,
         replica: &Replica,
         signing: &Signing,
-        monitoring: &Monitoring,
+        availability: &Availability,
         members: &Members,
     ) {
         let waiting = self.join_reports.sent.iter().filter_map(|(id, told)| {
@@ -174,10 +174,14 @@ impl Joining {
             return;
         }
         self.join_reports.next_refresh_at = ctx.now.mono.plus(JOIN_REPORT_INTERVAL_MS);
-        for (peer, report) in peers
-            .into_iter()
-            .zip(self.reports_on(replica, signing, monitoring, members, &keys, ctx.now))
-        {
+        for (peer, report) in peers.into_iter().zip(self.reports_on(
+            replica,
+            signing,
+            availability,
+            members,
+            &keys,
+            ctx.now,
+        )) {
             let told = self.join_reports.sent.entry(peer).or_default();
             if told.as_ref() != Some(&report) {
                 *told = Some(report.clone());
@@ -191,7 +195,7 @@ impl Joining {
         &self,
         replica: &Replica,
         signing: &Signing,
-        monitoring: &Monitoring,
+        availability: &Availability,
         members: &Members,
         keys: &[PublicKey],
         now: Now,
@@ -203,7 +207,7 @@ impl Joining {
         );
         let forecast =
             AdmissionForecast::new(&replica.network, replica.sealed_state(), next, &coming);
-        let can_seal = !monitoring.lacks_online_quorum(replica);
+        let can_seal = !availability.lacks_online_quorum(replica);
         let sealed_at = |round| can_seal.then(|| replica.chain().seals().sealable_at(round));
         let own = replica.key.public();
         keys.iter().map(|key| forecast.report(key, &self.join_requests, &own, sealed_at)).collect()

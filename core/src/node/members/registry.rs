@@ -6,11 +6,11 @@ use crate::contract::event_context::EventContext;
 use crate::contract::registry_status::{
     ReaderState, ReaderStatus, RegistrySource, RegistryStatus, StuckCause,
 };
-use crate::membership::ledger::LedgerFollower;
-use crate::membership::own_readings::OwnReadings;
-use crate::membership::readers::Readers;
 use crate::node::replica::Replica;
 use crate::p2p::peers::Target;
+use crate::registry::ledger::LedgerFollower;
+use crate::registry::own_readings::OwnReadings;
+use crate::registry::readers::Readers;
 use crate::types::checkpoint::{Checkpoint, Registered};
 use crate::types::clock::{Monotonic, Now, Round, Slot};
 use crate::types::extension::reading::ReadingMessage;

@@ -8,7 +8,7 @@ use crate::types::clock::{Now, Round};
 use crate::types::compact::CollectTree;
 use crate::types::message::Message;
 use crate::validator::double_sign::ListeningInputs;
-use crate::validator::duty::has_quorum_alone;
+use crate::validator::forging::has_quorum_alone;
 use crate::validator::restored_key::RestoreFacts;
 
 /// The wait of a restored key.

@@ -4,9 +4,9 @@
 
 use super::*;
 use crate::contract::discovery::DialFailure;
-use crate::contract::status::Status;
 use crate::contract::tables::Overlay;
 use crate::fixture::ChainBuilder;
+use crate::report::status::NodeStatus;
 use crate::types::block::messages_root;
 use crate::types::evidence::OffenceKind;
 use crate::types::hash::TxId;
@@ -159,8 +159,8 @@ impl Line {
         }
     }
 
-    fn status(&self, index: usize) -> Status {
-        self.nodes[index].status(self.now())
+    fn status(&self, index: usize) -> NodeStatus {
+        NodeStatus::of(&self.nodes[index], self.now())
     }
 
     /// The offences that a node shows, and whether its chain holds them.

@@ -1,13 +1,16 @@
-//! Tests that a running node gives `monitor/health.rs` the right facts.
+//! Tests that a running node gives `report/judge.rs` the right facts.
 
 use super::{SLOT_MS, World};
-use crate::monitor::health::{Health, judge, why_unsigned};
+use crate::report::facts::Facts;
+use crate::report::health::Health;
+use crate::report::judge::judge;
+use crate::report::signing::why_unsigned;
 use crate::types::clock::{Height, Now, Timestamp};
 
 impl World {
     /// The health of a node, and the codes of its reasons.
     fn health(&self, index: usize) -> (Health, Vec<String>) {
-        let verdict = judge(&self.nodes[index].status(self.now()));
+        let verdict = judge(&Facts::gather(&self.nodes[index], self.now()));
         (verdict.health, verdict.reasons.into_iter().map(|reason| reason.code).collect())
     }
 }
@@ -51,11 +54,12 @@ fn member_that_reaches_nobody_is_degraded_though_it_forges() {
 fn member_whose_clock_is_more_than_a_slot_behind_is_degraded() {
     let mut world = World::new(2);
     world.run_until(66_000);
-    let behind_by =
-        |ms: u64| world.nodes[0].status(Now { wall: Timestamp(world.now_ms - ms), ..world.now() });
+    let behind_by = |ms: u64| {
+        Facts::gather(&world.nodes[0], Now { wall: Timestamp(world.now_ms - ms), ..world.now() })
+    };
     assert_eq!(judge(&behind_by(SLOT_MS)).health, Health::Healthy);
-    let status = behind_by(SLOT_MS + 1);
-    let verdict = judge(&status);
+    let facts = behind_by(SLOT_MS + 1);
+    let verdict = judge(&facts);
     assert_eq!((verdict.health, verdict.reasons[0].code.as_str()), (Health::Degraded, "clock"));
-    assert_eq!(why_unsigned(&status), None, "it goes on signing");
+    assert_eq!(why_unsigned(&facts.status), None, "it goes on signing");
 }

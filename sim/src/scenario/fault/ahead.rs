@@ -78,14 +78,14 @@ fn count_blocks_and_slots(world: &World) -> (u64, u64) {
 
 #[cfg(test)]
 mod tests {
-    use hypernode_core::monitor::health::{Health, judge};
+    use hypernode_core::internal::report::health::Health;
 
     use super::*;
     use crate::host::{CrashTrigger, ScheduledCrash};
 
     /// The host's health, and the codes of its reasons.
     fn health(world: &World) -> (Health, Vec<String>) {
-        let verdict = judge(&world.status(WRONG_CLOCK_HOST).expect("it runs"));
+        let verdict = world.verdict(WRONG_CLOCK_HOST).expect("it runs");
         (verdict.health, verdict.reasons.into_iter().map(|reason| reason.code).collect())
     }
 

@@ -132,7 +132,7 @@ impl Homes {
 
     /// The status of a host that runs.
     pub fn status(&self, host: usize) -> Status {
-        self.world.status(host).expect("the host runs")
+        self.world.status(host).expect("the host runs").into()
     }
 
     /// How many members a host that runs is connected with, not counting relayed connections.

@@ -9,8 +9,8 @@ use std::rc::Rc;
 use hypernode_core::contract::event::step::Output;
 use hypernode_core::contract::event::{InvitationOrder, Request};
 use hypernode_core::contract::status::Standing;
+use hypernode_core::internal::report::health::{Health, Verdict};
 use hypernode_core::membership::admission::AdmissionProgress;
-use hypernode_core::monitor::health::{Health, Verdict, judge};
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{DAY_MS, Round};
 use hypernode_core::types::decision::Decision;
@@ -117,8 +117,7 @@ impl JoiningNetwork {
     }
 
     fn health_verdict(&self, host: usize) -> Verdict {
-        let status = self.world.status(host).expect("it runs");
-        judge(&status).with_admission(&status, self.node(host).own_admission().as_ref())
+        self.world.verdict(host).unwrap()
     }
 
     /// The health of a newcomer, and the code of the reason that comes first.

@@ -1,7 +1,7 @@
 //! Reads the list of outages from a member of a [`Village`], so that a test can compare it with the
 //! outages that it has caused.
 
-use hypernode_core::monitor::outages::OutageCause;
+use hypernode_core::internal::homes::outages::OutageCause;
 use hypernode_core::types::clock::Timestamp;
 
 use crate::village::Village;

@@ -1,11 +1,32 @@
 //! What can be wrong with a configuration: where, which key, why, and what to do about it.
 
-use super::key::{AnyKey, Key, Source};
+use std::fmt;
+use std::path::PathBuf;
+
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
+use crate::settings::SettingKey;
 
 /// The default advice for an invalid setting.
 const DEFAULT_ADVICE: &str = "`hypernode config example` shows every key";
+
+/// Where a setting came from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Source {
+    Line(PathBuf, usize),
+    Environment(String),
+    Flag(&'static str),
+}
+
+impl fmt::Display for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Source::Line(file, line) => write!(f, "{}:{line}", file.display()),
+            Source::Environment(name) => f.write_str(name),
+            Source::Flag(name) => f.write_str(name),
+        }
+    }
+}
 
 /// One error in the configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,22 +53,12 @@ impl Fault {
         Fault { source, key: Some(name.to_owned()), why: format!("unknown key {name:?}"), action }
     }
 
-    /// The error for a value of the wrong TOML type.
-    pub fn wrong_type(source: Source, key: Key) -> Fault {
-        Fault::wrong_type_of_any(source, key.into())
-    }
-
-    pub(super) fn wrong_type_of_any(source: Source, key: AnyKey) -> Fault {
+    pub(super) fn wrong_type(source: Source, key: SettingKey) -> Fault {
         let why = "the value must be a text in quotes".to_owned();
         Fault { source, key: Some(key.name().to_owned()), why, action: DEFAULT_ADVICE.to_owned() }
     }
 
-    /// The error for a value that could not be parsed.
-    pub fn invalid_value(source: Source, key: Key, failure: &Failure) -> Fault {
-        Fault::invalid_value_of_any(source, key.into(), failure)
-    }
-
-    pub(super) fn invalid_value_of_any(source: Source, key: AnyKey, failure: &Failure) -> Fault {
+    pub(super) fn invalid_value(source: Source, key: SettingKey, failure: &Failure) -> Fault {
         // The source and the key stand at the head of some messages already.
         let head = format!("{source}: {}: ", key.name());
         let why = failure.message().strip_prefix(&head).unwrap_or(failure.message()).to_owned();

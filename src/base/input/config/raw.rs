@@ -6,17 +6,15 @@ use std::ffi::OsString;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use hypernode_core::types::compact::CompactSort;
 use toml::de::{DeTable, DeValue};
 
-use hypernode_core::types::compact::CompactSort;
-
-use super::fault::Fault;
+use super::fault::{Fault, Source};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::{file, toml_text};
-
-pub(crate) use super::key::AnyKey;
-pub use super::key::{Key, Source};
+use crate::settings::SettingKey;
+use crate::settings::row::Form;
 
 /// The largest configuration file that is read, in bytes.
 const FILE_BYTES_MAX: u64 = 64 * 1024;
@@ -37,7 +35,7 @@ pub struct Setting {
 /// The unparsed settings of all layers, merged.
 #[derive(Debug, Default)]
 pub struct Raw {
-    settings: BTreeMap<AnyKey, Setting>,
+    settings: BTreeMap<SettingKey, Setting>,
     /// The files that were read, in this order.
     files: Vec<PathBuf>,
     /// Errors found while reading, ordered by file and line.
@@ -66,12 +64,7 @@ impl Raw {
         &self.faults
     }
 
-    /// What is set for a key.
-    pub fn setting(&self, key: Key) -> Option<&Setting> {
-        self.setting_of_any(key.into())
-    }
-
-    pub(crate) fn setting_of_any(&self, key: AnyKey) -> Option<&Setting> {
+    pub(crate) fn get(&self, key: SettingKey) -> Option<&Setting> {
         self.settings.get(&key)
     }
 
@@ -81,7 +74,7 @@ impl Raw {
         for (name, value) in variables {
             let (Some(name), Some(text)) = (name.to_str(), value.to_str()) else { continue };
             let Some(key) = name.strip_prefix(ENVIRONMENT) else { continue };
-            if let Some(key) = AnyKey::from_name(&key.to_ascii_lowercase()) {
+            if let Some(key) = SettingKey::from_name(&key.to_ascii_lowercase()) {
                 let source = Source::Environment(name.to_owned());
                 self.settings.insert(key, Setting { text: text.to_owned(), source });
             }
@@ -89,9 +82,14 @@ impl Raw {
     }
 
     /// Applies a command-line flag, if it was given.
-    pub fn flag(&mut self, name: &'static str, key: Key, value: Option<String>) {
+    pub(crate) fn set_by_flag(
+        &mut self,
+        name: &'static str,
+        key: SettingKey,
+        value: Option<String>,
+    ) {
         if let Some(text) = value {
-            self.settings.insert(key.into(), Setting { text, source: Source::Flag(name) });
+            self.settings.insert(key, Setting { text, source: Source::Flag(name) });
         }
     }
 
@@ -150,32 +148,21 @@ fn parse_setting(
     name: &str,
     value: &DeValue<'_>,
     source: Source,
-) -> Result<(AnyKey, Setting), Fault> {
-    let Some(key) = AnyKey::from_name(name) else {
+) -> Result<(SettingKey, Setting), Fault> {
+    let Some(key) = SettingKey::from_name(name) else {
         let typed = name.to_lowercase().replace('-', "_");
-        let names: Vec<&str> = AnyKey::all().map(AnyKey::name).collect();
-        let meant =
-            Key::from_alias(&typed).map_or_else(|| most_similar_name(&typed, &names), Key::name);
+        let names: Vec<&str> = SettingKey::all().map(SettingKey::name).collect();
+        let alias = SettingKey::all().find(|key| key.row().aliases.contains(&&*typed));
+        let meant = alias.map_or_else(|| most_similar_name(&typed, &names), SettingKey::name);
         return Err(Fault::unknown_key(source, &name.chars().take(80).collect::<String>(), meant));
     };
-    let text = match (value, key) {
+    let text = match (value, key.row().form) {
         (DeValue::String(text), _) => Some(text.clone().into_owned()),
         (DeValue::Integer(number), _) if number.radix() == 10 => Some(number.as_str().to_owned()),
-        (
-            DeValue::Boolean(is_on),
-            AnyKey::Released(Key::PortMapping | Key::LocalDiscovery | Key::Http | Key::Etcd)
-            | AnyKey::ProbeForOthers
-            | AnyKey::Mailbox
-            | AnyKey::RequireToken
-            | AnyKey::LocalPage,
-        ) => Some(if *is_on { "on" } else { "off" }.to_owned()),
-        (
-            DeValue::Array(items),
-            AnyKey::Released(Key::Peers | Key::HttpNames)
-            | AnyKey::Readers
-            | AnyKey::Follow
-            | AnyKey::Stun,
-        ) => {
+        (DeValue::Boolean(is_on), Form::Switch) => {
+            Some(if *is_on { "on" } else { "off" }.to_owned())
+        }
+        (DeValue::Array(items), Form::List) => {
             let hosts: Option<Vec<&str>> = items.iter().map(|it| it.get_ref().as_str()).collect();
             hosts.map(|hosts| hosts.join(", "))
         }
@@ -183,7 +170,7 @@ fn parse_setting(
     };
     match text {
         Some(text) => Ok((key, Setting { text, source })),
-        None => Err(Fault::wrong_type_of_any(source, key)),
+        None => Err(Fault::wrong_type(source, key)),
     }
 }
 
@@ -245,7 +232,7 @@ mod tests {
 
     #[test]
     fn misspelt_key_is_answered_with_the_nearest_key() {
-        let names = Key::ALL.map(Key::name);
+        let names = Vec::from_iter(SettingKey::all().map(SettingKey::name));
         assert_eq!(most_similar_name("netwrok", &names), "network");
         assert_eq!(most_similar_name("datadir", &names), "data_dir");
         assert_eq!(most_similar_name("socket", &names), "api_socket");
@@ -269,15 +256,15 @@ mod tests {
         let drop_ins = ["conf.d/10.toml", "conf.d/20.toml"].map(|name| folder.path().join(name));
         assert_eq!(raw.files(), [&[file.clone()][..], &drop_ins].concat());
         assert_eq!(raw.faults(), []);
-        let listen = raw.setting(Key::Listen).expect("it is set");
+        let listen = raw.get(SettingKey::Listen).expect("it is set");
         assert_eq!(listen.source, Source::Line(file.clone(), 2));
-        assert_eq!(raw.setting(Key::Log).map(|log| log.text.as_str()), Some("warn"));
+        assert_eq!(raw.get(SettingKey::Log).map(|log| log.text.as_str()), Some("warn"));
         let variables = [("HYPERNODE_LOG", "error"), ("HYPERNODE_OTHER", "x"), ("PATH", "y")];
         raw.read_environment(variables.into_iter().map(|(a, b)| (a.into(), b.into())));
-        assert_eq!(raw.setting(Key::Log).map(|log| log.text.as_str()), Some("error"));
-        raw.flag("--log", Key::Log, Some("trace".to_owned()));
+        assert_eq!(raw.get(SettingKey::Log).map(|log| log.text.as_str()), Some("error"));
+        raw.set_by_flag("--log", SettingKey::Log, Some("trace".to_owned()));
         assert_eq!(
-            raw.setting(Key::Log).map(|log| log.source.clone()),
+            raw.get(SettingKey::Log).map(|log| log.source.clone()),
             Some(Source::Flag("--log"))
         );
     }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
-use hypernode_core::monitor::health::advice;
+use hypernode_core::internal::report::signing::advice;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::network::{ClockSource, Source};
@@ -17,15 +17,15 @@ use rustix::fs::{Access, access};
 
 use crate::base::check::{Finding, Level, MIB, SYSFS_PATH, check_disk_space, sensors};
 use crate::base::failure::Failure;
-use crate::base::input::config::Config;
 use crate::cli::health::system_support::{self, OsSupport};
+use crate::documents::StatusDocument;
+use crate::settings::Settings;
 use crate::shell::disk::key_file::{self, KeyError};
 use crate::shell::disk::ledger::LedgerFile;
 use crate::shell::disk::sign_state_file::{SignStateError, SignStateFile};
 use crate::shell::disk::{file_permissions, mount};
 use crate::shell::host::clock::SystemClock;
 use crate::shell::host::process;
-use crate::shell::http::document::StatusDocument;
 use crate::shell::net::tcp;
 
 /// Less available memory than this is a warning. A node of the smallest class needs that much.
@@ -37,7 +37,7 @@ const LOW_OPEN_FILES_LIMIT: u64 = 1024;
 const LEDGER_READ_TIME: Duration = Duration::from_millis(50);
 
 /// Runs all checks of the machine.
-pub(crate) fn check(config: &Config, status: &Result<StatusDocument, Failure>) -> Vec<Finding> {
+pub(crate) fn check(config: &Settings, status: &Result<StatusDocument, Failure>) -> Vec<Finding> {
     let user = InvokingUser::detect(config, status);
     let mut findings = vec![check_key_file(&config.key, user)];
     findings.push(match mount::check(&config.sign_dir, &config.data_dir) {
@@ -75,7 +75,7 @@ enum InvokingUser {
 }
 
 impl InvokingUser {
-    fn detect(config: &Config, status: &Result<StatusDocument, Failure>) -> InvokingUser {
+    fn detect(config: &Settings, status: &Result<StatusDocument, Failure>) -> InvokingUser {
         let own = rustix::process::geteuid().as_raw();
         let is_own = |path: &PathBuf| fs::metadata(path).is_ok_and(|found| found.uid() == own);
         match [&config.key, &config.data_dir, &config.sign_dir].into_iter().any(is_own) {
@@ -173,10 +173,10 @@ fn check_sign_state(dir: &Path, user: InvokingUser) -> Finding {
     }
 }
 
-fn check_memory(config: &Config) -> Option<Finding> {
+fn check_memory(config: &Settings) -> Option<Finding> {
     let text = fs::read_to_string("/proc/meminfo").ok()?;
     let available = parse_available_memory(&text)?;
-    let (class, most) = (config.memory.name(), config.bounds.bytes() / MIB);
+    let (class, most) = (config.memory.name(), config.bounds().bytes() / MIB);
     let free = available / MIB;
     let message = format!("{free} MiB available; class {class}: {most} MiB at most");
     Some(match available {

@@ -1,18 +1,18 @@
 //! Turns the status of a running node into findings for `check`.
 
-use hypernode_core::contract::status::Status;
-use hypernode_core::monitor::health::Health;
-use hypernode_core::monitor::holder::{HolderStatus, Stage};
+use hypernode_core::internal::report::health::Health;
+use hypernode_core::internal::report::holder::{HolderStatus, Stage};
+use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::types::name::title;
 use hypernode_core::types::peer_record::PortState;
 
 use crate::base::check::{Finding, Level};
 use crate::base::failure::Failure;
-use crate::base::text::duration::words;
-use crate::base::text::number::format_count;
 use crate::cli::health::alerts;
 use crate::cli::health::status::{reach, storage};
-use crate::shell::http::document::StatusDocument;
+use crate::documents::StatusDocument;
+use crate::units::duration::words;
+use crate::units::number::format_count;
 
 /// A larger offset from the peers' clocks is a warning.
 const CLOCK_OFFSET_WARN_MS: u64 = 2_000;
@@ -45,7 +45,10 @@ pub(crate) fn check(status: &Result<StatusDocument, Failure>, is_ready: bool) ->
 
 /// The members that are away, or else those that this node has failed to reach. These are notes,
 /// since nothing is wrong here.
-pub(crate) fn missing_members(status: Option<Status>, mut messages: Vec<String>) -> Vec<Finding> {
+pub(crate) fn missing_members(
+    status: Option<NodeStatus>,
+    mut messages: Vec<String>,
+) -> Vec<Finding> {
     for member in status.iter().flat_map(reach::notable_unreached) {
         let name = title(member.name, &member.address);
         if !messages.iter().any(|it| it.starts_with(&format!("{name} "))) {
@@ -94,20 +97,20 @@ fn health_findings(document: &StatusDocument) -> Vec<Finding> {
 
 /// The ports at which other members have reached the node. A closed one is among the reasons of its
 /// health.
-fn open_ports(status: &Status) -> impl Iterator<Item = Finding> {
+fn open_ports(status: &NodeStatus) -> impl Iterator<Item = Finding> {
     let open = status.ports.iter().filter(|port| port.state == Some(PortState::Open));
     open.map(|port| Finding::good("port", reach::describe_port(port)))
 }
 
 /// A note on the database's size. The warning about a nearly full one comes from the node's health.
-fn database_size_finding(status: &Status) -> Option<Finding> {
+fn database_size_finding(status: &NodeStatus) -> Option<Finding> {
     let message = Some(storage::describe_storage(status).join("; ")).filter(|it| !it.is_empty())?;
     Some(Finding::note("size", message))
 }
 
 /// Reports who can read records. A network with a PoW ledger is public on purpose, and gets no
 /// finding.
-fn read_access_finding(status: &Status) -> Option<Finding> {
+fn read_access_finding(status: &NodeStatus) -> Option<Finding> {
     let rules = status.rules.as_ref().filter(|_| status.ledger.is_none())?;
     if rules.private {
         return Some(Finding::good("readers", "this node serves records only to members"));
@@ -120,7 +123,7 @@ fn read_access_finding(status: &Status) -> Option<Finding> {
     Some(Finding::note("readers", message).with_action(action))
 }
 
-fn check_clock_offset(status: &Status) -> Option<Finding> {
+fn check_clock_offset(status: &NodeStatus) -> Option<Finding> {
     let offset =
         status.clock.peers_offset_ms.filter(|ms| ms.unsigned_abs() > CLOCK_OFFSET_WARN_MS)?;
     let way = if offset > 0 { "behind" } else { "ahead of" };
@@ -128,7 +131,7 @@ fn check_clock_offset(status: &Status) -> Option<Finding> {
     Some(Finding::warning("node_clock", message, "`timedatectl set-ntp true`"))
 }
 
-fn check_duties(status: &Status) -> Option<Finding> {
+fn check_duties(status: &NodeStatus) -> Option<Finding> {
     let missed = status.duties.recent.iter().rev().find_map(|duty| {
         let why = duty.missed?;
         Some(format!("round {} slot {}: {why}", duty.round, duty.slot))

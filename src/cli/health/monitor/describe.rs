@@ -10,9 +10,9 @@ use hypernode_monitors::document::{
 use hypernode_monitors::notation::format_statuses;
 use hypernode_monitors::probe::Problem;
 
-use crate::base::text::date::format_in_words;
-use crate::base::text::number::format_count;
 use crate::base::text::output::shell_quote;
+use crate::units::date::format_in_words;
+use crate::units::number::format_count;
 
 const DAY_MS: u64 = 86_400_000;
 /// The most monitors that `status` names as down.

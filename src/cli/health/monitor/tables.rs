@@ -7,9 +7,9 @@ use hypernode_monitors::document::{
 
 use super::describe::{format_period, percent_up};
 use crate::base::text::csv;
-use crate::base::text::date::format_to_second;
-use crate::base::text::duration::words;
 use crate::base::text::table::Table;
+use crate::units::date::format_to_second;
+use crate::units::duration::words;
 
 const MONITORS_HEAD: &str =
     "name,member,state,target,every_seconds,time_ms,percent_up,down_since,reason,certificate_ends";

@@ -1,44 +1,24 @@
 //! What `status` says of all that is beside the core: key spaces, tasks and the operating system.
 
-use hypernode_core::node::SwitchStatus;
 use hypernode_core::types::text::plain;
 use hypernode_runner::Phase;
-use serde::Deserialize;
 
 use super::Lines;
-use crate::base::failure::Failure;
-use crate::base::input::api;
-use crate::base::text::date;
-use crate::base::text::number::format_bytes;
 use crate::base::text::rules::describe_switch;
 use crate::cli::health::system_support::{OS_UPGRADE_ADVICE, OsSupport};
+use crate::documents::{AwayDocument, SpaceDocument, StatusDocument};
 use crate::shell::host::clock::SystemClock;
-use crate::shell::host::tasks::TaskReport;
-use crate::shell::http::document::{AwayDocument, SpaceDocument};
-
-/// The parts of a status that older nodes do not have.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct ExtraStatus {
-    spaces: Vec<SpaceDocument>,
-    tasks: Vec<TaskReport>,
-    switch: Option<SwitchStatus>,
-    away: Vec<AwayDocument>,
-}
-
-/// A sentence about each member that the JSON of a status calls away.
-pub(crate) fn describe_away_members(json: &str) -> Vec<String> {
-    api::parse::<ExtraStatus>(json).unwrap_or_default().away.iter().map(away_sentence).collect()
-}
+use crate::units::date;
+use crate::units::number::format_bytes;
 
 /// Adds upgrade, absent members, monitors, key spaces, tasks and system support. `monitors` is
 /// their summary, and whether all is well with them.
 pub(super) fn add_extra_status(
     lines: &mut Lines,
-    json: &str,
+    answer: &StatusDocument,
     monitors: Option<(String, bool)>,
-) -> Result<(), Failure> {
-    let ExtraStatus { spaces, tasks, switch, away } = api::parse(json)?;
+) {
+    let StatusDocument { spaces, tasks, switch, away, .. } = answer;
     switch.iter().filter_map(describe_switch).for_each(|it| lines.add("upgrade", &it, true));
     away.iter().for_each(|member| lines.add("away", &away_sentence(member), false));
     monitors.iter().for_each(|(text, is_well)| lines.add("monitors", text, *is_well));
@@ -52,10 +32,9 @@ pub(super) fn add_extra_status(
     if let Some(support) = OsSupport::of_machine().filter(|support| support.ends_soon(now)) {
         lines.add("system", &format!("{}: {OS_UPGRADE_ADVICE}", support.sentence()), false);
     }
-    Ok(())
 }
 
-fn away_sentence(AwayDocument { member, since, switched_off }: &AwayDocument) -> String {
+pub(crate) fn away_sentence(AwayDocument { member, since, switched_off }: &AwayDocument) -> String {
     let what = if *switched_off { "switched off" } else { "offline" };
     format!("{member} has been {what} since {}", date::format_in_words(*since))
 }

@@ -7,12 +7,12 @@ use hypernode_core::types::clock::Timestamp;
 use crate::base::exit::Exit;
 use crate::base::failure::CommandResult;
 use crate::base::input::api::ApiClient;
-use crate::base::text::date;
-use crate::base::text::duration::words;
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
 use crate::shell::disk::status_history::{HOUR_MS, HOURS_KEPT, Row};
 use crate::shell::http::api::HistoryDocument;
+use crate::units::date;
+use crate::units::duration::words;
 
 const DAY_HOURS: u64 = 24;
 /// Up to this many hours, each hour has a row. Longer periods have a row for each day.

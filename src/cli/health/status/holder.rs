@@ -2,27 +2,17 @@
 
 use std::path::Path;
 
-use hypernode_core::monitor::health::Verdict;
-use hypernode_core::monitor::holder::{
+use hypernode_core::internal::report::health::Verdict;
+use hypernode_core::internal::report::holder::{
     HolderStatus, QuorumState, RegisterTransaction, Stage, Warning,
 };
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::text::plain;
-use serde::Deserialize;
 
 use super::Lines;
-use crate::base::text::duration::words;
 use crate::base::text::output::shell_quote;
-use crate::shell::http::document::MasternodeDocument;
-
-/// The answers for the holder in the JSON of a status. Older nodes have none.
-pub(crate) fn find_in(json: &str) -> Option<MasternodeDocument> {
-    #[derive(Deserialize)]
-    struct Status {
-        holder: MasternodeDocument,
-    }
-    serde_json::from_slice(json.as_bytes()).ok().map(|Status { holder }| holder)
-}
+use crate::documents::MasternodeDocument;
+use crate::units::duration::words;
 
 /// Adds all answers for the holder.
 pub(super) fn add_holder(

@@ -2,8 +2,8 @@
 
 use hypernode_core::contract::status::{LedgerState, LedgerStatus, RegistryMismatch};
 
-use crate::base::text::number::format_count;
 use crate::base::text::style::Style;
+use crate::units::number::format_count;
 
 /// How the ledger is followed, what is wrong with it, and why a proposed registry is not taken.
 pub(crate) fn lines(ledger: &LedgerStatus, style: Style) -> Vec<String> {

@@ -14,12 +14,12 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::ApiClient;
 use crate::base::input::config::Layers;
 use crate::base::input::{file, secret};
-use crate::base::text::duration::words;
 use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::cli::global_options::GlobalOptions;
 use crate::cli::input::cold_file::{ColdKeyFile, cold_order_limit_failure};
+use crate::documents::{ColdKeyDocument, MembersDocument, NewRecord};
 use crate::shell::host::clock::{SystemClock, sleep};
-use crate::shell::http::document::{ColdKeyDocument, MembersDocument, NewRecord};
+use crate::units::duration::words;
 
 /// How many rounds the command waits for the seal.
 const SEAL_WAIT_ROUNDS_MAX: u64 = 10;
@@ -39,7 +39,7 @@ pub(crate) struct Cold {
 }
 
 #[derive(Serialize)]
-struct Report<'a> {
+struct ColdKeyReport<'a> {
     file: &'a Path,
     public_key: PublicKey,
 }
@@ -64,7 +64,7 @@ impl Cold {
             Some(kept) if present.is_some_and(|it| it.public_key == kept.public()) => kept,
             kept => {
                 let old = old_key_and_order_number(present, old)?;
-                let peers = [&members.others[..], &layers.validate()?.peers].concat();
+                let peers = [&members.others[..], &layers.settings()?.peers].concat();
                 let create = || ColdKeyFile::create(&self.file, &network, &peers).map(|it| it.key);
                 let (new, id) = (kept.map_or_else(create, Ok)?, network.id());
                 let order = match &old {
@@ -81,7 +81,7 @@ impl Cold {
             print_stderr(format_args!("warning: {warning}: back up your key, too"));
         }
         if global.json {
-            out.json("key.cold", &Report { file: &self.file, public_key: key.public() })?;
+            out.json("key.cold", &ColdKeyReport { file: &self.file, public_key: key.public() })?;
         } else {
             out.line(format_args!("Your cold key is {}.", key.public()))?;
             out.line(format_args!(

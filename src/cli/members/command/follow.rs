@@ -8,7 +8,8 @@ use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::{self, ApiClient};
 use crate::base::text::output::{Output, print_stderr};
-use crate::shell::http::document::{FoundMembers, parse_followed};
+use crate::documents::FoundMembers;
+use crate::settings::followed::parse_followed;
 
 /// Get alerts when these members of a public network are away or back. Without a member, it lists
 /// those that you follow.

@@ -17,8 +17,8 @@ use crate::base::input::api::{self, ApiClient};
 use crate::base::input::config::Layers;
 use crate::base::input::{file, network_file};
 use crate::base::text::output::{Output, print_stderr};
+use crate::documents::{ListingDocument, RecoveryOrder};
 use crate::shell::host::clock::sleep;
-use crate::shell::http::document::{ListingDocument, RecoveryOrder};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How many rounds to wait for the node to forge the block that the checkpoint needs.

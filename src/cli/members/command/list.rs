@@ -10,15 +10,15 @@ use hypernode_core::types::name::title;
 use super::work;
 use crate::base::failure::Failure;
 use crate::base::input::api::{self, ApiClient};
-use crate::base::text::duration::words;
 use crate::base::text::output::{Output, shell_quote};
 use crate::base::text::rules;
 use crate::base::text::table::Table;
-use crate::shell::host::clock::SystemClock;
-use crate::shell::http::document::{
+use crate::documents::{
     DecisionDocument, FoundMembers, ListedMember, MemberDocument, MemberState, MembersDocument,
     RequestDocument, WithReachability,
 };
+use crate::shell::host::clock::SystemClock;
+use crate::units::duration::words;
 
 /// Members choose their names and addresses. Without this ending, one called `localhost` or
 /// `printer` could redirect the owner's programs. `.internal` is reserved for private use.

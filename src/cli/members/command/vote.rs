@@ -23,10 +23,10 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::{self, ApiClient};
 use crate::base::input::host_name::parse_name;
 use crate::base::text::output::{Output, print_stderr};
-use crate::shell::host::clock::SystemClock;
-use crate::shell::http::document::{
+use crate::documents::{
     EndedInvitations, InvitationChange, MembersDocument, RequestDocument, VoteOrder, WantedDecision,
 };
+use crate::shell::host::clock::SystemClock;
 
 /// The node that votes, and how its answer is printed.
 pub(crate) struct VoteClient<'a> {

@@ -1,7 +1,7 @@
 //! How well members do their work: four columns in the list of members, and the last 30 days of one
 //! of them.
 
-use hypernode_core::contract::status::Status;
+use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::rules::figures::LATENCY_BOUNDS_MS;
 use hypernode_core::types::clock::DAY_MS;
 use hypernode_core::types::name::{is_called, title};
@@ -12,7 +12,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::ApiClient;
 use crate::base::text::output::Output;
 use crate::cli::members::outages::{self, Since};
-use crate::shell::http::document::{FigureDocument, FiguresDocument, OutagesDocument};
+use crate::documents::{FigureDocument, FiguresDocument, OutagesDocument};
 
 const DAYS_SHOWN: u64 = 30;
 const A_MONTH_AGO: Since = Since::Ago(DAYS_SHOWN * DAY_MS / 1000);
@@ -84,7 +84,12 @@ impl MonthlyMemberStats {
 }
 
 /// Fetches the figures between `from` and `to` days ago. `None` for days before the network began.
-fn fetch_figures(api: &ApiClient, status: &Status, from: u64, to: u64) -> Option<FiguresDocument> {
+fn fetch_figures(
+    api: &ApiClient,
+    status: &NodeStatus,
+    from: u64,
+    to: u64,
+) -> Option<FiguresDocument> {
     let last = status.seal.round.0;
     let rounds = |days: u64| days * DAY_MS / status.round_ms;
     let to = last.checked_sub(rounds(to))?;

@@ -46,7 +46,7 @@ pub(crate) struct Colors {
 }
 
 #[derive(Serialize)]
-struct Report<'a> {
+struct ColorsReport<'a> {
     colors: &'a Lists,
 }
 
@@ -106,7 +106,7 @@ impl Colors {
             write(path, &text)?;
         }
         match (&self.out, global.json) {
-            (_, true) => out.json("registry.colors", &Report { colors })?,
+            (_, true) => out.json("registry.colors", &ColorsReport { colors })?,
             (None, false) => out.line(text)?,
             (Some(path), false) => out.line(format_args!("wrote {}", path.display()))?,
         }

@@ -15,10 +15,10 @@ use super::running_node::{Wanted, fetch_or_replay};
 use super::{RegisteredRow, ledger_and_network};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::text::number::{format_count, parse_unsigned};
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
+use crate::units::number::{format_count, parse_unsigned};
 
 /// Characters of a data field in the table.
 const DATA_CHARS_SHOWN: usize = 72;
@@ -51,7 +51,7 @@ pub(crate) struct Explain {
 }
 
 #[derive(Serialize)]
-struct Report {
+struct OwnerReport {
     rows: Vec<Row>,
     dropped: Vec<Dropped>,
     registry: Vec<RegisteredRow>,
@@ -100,7 +100,7 @@ impl Explain {
     }
 }
 
-fn report(replay: Replay, ip: Option<&str>) -> Report {
+fn report(replay: Replay, ip: Option<&str>) -> OwnerReport {
     let is_wanted = |hn: &Registered| ip.is_none_or(|ip| hn.ip.to_string() == ip);
     let says = |order: &Order| {
         ip.is_none_or(|ip| order.data.split_once(':').is_some_and(|(first, _)| first == ip))
@@ -109,7 +109,7 @@ fn report(replay: Replay, ip: Option<&str>) -> Report {
     let dropped = replay.dropped.iter().filter(|(_, hn)| is_wanted(hn));
     let mut registry: Vec<_> = replay.registry.by_owner().filter(|hn| is_wanted(hn)).collect();
     registry.compact_sort_by_key(|hn| hn.address.to_string());
-    Report {
+    OwnerReport {
         rows: rows
             .map(|(order, verdict)| Row {
                 height: order.height,
@@ -132,7 +132,7 @@ fn report(replay: Replay, ip: Option<&str>) -> Report {
     }
 }
 
-fn print(report: &Report, height: u64, out: &mut Output) -> Result<(), Failure> {
+fn print(report: &OwnerReport, height: u64, out: &mut Output) -> Result<(), Failure> {
     let style = out.style();
     if report.rows.is_empty() {
         out.line(format_args!("no row up to block {height} registers or unregisters anybody"))?;

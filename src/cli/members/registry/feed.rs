@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
-use hypernode_core::membership::ledger::LedgerFollower;
+use hypernode_core::internal::registry::ledger::LedgerFollower;
 use hypernode_core::rules::registration::Verdict;
 use hypernode_core::rules::registry::Applied;
 use hypernode_core::types::pow::PowBlock;
@@ -14,11 +14,11 @@ use serde::Serialize;
 
 use super::{failure, ledger_and_network};
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::text::number::parse_unsigned;
 use crate::base::text::output::{Output, print_stderr};
 use crate::cli::global_options::GlobalOptions;
 use crate::shell::disk::ledger::LedgerFile;
 use crate::shell::host::clock::sleep;
+use crate::units::number::parse_unsigned;
 
 /// The time to wait after reaching the end of the ledger.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

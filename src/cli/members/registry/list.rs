@@ -13,11 +13,11 @@ use super::running_node::{Wanted, fetch_or_replay};
 use super::{RegisteredRow, ledger_and_network};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::text::number::{format_count, parse_unsigned};
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
 use crate::shell::host::clock::SystemClock;
+use crate::units::number::{format_count, parse_unsigned};
 
 /// List the members that a PoW ledger has for a round, the present one by default.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -46,7 +46,7 @@ pub(crate) struct List {
 }
 
 #[derive(Serialize)]
-struct Report {
+struct RegistryReport {
     network: String,
     /// Null when a height was asked for.
     round: Option<u64>,
@@ -77,7 +77,10 @@ impl List {
         let (height, settled) = (replay.height, !replay.registry_may_change);
         if global.json {
             let network = network.name;
-            out.json("registry.list", &Report { network, round, height, settled, registry })?;
+            out.json(
+                "registry.list",
+                &RegistryReport { network, round, height, settled, registry },
+            )?;
             return Ok(Exit::Done);
         }
         if !registry.is_empty() {

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::monitor::holder::registration_fee;
+use hypernode_core::internal::report::holder::registration_fee;
 use hypernode_core::rules::registration::{Registration, Verdict};
 use hypernode_core::rules::registry::{Scope, WEIGHT_MAX};
 use hypernode_core::types::address::Address;
@@ -19,11 +19,11 @@ use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::Layers;
 use crate::base::input::network_file;
-use crate::base::text::number::parse_unsigned;
 use crate::base::text::output::Output;
 use crate::cli::global_options::GlobalOptions;
-use crate::shell::http::document::GivenChange;
-use crate::shell::http::pow_address::has_bad_checksum;
+use crate::documents::GivenChange;
+use crate::settings::pow_address::has_bad_checksum;
+use crate::units::number::parse_unsigned;
 
 /// Print what to send to the PoW ledger to register a member, and check it. Without --address, the
 /// running node does that for itself, and remembers owner, reward address and IP.
@@ -68,7 +68,7 @@ pub(crate) struct Register {
 }
 
 #[derive(Serialize)]
-struct Report {
+struct RegisterReport {
     network: String,
     /// The address that must send the transaction. The recipient does not matter.
     sender: String,
@@ -118,7 +118,7 @@ impl Register {
         &self,
         global: &GlobalOptions,
         extent: ReplayExtent,
-    ) -> Result<Report, Failure> {
+    ) -> Result<RegisterReport, Failure> {
         let (Some(owner), Some(address), Some(ip), None) =
             (&self.owner, &self.address, &self.ip, &global.api)
         else {
@@ -132,7 +132,7 @@ impl Register {
         let data = format!("{ip}:{}:{address}{reward}", self.port.as_deref().unwrap_or("6969"));
         let order = Order { height: 0, sender: owner.clone(), kind: OrderKind::Register, data };
         let collateral = |weight| (u64::from(weight) * network.collateral()).to_string();
-        let mut report = Report {
+        let mut report = RegisterReport {
             network: network.name.clone(),
             sender: owner.clone(),
             operation: order.kind.operation(),
@@ -216,7 +216,7 @@ impl Register {
     }
 }
 
-impl Report {
+impl RegisterReport {
     /// Adds what a ledger would make of a well-formed registration.
     fn judge(
         &mut self,
@@ -256,7 +256,7 @@ fn collateral_shortfall(balance: i128, fee: i128, network: &Network) -> Option<i
     Some(needed + fee - balance).filter(|missing| needed > 0 && *missing > 0)
 }
 
-fn print(report: &Report, out: &mut Output) -> Result<(), Failure> {
+fn print(report: &RegisterReport, out: &mut Output) -> Result<(), Failure> {
     let style = out.style();
     out.line(format_args!("send from    {}", report.sender))?;
     out.line(format_args!("operation    {}", report.operation))?;

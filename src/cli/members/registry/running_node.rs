@@ -5,8 +5,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use hypernode_core::contract::status::LedgerState;
-use hypernode_core::membership::ledger::LedgerExtract;
-use hypernode_core::monitor::holder::Stage;
+use hypernode_core::internal::registry::ledger::LedgerExtract;
+use hypernode_core::internal::report::holder::Stage;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::text::plain;
@@ -20,8 +20,8 @@ use crate::base::input::config::Layers;
 use crate::base::text::output::Output;
 use crate::cli::global_options::GlobalOptions;
 use crate::cli::health::status::{Lines, holder};
+use crate::documents::{GivenChange, MasternodeDocument};
 use crate::shell::host::clock::{SystemClock, sleep};
-use crate::shell::http::document::{GivenChange, MasternodeDocument};
 
 const POLL_PAUSE: Duration = Duration::from_millis(100);
 /// A node looks at its ledger at least every 5 s, and readers answer sooner.

@@ -18,15 +18,15 @@ use smol::stream::StreamExt;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::ApiClient;
-use crate::base::input::config::value::{CompactAfter, parse_compact_after};
-use crate::base::input::config::{Layers, value};
+use crate::base::input::config::Layers;
 use crate::base::input::parent;
 use crate::base::text::output::start_log;
 use crate::cli::global_options::GlobalOptions;
+use crate::settings::memory::MemoryClass;
+use crate::settings::value::{self, CompactAfter, parse_compact_after};
 use crate::shell::disk::tokens::TokenFile;
 use crate::shell::host::process;
 use crate::shell::http::api::DEFAULT_KEY_SPACE;
-use crate::shell::memory::MemoryClass;
 use crate::shell::net::tcp;
 
 /// The descriptors for all but the clients on the port: the node's requests, refused clients, files.
@@ -64,8 +64,8 @@ impl Serve {
             .map_err(|why| Failure::usage(format!("--listen: {why}")))?;
         let layers = Layers::read(global.config())?;
         parent::exit_with_parent(&layers)?;
-        let config = layers.validate()?;
-        start_log(config.log)?;
+        let config = layers.settings()?;
+        start_log(config.log.general)?;
         // If memory runs out, the kernel should kill this process rather than the node.
         let _ = std::fs::write("/proc/self/oom_score_adj", "500");
         let status = ApiClient::from_options(Some(&config.api_socket), None)?.status();
@@ -94,8 +94,8 @@ impl Serve {
         let socket = hypernode_runner::http::listen_in(&dir)
             .map_err(|error| failed(&error, "look at its disk"))?;
         let tokens = TokenFile::in_dir(&config.data_dir);
-        let trusts_loopback = !layers.requires_token()?;
-        let compact_after = self.compact_after.map_or_else(|| layers.compact_after(), Ok)?;
+        let trusts_loopback = !config.requires_token;
+        let compact_after = self.compact_after.unwrap_or(config.compact_after);
         let store = LocalStore::new(space, config.memory.kv_response_bytes_max());
         let service = Service {
             space: Box::new(store.with_retention(retention(compact_after, is_on_card(&dir)))),

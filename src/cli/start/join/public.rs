@@ -12,11 +12,11 @@ use crate::base::failure::Failure;
 use crate::base::input::config::Layers;
 use crate::base::input::file;
 use crate::base::text::network_summary::NetworkSummary;
-use crate::base::text::number::format_count;
 use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::cli::global_options::GlobalOptions;
 use crate::cli::start::launch;
 use crate::cli::start::new_node::{NewNode, default_listen};
+use crate::units::number::format_count;
 
 #[derive(Serialize)]
 struct PublicReport<'a> {

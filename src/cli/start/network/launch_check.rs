@@ -5,8 +5,8 @@ use hypernode_core::types::endpoint::is_public;
 use hypernode_core::types::name::title;
 use hypernode_core::types::network::{Founder, Network, Source};
 
-use crate::base::text::duration::words;
-use crate::base::text::number::format_count;
+use crate::units::duration::words;
+use crate::units::number::format_count;
 
 /// With fewer founders, one or two machines decide everything until holders have joined.
 const ADVISED_FOUNDERS_MIN: usize = 3;

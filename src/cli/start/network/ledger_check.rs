@@ -6,17 +6,17 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
-use hypernode_core::membership::ledger::LedgerFollower;
+use hypernode_core::internal::registry::ledger::LedgerFollower;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::{Slot, Timestamp};
 use hypernode_core::types::network::{Founder, Network};
 
 use super::launch_check::{Risk, founder_title, registration_data};
-use crate::base::text::date;
-use crate::base::text::duration::words;
 use crate::base::text::output::{escape_path, shell_quote};
 use crate::base::text::progress::Progress;
 use crate::shell::disk::ledger::LedgerFile;
+use crate::units::date;
+use crate::units::duration::words;
 
 /// The time between blocks is averaged over this many of the newest ones.
 const SAMPLE_BLOCKS: u64 = 100;

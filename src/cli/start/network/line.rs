@@ -9,7 +9,7 @@ use crate::base::input::join_target::line_failure;
 use crate::base::input::network_file;
 use crate::base::text::output::{Output, print_stderr};
 use crate::cli::global_options::GlobalOptions;
-use crate::shell::http::join_line::JoinLineDocument;
+use crate::documents::join_line::JoinLineDocument;
 
 /// Print the line with which anybody joins a public network. It has no secret, and never expires.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -20,21 +20,20 @@ use super::review::{self, Finding};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::PORT;
-use crate::base::input::config::value::parse_listen;
 use crate::base::input::host_name::{self, parse_name};
-use crate::base::text::duration::{self, words};
-use crate::base::text::number::{parse_positive, parse_unsigned};
 use crate::base::text::output::{Output, print_stderr, shell_quote};
 use crate::cli::global_options::GlobalOptions;
-use crate::cli::start::launch;
-use crate::cli::start::mailbox_question;
 use crate::cli::start::new_node::{
     NewNode, PagePort, absolute, parse_http_option, wildcard_endpoint,
 };
+use crate::cli::start::{launch, mailbox_question};
+use crate::settings::contact::parse_contact;
+use crate::settings::mailbox::MailboxChoice;
+use crate::settings::value::parse_listen;
 use crate::shell::host::clock::SystemClock;
-use crate::shell::http::contact::parse_contact;
 use crate::shell::net::discovery::route::local_ip;
-use crate::shell::outbound::mailbox::MailboxChoice;
+use crate::units::duration::{self, words};
+use crate::units::number::{parse_positive, parse_unsigned};
 use public::FounderRegistration;
 
 mod public;

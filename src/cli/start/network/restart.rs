@@ -17,14 +17,13 @@ use serde::Serialize;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::api;
-use crate::base::input::{file, network_file, secret};
-use crate::base::text::duration::words;
-use crate::base::text::number::format_count;
+use crate::base::input::{api, file, network_file, secret};
 use crate::base::text::output::{Output, escape_path, print_stderr, shell_quote};
 use crate::cli::global_options::GlobalOptions;
+use crate::documents::{Document, RestartDocument, RestartOrder};
 use crate::shell::host::clock::sleep;
-use crate::shell::http::document::{Document, RestartDocument, RestartOrder};
+use crate::units::duration::words;
+use crate::units::number::format_count;
 
 /// The file holds a network file, and up to 4,096 voters.
 const FILE_BYTES_MAX: u64 = 16 << 20;
@@ -54,7 +53,7 @@ pub(crate) struct Restart {
 }
 
 #[derive(Serialize)]
-struct Report {
+struct RestartReport {
     index: u64,
     id: Hash,
     round: Round,
@@ -101,7 +100,7 @@ impl Restart {
         };
         let (checkpoint, voters) = (document.restart.checkpoint, document.restart.voters.len());
         let (index, id, round) = (checkpoint.index, checkpoint.id(), checkpoint.round);
-        let report = Report { index, id, round, voters, missing_signatures, network_file };
+        let report = RestartReport { index, id, round, voters, missing_signatures, network_file };
         match global.json {
             true => out.json("network.restart", &report)?,
             false => self.print(&report, &network, out)?,
@@ -182,8 +181,13 @@ impl Restart {
         file::create(&path, &text, FILE_MODE, "network file").map(|()| Some(path))
     }
 
-    fn print(&self, report: &Report, network: &Network, out: &mut Output) -> Result<(), Failure> {
-        let Report { index, id, round, .. } = report;
+    fn print(
+        &self,
+        report: &RestartReport,
+        network: &Network,
+        out: &mut Output,
+    ) -> Result<(), Failure> {
+        let RestartReport { index, id, round, .. } = report;
         let (name, voters) = (&network.name, format_count(report.voters as u64, "voter"));
         let missing = format_count(report.missing_signatures as u64, "more signature");
         out.line(format_args!(

@@ -14,8 +14,8 @@ use toml::de::{DeTable, DeValue};
 use super::launch_check::{self, Risk};
 use crate::base::failure::Failure;
 use crate::base::input::network_file;
-use crate::base::text::date;
 use crate::base::text::output::Output;
+use crate::units::date;
 
 /// No network began before this, which is in 2001. An earlier origin is a date that was written as
 /// a number.

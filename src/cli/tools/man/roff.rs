@@ -2,7 +2,7 @@
 
 use hypernode_core::types::clock::Timestamp;
 
-use crate::base::text::date;
+use crate::units::date;
 
 /// The line width of the roff source.
 const LINE_MAX: usize = 78;

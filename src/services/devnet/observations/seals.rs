@@ -7,7 +7,7 @@ use hypernode_core::contract::status::SealStatus;
 use hypernode_core::types::clock::{Clock, Height, Round, Timestamp};
 use hypernode_core::types::compact::CompactSort;
 
-use crate::shell::http::document::HeaderDocument;
+use crate::documents::HeaderDocument;
 
 /// How many of the newest seals are remembered. They cover days even with the shortest rounds.
 const SEALS_KEPT_MAX: usize = 100_000;

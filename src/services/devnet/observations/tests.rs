@@ -5,6 +5,7 @@ use std::rc::Rc;
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::note::MissReason;
 use hypernode_core::contract::status::{Duties, TipStatus};
+use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::node::{Node, Setup};
 use hypernode_core::rules::plan::Plan;
 use hypernode_core::rules::sealed::Anchor;
@@ -19,7 +20,7 @@ use hypernode_core::types::sign::SignState;
 use super::*;
 use crate::services::devnet::directory::Directory;
 use crate::services::devnet::files::NetworkOptions;
-use crate::shell::disk::store::Store;
+use crate::shell::disk::lmdb::Store;
 
 /// A devnet of 3 nodes with 2 slots in a round.
 fn files() -> DevnetFiles {
@@ -35,7 +36,7 @@ fn point(height: u64, fork: u8) -> Point {
 }
 
 /// The status of a node that has just been opened for the first time.
-fn opened(network: &Network) -> Status {
+fn opened(network: &Network) -> NodeStatus {
     let folder = tempfile::tempdir().expect("a folder");
     let store = Store::open(folder.path(), network.id(), 1 << 20).expect("it is made");
     let setup = Setup {
@@ -55,13 +56,13 @@ fn opened(network: &Network) -> Status {
     };
     let now = Now { wall: network.clock.origin, mono: Monotonic(0), synchronised: true };
     let node = Node::open(setup, now, &store.reader()).expect("nothing is damaged yet");
-    node.status(now)
+    NodeStatus::of(&node, now)
 }
 
 struct World {
     files: DevnetFiles,
     record: Observations,
-    opened: Status,
+    opened: NodeStatus,
 }
 
 impl World {
@@ -76,10 +77,10 @@ impl World {
         RecentBlock { point, round, slot, forger, forger_name, messages: 0 }
     }
 
-    fn status(&self, node: usize, at: (u64, u32), tip: Point, recent: Vec<Duty>) -> Status {
+    fn status(&self, node: usize, at: (u64, u32), tip: Point, recent: Vec<Duty>) -> NodeStatus {
         let (round, slot) = (Round(at.0), Slot(at.1));
         let member = &self.files.nodes[node];
-        Status {
+        NodeStatus {
             address: member.address.to_string(),
             public_key: self.files.network.founders[node].public_key,
             time: self.files.network.clock.start_of(round, slot),
@@ -94,7 +95,8 @@ impl World {
 
     fn record_status(&mut self, node: usize, at: (u64, u32), recent: Vec<Duty>) {
         let status = self.status(node, at, point(1, 0), recent);
-        let answer = PollResult { node, status: Some(Box::new(status)), blocks: Vec::new() };
+        let answer =
+            PollResult { node, health: None, status: Some(Box::new(status)), blocks: Vec::new() };
         self.record.observe(answer);
     }
 
@@ -151,10 +153,15 @@ fn every_slot_is_counted_as_block_or_missed_with_reason() {
     let on_chain = [world.seen(1, 0, point(2, 0)), world.seen(3, 1, point(3, 0))];
     let early = world.seen(0, 1, point(1, 7));
     let blocks = vec![on_chain[1], world.seen(2, 0, beside), on_chain[0], early];
-    let new = world.record.observe(PollResult { node: 0, status: None, blocks: blocks.clone() });
+    let new = world.record.observe(PollResult {
+        node: 0,
+        health: None,
+        status: None,
+        blocks: blocks.clone(),
+    });
     assert_eq!(new.blocks, [early, on_chain[0], world.seen(2, 0, beside), on_chain[1]]);
     assert_eq!(
-        world.record.observe(PollResult { node: 1, status: None, blocks }),
+        world.record.observe(PollResult { node: 1, health: None, status: None, blocks }),
         NewBlocksAndSeal::default()
     );
 
@@ -213,7 +220,8 @@ fn late_seal_names_nodes_first_and_then_members_that_joined_later() {
         missing_names: vec![None, Name::parse("cleo").ok(), Name::parse("anna").ok()],
         missing_count: 3,
     });
-    let answer = PollResult { node: 0, status: Some(Box::new(status)), blocks: Vec::new() };
+    let answer =
+        PollResult { node: 0, health: None, status: Some(Box::new(status)), blocks: Vec::new() };
     world.record.observe(answer);
     let (_, names) = world.record.late_seal_and_missing_voters().expect("the seal is late");
     assert_eq!(names, ["node-2", "tA", "cleo"]);

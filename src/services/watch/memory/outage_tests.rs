@@ -1,11 +1,12 @@
 //! What an owner's own board says around outages.
 
+use hypernode_core::internal::homes::line::LineState;
 use hypernode_core::types::key::PublicKey;
 use hypernode_monitors::probe::Delivery;
 
 use super::super::condition::IsolationLevel;
 use super::*;
-use crate::shell::http::document::{LineDocument, LineState, VerdictDocument};
+use crate::documents::{LineDocument, VerdictDocument};
 
 /// The line is dead from 00:10 to 00:20, which makes seals late until `sealed_at`. A watcher writes
 /// at the given times. Returns what the own board sends in that hour.

@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use hypernode_core::contract::event::step::RestoreStage;
 use hypernode_core::types::address::Address;
+use hypernode_core::types::name::title;
 use serde::{Deserialize, Serialize};
 use smol::{LocalExecutor, Task, Timer};
 
 use super::{data_dir, file_error};
 use crate::shell::apps::monitors::MonitorsApp;
 use crate::shell::disk::restore_file::PendingRestore;
-use crate::shell::health::restoring::titles;
+use crate::shell::engine::Engine;
 use crate::shell::http::api::{ApiError, ApiRequest, ApiResult, ApiState, ok};
 
 /// The pause between two attempts to add the monitors. They end once the node is a member.
@@ -41,15 +42,15 @@ pub(crate) fn spawn_restore(executor: &LocalExecutor<'static>, service: Rc<ApiSt
         read(&service).inspect_err(|it| log::error!("{}", it.message)).unwrap_or_default();
     service.app::<MonitorsApp>().carry(&service, &pending.monitors);
     service.context.engine.borrow_mut().set_restored_key(pending.wait.clone());
-    service.context.engine.borrow_mut().monitors_to_restore = pending.monitors.len();
-    service.context.engine.borrow_mut().is_named_by_cold_key = pending.is_by_cold_key;
+    service.context.engine.borrow_mut().board.monitors_to_restore = pending.monitors.len();
+    service.context.engine.borrow_mut().board.is_named_by_cold_key = pending.is_by_cold_key;
     executor.spawn(async move {
         // Meanwhile the node's health says that monitors are missing, or why it cannot write.
         while !service.app::<MonitorsApp>().adopt_monitors(&service).await.unwrap_or(false) {
             Timer::after(RETRY_INTERVAL).await;
         }
         service.context.engine.borrow_mut().set_restored_key(None);
-        service.context.engine.borrow_mut().monitors_to_restore = 0;
+        service.context.engine.borrow_mut().board.monitors_to_restore = 0;
         if pending != PendingRestore::default() {
             match write(&service, &PendingRestore::default()) {
                 Ok(()) => log::info!("the restore is complete"),
@@ -92,4 +93,9 @@ fn read(service: &ApiState) -> Result<PendingRestore, ApiError> {
 
 fn write(service: &ApiState, pending: &PendingRestore) -> Result<(), ApiError> {
     pending.write(data_dir(service)?).map_err(|it| file_error(&it))
+}
+
+/// The names of these members, or else their addresses.
+fn titles(engine: &Engine, members: &[Address]) -> Vec<String> {
+    members.iter().map(|it| title(engine.names().at(it), &it.to_string())).collect()
 }

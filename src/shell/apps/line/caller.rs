@@ -8,9 +8,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use async_net::TcpStream;
+use hypernode_core::internal::homes::line::TestResult;
 use smol::future::{self, FutureExt};
 
-use crate::shell::line::TestResult;
 use crate::shell::outbound::guard::{self, Allowed, HostError};
 use crate::shell::outbound::{instant, until};
 

@@ -9,13 +9,13 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use hypernode_core::internal::homes::line::{Boot, RunMark, Verdicts};
 use hypernode_core::types::clock::Monotonic;
 use hypernode_core::types::codec;
 use hypernode_core::types::hash::hash;
 use rustix::time::{ClockId, clock_gettime};
 
 use crate::shell::disk::{directory, json_file};
-use crate::shell::line::{Boot, RunMark, Verdicts};
 
 const VERDICTS_FILE: &str = "verdicts.json";
 const MARK_FILE: &str = "mark";

@@ -11,8 +11,9 @@ use hypernode_monitors::request::RequestContext;
 use super::MonitorsApp;
 use super::files::SavedSecrets;
 use super::host::MonitorHost;
-use crate::shell::host::{random, time_zone};
+use crate::shell::host::random;
 use crate::shell::http::api::{ApiError, ApiState, writing};
+use crate::units::time_zone;
 
 /// Makes all of these changes or none. The caller holds `change_lock`.
 pub(super) async fn commit(service: &ApiState, changes: &[Change]) -> Result<(), ApiError> {

@@ -21,9 +21,9 @@ use jiff::tz::TimeZone;
 
 use super::files::{MonitorFiles, SavedSecrets};
 use super::worker_link::WorkerLink;
+use crate::documents::RecordSearch;
 use crate::shell::engine::Engine;
-use crate::shell::host::time_zone;
-use crate::shell::http::document::RecordSearch;
+use crate::units::time_zone;
 
 /// The most blocks that are read before other work gets its turn.
 const BLOCKS_PER_SLICE: usize = 16;

@@ -26,6 +26,7 @@ use super::changes::{commit, request_context, write_order};
 use super::host::member_name;
 use super::worker_link::POLL_MS;
 use super::{MonitorsApp, file_routes, placement};
+use crate::documents::find_member;
 use crate::shell::http::api::Access::{self, Owner, Read, Write};
 use crate::shell::http::api::metrics::{MetricsWriter, label, seconds};
 use crate::shell::http::api::route::Handler::{Async, LongBody, Raw, Sync};
@@ -34,7 +35,6 @@ use crate::shell::http::api::{
     ApiContext, ApiError, ApiRequest, ApiResult, ApiState, AppRoutes, HttpExchange, RawResult,
     exchange, ok, writing,
 };
-use crate::shell::http::document::find_member;
 
 /// How the path begins at which a job reports.
 const PING_PREFIX: &str = "/ping/";

@@ -114,7 +114,7 @@ impl MonitorsApp {
             return Ok(is_ready);
         }
         let all = self.read_seat(service).await?.0;
-        engine.borrow_mut().monitors_to_restore = all.values().filter(|it| !it.1).count();
+        engine.borrow_mut().board.monitors_to_restore = all.values().filter(|it| !it.1).count();
         for (definition, is_ours) in all.into_values() {
             let saved = self.find_secrets(service, &definition)?;
             let is_new = !is_ours && is_ready;
@@ -134,7 +134,7 @@ impl MonitorsApp {
                 let text = MonitorRecord::Set(Definition { since, ..definition }).to_text();
                 let number = write_record(&service.context, text.clone()).await?;
                 self.host()?.on_own_record(since, number, &text);
-                engine.borrow_mut().monitors_to_restore -= 1;
+                engine.borrow_mut().board.monitors_to_restore -= 1;
             }
         }
         Ok(is_ready)

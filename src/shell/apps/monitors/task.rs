@@ -6,6 +6,7 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use hypernode_core::contract::event::PeerId;
+use hypernode_core::internal::homes::line::{LineState, ProbeEvidence};
 use hypernode_core::types::clock::Monotonic;
 use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::key::PublicKey;
@@ -20,7 +21,6 @@ use super::routes::write_record;
 use crate::shell::host::child;
 use crate::shell::host::tasks::Job;
 use crate::shell::http::api::ApiState;
-use crate::shell::line::{LineState, ProbeEvidence};
 
 /// The pause while the records of the monitors cannot be read.
 const LOAD_RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -29,20 +29,15 @@ const STEP_GAP_MS: u64 = 50;
 /// The pause after the core has refused a record of incidents.
 const WRITE_RETRY_MS: u64 = 10_000;
 
-/// The settings of a node's monitors.
-#[derive(Default)]
-pub(crate) struct MonitorOptions {
-    pub probes_for_others: bool,
-    /// Makes the command of a worker, which runs while there are monitors and the owner runs none.
-    pub fallback_worker: Option<Rc<dyn Fn() -> Command>>,
-}
+/// Makes the command of a worker, which runs while there are monitors and the owner runs none.
+pub(crate) type FallbackWorker = Rc<dyn Fn() -> Command>;
 
 /// The state of the task.
 pub(crate) struct MonitorTask {
     app: Rc<MonitorsApp>,
     service: Rc<ApiState>,
     executor: Weak<LocalExecutor<'static>>,
-    options: MonitorOptions,
+    fallback_worker: Option<FallbackWorker>,
     /// Runs the fallback worker. Dropping it kills that process.
     fallback: Option<Task<()>>,
     next_write: Monotonic,
@@ -53,14 +48,14 @@ impl MonitorTask {
         executor: &Rc<LocalExecutor<'static>>,
         app: Rc<MonitorsApp>,
         service: Rc<ApiState>,
-        options: MonitorOptions,
+        fallback_worker: Option<FallbackWorker>,
     ) -> Task<()> {
         let mut task = MonitorTask {
             next_write: service.context.clock.now().mono,
             app,
             service,
             executor: Rc::downgrade(executor),
-            options,
+            fallback_worker,
             fallback: None,
         };
         executor.spawn(async move {
@@ -135,7 +130,13 @@ impl MonitorTask {
             cleared_until,
         };
         let zone_of = |owner: &PublicKey| service.settings.zone_of(node, owner);
-        let frames = host.step(now, node, line, &zone_of, self.options.probes_for_others);
+        let frames = host.step(
+            now,
+            node,
+            line,
+            &zone_of,
+            self.service.settings.configured.probes_for_others,
+        );
         let has_work = host.machine.needs_worker() || engine.contact().is_some();
         self.keep_fallback(has_work && host.worker.needs_fallback(now.mono));
         if !host.machine.is_idle() {
@@ -159,9 +160,7 @@ impl MonitorTask {
         if self.fallback.take().is_some() {
             return tasks.forget(Job::Prober);
         }
-        if let Some((make, executor)) =
-            self.options.fallback_worker.clone().zip(self.executor.upgrade())
-        {
+        if let Some((make, executor)) = self.fallback_worker.clone().zip(self.executor.upgrade()) {
             let attempt = async move || child::run_once(&mut make()).await;
             self.fallback = Some(tasks.spawn(&executor, Job::Prober, attempt));
         }

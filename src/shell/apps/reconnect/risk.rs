@@ -1,8 +1,8 @@
 //! Warns while a new address would split the network. Afterwards it is too late to agree on a way.
 
-use hypernode_core::monitor::health::Reason;
+use hypernode_core::internal::report::health::Reason;
 
-use crate::shell::outbound::mailbox::MailboxChoice;
+use crate::settings::mailbox::MailboxChoice;
 
 /// What matters about this node, or about a member in another home.
 pub(super) struct Home {

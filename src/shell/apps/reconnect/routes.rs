@@ -2,18 +2,19 @@
 
 use std::rc::Rc;
 
+use hypernode_core::contract::event::step::Input;
 use hypernode_core::types::host_port::{HostPort, is_home_name};
 use hypernode_core::types::key::Verifier;
 use hypernode_core::types::network::Source;
 use hypernode_core::types::peer_record::PeerRecord;
 
 use super::{ReconnectApp, letter, member_name};
+use crate::documents::{ReconnectChange, ReconnectDocument};
+use crate::settings::mailbox::MailboxChoice;
 use crate::shell::http::api::Access::Write;
 use crate::shell::http::api::route::Handler::{Async, Sync};
 use crate::shell::http::api::route::{get, post};
 use crate::shell::http::api::{ApiError, ApiRequest, ApiResult, AppRoutes, ok};
-use crate::shell::http::document::{ReconnectChange, ReconnectDocument};
-use crate::shell::outbound::mailbox::MailboxChoice;
 
 const SCHEMA: &str = "hypernode.reconnect/1";
 
@@ -33,11 +34,13 @@ fn describe(request: &ApiRequest<'_>) -> Result<ReconnectDocument, ApiError> {
         let message = "on a public network, members find each other through the PoW ledger";
         return Err(ApiError::unprocessable("public", message, "there is nothing to set"));
     }
-    let configured =
-        [("mailbox", settings.is_mailbox_configured()), ("name", settings.is_name_configured())];
+    let configured = [
+        ("mailbox", settings.configured.mailbox.is_some()),
+        ("name", settings.configured.public_name().is_some()),
+    ];
     let missing = engine.node()?.whereabouts().into_iter().filter(|it| it.is_missing);
     Ok(ReconnectDocument {
-        mailbox: settings.mailbox().map(|it| it.as_str().to_owned()),
+        mailbox: settings.in_force().mailbox.as_ref().map(|it| it.as_str().to_owned()),
         mailbox_error: request.service.app::<ReconnectApp>().error.borrow().clone(),
         name: engine.public_host().filter(|it| it.name().is_some()).cloned(),
         configured: configured.iter().filter(|it| it.1).map(|it| it.0.to_owned()).collect(),
@@ -82,7 +85,11 @@ async fn change(request: &ApiRequest<'_>) -> ApiResult {
     })?;
     let mut document = describe(request)?;
     if let Some(PeerRecord { key, hosts, .. }) = theirs {
-        request.context.engine.borrow_mut().dial_moved_member(key, hosts.clone());
+        request
+            .context
+            .engine
+            .borrow_mut()
+            .tell(Input::MemberMoved { member: key, hosts: hosts.clone() });
         (document.dialling, document.hosts) = (Some(member_name(&request.engine(), &key)), hosts);
     }
     if let Some(record) = ours {

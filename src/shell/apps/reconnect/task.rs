@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use hypernode_core::contract::event::PeerId;
+use hypernode_core::contract::event::step::Input;
 use hypernode_core::node::Node;
 use hypernode_core::node::whereabouts::Whereabouts;
 use hypernode_core::types::clock::Monotonic;
@@ -96,7 +97,7 @@ impl Task {
     async fn tick(&self) {
         self.service.ticker.next().await;
         let (server, mut search) =
-            (self.service.settings.mailbox_server(), self.search.borrow_mut());
+            (self.service.settings.in_force().mailbox_server(), self.search.borrow_mut());
         if self.server.replace(server.clone()) != server {
             *search = Search::default();
             self.told.take();
@@ -125,7 +126,7 @@ impl Task {
             self.update_warning(node, &members);
         }
         while let Some((member, hosts)) = search.take_dial(self.now()) {
-            engine.borrow_mut().dial_moved_member(member, hosts);
+            engine.borrow_mut().tell(Input::MemberMoved { member, hosts });
         }
         if let Some(members) = members_to_save {
             self.save_members(members);
@@ -167,7 +168,8 @@ impl Task {
             told.iter().find(|it| it.0 == peer && self.now().since(it.1) >= GREETING_MS)?;
             Some(describe(member, self.app.choices.borrow().get(&peer).cloned()))
         });
-        let own = describe(&node.own_whereabouts(), self.service.settings.mailbox());
+        let own =
+            describe(&node.own_whereabouts(), self.service.settings.in_force().mailbox.clone());
         self.service.address_warning.replace(find_warning(&own, &others.collect::<Vec<_>>()));
     }
 

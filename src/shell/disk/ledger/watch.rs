@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use hypernode_core::contract::event::Event;
 use hypernode_core::contract::ledger_news::LedgerNews;
-use hypernode_core::membership::ledger::{LedgerFollower, SUMMARY_BYTES_MAX};
+use hypernode_core::internal::registry::ledger::{LedgerFollower, SUMMARY_BYTES_MAX};
 use smol::Timer;
 
 use super::{LedgerFile, now};

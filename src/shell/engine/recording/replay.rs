@@ -10,8 +10,8 @@ use std::rc::Rc;
 
 use hypernode_core::contract::event::step::{Input, Output};
 use hypernode_core::contract::event::{Effect, Event, PeerId};
-use hypernode_core::contract::status::Status;
 use hypernode_core::contract::tables::{Batch, Reader, Table};
+use hypernode_core::internal::report::facts::Facts;
 use hypernode_core::node::{Node, Setup};
 use hypernode_core::types::clock::{Now, Timestamp};
 use hypernode_core::types::codec;
@@ -94,9 +94,9 @@ impl Replay {
         Ok(())
     }
 
-    /// The core's status after the last replayed event, and the time of that event.
-    pub(crate) fn status(&self) -> Option<(Status, Timestamp)> {
-        self.node.as_ref().map(|(node, now)| (node.status(*now), now.wall))
+    /// What the core knows after the last replayed event, and the time of that event.
+    pub(crate) fn facts(&self) -> Option<(Facts, Timestamp)> {
+        self.node.as_ref().map(|(node, now)| (Facts::gather(node, *now), now.wall))
     }
 
     /// Replays one file. Returns whether to continue with the next.

@@ -17,10 +17,11 @@ use serde::Serialize;
 
 use super::error::ApiError;
 use super::login::{self, Visitor};
-use super::port::{HttpPortConfig, outside_home_network_error};
+use super::port::outside_home_network_error;
 use super::service::ApiState;
+use crate::documents::NewRecord;
+use crate::settings::value::HttpPortConfig;
 use crate::shell::disk::tokens::TokenFile;
-use crate::shell::http::document::NewRecord;
 
 /// The listener on which a client has connected.
 pub(crate) enum Listener {

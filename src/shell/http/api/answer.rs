@@ -3,11 +3,11 @@
 use hyper::StatusCode;
 use hyper::body::Bytes;
 use hypernode_core::contract::event::{Answer, Request};
-use hypernode_core::monitor::health::Health;
+use hypernode_core::internal::report::health::Health;
 use serde::Serialize;
 
-use super::super::document::Document;
 use super::{ApiContext, ApiError, Submission};
+use crate::documents::Document;
 
 /// The result of a route's handler: the status and body of its answer, or an error.
 pub(crate) type ApiResult = Result<(StatusCode, Vec<u8>), ApiError>;

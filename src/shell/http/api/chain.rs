@@ -18,13 +18,13 @@ use serde::Serialize;
 use super::answer::{ApiResult, ask_core, no_storage_error, ok};
 use super::request::{ApiRequest, parse_number};
 use super::{ApiError, figures, past};
-use crate::shell::engine::Engine;
-use crate::shell::engine::trace::TraceStep;
-use crate::shell::http::document::{
+use crate::documents::{
     AccountDocument, BlockDocument, BlocksDocument, FoundDocument, HeaderDocument, HeadersDocument,
     ListingDocument, MempoolDocument, ProofDocument, RecentDocument, RoundWithOutcomes,
     SealDocument, TxIdDocument, find_member,
 };
+use crate::shell::engine::Engine;
+use crate::shell::engine::trace::TraceStep;
 
 /// The most headers in one answer. They take about 300 KiB.
 const HEADERS_PER_ANSWER_MAX: u64 = 512;
@@ -260,7 +260,7 @@ fn requested_heights(request: &ApiRequest<'_>, max: u64) -> Result<Range<u64>, A
     let start = match request.query.number("start") {
         Some(start) => start,
         None => {
-            let status = engine.status(request.now())?;
+            let status = engine.node_status(request.now())?;
             let floor = engine.read(Floor::of)?;
             (status.tip.point.height.0 + 1).saturating_sub(count).max(floor.height.0)
         }

@@ -9,7 +9,7 @@ use serde_json::Value;
 use smol::channel::{Receiver, Sender};
 
 use super::error::ApiError;
-use crate::shell::http::document::{Invitation, ListingDocument};
+use crate::documents::{Invitation, ListingDocument};
 
 /// Opens the backup file in a request. Returns its summary, and the wish that restores it.
 pub(crate) type BackupOpener = fn(&Value) -> Result<(Value, Value), ApiError>;

@@ -12,9 +12,9 @@ use super::ApiError;
 use super::answer::{ApiResult, ok};
 use super::login::PasswordOrder;
 use super::request::ApiRequest;
+use crate::documents::{MembersDocument, NewRecord};
 use crate::shell::disk::cold_key_file;
 use crate::shell::host::random;
-use crate::shell::http::document::{MembersDocument, NewRecord};
 
 /// A cold key that does not count yet (`hypernode.cold_key/1`).
 #[derive(Serialize)]

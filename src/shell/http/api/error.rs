@@ -9,10 +9,10 @@ use hypernode_core::types::record::{
 };
 use serde_json::json;
 
-use crate::shell::disk::store::StoreError;
+use crate::documents::{NewRecord, VoteError};
+use crate::shell::disk::lmdb::StoreError;
 use crate::shell::disk::tokens::TokenError;
 use crate::shell::engine::Failure;
-use crate::shell::http::document::{NewRecord, VoteError};
 
 /// Why the API has refused a request, or failed to carry it out.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -8,10 +8,10 @@ use hypernode_core::rules::registry::Registry;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::pow::PowAddress;
 
-use super::super::document::{FiguresDocument, PeriodDocument};
 use super::ApiError;
 use super::answer::{ApiResult, ok};
 use super::request::ApiRequest;
+use crate::documents::{FiguresDocument, PeriodDocument};
 
 /// Answers with the members' figures for a range of rounds, by default all sealed rounds.
 pub(crate) fn serve_member_statistics(request: &ApiRequest<'_>) -> ApiResult {

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 
-use hypernode_core::monitor::health::{self, Health};
+use hypernode_core::internal::report::health::Health;
 use hypernode_core::types::clock::{Monotonic, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -67,8 +67,12 @@ impl StatusHistory {
     /// Starts measuring. Without a data directory, finished hours are not saved.
     pub(crate) fn new(context: &ApiContext, data_dir: Option<&Path>) -> StatusHistory {
         let (delays, now) = (SealDelays::default(), context.clock.now());
-        let duties =
-            context.engine.borrow().status(now).ok().map(|it| (it.duties.forged, it.duties.missed));
+        let duties = context
+            .engine
+            .borrow()
+            .node_status(now)
+            .ok()
+            .map(|it| (it.duties.forged, it.duties.missed));
         let last = Counters::now(now.mono, duties.unwrap_or_default(), delays);
         StatusHistory {
             data_dir: data_dir.map(Path::to_owned),
@@ -81,7 +85,7 @@ impl StatusHistory {
 
     /// Counts the delay of the newest seal, if this node saw it being decided.
     pub(crate) fn record_seal_delay(&mut self, context: &ApiContext) {
-        let Ok(status) = context.engine.borrow().status(context.clock.now()) else { return };
+        let Ok(status) = context.engine.borrow().node_status(context.clock.now()) else { return };
         let delays = &mut self.delays;
         let is_new =
             std::mem::replace(&mut delays.last_seal_index, status.seal.index) != status.seal.index;
@@ -127,7 +131,8 @@ impl StatusHistory {
 
     fn sample(&mut self, context: &ApiContext) {
         let (now, last) = (context.clock.now(), self.last);
-        let status = context.engine.borrow().status(now).ok();
+        let (verdict, facts) = context.engine.borrow().judge(now);
+        let status = facts.map(|it| it.status);
         let duties = status
             .as_ref()
             .map_or(last.slots_forged_and_missed, |it| (it.duties.forged, it.duties.missed));
@@ -139,7 +144,7 @@ impl StatusHistory {
         // The size that `status` shows. The file is larger, as it has free pages too.
         let used_bytes = status.as_ref().and_then(|it| Some(it.disk?.used_bytes));
         (row.database_bytes, row.disk_free_bytes) = (used_bytes.unwrap_or(file_bytes), free_bytes);
-        if status.as_ref().is_some_and(|it| health::judge(it).health == Health::Healthy) {
+        if verdict.health == Health::Healthy {
             row.healthy_seconds = row.seconds;
         }
         if self.recent_samples.len() == RECENT_SAMPLES_MAX {

@@ -1,10 +1,16 @@
 //! The part of the API that makes invitations and join lines, revokes invitations, and declines
 //! requests to join.
 
+use std::net::IpAddr;
+
+use hypernode_core::contract::discovery::Mapping;
 use hypernode_core::contract::event::{Answer, InvitationOrder, Request};
+use hypernode_core::contract::status::PortStatus;
+use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::node::Node;
 use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::compact::CompactSort;
+use hypernode_core::types::endpoint::{Endpoint, Family};
 use hypernode_core::types::host_port::{HostPort, PEERS_MAX};
 use hypernode_core::types::invitation::OpenInvitation;
 use hypernode_core::types::key::PublicKey;
@@ -14,12 +20,14 @@ use serde::Serialize;
 use super::answer::{ApiResult, ask_core, no_storage_error, ok};
 use super::request::ApiRequest;
 use super::{ApiContext, ApiError};
-use crate::shell::host::random;
-use crate::shell::http::document::{
+use crate::documents::join_line::{self, JoinLineDocument};
+use crate::documents::{
     ENDPOINTS_MAX, EndedInvitations, InvitationChange, InvitationDocument, InvitationLine,
     PortDocument, one_time_key,
 };
-use crate::shell::http::join_line::{self, JoinLineDocument};
+use crate::shell::host::container::is_bridge_ip;
+use crate::shell::host::random;
+use crate::shell::net::discovery::route;
 
 /// `hypernode.invite/1`, with what the page needs beside the line.
 #[derive(Serialize)]
@@ -58,7 +66,7 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
     };
     let open = engine.read(|db| node.open_invitations(db, now))?;
     let invitations = open.into_iter().map(describe).collect();
-    let port = PortDocument::new(&node.status(now).ports, engine.listen());
+    let port = describe_port(&NodeStatus::of(node, now).ports, engine.listen());
     ok("hypernode.invitations/1", InvitationsDocument { invitations, port })
 }
 
@@ -136,7 +144,7 @@ async fn create_full_invitation(request: &ApiRequest<'_>, address: &str) -> ApiR
     })?;
     submit_order(context, remember).await?;
     let engine = context.engine.borrow();
-    let port = PortDocument::new(&engine.status(context.clock.now())?.ports, engine.listen());
+    let port = describe_port(&engine.node_status(context.clock.now())?.ports, engine.listen());
     ok("hypernode.invite/1", NewInvitation { line, key, port })
 }
 
@@ -236,5 +244,21 @@ async fn submit_order(context: &ApiContext, order: InvitationOrder) -> Result<()
         )),
         Answer::Voted(Err(_)) => Err(ApiError::cannot_invite()),
         _ => Err(no_storage_error()),
+    }
+}
+
+/// Describes the IPv4 port if there is one, since every friend can use that, and it is the one
+/// that routers forward.
+fn describe_port(ports: &[PortStatus], listen: Endpoint) -> PortDocument {
+    let port = ports.iter().min_by_key(|it| it.endpoint.family() != Family::V4);
+    let family = port.map_or(Family::V4, |it| it.endpoint.family());
+    let is_at_home = |ip: &IpAddr| !is_bridge_ip(listen, *ip);
+    PortDocument {
+        state: port.and_then(|it| it.state),
+        number: listen.port,
+        local_ip: route::local_ip(listen, family).filter(is_at_home),
+        public: port.map(|it| it.endpoint).filter(|it| !HostPort::Ip(*it).is_private()),
+        router_ip: route::router(Family::V4, 0).map(|it| it.ip()).filter(is_at_home),
+        is_mapped: port.is_some_and(|it| matches!(it.mapping, Mapping::Granted(_))),
     }
 }

@@ -3,8 +3,9 @@
 use std::net::Ipv4Addr;
 
 use hypernode_core::contract::event::Request;
-use hypernode_core::membership::ledger::LedgerExtract;
-use hypernode_core::monitor::holder::HolderStatus;
+use hypernode_core::internal::registry::ledger::LedgerExtract;
+use hypernode_core::internal::report::facts::Facts;
+use hypernode_core::internal::report::holder::HolderStatus;
 use hypernode_core::types::clock::{DAY_MS, Round};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::network::Source;
@@ -13,14 +14,11 @@ use serde::Serialize;
 use super::ApiError;
 use super::answer::{ApiResult, ask_core, ok};
 use super::request::ApiRequest;
-use crate::shell::http::document::{
-    GivenChange, GivenDocument, MasternodeDocument, SharesDocument,
-};
-use crate::shell::http::pow_address::parse_pow_address;
+use crate::documents::{GivenChange, GivenDocument, MasternodeDocument, SharesDocument};
+use crate::settings::pow_address::parse_pow_address;
 
 pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
-    let status = request.engine().status(request.now())?;
-    let holder = request.engine().node()?.holder_status(&status);
+    let holder = Facts::gather(request.engine().node()?, request.now()).holder;
     ok("hypernode.masternode/1", describe(request, holder).ok_or_else(no_ledger_error)?)
 }
 
@@ -31,7 +29,7 @@ pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
     if request.engine().network().source != Source::Ledger {
         return Err(no_ledger_error());
     }
-    if request.engine().registration().is_configured() && (owner.is_some() || reward.is_some()) {
+    if settings.configured.has_registration() && (owner.is_some() || reward.is_some()) {
         let message = "the node's configuration sets the owner and the reward address";
         return Err(ApiError::conflict("configured", message, "change them there"));
     }
@@ -90,10 +88,10 @@ pub(super) fn describe(
     }
     let unknown = SharesDocument { today: None, week: None };
     let shares = cache.as_ref().map_or(unknown, |(_, shares)| shares.clone());
-    let registration = engine.registration();
+    let settings = &request.service.settings;
     let given = GivenDocument {
-        intended: registration.intended(),
-        configured: registration.is_configured(),
+        intended: settings.registration(),
+        configured: settings.configured.has_registration(),
     };
     Some(MasternodeDocument { status: holder, given, shares })
 }

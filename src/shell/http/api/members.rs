@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 
 use hypernode_core::contract::event::{Answer, Request};
-use hypernode_core::contract::status::Status;
+use hypernode_core::internal::OutageView;
+use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::membership::admission::AdmissionProgress;
-use hypernode_core::node::Node;
-use hypernode_core::node::SwitchStatus;
+use hypernode_core::node::{Node, SwitchStatus};
 use hypernode_core::rules::quorum::is_two_thirds;
 use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::address::Address;
@@ -22,8 +22,7 @@ use super::answer::{ApiResult, ask_core, no_storage_error, ok};
 use super::request::ApiRequest;
 use super::service::ApiState;
 use super::{ApiContext, ApiError};
-use crate::shell::engine::OutageView;
-use crate::shell::http::document::{
+use crate::documents::{
     LineDocument, ListingDocument, MemberList, MemberQuery, MembersDocument, OutagesDocument,
     OwnerDocument, RecoveryOrder, VoteError, VoteOrder, WantedDecision, WatchAnswer, WatchDocument,
     WatchOrder, WithReachability, find_member,
@@ -56,7 +55,7 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
     let leave_warning =
         members.removal_warning(&members.own, engine.network().source == Source::Members);
     let known = (node, engine.network());
-    let mut members = MemberList::new(members, known, &request.service.settings.followed());
+    let mut members = MemberList::new(members, known, &request.service.settings.in_force().follow);
     if request.query.number("figures") != Some(0) {
         engine.read(|db| members.add_figures(db, known, &engine.line, now))?;
     }
@@ -146,7 +145,7 @@ pub(crate) async fn vote(request: &ApiRequest<'_>) -> ApiResult {
         let node = engine.node()?;
         let vote = match order.decision {
             WantedDecision::Upgrade { force } => {
-                let status = node.status(request.now());
+                let status = NodeStatus::of(node, request.now());
                 if status.rules.is_none() {
                     return Err(ApiError::refused_vote(Refusal::Unregistered));
                 }
@@ -201,7 +200,7 @@ fn note_wish_to_leave(service: &ApiState, has_asked: bool) {
 /// Checks that there is an upgrade to vote on. With `needs_all`, it also fails while a member would
 /// be left behind.
 fn check_upgrade(
-    status: &Status,
+    status: &NodeStatus,
     switch: Option<SwitchStatus>,
     needs_all: bool,
 ) -> Result<(), VoteError> {
@@ -238,7 +237,7 @@ pub(super) async fn recovery_checkpoint(
         let gone = resolve_lost_members(node, gone, now)?;
         let is_alone = check_remaining_voters(node, engine.network(), &gone, now)? == 1;
         let listed = engine.read(|db| node.listing_without(&gone, now, db))?;
-        let status = node.status(now);
+        let status = NodeStatus::of(node, now);
         // The last member may hold a header whose messages went with their forger.
         let has_all = |round| {
             status.seal.adopted == status.seal.index
@@ -288,7 +287,8 @@ fn check_remaining_voters(
             * u64::from(!gone.contains(&network.address_of(&voter.public_key)));
     }
     if is_two_thirds(left, all) {
-        let last = network.listed(node.status(now).seal.index).filter(|it| it.voters.is_some());
+        let last =
+            network.listed(NodeStatus::of(node, now).seal.index).filter(|it| it.voters.is_some());
         if let Some(Listed { checkpoint, .. }) = last {
             let (index, id) = (checkpoint.index, checkpoint.id());
             return Err(ApiError::unprocessable(

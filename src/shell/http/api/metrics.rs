@@ -5,10 +5,12 @@ use std::fmt::{Display, Write};
 
 use hyper::StatusCode;
 use hypernode_core::contract::registry_status::{ReaderState, ReaderStatus};
-use hypernode_core::contract::status::Status;
-use hypernode_core::monitor::health;
-use hypernode_core::monitor::health::{Health, Verdict};
-use hypernode_core::monitor::holder::Stage;
+use hypernode_core::internal::OutageView;
+use hypernode_core::internal::report::facts::Facts;
+use hypernode_core::internal::report::health::{Health, Verdict};
+use hypernode_core::internal::report::holder::Stage;
+use hypernode_core::internal::report::progress::seal_age;
+use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::name::title;
@@ -17,13 +19,9 @@ use super::answer::ApiResult;
 use super::history::SEAL_DELAY_BUCKETS_MS;
 use super::request::ApiRequest;
 use super::service::ApiState;
+use crate::documents::{MasternodeDocument, MemberDocument, MemberState, MembersDocument};
 use crate::shell::archive::state::ArchiveState;
-use crate::shell::engine::OutageView;
-use crate::shell::health::judge_with_holder;
 use crate::shell::host::process;
-use crate::shell::http::document::{
-    MasternodeDocument, MemberDocument, MemberState, MembersDocument,
-};
 use crate::shell::net::byte_count;
 
 pub(crate) const MEDIA_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -49,9 +47,9 @@ pub(crate) struct MillisAsSeconds(i128);
 pub(crate) fn render(request: &ApiRequest<'_>) -> ApiResult {
     let service = request.service;
     let (engine, now) = (service.context.engine.borrow(), service.context.clock.now());
-    let (status, mut metrics) = (engine.status(now), MetricsWriter::default());
+    let ((verdict, facts), mut metrics) = (engine.judge(now), MetricsWriter::default());
     let name =
-        status.as_ref().ok().and_then(|it| it.name).map(|it| it.to_string()).unwrap_or_default();
+        facts.as_ref().and_then(|it| it.status.name).map(|it| it.to_string()).unwrap_or_default();
     let (version, network) = (env!("CARGO_PKG_VERSION"), &engine.network().name);
     let labels = format!("{{version=\"{version}\",network=\"{network}\",name=\"{name}\"}}");
     metrics.write_family(
@@ -59,9 +57,8 @@ pub(crate) fn render(request: &ApiRequest<'_>) -> ApiResult {
         "The version of the program, its network and its name.",
         [(labels, 1)],
     );
-    let (verdict, holder) = judge_with_holder(&engine, &status);
     metrics.write_health(&verdict);
-    if let (Ok(status), Ok(node)) = (&status, engine.node()) {
+    if let (Some(Facts { ref status, holder, .. }), Ok(node)) = (facts, engine.node()) {
         metrics.write_holder(super::masternode::describe(request, holder).as_ref(), now.wall);
         metrics.write_chain(status);
         metrics.write_node(status);
@@ -153,7 +150,7 @@ impl MetricsWriter {
         );
     }
 
-    fn write_chain(&mut self, status: &Status) {
+    fn write_chain(&mut self, status: &NodeStatus) {
         let seal = &status.seal;
         self.write_value("height", "Height of the newest block.", status.tip.point.height);
         self.write_optional("round", "The present round.", status.round);
@@ -172,7 +169,7 @@ impl MetricsWriter {
         );
         let help =
             "Rounds since the newest round seal, without those in which the network is idle.";
-        self.write_optional("seal_age_rounds", help, health::seal_age(status));
+        self.write_optional("seal_age_rounds", help, seal_age(status));
         let help = "Whether the next seal is late.";
         self.write_flag("seal_late", help, seal.open.as_ref().is_some_and(|it| it.late));
         self.write_value(
@@ -188,7 +185,7 @@ impl MetricsWriter {
         self.write_value("mempool_bytes", "Their size.", status.mempool.bytes);
     }
 
-    fn write_node(&mut self, status: &Status) {
+    fn write_node(&mut self, status: &NodeStatus) {
         let (peers, clock) = (&status.peers, &status.clock);
         self.write_flag("is_member", "Whether this node is a member.", status.masternode);
         let help = "Slots of this node in which it forged.";
@@ -211,7 +208,7 @@ impl MetricsWriter {
         self.write_flag("update_needed", help, status.update.is_some());
     }
 
-    fn write_storage(&mut self, status: &Status) {
+    fn write_storage(&mut self, status: &NodeStatus) {
         let (disk, kept) = (status.disk, status.kept.as_ref());
         let help = "What the rows of the database and the files of programs take.";
         self.write_optional("database_used_bytes", help, disk.map(|it| it.used_bytes));

@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use hypernode_core::contract::event::{Answer, Request};
 use hypernode_core::contract::tables;
+use hypernode_core::internal::report::facts::Facts;
+use hypernode_core::internal::report::judge::judge;
 use hypernode_core::types::decision::Decision;
 use serde::Deserialize;
 use serde_json::Value;
@@ -18,10 +20,10 @@ use super::answer::{ApiResult, ask_core, ok};
 use super::change_state::{ChangeProgress, ChangeState};
 use super::request::ApiRequest;
 use super::{ApiError, ApiState, members};
+use crate::documents::{Invitation, find_member};
 use crate::shell::disk::backup_file::CarriedMonitor;
 use crate::shell::disk::json_file;
 use crate::shell::disk::restore_file::PendingRestore;
-use crate::shell::http::document::{Invitation, find_member};
 
 /// A file in the data directory, with the members that are gone and lack our vote to drop them.
 pub(crate) const MEMBERS_TO_DROP_FILE: &str = "members-to-drop.json";
@@ -135,7 +137,8 @@ async fn check_owner(request: &ApiRequest<'_>, password: &str) -> Result<(), Api
 }
 
 fn has_reason(request: &ApiRequest<'_>, codes: &[&str]) -> Result<bool, ApiError> {
-    let verdict = crate::shell::health::verdict(Ok(&request.engine().status(request.now())?));
+    // With all facts, a restore or the owner's wish to leave would hide these reasons.
+    let verdict = judge(&Facts::of_status(request.engine().node_status(request.now())?));
     Ok(verdict.reasons.iter().any(|reason| codes.iter().any(|code| reason.code == *code)))
 }
 

@@ -1,10 +1,13 @@
 //! The routes about the node itself: its health, status and peers, and the overview that the page
 //! shows. Clients without a token get no addresses or paths.
 
-use hypernode_core::membership::admission::AdmissionProgress;
-use hypernode_core::monitor::health::{Explanation, Health, Reason, Verdict};
-use hypernode_core::node::{Node, SwitchStatus};
-use hypernode_core::types::compact::CompactSort;
+use hypernode_core::internal::OutageView;
+use hypernode_core::internal::report::facts::Facts;
+use hypernode_core::internal::report::health::{Health, Reason, Verdict};
+use hypernode_core::internal::report::reasons::Explanation;
+use hypernode_core::internal::report::standing::Leaving;
+use hypernode_core::node::Node;
+use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::network::Source;
 use serde::Serialize;
 
@@ -12,18 +15,15 @@ use super::access::Access;
 use super::answer::{ApiResult, ok, status_code};
 use super::error::ApiError;
 use super::request::ApiRequest;
-use super::service::ApiState;
 use super::{masternode, spaces};
-use crate::shell::disk::status_history::HOURS_KEPT;
-use crate::shell::engine::OutageView;
-use crate::shell::health::{Leaving, judge_health, judge_with_holder};
-use crate::shell::host::tasks::TaskReport;
-use crate::shell::http::contact::why_unusable;
-use crate::shell::http::document::{
-    AwayDocument, DaysDocument, HaltDocument, MasternodeDocument, OverviewDocument, PeersDocument,
-    SpacesDocument, StatusDocument, WatchDocument, WithReachability, find_member, is_followed,
-    redact_for_public,
+use crate::documents::{
+    AwayDocument, DaysDocument, HaltDocument, OverviewDocument, PeersDocument, StatusDocument,
+    TaskReport, WatchDocument, WithReachability, find_member, redact_for_public,
 };
+use crate::settings::contact::why_unusable;
+use crate::settings::followed::is_followed;
+use crate::shell::disk::status_history::HOURS_KEPT;
+use crate::shell::host::process;
 
 const HISTORY_HOURS_DEFAULT: u64 = 24;
 
@@ -67,7 +67,7 @@ impl ExplainedVerdict {
 }
 
 pub(crate) fn serve_health(request: &ApiRequest<'_>) -> ApiResult {
-    let verdict = visible_health(request.service, request.client.access);
+    let verdict = visible_health(request.engine().judge(request.now()).0, request.client.access);
     let status = status_code(verdict.health);
     ok("hypernode.health/1", verdict).map(|(_, json)| (status, json))
 }
@@ -78,21 +78,27 @@ pub(crate) fn serve_overview(request: &ApiRequest<'_>) -> ApiResult {
     let after = request.query.number("after");
     let (engine, now, traffic) =
         (request.engine(), request.now(), request.service.traffic.borrow());
-    let network = engine.network();
-    let read = |node| {
+    let (network, (verdict, facts)) = (engine.network(), engine.judge(now));
+    let read = |(node, facts): (&Node, &Facts)| {
         engine.read(|db| {
             OverviewDocument::new(
                 db,
-                (node, network),
+                (node, &facts.status),
                 &engine.line,
                 now,
                 &traffic.events_after(after),
             )
         })
     };
-    let known = engine.node().ok().map(read).transpose().map_err(redact_storage_error)?;
+    let known = engine
+        .node()
+        .ok()
+        .zip(facts.as_ref())
+        .map(read)
+        .transpose()
+        .map_err(redact_storage_error)?;
     let mut known = known.unwrap_or_else(|| OverviewDocument::without_database(network, now));
-    let (version, verdict) = (env!("CARGO_PKG_VERSION"), visible_health(request.service, access));
+    let (version, verdict) = (env!("CARGO_PKG_VERSION"), visible_health(verdict, access));
     let verdict = ExplainedVerdict::new(verdict, network.source == Source::Ledger);
     let mut tasks = request.service.tasks.reports();
     tasks.retain(|it| it.describe().is_some());
@@ -102,8 +108,7 @@ pub(crate) fn serve_overview(request: &ApiRequest<'_>) -> ApiResult {
         // The cause may name a path, which a client without a token must not see.
         "`hypernode status` says why".clone_into(cause);
     }
-    let status = engine.has_asked_to_leave.then(|| engine.status(now).ok()).flatten();
-    let leaving = status.and_then(|status| Leaving::of(&engine, &status));
+    let leaving = facts.as_ref().and_then(Leaving::of);
     let former_name = request.service.settings.saved().name_before_leaving;
     if let Some(name) = former_name.filter(|_| leaving != Some(Leaving::Asked)) {
         known.name = name.to_string();
@@ -123,37 +128,35 @@ pub(crate) fn serve_daily_uptime(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 pub(crate) fn serve_status(request: &ApiRequest<'_>) -> ApiResult {
-    /// The status of the node. While its storage has failed, only the required keys are there.
-    #[derive(Serialize)]
-    struct Status {
-        holder: Option<MasternodeDocument>,
-        #[serde(flatten)]
-        node: StatusDocument,
-        admission: Option<AdmissionProgress>,
-        switch: Option<SwitchStatus>,
-        #[serde(flatten)]
-        spaces: SpacesDocument,
-        tasks: Vec<TaskReport>,
-        away: Vec<AwayDocument>,
+    let spaces = spaces::list(request.service).spaces;
+    let (engine, now, access) = (request.engine(), request.now(), request.client.access);
+    let ((verdict, facts), refused) = (engine.judge(now), request.context.refused.counts());
+    let mut document = StatusDocument {
+        refused_connections: refused
+            .iter()
+            .map(|(code, it)| ((*code).to_owned(), *it))
+            .collect_tree(),
+        open_files_max: process::open_files_max(),
+        bytes_written: process::bytes_written(),
+        process_ms: now.mono.0,
+        spaces,
+        tasks: request.service.tasks.reports(),
+        ..StatusDocument::of_core(verdict, None)
+    };
+    if let (Some(Facts { mut status, holder, admission, .. }), Ok(node)) = (facts, engine.node()) {
+        if let Some(alerts) = &mut status.alerts {
+            // A client that gets a placeholder cannot find out that the contact is unusable.
+            let hidden = alerts.contact.as_ref().filter(|_| !access.sees_secrets());
+            alerts.error =
+                hidden.and_then(why_unusable).or(access.visible_error(alerts.error.take()));
+            alerts.contact = access.visible_contact(alerts.contact.take());
+        }
+        document.holder = masternode::describe(request, holder);
+        document.away = away_and_followed(request, node);
+        document.switch = node.rule_switch_status(now);
+        (document.status, document.admission) = (Some(status), admission);
     }
-    let (spaces, tasks) = (spaces::list(request.service), request.service.tasks.reports());
-    let (engine, now) = (request.engine(), request.now());
-    let (mut status, access) = (engine.status(now), request.client.access);
-    if let Some(alerts) = status.as_mut().ok().and_then(|it| it.alerts.as_mut()) {
-        // A client that gets a placeholder cannot find out by itself that the contact is unusable.
-        let flaw =
-            alerts.contact.as_ref().filter(|_| !access.sees_secrets()).and_then(why_unusable);
-        alerts.error = flaw.or(access.visible_error(alerts.error.take()));
-        alerts.contact = access.visible_contact(alerts.contact.take());
-    }
-    let (verdict, holder) = judge_with_holder(&engine, &status);
-    let holder = masternode::describe(request, holder);
-    let admission = engine.node().ok().and_then(|node| node.own_admission());
-    let away = engine.node().map_or(Vec::new(), |node| away_and_followed(request, node));
-    let node = StatusDocument::new(status, &request.context.refused.counts(), now.mono.0);
-    let node = StatusDocument { verdict, ..node };
-    let switch = engine.node().ok().and_then(|node| node.rule_switch_status(now));
-    ok("hypernode.status/1", Status { holder, node, admission, switch, spaces, tasks, away })
+    ok("hypernode.status/1", document)
 }
 
 /// The members that are away. On a public network, only those that the owner follows.
@@ -162,7 +165,7 @@ fn away_and_followed(request: &ApiRequest<'_>, node: &Node) -> Vec<AwayDocument>
     let unknown = OutageView::new(node, &request.engine().line).connectivity(request.now()).unknown;
     away.retain(|it| !unknown.contains(&it.member));
     if request.engine().network().source == Source::Ledger {
-        let followed = request.service.settings.followed();
+        let followed = request.service.settings.in_force().follow.clone();
         let named = || node.sealed_state().members().filter(|it| it.name.is_some());
         away.retain(|away| match find_member(named(), &away.member) {
             Some(it) => is_followed(&followed, it.name, &it.address.to_string()),
@@ -197,9 +200,7 @@ pub(crate) fn serve_status_history(request: &ApiRequest<'_>) -> ApiResult {
     ok("hypernode.history/1", document)
 }
 
-fn visible_health(service: &ApiState, access: Access) -> Verdict {
-    let engine = service.context.engine.borrow();
-    let verdict = judge_health(&engine, &engine.status(service.context.clock.now()));
+fn visible_health(verdict: Verdict, access: Access) -> Verdict {
     if access == Access::None { redact_for_public(verdict) } else { verdict }
 }
 

@@ -3,27 +3,10 @@
 use std::net::IpAddr;
 
 use hyper::http::request::Parts;
-use hypernode_core::types::endpoint::Endpoint;
 use hypernode_http::RequestSender;
 
 use super::error::ApiError;
-
-/// The default port, used if the configuration gives only an address.
-pub(crate) const DEFAULT_PORT: u16 = 8080;
-
-/// The configuration of the API's TCP port.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct HttpPortConfig {
-    pub at: Endpoint,
-    /// Whether only clients in the home network are answered.
-    pub is_home_network_only: bool,
-    /// Whether the node runs without the port if that is taken.
-    pub is_optional: bool,
-    /// Whether a client on loopback needs a token to claim the node (`require_token`).
-    pub requires_token: bool,
-    /// Further host names that requests may use (`http_names`), in lower case.
-    pub names: Vec<String>,
-}
+use crate::settings::value::HttpPortConfig;
 
 impl HttpPortConfig {
     /// Whether the port answers this client, which has connected to our address `own`.

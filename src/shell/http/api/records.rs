@@ -11,7 +11,7 @@ use hypernode_core::types::record::is_topic_of_rules_2;
 use super::answer::{ApiResult, ok};
 use super::request::{ApiRequest, Query, parse_number};
 use super::{ApiContext, ApiError, past};
-use crate::shell::http::document::{PageRequest, RecordDocument, RecordSearch, find_member};
+use crate::documents::{PageRequest, RecordDocument, RecordSearch, find_member};
 
 /// The most records that a query can ask for.
 const RECORDS_PER_QUERY_MAX: u64 = 1_000;

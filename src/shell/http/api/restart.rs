@@ -2,13 +2,14 @@
 //! (`docs/operate/restart.md`).
 
 use hypernode_core::contract::event::Request;
+use hypernode_core::contract::event::step::Input;
 use hypernode_core::node::RestartRefusal;
 use hypernode_core::types::network::Network;
 
 use super::ApiError;
 use super::answer::{ApiResult, ask_core, ok};
 use super::request::ApiRequest;
-use crate::shell::http::document::{RestartDocument, RestartOrder};
+use crate::documents::{RestartDocument, RestartOrder};
 
 /// Drafts a restart, or takes a signed one and passes it to the core.
 pub(crate) async fn draft_or_submit(request: &ApiRequest<'_>) -> ApiResult {
@@ -31,7 +32,7 @@ pub(crate) async fn draft_or_submit(request: &ApiRequest<'_>) -> ApiResult {
     }
     let restart = outcome.map_err(refusal_error)?;
     if is_submitted {
-        request.context.engine.borrow_mut().submit_restart(restart.clone());
+        request.context.engine.borrow_mut().tell(Input::Restart(Box::new(restart.clone())));
         // The core gets the restart before this request, so it is on disk when the answer comes.
         ask_core(request.context, Request::Heartbeat).await?;
     }

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hypernode_core::monitor::health::Reason;
+use hypernode_core::internal::report::health::Reason;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Height, Monotonic};
 use hypernode_core::types::point::SealRef;
@@ -18,8 +18,10 @@ use super::change_state::NodeChange;
 use super::error::ApiError;
 use super::history::StatusHistory;
 use super::login::Login;
-use super::port::HttpPortConfig;
 use super::{ApiContext, AppRoutes};
+use crate::documents::SharesDocument;
+use crate::settings::Settings;
+use crate::settings::value::HttpPortConfig;
 use crate::shell::disk::tokens::TokenFile;
 use crate::shell::disk::update_status;
 use crate::shell::health::{self, KeySpaces};
@@ -27,7 +29,6 @@ use crate::shell::host::signal::Signal;
 use crate::shell::host::tasks::JobSupervisor;
 use crate::shell::host::ticker::Ticker;
 use crate::shell::host::worker::run_in_turn;
-use crate::shell::http::document::SharesDocument;
 use block_cache::BlockCache;
 use owner_settings::OwnerSettings;
 use sealed_answers::SealedAnswers;
@@ -87,7 +88,17 @@ pub(crate) struct ApiState {
 }
 
 impl ApiState {
+    /// The state for an engine that was opened without a configuration.
     pub(crate) fn new(context: ApiContext, data_dir: Option<&Path>) -> ApiState {
+        let settings = context.engine.borrow().settings_without_configuration();
+        ApiState::configured(context, data_dir, settings)
+    }
+
+    pub(crate) fn configured(
+        context: ApiContext,
+        data_dir: Option<&Path>,
+        settings: Settings,
+    ) -> ApiState {
         ApiState {
             port: RefCell::default(),
             history: RefCell::new(StatusHistory::new(&context, data_dir)),
@@ -103,7 +114,7 @@ impl ApiState {
             apps: Vec::new(),
             tasks: JobSupervisor::default(),
             ticker: Ticker::new(),
-            settings: OwnerSettings::load(&context, data_dir),
+            settings: OwnerSettings::load(&context, data_dir, settings),
             updater_dir: update_status::DIRECTORY.into(),
             compute_turn: Arc::default(),
             tokens: data_dir.map(TokenFile::in_dir),
@@ -189,7 +200,7 @@ impl ApiState {
         let mut problems = self.key_spaces.borrow_mut().find_problems(&engine, &self.tasks, now);
         problems.extend(health::find_storage_problems(&engine, self.data_dir.as_deref(), now));
         problems.extend(self.address_warning.borrow().clone());
-        engine.shell_health_problems = problems;
+        engine.board.problems = problems;
         self.health_checked_at.set(now.mono);
     }
 

@@ -5,49 +5,35 @@ use hypernode_core::types::contact::Contact;
 use hypernode_core::types::network::Source;
 use qrcodegen::{QrCode, QrCodeEcc};
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
 use super::ApiError;
 use super::answer::{ApiResult, ask_core, ok};
 use super::request::ApiRequest;
-use crate::shell::host::time_zone;
-use crate::shell::http::contact::{parse_contact, why_not_public, why_unusable};
-use crate::shell::http::document::parse_followed;
+use crate::settings::contact::{parse_contact, why_not_public, why_unusable};
+use crate::settings::row::{Form, Given};
+use crate::settings::{SettingKey, Settings};
+use crate::units::time_zone;
 
 /// The longest text of a QR code. A phone could not read a longer one from a screen.
 const QR_TEXT_BYTES_MAX: usize = 1024;
 
+/// Settings by their keys in the table.
+type PageValues = Map<String, Value>;
+
 /// The settings that are in force (`hypernode.settings/1`).
 #[derive(Serialize)]
 struct SettingsDocument {
-    contact: Option<Contact>,
+    #[serde(flatten)]
+    values: PageValues,
     /// Why the contact cannot work, or why only this board writes to it.
     contact_note: Option<String>,
-    /// Gets a copy of every alert.
-    second_contact: Option<Contact>,
     /// Like `contact_note`, for the second contact.
     second_contact_note: Option<String>,
-    /// The zone in which alerts give times. Null if the owner has chosen none.
-    time_zone: Option<String>,
     /// The zone that counts while the owner has chosen none.
     system_time_zone: String,
-    /// The members of a public network about which the owner gets alerts.
-    follow: Vec<String>,
     /// The settings that the configuration gives, and that the API therefore cannot change.
     configured: Vec<&'static str>,
-}
-
-/// The body of `POST /v1/settings`. What it leaves out stays as it is.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct SettingsChange {
-    /// The contact as people type it; empty for none.
-    contact: Option<String>,
-    /// The second contact as people type it; empty for none.
-    second_contact: Option<String>,
-    /// A name such as `Europe/Berlin`; empty for the system's zone.
-    time_zone: Option<String>,
-    /// The whole list of members to follow, by address or name.
-    follow: Option<Vec<String>>,
 }
 
 #[derive(Deserialize)]
@@ -66,38 +52,42 @@ struct QrDocument {
 
 pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
     let (settings, access) = (&request.service.settings, request.client.access);
-    let [first, second] = settings.contacts();
-    let note = |it: &Contact| why_unusable(it).or_else(|| why_not_public(it).map(str::to_owned));
+    let mut visible = Settings::clone(&settings.in_force());
+    let note = |it: Contact| why_unusable(&it).or_else(|| why_not_public(&it).map(str::to_owned));
+    let [contact_note, second_contact_note] = visible.contacts().map(|it| it.and_then(note));
+    [visible.contact, visible.second_contact] =
+        visible.contacts().map(|it| access.visible_contact(it));
+    let value = |key: SettingKey| (key.name().to_owned(), visible.page_value(key));
+    let configured = SettingKey::on_page().filter(|key| settings.configured.is_set(*key));
     let document = SettingsDocument {
-        contact_note: first.as_ref().and_then(note),
-        contact: access.visible_contact(first),
-        second_contact_note: second.as_ref().and_then(note),
-        second_contact: access.visible_contact(second),
-        time_zone: settings.chosen_zone(),
+        values: SettingKey::on_page().map(value).collect(),
+        contact_note,
+        second_contact_note,
         system_time_zone: time_zone::system_name().unwrap_or_else(|| "UTC".to_owned()),
-        follow: settings.followed(),
-        configured: settings.configured_keys(),
+        configured: configured.map(SettingKey::name).collect(),
     };
     ok("hypernode.settings/1", document)
 }
 
+/// Checks all values before it saves any.
 pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
-    let SettingsChange { contact, second_contact, time_zone, follow } =
-        request.parse_json_body("bad_settings")?;
-    let first = contact.map(|it| check_contact(request, "contact", &it)).transpose()?;
-    let second =
-        second_contact.map(|it| check_contact(request, "second_contact", &it)).transpose()?;
-    let zone = time_zone.map(|typed| check_zone(request, &typed)).transpose()?;
-    let follow = follow.map(|typed| check_follow(request, &typed)).transpose()?;
-    let concerns_watchers = first.is_some() || second.is_some() || zone.is_some();
-    request.service.settings.change(request.context, |settings| {
-        settings.contact = first.unwrap_or(settings.contact.take());
-        settings.second_contact = second.unwrap_or(settings.second_contact.take());
-        settings.time_zone = zone.unwrap_or(settings.time_zone.take());
-        if let Some(follow) = follow {
-            settings.follow = follow;
+    let (values, settings): (PageValues, _) =
+        (request.parse_json_body("bad_settings")?, &request.service.settings);
+    let (mut saved, mut concerns_watchers) = (settings.saved().clone(), false);
+    for (name, value) in &values {
+        let key = SettingKey::on_page().find(|key| key.name() == name).ok_or_else(|| {
+            let known = Vec::from_iter(SettingKey::on_page().map(SettingKey::name)).join(", ");
+            ApiError::bad_request(
+                "bad_settings",
+                format!("unknown field {name:?}, expected one of {known}"),
+            )
+        })?;
+        if !value.is_null() {
+            saved.copy(key, &check(request, key, value)?);
+            concerns_watchers |= key != SettingKey::Follow;
         }
-    })?;
+    }
+    settings.change(request.context, |it| *it = saved)?;
     if concerns_watchers {
         request.context.engine.borrow_mut().inform_watchers();
         // The core learns the contact before its next input. This request changes nothing else.
@@ -106,38 +96,35 @@ pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
     show(request)
 }
 
-fn refuse_if_configured(request: &ApiRequest<'_>, key: &str) -> Result<(), ApiError> {
-    if request.service.settings.configured_keys().contains(&key) {
-        let message = format!("the node's configuration sets `{key}`");
-        return Err(ApiError::conflict("configured", &message, "change it there, or take it out"));
-    }
-    Ok(())
-}
-
-fn check_zone(request: &ApiRequest<'_>, typed: &str) -> Result<Option<String>, ApiError> {
-    refuse_if_configured(request, "time_zone")?;
-    time_zone::parse_name(typed)
-        .map_err(|why| ApiError::bad_request("bad_time_zone", why).with_advice("correct it"))
-}
-
-fn check_contact(
-    request: &ApiRequest<'_>,
-    key: &str,
-    typed: &str,
-) -> Result<Option<Contact>, ApiError> {
-    refuse_if_configured(request, key)?;
-    let contact = (!typed.trim().is_empty()).then(|| parse_contact(typed)).transpose();
-    contact.map_err(|why| ApiError::bad_request("bad_contact", why).with_advice("correct it"))
-}
-
-fn check_follow(request: &ApiRequest<'_>, typed: &[String]) -> Result<Vec<String>, ApiError> {
-    if request.engine().network().source != Source::Ledger {
+/// Returns settings with the new value, if the page may set it.
+fn check(request: &ApiRequest<'_>, key: SettingKey, value: &Value) -> Result<Settings, ApiError> {
+    let (mut settings, name) = (request.service.settings.configured.clone(), key.name());
+    let text = key.text_of(value).ok_or_else(|| {
+        let form = if key.row().form == Form::List { "a list of texts" } else { "a text" };
+        ApiError::bad_request("bad_settings", format!("`{name}` must be {form}"))
+    })?;
+    if key == SettingKey::Follow && settings.network.source != Source::Ledger {
         let message = "on a network of friends you get alerts about every member";
         return Err(ApiError::unprocessable("not_public", message, "there is nothing to choose"));
     }
-    refuse_if_configured(request, "follow")?;
-    parse_followed(&typed.join(","))
-        .map_err(|why| ApiError::bad_request("bad_follow", why).with_advice("correct the list"))
+    if settings.is_set(key) {
+        let message = format!("the node's configuration sets `{name}`");
+        return Err(ApiError::conflict("configured", &message, "change it there, or take it out"));
+    }
+    let given = Given::text(&text);
+    let (code, flaw) = match key {
+        // The configuration may have a contact that cannot work, but the page refuses it.
+        SettingKey::Contact | SettingKey::SecondContact if !given.text.is_empty() => {
+            ("bad_contact", parse_contact(&text).err())
+        }
+        SettingKey::TimeZone => ("bad_time_zone", None),
+        SettingKey::Follow => ("bad_follow", None),
+        _ => ("bad_settings", None),
+    };
+    match flaw.or_else(|| settings.set(key, &given).err()) {
+        Some(why) => Err(ApiError::bad_request(code, why).with_advice("correct it")),
+        None => Ok(settings),
+    }
 }
 
 pub(crate) async fn encode_qr_code(request: &ApiRequest<'_>) -> ApiResult {

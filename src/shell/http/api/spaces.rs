@@ -8,6 +8,7 @@ use hypernode_core::contract::event::{Answer, Request, WriteOrder};
 use hypernode_core::contract::snapshot::{self, Snapshot};
 use hypernode_core::contract::status::FreshReadFailure;
 use hypernode_core::contract::tables::{self, Reader};
+use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::node::Node;
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::clock::{Height, Monotonic};
@@ -25,9 +26,9 @@ use super::answer::{ApiResult, ask_core, ok};
 use super::request::ApiRequest;
 use super::service::ApiState;
 use super::{ApiContext, ApiError, writing};
+use crate::documents::{ADVICE_TO_WRITE, RootDocument, SpaceDocument, SpacesDocument};
 use crate::shell::disk::snapshot_file;
 use crate::shell::health::REPORT_TIMEOUT_MS;
-use crate::shell::http::document::{ADVICE_TO_WRITE, RootDocument, SpaceDocument, SpacesDocument};
 
 /// The name of a key space if a client or a command gives none.
 pub(crate) const DEFAULT_KEY_SPACE: &str = "default";
@@ -110,7 +111,7 @@ pub(crate) fn receive_key_space_report(request: &ApiRequest<'_>) -> ApiResult {
     let voters = voters.map(|it| (it.public_key.to_string(), u64::from(it.weight))).collect_tree();
     let members = node.sealed_state().registry.iter().map(|it| u64::from(it.weight));
     let members_weight = (engine.network().source == Source::Members).then(|| members.sum());
-    let status = node.status(now);
+    let status = NodeStatus::of(node, now);
     let beat_ms = status.beats.map_or(1, |it| it.beat_rounds) * status.round_ms;
     let snapshots = engine.read(agreed)?;
     ok("hypernode.outlook/1", Outlook { voters, members_weight, beat_ms, snapshots })

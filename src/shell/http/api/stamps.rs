@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::answer::{ApiResult, ok};
 use super::request::ApiRequest;
 use super::{ApiError, chain, records, writing};
-use crate::shell::http::document::{NewRecord, Verified};
+use crate::documents::{NewRecord, Verified};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -26,7 +26,7 @@ use super::request::{ApiRequest, parse_number};
 use super::service::block_cache::{self, RecordEvent};
 use super::service::{ApiState, LONG_LIVED_CONNECTIONS_MAX};
 use super::{past, records};
-use crate::shell::http::document::{Document, RecordDocument, RecordSearch};
+use crate::documents::{Document, RecordDocument, RecordSearch};
 
 pub(crate) const MEDIA_TYPE: &str = "text/event-stream";
 /// A client that reads nothing for this long is disconnected. It can resume from its last id.

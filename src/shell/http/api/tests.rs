@@ -204,7 +204,7 @@ fn seal_0_is_genesis() {
 
 #[test]
 fn each_health_has_its_status_code() {
-    use hypernode_core::monitor::health::Health;
+    use hypernode_core::internal::report::health::Health;
     let all = [
         (Health::Healthy, 200),
         (Health::Starting, 206),

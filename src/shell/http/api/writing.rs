@@ -7,24 +7,24 @@
 use std::time::Duration;
 
 use hyper::StatusCode;
+use hypernode_core::contract::event::step::Input;
 use hypernode_core::contract::event::{Answer, Request, WriteOrder, WriteRefusal};
-use hypernode_core::monitor::health::{self, Health};
+use hypernode_core::internal::report::health::Health;
+use hypernode_core::internal::report::reasons;
 use hypernode_core::node::Node;
 use hypernode_core::records::own_records;
-use hypernode_core::types::clock::Slot;
-use hypernode_core::types::clock::words;
+use hypernode_core::types::clock::{Slot, words};
 use hypernode_core::types::hash::{Hash, hash};
 use hypernode_http::timeout;
 use hypernode_runner::URGENT_KEY_PREFIX;
 use serde_json::Value;
 
-use super::super::document::{NewRecord, RecordDocument, WrittenDocument};
 use super::answer::{ApiResult, ask_core, no_storage_error, ok};
 use super::request::{ApiRequest, Query};
 use super::service::ApiState;
 use super::{ApiContext, ApiError, records};
+use crate::documents::{NewRecord, RecordDocument, WrittenDocument};
 use crate::shell::engine::Engine;
-use crate::shell::health::judge_health;
 
 /// The most records in a list.
 const RECORDS_PER_REQUEST_MAX: usize = 1_000;
@@ -90,7 +90,7 @@ pub(crate) async fn write(
     list.iter().try_for_each(|new| client.access.check_may_write_record(new))?;
     check_records(context, &list, is_list)?;
     if is_urgent(key) {
-        context.engine.borrow_mut().note_urgent_calls();
+        context.engine.borrow_mut().tell(Input::UrgentCalls);
     }
     let expires = match (request.query.number("expires"), key) {
         (None | Some(0), _) => false,
@@ -282,9 +282,9 @@ fn explain_refusal(context: &ApiContext, why: WriteRefusal) -> ApiError {
     let next = clock.at(now.wall).map_or(first, |(round, _)| round.next().max(first));
     let wait_ms = clock.start_of(next, Slot(0)).since(now.wall);
     let mut error = ApiError::refused_record(why, wait_ms.div_ceil(1000));
-    let verdict = judge_health(&engine, &engine.status(now));
+    let (verdict, _) = engine.judge(now);
     let worst = verdict.reasons.first().filter(|reason| reason.health > Health::Healthy);
-    match (why, health::why_no_seal(&verdict), worst) {
+    match (why, reasons::why_no_seal(&verdict), worst) {
         (WriteRefusal::NotReady, _, _) if next == first => {
             error.message = format!("the network begins in {}", words(wait_ms));
             error.action = "write then".to_owned();

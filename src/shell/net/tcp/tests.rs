@@ -1,17 +1,15 @@
 //! Tests of the TCP transport on loopback, with well-behaved and misbehaving peers.
 
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 
 use async_net::TcpStream;
 use hypernode_core::contract::event::Fault;
 use hypernode_core::types::extension::relay::RelayMessage;
 use hypernode_core::types::network::Network;
-
 use smol::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;
-use crate::shell::memory::MemoryClass;
+use crate::settings::memory::MemoryClass;
 use crate::shell::net::noise::{Channel, Handshake};
 
 /// One node's transport, listening on loopback.

@@ -11,11 +11,11 @@ use super::super::launch_check::{founder_title, registration_data};
 use super::super::review;
 use super::{New, invalid_network};
 use crate::base::failure::Failure;
-use crate::base::text::date;
-use crate::base::text::duration::words;
 use crate::base::text::output::{Output, shell_quote};
 use crate::cli::start::launch;
 use crate::cli::start::new_node::NewNode;
+use crate::units::date;
+use crate::units::duration::words;
 
 /// The founders need time to register, and their registrations must get deep enough.
 pub(super) const START_DELAY_SECONDS: u64 = 24 * 3600;

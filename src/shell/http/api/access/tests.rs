@@ -10,8 +10,9 @@ use smol::net::unix::UnixStream;
 use tempfile::TempDir;
 
 use super::*;
+use crate::settings::saved::SavedSettings;
 use crate::shell::apps::Apps;
-use crate::shell::disk::settings::{Settings, SettingsFile};
+use crate::shell::disk::settings::SettingsFile;
 use crate::shell::disk::tokens::Token;
 use crate::shell::engine::tests::parts;
 use crate::shell::host::clock::SystemClock;
@@ -234,7 +235,8 @@ fn saved_contact_counts_from_the_start_unless_the_configuration_has_one() {
     let contact = |text| Contact::parse_own(text).ok();
     for configured in [None, contact("mailto:anna@example.org")] {
         let dir = tempfile::tempdir().unwrap();
-        let saved = Settings { contact: contact("http://nas.lan/anna"), ..Settings::default() };
+        let saved =
+            SavedSettings { contact: contact("http://nas.lan/anna"), ..SavedSettings::default() };
         SettingsFile::in_dir(dir.path()).write(&saved).unwrap();
         let board = Board::start(dir, configured.clone());
         let ApiContext { engine, clock, .. } = &board.service.context;

@@ -8,6 +8,7 @@
 use std::net::IpAddr;
 
 use hypernode_core::contract::discovery::Mapping;
+use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::endpoint::{Endpoint, is_public};
 use hypernode_core::types::host_port::HostPort;
@@ -25,12 +26,12 @@ impl ApiState {
         if self.context.engine.borrow().listen().ip.is_loopback() {
             return None;
         }
-        stun::find_own_ip(&self.settings.stun_servers()).await
+        stun::find_own_ip(&self.settings.configured.stun_servers).await
     }
 
     /// Like [`ApiState::look_up_outer_ip`], but only if the owner has turned the mailbox on.
     pub(crate) async fn look_up_outer_ip_if_allowed(&self) -> Option<IpAddr> {
-        self.settings.mailbox_server()?;
+        self.settings.in_force().mailbox_server()?;
         self.look_up_outer_ip().await
     }
 
@@ -49,7 +50,7 @@ impl ApiState {
         let engine = self.context.engine.borrow();
         let Ok(node) = engine.node() else { return Vec::new() };
         let mut hosts = node.own_hosts();
-        let mapped = node.status(self.context.clock.now()).ports.iter().find_map(|it| {
+        let mapped = NodeStatus::of(node, self.context.clock.now()).ports.iter().find_map(|it| {
             let Mapping::Granted(outer) = it.mapping else { return None };
             (outer.ip.is_ipv4() && is_public(outer.ip)).then_some(outer)
         });

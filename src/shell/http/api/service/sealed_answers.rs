@@ -6,7 +6,7 @@
 use hypernode_core::contract::tables::Reader;
 use hypernode_core::node::Node;
 
-use crate::shell::http::document::RecordDocument;
+use crate::documents::RecordDocument;
 
 /// The most memory of the records that are read ahead.
 pub(crate) const READ_AHEAD_BYTES_MAX: usize = 256 * 1024;

@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use hypernode_core::contract::event::PeerId;
 use hypernode_core::types::message::Message;
 
+use crate::documents::{TrafficEvent, TrafficKind};
 use crate::shell::host::clock::SystemClock;
-use crate::shell::http::document::{TrafficEvent, TrafficKind};
 
 const TRAFFIC_EVENTS_MAX: usize = 256;
 

@@ -1,0 +1,22 @@
+//! What only the packages of this repository use. It is not offered, and may change with any
+//! version.
+//!
+//! An item that the shell or the simulator needs lies in a private module, and is reached through
+//! this one. A new question to the node is a function of such an item, like `Facts::gather`,
+//! because a public method of `Node` would be promised.
+//!
+//! May import: `registry`, `homes`, `report`, `node`.
+
+pub use crate::node::outage_view::OutageView;
+
+pub mod homes {
+    pub use crate::homes::*;
+}
+
+pub mod registry {
+    pub use crate::registry::*;
+}
+
+pub mod report {
+    pub use crate::report::*;
+}

@@ -1,0 +1,446 @@
+//! The part of the node that watches the other members: who is present and who alerts the owner of
+//! a missing member (`docs/protocol.md` §15), the tests between members (§17), and the record of
+//! outages (§21). It also watches our own progress.
+
+mod observer;
+
+use super::connections::Connections;
+use super::replica::Replica;
+use super::setup::Setup;
+use super::signing::Signing;
+use super::storage::Storage;
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
+use crate::contract::tables::Reader;
+use crate::fetch::fresh;
+use crate::homes::outages::{History, LostConnection, Outages};
+use crate::homes::presence::Presence;
+use crate::homes::watchers::Watchers;
+use crate::p2p::address_book::AddressBook;
+use crate::p2p::peers::{ClosedPeer, Peer};
+use crate::registry::ledger::LedgerFollower;
+use crate::rules::quorum::is_two_thirds;
+use crate::types::address::Address;
+use crate::types::checkpoint::{Registered, Voter};
+use crate::types::clock::{Monotonic, Now, Round, Slot, Timestamp};
+use crate::types::contact::Contact;
+use crate::types::extension::outage::OutageMessage;
+use crate::types::key::PublicKey;
+use crate::types::member_test::TestMessage;
+use crate::types::message::ByeReason;
+use crate::types::network::Source;
+use crate::types::point::Point;
+use crate::types::tx::Body;
+use crate::types::watch::{Notice, Sending, SendingReport, WatchCall, WatchMessage};
+use crate::validator::member_tests::{MemberTestInputs, MemberTests};
+use observer::Observer;
+
+/// Owns presence, alerts, the record of outages and the tests between members.
+pub(super) struct Availability {
+    presence: Presence,
+    watchers: Watchers,
+    outages: Outages,
+    observer: Observer,
+    member_tests: MemberTests,
+    progress: ChainProgress,
+}
+
+/// When the node has last made progress, and since when its tip differs from that of its peers.
+/// `report/health.rs` judges from this whether the node is stuck or on a fork of its own.
+pub(super) struct ChainProgress {
+    /// Our tip, the index of our newest certificate, and whether we lack blocks.
+    chain_position: (Point, u64, bool),
+    /// When `chain_position` has last changed.
+    pub(super) last_progress_at: Monotonic,
+    /// Since when at most half of the connected masternodes on our dial list share our tip.
+    pub(super) tip_diverged_since: Option<Monotonic>,
+    /// The value of `Peers::changes` when we last compared our tip with those of our peers. It
+    /// saves a comparison after most events.
+    peer_changes_at_last_check: Option<u64>,
+    /// The round of the first block that we have held without a seal.
+    pub(super) unsealed_since: Option<Round>,
+}
+
+impl Availability {
+    pub(super) fn open(setup: &Setup, replica: &Replica, db: &dyn Reader) -> Availability {
+        let (chain, now) = (replica.blocks.chain(), replica.started_at);
+        let start_of = |(round, slot)| replica.network.clock.start_of(round, slot);
+        let newest_block_at = chain.tip().at.map_or(Timestamp(0), start_of);
+        Availability {
+            presence: Presence::default(),
+            watchers: Watchers::open(replica.key.public(), setup.contact.clone(), now, db),
+            outages: Outages::open(replica.own_address, now, newest_block_at, db),
+            observer: Observer::default(),
+            member_tests: MemberTests::new(replica.own_address, setup.is_metered, setup.seed),
+            progress: ChainProgress {
+                chain_position: (chain.tip().point, chain.certified_index(), false),
+                last_progress_at: now,
+                tip_diverged_since: None,
+                peer_changes_at_last_check: None,
+                unsealed_since: None,
+            },
+        }
+    }
+
+    pub(super) fn presence(&self) -> &Presence {
+        &self.presence
+    }
+
+    pub(super) fn watchers(&self) -> &Watchers {
+        &self.watchers
+    }
+
+    pub(super) fn outages(&self) -> &Outages {
+        &self.outages
+    }
+
+    pub(super) fn progress(&self) -> &ChainProgress {
+        &self.progress
+    }
+
+    /// When presence, the record of outages or a test between members next has work.
+    pub(super) fn due(&self, replica: &Replica, signing: &Signing, now: Now) -> Option<Monotonic> {
+        let presence = should_watch_members(replica).then(|| self.presence.due(&replica.peers));
+        let outages = self.outages.due().filter(|_| should_record_outages(replica, signing));
+        let test = self.member_tests.due(now.wall).map(|at| now.mono.plus(at.since(now.wall)));
+        [presence, outages, test].into_iter().flatten().min()
+    }
+
+    pub(super) fn on_seal_adopted(&mut self, ctx: &mut EventContext, replica: &Replica) {
+        self.presence.sealed(ctx, replica.sealed_state(), &replica.network);
+        self.watchers.sealed(ctx, replica.sealed_state(), &replica.network);
+    }
+
+    /// Lets the outages of a member follow it to its new key.
+    pub(super) fn move_outages(&mut self, now: Now, former: Address, present: Address) {
+        self.outages.move_member(now.wall, former, present);
+    }
+
+    pub(super) fn on_disconnected(&mut self, now: Now, closed: &ClosedPeer) {
+        let ClosedPeer { peer, is_rotated } = closed;
+        self.presence.on_disconnected(now, closed);
+        let loss = member_address_of(peer).map(|member| LostConnection {
+            member,
+            heard_at: peer.heard_at(now),
+            was_direct_and_not_evicted: peer.relayed.is_none() && !is_rotated,
+        });
+        self.outages.on_disconnected(peer.id, loss);
+    }
+
+    /// Records that the node stops on purpose, so that this is not taken for a power cut later.
+    pub(super) fn on_stopping(&mut self, ctx: &mut EventContext) {
+        self.outages.record_shutdown(ctx);
+    }
+
+    /// Tells a member that has connected that we are there, and whether it watches us.
+    pub(super) fn greet(&mut self, ctx: &mut EventContext, replica: &Replica, peer: PeerId) {
+        if !replica.is_masternode() {
+            return;
+        }
+        self.presence.greet(ctx, peer, replica.identity());
+        if let Some(key) = replica.peers.get(peer).and_then(|peer| peer.key) {
+            self.watchers.greet(ctx, &replica.peers, &key);
+            self.watchers.mark_informed(&key);
+        }
+    }
+
+    /// Handles a peer's message about who is present. Messages from non-members are ignored.
+    pub(super) fn on_watch_message(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &mut Replica,
+        from: PeerId,
+        message: &WatchMessage,
+    ) {
+        let Some(peer) = replica.peers.get(from).filter(|peer| peer.masternode) else { return };
+        let Some(key) = peer.key.filter(|_| replica.is_masternode()) else { return };
+        let sealed = replica.blocks.chain().sealed().clone();
+        let known = (&replica.peers, replica.identity());
+        let is_right = match message {
+            WatchMessage::Search { member, lost_at } => {
+                self.presence.sought(ctx, from, (*member, *lost_at), &sealed.state, known);
+                true
+            }
+            WatchMessage::LifeSign(sign) => {
+                self.presence.heard_of(ctx, from, sign, &sealed.state, known)
+            }
+            WatchMessage::Entrust(order) => {
+                self.watchers.entrusted(key, order);
+                true
+            }
+            WatchMessage::Told(told) => self.watchers.told(ctx, from, told, &sealed.state, known),
+        };
+        if !is_right {
+            replica.peers.ban(ctx, from, ByeReason::Invalid);
+        }
+    }
+
+    /// Notes through which channels a member can send alerts to our owner.
+    pub(super) fn on_peer_alert_channels(
+        &mut self,
+        replica: &Replica,
+        from: PeerId,
+        sending: Sending,
+    ) {
+        if let Some(member) = replica.member_key(from) {
+            self.watchers.set_member_capabilities(member, sending);
+        }
+    }
+
+    /// Notes through which channels our own `hypernode watch` can send alerts.
+    pub(super) fn on_own_alert_channels(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        report: SendingReport,
+    ) {
+        self.watchers.set_client_capabilities(ctx, report, &replica.peers);
+    }
+
+    /// Replaces our owner's contact.
+    pub(super) fn set_contact(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        contact: Option<Contact>,
+    ) {
+        self.watchers.set_contact(ctx, contact, &replica.peers);
+    }
+
+    /// Returns the alerts that our `hypernode watch` has to send.
+    pub(super) fn poll_alerts(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        call: &WatchCall,
+    ) -> Vec<Notice> {
+        let known = (&replica.peers, replica.identity());
+        self.watchers.call(ctx, call, &self.presence, known)
+    }
+
+    /// Finds out which members are missing, and whose owners we must alert.
+    pub(super) fn watch_members(&mut self, ctx: &mut EventContext, replica: &Replica) {
+        if !should_watch_members(replica) {
+            return;
+        }
+        let sealed = replica.chain().sealed().clone();
+        self.presence.tick(ctx, &replica.peers, &sealed.state);
+        let can_tell = self.watchers.tick(ctx, &self.presence, &replica.peers);
+        let known = (&replica.peers, replica.identity());
+        self.presence.set_can_tell(ctx, can_tell, known);
+    }
+
+    /// Whether enough voters answer right now for a seal. Unlike `lacks_online_quorum`, this gives
+    /// a missing voter no time to come back. In a large network we have no connection with most
+    /// voters, so there they count until we miss them.
+    pub(super) fn reaches_quorum(&self, replica: &Replica, now: Monotonic) -> bool {
+        let answers = |key: &&PublicKey| self.is_answering(replica, key, now);
+        let voters = replica.blocks.certificates().electorate();
+        let keys = voters.voters().iter().map(|voter| &voter.public_key);
+        fresh::is_quorum(voters, keys.filter(answers)) && !self.lacks_online_quorum(replica)
+    }
+
+    /// Whether a member answers now, as far as this node can tell.
+    pub(super) fn is_answering(&self, replica: &Replica, key: &PublicKey, now: Monotonic) -> bool {
+        let (peers, presence) = (&replica.peers, &self.presence);
+        match peers.with_key(key) {
+            Some(peer) => !peer.is_silent(now),
+            None if *key == peers.own_key() || presence.is_heard_through_others(key) => true,
+            None => !peers.is_small_network() && presence.not_up_since(key).is_none(),
+        }
+    }
+
+    /// Whether so many voters are known to be missing that the others could not seal.
+    pub(super) fn lacks_online_quorum(&self, replica: &Replica) -> bool {
+        let is_connected = |key| replica.peers.ready().any(|peer| peer.key == Some(key));
+        let (mut here, mut all) = (0, 0);
+        for &Voter { public_key: key, weight } in &replica.sealed_state().voters {
+            let is_missing = self.presence.away(&key).is_some()
+                || self.presence.has_no_way_to_reach_us(&key)
+                || self.presence.cut_off().is_some()
+                    && key != replica.key.public()
+                    && !is_connected(key);
+            all += u64::from(weight);
+            here += u64::from(weight) * u64::from(!is_missing);
+        }
+        !is_two_thirds(here, all)
+    }
+
+    pub(super) fn on_outage_message(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        from: PeerId,
+        message: &OutageMessage,
+    ) {
+        let member = replica.peers.get(from).and_then(member_address_of);
+        self.outages.receive(ctx, from, member, message);
+    }
+
+    /// Brings the record of outages up to date.
+    pub(super) fn record_outages(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        signing: &Signing,
+        address_book: &AddressBook,
+    ) {
+        let changes = replica.peers.connection_changes();
+        if should_record_outages(replica, signing)
+            && self.outages.is_update_due(ctx.now.mono, changes)
+        {
+            let connected =
+                replica.peers.ready().filter_map(|it| Some((it.id, member_address_of(it)?)));
+            let connected: Vec<(PeerId, Address)> = connected.collect();
+            let members = connected.iter().map(|(_, member)| *member).collect();
+            let sights =
+                self.observer.observe(replica, &self.presence, address_book, members, ctx.now.wall);
+            self.outages.update(ctx, changes, &connected, sights, replica.sealed_time(ctx.now));
+        }
+    }
+
+    /// The logs call a member present whenever nobody has missed it. On a public network nobody may
+    /// have looked. There it counts only up to its last sign of life, and for no longer than the
+    /// chain has heard it. Among friends, nobody misses a member that has never run.
+    pub(super) fn discard_unproven_presence(
+        &self,
+        replica: &Replica,
+        Registered { address, .. }: &Registered,
+        now: Now,
+        history: &mut History,
+    ) {
+        if *address == replica.own_address {
+            return;
+        }
+        let (state, clock) = (replica.sealed_state(), &replica.network.clock);
+        let rounds = state.figures.of(address).map_or(0, |it| it.rounds);
+        let at = state.heard.binary_search_by_key(address, |it| it.address).ok();
+        if replica.network.source != Source::Ledger && (at.is_some() || rounds > 0) {
+            return;
+        }
+        let Some(heard) = at.map(|at| state.heard[at]).filter(|_| rounds > 0) else {
+            return history.limit_presence(now.wall, 0);
+        };
+        let end_of = |round: Round| clock.start_of(round.next(), Slot(0));
+        let seen_at = match replica.peers.member(&heard.public_key) {
+            Some(_) => now.wall,
+            None => self.presence.seen_at(&heard.public_key).unwrap_or_default(),
+        };
+        let until = seen_at.max(end_of(heard.last_round));
+        let unsealed_ms = until.since(end_of(state.round));
+        history.limit_presence(until, rounds.saturating_mul(clock.round_ms()) + unsealed_ms);
+    }
+
+    /// Dials the members that we test with when a slot has begun, and sends the test questions
+    /// whose time has come. Watchers for which we have news are dialled in the same way.
+    pub(super) fn run_member_tests(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &mut Replica,
+        connections: &Connections,
+        ledger: &LedgerFollower,
+    ) {
+        let data = MemberTestInputs { chain: replica.blocks.chain(), ledger };
+        let is_new_slot = self.member_tests.advance_slot(ctx.now.wall, &replica.peers, data);
+        if self.watchers.take_need_to_dial() || is_new_slot {
+            let state = &replica.blocks.chain().sealed().state;
+            let watchers = self.watchers.uninformed().map(|key| replica.network.address_of(key));
+            // Friends dial each other anyway.
+            let watchers = watchers.filter(|_| replica.network.source == Source::Ledger);
+            let partners = self.member_tests.partners().copied().chain(watchers);
+            let partners = partners.filter_map(|it| connections.dial_target(state, &it));
+            replica.peers.set_test_partners(partners.collect());
+        }
+        self.member_tests.send_due_questions(ctx, &replica.peers, data);
+    }
+
+    /// Answers a peer's test question, or checks its answer to ours.
+    pub(super) fn on_test_message(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &mut Replica,
+        connections: &Connections,
+        ledger: &LedgerFollower,
+        from: PeerId,
+        message: &TestMessage,
+    ) {
+        // This may be our first event in the slot, so the slot's tests may not be set up yet.
+        self.run_member_tests(ctx, replica, connections, ledger);
+        let Some(peer) = replica.peers.get(from) else { return };
+        match message {
+            TestMessage::Question(question) => {
+                let data = MemberTestInputs { chain: replica.blocks.chain(), ledger };
+                self.member_tests.answer(ctx, peer, question, data);
+            }
+            TestMessage::Answer { nonce, answer } => {
+                self.member_tests.check_answer(ctx.now.mono, from, *nonce, answer);
+            }
+        }
+    }
+
+    /// Publishes the results of our tests of other members in the previous round.
+    pub(super) fn send_test_reports(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &mut Replica,
+        present: Round,
+    ) {
+        let Some(round) = present.0.checked_sub(1).map(Round) else { return };
+        let anchor = replica.chain().state().anchor_of(round);
+        let Some(reports) = self.member_tests.take_reports(round, anchor) else { return };
+        // If the mempool is full, the reports are lost. Only statistics depend on them.
+        let _ = replica.publish(ctx, round, Body::TestReports(reports));
+    }
+
+    /// Keeps track of when our chain has last moved, and since when half of the others or more have
+    /// been on another tip. Runs after each event.
+    pub(super) fn track_progress(&mut self, replica: &Replica, storage: &Storage, now: Monotonic) {
+        let chain = replica.chain();
+        let tip = chain.tip().point;
+        let round = chain
+            .tip()
+            .at
+            .map(|(round, _)| round)
+            .filter(|_| tip.height > chain.sealed().checkpoint.height);
+        let is_open = |since: &Round| round.is_some() && !chain.sealed().checkpoint.closes(*since);
+        self.progress.unsealed_since = self.progress.unsealed_since.filter(is_open).or(round);
+        let position = (tip, chain.certified_index(), storage.is_behind(replica, now));
+        if self.progress.chain_position != position {
+            (self.progress.chain_position, self.progress.last_progress_at) = (position, now);
+            self.progress.peer_changes_at_last_check = None;
+            // A quorum has just certified our tip. Under load it moves on before peers announce it.
+            if chain.is_tip_final() {
+                self.progress.tip_diverged_since = None;
+            }
+        }
+        let changes = Some(replica.peers.changes());
+        if self.progress.peer_changes_at_last_check == changes {
+            return;
+        }
+        self.progress.peer_changes_at_last_check = changes;
+        let (connected, sharing) = replica.peers.count_sharing_tip(&tip);
+        // A newcomer to a private network cannot have the others' tip. That time must not count
+        // against it once it is in.
+        let is_served = !replica.blocks.sync().was_refused_by_peer || replica.is_masternode();
+        let is_apart = is_served && connected > 0 && sharing * 2 <= connected;
+        let since = self.progress.tip_diverged_since.unwrap_or(now);
+        self.progress.tip_diverged_since = is_apart.then_some(since);
+    }
+}
+
+/// The member at the other end of a connection, if it is one.
+fn member_address_of(peer: &Peer) -> Option<Address> {
+    peer.address.filter(|_| peer.masternode)
+}
+
+/// Whether we look for missing members. While we catch up with the seals, we do not know whom to
+/// expect.
+fn should_watch_members(replica: &Replica) -> bool {
+    replica.is_masternode() && !replica.chain().is_behind()
+}
+
+/// Whether we record outages. Only members do, and a board without a clock chip must first wait for
+/// the right time.
+fn should_record_outages(replica: &Replica, signing: &Signing) -> bool {
+    replica.is_masternode() && signing.is_clock_trusted()
+}

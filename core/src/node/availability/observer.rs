@@ -1,0 +1,105 @@
+//! Says for the record of outages whether each other member is up.
+//!
+//! That is asked every few seconds, and takes several lookups for each of hundreds of members. So
+//! the answer is kept until something changes from which it follows.
+
+use super::should_watch_members;
+use crate::homes::outages::{Observations, PresenceObservation};
+use crate::homes::presence::{Away, Presence};
+use crate::node::replica::Replica;
+use crate::p2p::address_book::AddressBook;
+use crate::types::address::Address;
+use crate::types::checkpoint::Registered;
+use crate::types::clock::Timestamp;
+use crate::types::compact::CollectTree;
+use crate::types::extension::outage::LOG_ENTRIES_MAX;
+use crate::types::key::PublicKey;
+use crate::types::network::Source;
+use crate::types::point::SealRef;
+
+#[derive(Default)]
+pub(super) struct Observer {
+    observations: Observations,
+    made_from: Option<Facts>,
+}
+
+/// All that observations depend on.
+#[derive(PartialEq)]
+struct Facts {
+    seal: SealRef,
+    /// Between two seals the address book only gains keys.
+    known_key_count: usize,
+    is_watching: bool,
+    connected: Vec<Address>,
+    /// The members that are known to be present or are missed, sorted by key.
+    presence: Vec<(PublicKey, PresenceObservation)>,
+}
+
+impl Observer {
+    /// What we know at this moment about whether each other member is up.
+    pub(super) fn observe(
+        &mut self,
+        replica: &Replica,
+        presence: &Presence,
+        address_book: &AddressBook,
+        connected: Vec<Address>,
+        now: Timestamp,
+    ) -> &Observations {
+        let observed = presence.known_members().filter_map(|(key, is_there)| match is_there {
+            true => Some((*key, PresenceObservation::Online)),
+            false => Some((*key, absence_of(presence, key)?)),
+        });
+        let facts = Facts {
+            seal: replica.chain().sealed().seal,
+            known_key_count: address_book.keys().len(),
+            is_watching: should_watch_members(replica),
+            connected,
+            presence: observed.collect(),
+        };
+        if self.made_from.as_ref() != Some(&facts) {
+            self.observations = facts.observations(replica, address_book, now);
+            self.made_from = Some(facts);
+        }
+        &self.observations
+    }
+}
+
+impl Facts {
+    fn observations(&self, replica: &Replica, book: &AddressBook, now: Timestamp) -> Observations {
+        let state = replica.sealed_state();
+        let unheard =
+            PresenceObservation::Missing { since: now, said_goodbye: false, is_away: false };
+        let others = state.members().filter(|member| member.address != replica.own_address);
+        // Hundreds of members that do not run would push everything else out of our log. Leaving
+        // them out credits them with nothing: see `discard_unproven_presence`.
+        let is_crowded =
+            replica.network.source == Source::Ledger && state.registry.len() > LOG_ENTRIES_MAX / 2;
+        let sights = others.filter_map(|Registered { address, .. }| {
+            let active = state.active_at(address).map(|it| &it.public_key);
+            let key = active.or_else(|| book.keys().get(address));
+            let usual = if active.is_some() { PresenceObservation::NotMissed } else { unheard };
+            let observed = key.and_then(|key| self.presence_of(key));
+            let sight = match self.is_watching {
+                true => observed.unwrap_or(usual),
+                false => PresenceObservation::Unwatched,
+            };
+            (!is_crowded || active.is_some() || observed.is_some()).then_some((*address, sight))
+        });
+        let mut sights: Observations = sights.collect_tree();
+        for member in &self.connected {
+            sights.entry(*member).and_modify(|sight| *sight = PresenceObservation::Online);
+        }
+        sights
+    }
+
+    fn presence_of(&self, member: &PublicKey) -> Option<PresenceObservation> {
+        let at = self.presence.binary_search_by(|(key, _)| key.cmp(member)).ok()?;
+        Some(self.presence[at].1)
+    }
+}
+
+fn absence_of(presence: &Presence, member: &PublicKey) -> Option<PresenceObservation> {
+    let Away { since, is_leaving } = presence.missing(member)?;
+    let is_away = presence.away(member).or(presence.suspected_away(member)).is_some();
+    Some(PresenceObservation::Missing { since, said_goodbye: is_leaving, is_away })
+}

@@ -1,0 +1,64 @@
+//! Gathers from the parts of the node all that its health depends on.
+
+use super::Node;
+use crate::report::facts::{BoardFacts, Facts, SpaceFacts};
+use crate::report::holder::{HolderInputs, HolderStatus};
+use crate::report::status::NodeStatus;
+use crate::types::clock::Now;
+use crate::types::network::Source;
+
+impl Facts {
+    /// All that the core knows at this moment. The shell adds `board`.
+    pub fn gather(node: &Node, now: Now) -> Facts {
+        let status = NodeStatus::of(node, now);
+        Facts {
+            admission: node.own_admission(),
+            holder: node.holder_answers(&status),
+            lacks_quorum: node.lacks_quorum(&status),
+            ports: node.port_facts(),
+            space: node.space_facts(),
+            restore: node.restore_progress().map(|it| it.stage),
+            board: BoardFacts::default(),
+            status,
+        }
+    }
+}
+
+impl Node {
+    /// Whether too few voters answer for a seal, at the moment of a status.
+    pub(crate) fn lacks_quorum(&self, status: &NodeStatus) -> bool {
+        let now = self.replica.started_at.plus(status.uptime_ms);
+        !self.availability.reaches_quorum(&self.replica, now)
+    }
+
+    pub(crate) fn space_facts(&self) -> SpaceFacts {
+        let evicted_below = self.storage.evicted_below();
+        SpaceFacts { evicted_below, ..self.reserve.facts(&self.replica) }
+    }
+
+    /// The answers for the holder at the moment of a status. `None` on a network without a ledger.
+    pub(crate) fn holder_answers(&self, status: &NodeStatus) -> Option<HolderStatus> {
+        let Node { replica, connections, availability, members, .. } = self;
+        if replica.network.source != Source::Ledger {
+            return None;
+        }
+        let mono = replica.started_at.plus(status.uptime_ms);
+        let now = Now { wall: status.time, mono, synchronised: status.clock.synchronised };
+        let (inquiry, (own_ip, port)) = (members.inquiry(), connections.own_ipv4_and_port(replica));
+        let inputs = HolderInputs {
+            network: &replica.network,
+            address: replica.own_address,
+            status,
+            state: replica.sealed_state(),
+            presence: availability.presence(),
+            intended: inquiry.intended(),
+            view: inquiry.view(members.ledger(), now),
+            own_tip: members.ledger().readable_tip(),
+            answering_readers: inquiry.answering_readers(mono),
+            last_seen_height: inquiry.last_seen_height(),
+            observed_ip: inquiry.observed_ip(own_ip),
+            port,
+        };
+        Some(HolderStatus::new(&inputs, self.registry_status(now)?))
+    }
+}

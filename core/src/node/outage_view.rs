@@ -1,0 +1,84 @@
+//! What the core knows about who is out, corrected by the verdicts about lines and power.
+
+use crate::homes::line::{HomeLine, VerdictKind, Verdicts};
+use crate::homes::outages::{History, Outage};
+use crate::node::{MemberConnectivity, Node};
+use crate::types::address::Address;
+use crate::types::checkpoint::Registered;
+use crate::types::clock::Now;
+use crate::types::key::PublicKey;
+use crate::types::name::title;
+
+/// A node together with its verdicts. Whatever shows outages or presence asks this.
+pub struct OutageView<'a> {
+    node: &'a Node,
+    line: &'a HomeLine,
+    /// Everybody with verdicts. Our own key is given as `None`.
+    keys: Vec<(Address, Option<&'a PublicKey>)>,
+}
+
+impl<'a> OutageView<'a> {
+    pub fn new(node: &'a Node, line: &'a HomeLine) -> OutageView<'a> {
+        let network = node.names().network;
+        let others = line.verdicts.members().map(|key| (network.address_of(key), Some(key)));
+        OutageView { node, line, keys: others.chain([(node.address(), None)]).collect() }
+    }
+
+    /// When each of these members was online and offline.
+    pub fn histories(
+        &self,
+        now: Now,
+        members: impl Iterator<Item = &'a Registered>,
+    ) -> impl Iterator<Item = (&'a Registered, History)> {
+        let verdicts = &self.line.verdicts;
+        self.node.outages(now, members).map(move |(member, mut history)| {
+            let said_at = |it: &Address| self.key_of(it).map_or(&[][..], |it| verdicts.said_by(it));
+            Verdicts::blame_other_side(&mut history, &said_at);
+            if let Some(key) = self.key_of(&member.address) {
+                verdicts.correct(&mut history, key);
+            }
+            (member, history)
+        })
+    }
+
+    /// The verdict about one of a member's outages, if there is one.
+    pub fn explain(&self, member: &Address, outage: &Outage) -> Option<VerdictKind> {
+        self.line.verdicts.explain(self.key_of(member)?, outage)
+    }
+
+    /// How the members are reached. While we hear nobody, a silent member is unknown until it has
+    /// said goodbye, or our own line is no longer in doubt.
+    pub fn connectivity(&self, now: Now) -> MemberConnectivity {
+        let mut reach = self.node.member_connectivity_at(now);
+        if self.line.is_isolated() {
+            let is_open = !self.line.is_settled(now.mono) && !self.line.are_members_at_home();
+            let mut away = self.unreachable_names();
+            let heard = self.node.sealed_state().heard.iter().map(|it| &it.public_key);
+            let has_left = |key: &&PublicKey| {
+                self.node.presence().missing(key).is_some_and(|it| it.is_leaving)
+            };
+            away.extend(heard.filter(has_left).map(|key| self.name_of(key)));
+            for name in reach.silent.iter().filter(|_| is_open) {
+                if !reach.unknown.contains(name) {
+                    reach.unknown.push(name.clone());
+                }
+            }
+            reach.unknown.retain(|name| !away.contains(name));
+        }
+        reach
+    }
+
+    /// The members that do not answer although our line works.
+    pub fn unreachable_names(&self) -> Vec<String> {
+        self.line.verdicts.unreachable().map(|key| self.name_of(key)).collect()
+    }
+
+    pub fn name_of(&self, key: &PublicKey) -> String {
+        let (address, name) = self.node.names().of(key);
+        title(name, &address)
+    }
+
+    fn key_of(&self, member: &Address) -> Option<Option<&'a PublicKey>> {
+        self.keys.iter().find(|(address, _)| address == member).map(|(_, key)| *key)
+    }
+}

@@ -1,0 +1,176 @@
+//! The status of this node's peers: who is connected and how, who is missing, and who is banned.
+//! It answers `hypernode peers`. What we tell a peer about ourselves is in `greet` in `node.rs`.
+
+use serde::{Deserialize, Serialize};
+
+use super::Node;
+use crate::contract::status::{BannedPeer, EndedPeer, PeerCounts, PeerStatus, UnreachedMember};
+use crate::homes::line::MemberLink;
+use crate::p2p::peers::Peer;
+use crate::report::facts::PortFacts;
+use crate::types::clock::{Monotonic, Now};
+use crate::types::endpoint::is_public;
+use crate::types::key::PublicKey;
+use crate::types::network::Source;
+use crate::validator::forging;
+
+/// How this node reaches the members with which it should be connected. Each is given by its name,
+/// or by its address if it has none.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct MemberConnectivity {
+    /// The members that are connected without a relay.
+    pub direct: Vec<String>,
+    pub relayed: Vec<RelayedMember>,
+    /// The members that do not answer, and of which this node cannot tell whether they run.
+    pub unknown: Vec<String>,
+    /// The members whose ports are known to be open, among this node and those connected to it.
+    pub open_ports: Vec<String>,
+    /// The members that do not answer now, even if they do not count as away yet.
+    #[serde(default)]
+    pub silent: Vec<String>,
+}
+
+/// A member that is connected through another one.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RelayedMember {
+    pub member: String,
+    pub through: String,
+    /// The id of the relayed connection.
+    pub peer: u64,
+}
+
+impl Node {
+    /// All connections, in the order of their numbers.
+    pub fn peers(&self, now: Now) -> Vec<PeerStatus> {
+        self.replica.peers.all().map(|peer| peer.status(now, self.replica.names())).collect()
+    }
+
+    /// The members that we dial and are not connected with, and why not.
+    pub fn unreached(&self) -> Vec<UnreachedMember> {
+        self.replica.peers.unreached(self.replica.names())
+    }
+
+    /// The last connections that have ended, and why, the newest first.
+    pub fn ended(&self, now: Now) -> Vec<EndedPeer> {
+        self.replica.peers.disconnects().status(now.mono, self.replica.names())
+    }
+
+    /// The peers banned last, the newest ban first.
+    pub fn banned(&self, now: Now) -> Vec<BannedPeer> {
+        self.replica.peers.banned(now.mono, self.replica.names())
+    }
+
+    pub(super) fn peer_counts(&self, now: Monotonic) -> PeerCounts {
+        let replica = &self.replica;
+        let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
+        let (dial_list, sharing_tip) =
+            replica.peers.count_sharing_tip(&replica.chain().tip().point);
+        let seals_alone = forging::has_quorum_alone(replica.sealed_state(), &replica.key.public());
+        PeerCounts {
+            dialled: count(replica.peers.ready().filter(|peer| peer.dialled).count()),
+            accepted: count(replica.peers.ready().filter(|peer| !peer.dialled).count()),
+            masternodes: count(replica.member_peers().count()),
+            to_dial: replica.peers.dial_list_len(),
+            dial_list,
+            sharing_tip,
+            needed: if seals_alone { 0 } else { replica.network.constants.forge_peers_min },
+            apart_ms: self.availability.progress().tip_diverged_since.map(|since| now.since(since)),
+            banned: count(replica.peers.ban_count()),
+            other_network: replica.peers.has_met_incompatible(),
+        }
+    }
+
+    /// The open connections with members.
+    pub fn member_links(&self, now: Now) -> Vec<MemberLink> {
+        let link = |peer: &Peer| {
+            let heard_at = Monotonic(now.mono.0.saturating_sub(now.wall.since(peer.heard_at(now))));
+            Some(MemberLink {
+                is_silent: peer.is_silent(now.mono),
+                is_remote: is_public(peer.endpoint.ip),
+                ..MemberLink::new(peer.id, peer.key?, heard_at)
+            })
+        };
+        self.replica.member_peers().filter_map(link).collect()
+    }
+
+    /// How this node reaches the other members, and which of them do not answer now.
+    pub fn member_connectivity_at(&self, now: Now) -> MemberConnectivity {
+        let Node { replica, availability, .. } = self;
+        let silent = self.member_names_where(|key| {
+            // An observer need not be connected to every member.
+            let is_expected = replica.is_masternode() || replica.peers.member(key).is_some();
+            is_expected && !availability.is_answering(replica, key, now.mono)
+        });
+        MemberConnectivity { silent, ..self.member_connectivity() }
+    }
+
+    /// How this node reaches the other members. `silent` stays empty, since it depends on the time.
+    pub fn member_connectivity(&self) -> MemberConnectivity {
+        let mut reach = MemberConnectivity::default();
+        for peer in self.replica.member_peers() {
+            let Some(member) = peer.key.map(|key| self.replica.display_name(&key)) else {
+                continue;
+            };
+            match peer.relayed.map(|it| self.replica.display_name(&it.relay)) {
+                Some(through) => {
+                    reach.relayed.push(RelayedMember { member, through, peer: peer.id.0 })
+                }
+                None => reach.direct.push(member),
+            }
+        }
+        let Node { replica, availability, .. } = self;
+        let presence = availability.presence();
+        // On a public network we do not search for most members, and rely on others to miss them.
+        let is_blind = replica.network.source == Source::Ledger && presence.cut_off().is_some();
+        reach.unknown = self.member_names_where(|key| {
+            let is_known = *key == replica.key.public()
+                || replica.peers.member(key).is_some()
+                || presence.away(key).is_some();
+            presence.is_state_unknown(key) || is_blind && !is_known
+        });
+        let open = self.member_port_states().filter(|(_, is_open)| *is_open == Some(true));
+        reach.open_ports = open.map(|(key, _)| self.replica.display_name(&key)).collect();
+        reach
+    }
+
+    /// Which open ports the members depend on.
+    pub(crate) fn port_facts(&self) -> PortFacts {
+        let (peers, presence) = (&self.replica.peers, self.availability.presence());
+        let is_cut_off = presence.cut_off().is_some();
+        // Among strangers, nobody can ask another member to open a port.
+        if self.replica.network.source == Source::Ledger {
+            return PortFacts { is_cut_off, ..PortFacts::default() };
+        }
+        let is_coming = |peer: &Peer| peer.knows_extensions() && peer.has_open_port().is_none();
+        PortFacts {
+            is_cut_off,
+            stranded: self.member_names_where(|key| presence.has_no_way_to_reach_us(key)),
+            silent: self.member_names_where(|key| {
+                presence.not_up_since(key).is_some() && !presence.has_no_way_to_reach_us(key)
+            }),
+            states: self
+                .member_port_states()
+                .map(|(key, is_open)| (self.replica.display_name(&key), is_open))
+                .collect(),
+            is_own_open: self.replica.is_masternode() && peers.is_port_open() == Some(true),
+            are_tested: peers.is_port_open().is_some()
+                && !self.replica.member_peers().any(is_coming),
+            relayed: self.member_connectivity().relayed.into_iter().map(|it| it.member).collect(),
+        }
+    }
+
+    /// Whether the ports of this node and of the connected members are open, where that is known.
+    fn member_port_states(&self) -> impl Iterator<Item = (PublicKey, Option<bool>)> {
+        let members = self.replica.member_peers();
+        let others = members.filter_map(|peer| Some((peer.key?, peer.has_open_port())));
+        let own = (self.replica.key.public(), self.replica.peers.is_port_open());
+        self.replica.is_masternode().then_some(own).into_iter().chain(others)
+    }
+
+    fn member_names_where(&self, is_meant: impl Fn(&PublicKey) -> bool) -> Vec<String> {
+        let keys = self.replica.sealed_state().heard.iter().map(|heard| &heard.public_key);
+        keys.filter(|key| is_meant(key)).map(|key| self.replica.display_name(key)).collect()
+    }
+}

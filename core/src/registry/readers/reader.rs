@@ -1,0 +1,132 @@
+//! Our dealings with one reader: its readings, our subscription, and the registry that it sends.
+
+use std::collections::BTreeMap;
+
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
+use crate::contract::registry_status::{ReaderState, ReaderStatus};
+use crate::p2p::peers::Peers;
+use crate::registry::own_readings::send;
+use crate::rules::registry::WEIGHT_MAX;
+use crate::types::checkpoint::{REGISTRY_MAX, Registered, registry_digest};
+use crate::types::clock::{Monotonic, Round};
+use crate::types::extension::reading::{Reading, ReadingMessage};
+use crate::types::hash::Hash;
+use crate::types::network::LedgerReader;
+
+pub(super) struct Reader {
+    pub(super) named: LedgerReader,
+    /// When we last knew that `readings` were the reader's newest.
+    pub(super) last_contact: Option<(Round, Monotonic)>,
+    readings: Vec<Reading>,
+    subscription: Option<Subscription>,
+}
+
+/// What we have asked of a reader over its present connection.
+struct Subscription {
+    peer: PeerId,
+    is_answered: bool,
+    /// The digest of the registry that we have asked for last.
+    asked_for: Option<Hash>,
+    /// The entries of that registry so far. `None` once all have come.
+    entries: Option<Vec<Registered>>,
+}
+
+impl Reader {
+    pub(super) fn new(named: LedgerReader) -> Reader {
+        Reader { named, last_contact: None, readings: Vec::new(), subscription: None }
+    }
+
+    pub(super) fn peer(&self) -> Option<PeerId> {
+        self.subscription.as_ref().map(|it| it.peer)
+    }
+
+    pub(super) fn digest_of(&self, round: Round) -> Option<Hash> {
+        self.readings.iter().find(|it| it.round == round).map(|it| it.registry)
+    }
+
+    pub(super) fn is_sending_registry(&self) -> bool {
+        self.subscription.as_ref().is_some_and(|it| it.entries.is_some())
+    }
+
+    /// Subscribes on each new connection with the reader, and notes that the contact lasts.
+    pub(super) fn track_connection(&mut self, ctx: &mut EventContext, peers: &Peers, round: Round) {
+        let peer = peers.with_key(&self.named.key).map(|peer| peer.id);
+        if peer != self.peer() {
+            send(ctx, Vec::from_iter(peer), ReadingMessage::Subscribe);
+            let new =
+                |peer| Subscription { peer, is_answered: false, asked_for: None, entries: None };
+            self.subscription = peer.map(new);
+        }
+        let is_answered = self.subscription.as_ref().is_some_and(|it| it.is_answered);
+        if is_answered || self.named.key == peers.own_key() {
+            self.last_contact = Some((round, ctx.now.mono));
+        }
+    }
+
+    pub(super) fn on_readings(&mut self, readings: &[Reading]) {
+        // A reader that has just restarted knows nothing yet, which does not refute what it said.
+        if !readings.is_empty() {
+            self.readings = readings.to_vec();
+        }
+        if let Some(subscription) = &mut self.subscription {
+            subscription.is_answered = true;
+        }
+    }
+
+    /// Asks for the first of the `missing` registries that this reader has, unless we have done so.
+    pub(super) fn ask_for_registry(&mut self, ctx: &mut EventContext, missing: &[Hash]) {
+        let Some(subscription) = self.subscription.as_mut().filter(|it| it.is_answered) else {
+            return;
+        };
+        let is_named = |digest: &Hash| self.readings.iter().any(|it| it.registry == *digest);
+        let wanted = missing.iter().copied().find(is_named);
+        if wanted != subscription.asked_for {
+            (subscription.asked_for, subscription.entries) = (wanted, wanted.map(|_| Vec::new()));
+            if let Some(digest) = wanted {
+                send(ctx, vec![subscription.peer], ReadingMessage::WantRegistry(digest));
+            }
+        }
+    }
+
+    /// Collects a part of the registry that we have asked for. Returns the registry when it is
+    /// complete and right.
+    pub(super) fn on_registry_part(
+        &mut self,
+        digest: Hash,
+        part: &[Registered],
+        is_last: bool,
+    ) -> Option<Vec<Registered>> {
+        let subscription = self.subscription.as_mut().filter(|it| it.asked_for == Some(digest))?;
+        subscription.entries.as_mut()?.extend_from_slice(part);
+        let whole = subscription.entries.take_if(|it| is_last || it.len() > REGISTRY_MAX)?;
+        (is_well_formed(&whole) && registry_digest(&whole) == digest).then_some(whole)
+    }
+
+    pub(super) fn status(&self, present: Round, agreed: &BTreeMap<Round, Hash>) -> ReaderStatus {
+        let newest = self.readings.iter().max_by_key(|it| it.round);
+        let agrees_on = |round: Round| Some(self.digest_of(round)? == *agreed.get(&round)?);
+        let state = match agrees_on(present.next()).or_else(|| agrees_on(present)) {
+            _ if self.last_contact.is_none_or(|(it, _)| it.next() < present) => ReaderState::Silent,
+            Some(true) => ReaderState::Agrees,
+            Some(false) => ReaderState::Differs,
+            None if newest.is_none_or(|it| it.round < present) => ReaderState::Behind,
+            None => ReaderState::Unconfirmed,
+        };
+        ReaderStatus {
+            key: self.named.key,
+            host: self.named.host.to_string(),
+            state,
+            round: newest.map(|it| it.round),
+            height: newest.map(|it| it.height),
+            block: newest.and_then(|it| it.block),
+        }
+    }
+}
+
+/// Whether a ledger could yield this registry. The rules rely on that, whatever readers agree on.
+fn is_well_formed(registry: &[Registered]) -> bool {
+    registry.len() <= REGISTRY_MAX
+        && registry.is_sorted_by(|one, next| one.address < next.address)
+        && registry.iter().all(|it| it.name.is_none() && (1..=WEIGHT_MAX).contains(&it.weight))
+}

@@ -1,0 +1,161 @@
+//! Checks that a node reaches other members, and finds the cause if it does not.
+
+use super::facts::{Facts, PortFacts};
+use super::health::Reason;
+use super::status::NodeStatus;
+use crate::homes::line::LineState;
+
+const NO_PEERS: &str = "no other member is connected";
+pub(crate) const NO_PEERS_WITHOUT_PORT: &str = "no other member is connected: either the only open \
+    port has failed, or this node's line has. If you reach the internet from here, tell the owner \
+    of that port";
+pub(crate) const TOO_FEW_REACHED: &str =
+    "no write could be sealed from here: this node reaches too few of the voters";
+
+/// Why the node reaches nobody, if a test of its line has settled that.
+pub(super) fn cause_of_silence(facts: &Facts) -> Option<Reason> {
+    let Facts { status, board, .. } = facts;
+    let is_alone = is_isolated_member(facts) && !status.peers.other_network;
+    match board.line {
+        LineState::Down => Some(Reason::new(
+            "line_down",
+            "the internet connection is down: no server answers; check the router and the cable",
+        )),
+        LineState::Works if is_alone && !status.has_just_started() => {
+            let names = &board.unreachable;
+            let who = if (1..=3).contains(&names.len()) { &names.join(", ") } else { "any member" };
+            let text = format!(
+                "the internet works here, and there is no answer from {who}: the power or the \
+                 line may be down there, or an address has changed"
+            );
+            Some(Reason::new("members_unreachable", text))
+        }
+        LineState::Works | LineState::Testing | LineState::Unknown => None,
+    }
+}
+
+pub(super) fn check_peers(facts: &Facts) -> Option<Reason> {
+    let (status, peers) = (&facts.status, facts.status.peers);
+    if has_no_peers(status) {
+        return Some(Reason::new("no_peers", describe_no_peers(facts)));
+    }
+    let needed = peers.needed.min(peers.to_dial);
+    (status.masternode && peers.dial_list < needed).then(|| {
+        let text = format!(
+            "{} of the members to dial are connected, and {needed} are needed to forge: slots will be missed; look at \
+             line and firewall, `hypernode peers` says how connections ended",
+            peers.dial_list
+        );
+        Reason::new("few_peers", text)
+    })
+}
+
+/// Reports a member that is alone although it has nobody to dial. The dial list leaves out those
+/// that have been silent for some rounds.
+pub(super) fn check_isolation(facts: &Facts) -> Option<Reason> {
+    let is_unreported = is_isolated_member(facts) && !has_no_peers(&facts.status);
+    is_unreported.then(|| Reason::new("no_peers", NO_PEERS))
+}
+
+fn is_isolated_member(Facts { status, board, .. }: &Facts) -> bool {
+    status.masternode && board.is_isolated && status.peers.masternodes == 0
+}
+
+fn has_no_peers(status: &NodeStatus) -> bool {
+    let peers = status.peers;
+    // While the node fetches blocks, its registry is old: it may take today's masternodes for
+    // observers. So count all peers.
+    let connected = match status.is_fetching() {
+        true => peers.dialled + peers.accepted,
+        false => peers.masternodes,
+    };
+    // The only masternode of a network has nobody to dial, and needs nobody.
+    let is_only_member = peers.to_dial == 0 && status.masternode;
+    connected == 0 && !is_only_member
+}
+
+/// Guesses at the cause only if no other reason names it.
+fn describe_no_peers(facts: &Facts) -> String {
+    let status = &facts.status;
+    if cause_of_silence(facts).is_some() {
+        NO_PEERS.to_owned()
+    } else if facts.ports.is_open_port_lost() {
+        NO_PEERS_WITHOUT_PORT.to_owned()
+    } else if status.peers.other_network {
+        let others = status.by_network("other operators", "the published one");
+        format!(
+            "{NO_PEERS}, and one that was dialled is of another network or version: compare the id \
+             that `hypernode network check` prints with {others}; a changed value in the network \
+             file changes it"
+        )
+    } else if status.has_just_started() {
+        format!("{NO_PEERS} yet")
+    } else {
+        let if_moved = status.by_network(
+            "ask one for its new public address (its router shows it), add or change the line \
+             peers = \"ADDRESS:PORT\" in hypernode.toml, and restart the node",
+            "get the network file that is published now",
+        );
+        format!(
+            "{NO_PEERS}: the node does not know what the network does; look at its line and \
+             firewall, `hypernode peers` says how connections ended. If all members have moved, \
+             {if_moved}"
+        )
+    }
+}
+
+impl PortFacts {
+    /// Whether members are unreachable because the member with the open port is gone.
+    pub(crate) fn is_open_port_lost(&self) -> bool {
+        !self.stranded.is_empty() && !self.silent.is_empty()
+    }
+
+    /// Whether voters that we do not hear may be running.
+    pub(crate) fn may_hide_voters(&self) -> bool {
+        self.is_cut_off || self.is_open_port_lost()
+    }
+
+    /// A hint if the network depends on one open port, or has lost it.
+    pub(crate) fn hint(&self) -> Option<Reason> {
+        if !self.is_open_port_lost() {
+            return Some(Reason::new("one_port", self.describe_few_open_ports()?));
+        }
+        let (silent, stranded) = (self.silent.join(", "), self.stranded.join(", "));
+        let text = format!(
+            "there is no answer from {silent}, and so no open port is within reach. This node \
+             cannot reach {stranded} without one, and does not know whether they run. With a second \
+             open port the network would stay together"
+        );
+        Some(Reason::new("port_lost", text))
+    }
+
+    /// Two members get no warning: when one of them is gone, there is nobody left to reach.
+    fn describe_few_open_ports(&self) -> Option<String> {
+        if self.states.len() < 3 || !self.are_tested {
+            return None;
+        }
+        let are_known = self.states.iter().all(|(_, is_open)| is_open.is_some());
+        let has = if are_known { "has an open port" } else { "is known to have an open port" };
+        let stays_out = "nobody can join, and a member whose address changes stays out";
+        let mut open = self.states.iter().filter(|(_, is_open)| *is_open == Some(true));
+        let risk = match (open.next(), open.next()) {
+            (Some(_), Some(_)) => return None,
+            (Some(_), None) if self.is_own_open => format!(
+                "only this node {has}: if it fails, members that cannot connect directly lose each \
+                 other"
+            ),
+            (Some((owner, _)), None) if !self.relayed.is_empty() => format!(
+                "only {owner} {has}, and this node reaches {} through it: if it fails, the network \
+                 falls apart",
+                self.relayed.join(", ")
+            ),
+            (Some((owner, _)), None) => {
+                format!("only {owner} {has}: while it is down, {stays_out}")
+            }
+            (None, _) => format!("no member that is connected {has}: {stays_out}"),
+        };
+        Some(format!(
+            "{risk}. Another member should open its port; `hypernode status` there says how"
+        ))
+    }
+}

@@ -1,0 +1,96 @@
+//! All that the health of a node depends on. `node/facts.rs` gathers it.
+
+use super::health::Reason;
+use super::holder::HolderStatus;
+use super::status::NodeStatus;
+use crate::contract::event::step::RestoreStage;
+use crate::homes::line::LineState;
+use crate::membership::admission::AdmissionProgress;
+use crate::types::clock::Height;
+
+/// What is known about a node at one moment.
+pub struct Facts {
+    pub status: NodeStatus,
+    /// Where a newcomer's request to join stands.
+    pub admission: Option<AdmissionProgress>,
+    /// `None` on a network without a ledger.
+    pub holder: Option<HolderStatus>,
+    pub board: BoardFacts,
+    /// Whether too few voters answer right now for a seal.
+    pub(crate) lacks_quorum: bool,
+    pub(crate) ports: PortFacts,
+    pub(crate) space: SpaceFacts,
+    /// What a key from a backup file waits for.
+    pub(crate) restore: Option<RestoreStage>,
+}
+
+/// What only the shell can know.
+#[derive(Debug, Clone, Default)]
+pub struct BoardFacts {
+    pub line: LineState,
+    /// Whether other members are expected, and none answers.
+    pub is_isolated: bool,
+    /// The members that do not answer although our line works.
+    pub unreachable: Vec<String>,
+    /// Whether the owner wants this node to be dropped, so that this is no fault.
+    pub has_asked_to_leave: bool,
+    /// Whether a cold key has asked the members to admit this node, so that it needs no request.
+    pub is_named_by_cold_key: bool,
+    /// How many monitors of an earlier board are still to be added.
+    pub monitors_to_restore: usize,
+    /// What is wrong with the jobs beside the core, such as key spaces and the archive.
+    pub problems: Vec<Reason>,
+}
+
+/// Which open ports the members depend on. Among strangers, only `is_cut_off` is set.
+#[derive(Default)]
+pub(crate) struct PortFacts {
+    pub is_cut_off: bool,
+    /// The members that could reach us only through an open port that is gone.
+    pub stranded: Vec<String>,
+    /// The other members that do not answer.
+    pub silent: Vec<String>,
+    /// This node and the connected members, each with whether its port is open, if that is known.
+    pub states: Vec<(String, Option<bool>)>,
+    pub is_own_open: bool,
+    /// Whether each member has reported on its port, except those whose version cannot do so.
+    pub are_tested: bool,
+    /// The members that we reach through another one.
+    pub relayed: Vec<String>,
+}
+
+/// What a lack of disk space does to records.
+#[derive(Default)]
+pub(crate) struct SpaceFacts {
+    pub is_in_reserve: bool,
+    pub refused_here: Option<Writers>,
+    /// Whether so many voters refuse the same as we do that such records cannot be sealed.
+    pub is_own_refusal_binding: bool,
+    /// The writers whose records cannot be sealed.
+    pub refused_by_members: Option<Writers>,
+    pub short_of_space: Vec<String>,
+    pub evicted_below: Option<Height>,
+}
+
+/// Those whose records are refused.
+#[derive(PartialEq)]
+pub(crate) enum Writers {
+    Member(String),
+    All,
+}
+
+impl Facts {
+    /// The facts about a node of which only the status is known.
+    pub fn of_status(status: NodeStatus) -> Facts {
+        Facts {
+            status,
+            admission: None,
+            holder: None,
+            board: BoardFacts::default(),
+            lacks_quorum: false,
+            ports: PortFacts::default(),
+            space: SpaceFacts::default(),
+            restore: None,
+        }
+    }
+}

@@ -1,0 +1,183 @@
+//! Answers the questions of somebody who holds coins and runs a node on a network with a PoW
+//! ledger. The sentences are made here, so that `status`, the page and alerts all say the same.
+//! They name no command.
+//!
+//! | question | file |
+//! |---|---|
+//! | Where does my registration stand? | `holder/stage.rs` |
+//! | What do I send, and is what is registered mine? | `holder/transaction.rs` |
+//! | When is my turn, is the ledger fresh, and may seals stop? | `holder/outlook.rs` |
+//! | Whom does my node believe, and can anybody join or leave? | `holder/registry.rs` |
+
+mod outlook;
+mod registry;
+mod stage;
+mod transaction;
+
+use std::net::Ipv4Addr;
+
+use serde::{Deserialize, Serialize};
+
+use super::health::Reason;
+use super::status::NodeStatus;
+use crate::contract::event::step::IntendedRegistration;
+use crate::contract::registry_status::RegistryStatus;
+use crate::homes::presence::Presence;
+use crate::registry::inquiry::LedgerView;
+use crate::rules::sealed::SealedState;
+use crate::types::address::Address;
+use crate::types::checkpoint::Registered;
+use crate::types::extension::inquiry::Facts;
+use crate::types::network::Network;
+use crate::types::pow::{LedgerTip, PowAddress};
+
+pub use outlook::{LedgerFreshness, QuorumMargin, QuorumState, Turn};
+pub use stage::{RegisteredEntry, RegistrationStatus, Stage};
+pub use transaction::{LeaveTransaction, RegisterTransaction, Warning, registration_fee};
+
+/// The answers for the holder of a node. In JSON, what is not known is null.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct HolderStatus {
+    pub address: String,
+    pub registration: RegistrationStatus,
+    /// The program that sends registrations, for a coin whose wallet cannot.
+    pub register_with: Option<String>,
+    /// What to send, while the ledger has no registration of this node.
+    pub transaction: Option<RegisterTransaction>,
+    /// What to send to end the registration.
+    pub leave: Option<LeaveTransaction>,
+    pub warnings: Vec<Warning>,
+    pub turn: Turn,
+    pub ledger: LedgerFreshness,
+    pub quorum: QuorumMargin,
+    pub registry: RegistryStatus,
+}
+
+/// What an answer rests on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum AnswerSource {
+    Seal,
+    Ledger,
+    Readers,
+    None,
+}
+
+/// All that the answers are made from.
+pub(crate) struct HolderInputs<'a> {
+    pub network: &'a Network,
+    pub address: Address,
+    pub status: &'a NodeStatus,
+    pub state: &'a SealedState,
+    pub presence: &'a Presence,
+    pub intended: &'a IntendedRegistration,
+    pub view: Option<LedgerView>,
+    /// The end of our own ledger, also if `view` is from the readers.
+    pub own_tip: Option<LedgerTip>,
+    /// How many readers answer, and how many there are.
+    pub answering_readers: (usize, usize),
+    /// The height at which we last saw ourselves registered since the start.
+    pub last_seen_height: Option<u64>,
+    /// The IP at which others reach us, apart from what the operator has given.
+    pub observed_ip: Option<Ipv4Addr>,
+    pub port: u16,
+}
+
+impl HolderStatus {
+    pub(crate) fn new(inputs: &HolderInputs, registry: RegistryStatus) -> HolderStatus {
+        let mut registration = inputs.registration();
+        let entry = inputs.lasting_entry(registration.stage);
+        let is_to_send = entry.is_none() && !inputs.state.is_void(&inputs.address);
+        let transaction = is_to_send.then(|| inputs.register_transaction());
+        let would_be_refused =
+            transaction.as_ref().is_some_and(RegisterTransaction::would_be_refused);
+        if would_be_refused && registration.stage == Stage::NotSent {
+            let next = "Do not send the transaction yet: a refused one still costs the fee.";
+            registration.next = Some(next.to_owned());
+        }
+        HolderStatus {
+            address: inputs.address.to_string(),
+            register_with: inputs.network.register_command().map(str::to_owned),
+            leave: entry.and_then(|entry| inputs.leave_transaction(entry)),
+            warnings: inputs.warnings(entry, transaction.as_ref()),
+            turn: inputs.turn(),
+            ledger: inputs.ledger_freshness(),
+            quorum: inputs.quorum_margin(),
+            registry,
+            registration,
+            transaction,
+        }
+    }
+
+    /// What the holder must be told. None of it makes the node unhealthy: the updater would blame a
+    /// new version, and any stranger can send a row that is refused.
+    pub(crate) fn reasons(&self) -> impl Iterator<Item = Reason> {
+        let HolderStatus { registration, ledger, quorum, registry, .. } = self;
+        let at_stage =
+            |stages: &[Stage]| stages.contains(&registration.stage).then(|| registration.text());
+        let warning = |codes: &[&str]| {
+            self.warnings.iter().find(|it| codes.contains(&&*it.code)).map(Warning::text)
+        };
+        // A network of three is always thin. That is no news while all its voters are there.
+        let is_thin =
+            quorum.state == QuorumState::Thin && quorum.heard_voters < Some(quorum.voters);
+        let texts = [
+            ("registration_refused", at_stage(&[Stage::Refused])),
+            ("registration_ended", at_stage(&[Stage::Ending, Stage::Ended])),
+            ("registration_differs", warning(&["owner_differs", "reward_differs"])),
+            ("registration_moved", warning(&["ip_differs"])),
+            ("ledger_stale", (ledger.fresh == Some(false)).then(|| ledger.message.clone())),
+            ("registry_stuck", registry.stuck_text()),
+            ("registry_differs", registry.difference_text().map(str::to_owned)),
+            ("quorum_thin", (registration.voting && is_thin).then(|| quorum.message.clone())),
+        ];
+        texts.into_iter().filter_map(|(code, text)| Some(Reason::new(code, text?)))
+    }
+}
+
+impl HolderInputs<'_> {
+    fn facts(&self) -> Option<&Facts> {
+        self.view.as_ref().map(|view| &view.report.facts)
+    }
+
+    fn view_source(&self) -> AnswerSource {
+        match &self.view {
+            Some(view) if view.is_from_readers => AnswerSource::Readers,
+            Some(_) => AnswerSource::Ledger,
+            None => AnswerSource::None,
+        }
+    }
+
+    fn is_view_stale(&self) -> bool {
+        self.view.as_ref().is_some_and(|view| view.is_fresh == Some(false))
+    }
+
+    /// Our sealed entry, unless it is a founder's, which comes from no row of the ledger.
+    fn sealed_entry(&self) -> Option<&Registered> {
+        self.state.registered(&self.address).filter(|entry| entry.since > 0)
+    }
+
+    /// The newest registration, if it has not ended.
+    fn lasting_entry(&self, stage: Stage) -> Option<&Registered> {
+        let entries = [self.facts().and_then(|it| it.entry.as_ref()), self.sealed_entry()];
+        let newest = entries.into_iter().flatten().max_by_key(|entry| entry.since);
+        newest.filter(|_| matches!(stage, Stage::Seen | Stage::Counted | Stage::Active))
+    }
+
+    /// An address as the wallet writes it. An entry holds only the digest of a `Bis1` address, so a
+    /// text is taken only if it has that digest.
+    fn text_of(&self, address: &PowAddress) -> String {
+        let reported = self.facts().into_iter().flat_map(|it| it.address_texts.iter().flatten());
+        let mut texts = reported.chain(&self.intended.owner).chain(&self.intended.reward);
+        let text = texts.find(|it| self.network.address_forms().read(it) == Some(*address));
+        text.cloned().unwrap_or_else(|| address.to_string())
+    }
+
+    /// Whether more than two rounds of blocks are missing, so that our sealed state is history.
+    fn is_catching_up(&self) -> bool {
+        let near = self.status.tip.point.height.0 + 2 * u64::from(self.network.clock.slots);
+        self.status.sync.behind && self.status.sync.target.is_some_and(|target| target > near)
+    }
+}

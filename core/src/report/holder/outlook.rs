@@ -1,0 +1,251 @@
+//! The node's next turn, the age of the ledger, and how near the network is to a standstill.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::{AnswerSource, HolderInputs};
+use crate::contract::status::LedgerState;
+use crate::report::progress::{SEAL_OVERDUE_ROUNDS, seal_age};
+use crate::types::address::Address;
+use crate::types::checkpoint::Voter;
+use crate::types::clock::{Round, Slot, Timestamp, words};
+use crate::types::compact::CollectTree;
+use crate::types::key::PublicKey;
+
+/// The margin is thin when less than this part of the voters' weight may still fail.
+const THIN_MARGIN_PERCENT: u64 = 10;
+
+/// When this node forges.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Turn {
+    /// The start of its next slot. Slots are drawn only for this round and the next.
+    pub at: Option<Timestamp>,
+    pub round: Option<Round>,
+    pub slot: Option<Slot>,
+    /// The average time between its slots, by its part of the active weight.
+    pub every_ms: Option<u64>,
+    pub last_block_at: Option<Timestamp>,
+    /// How many of its blocks were sealed since it became a member.
+    pub blocks: u64,
+    pub message: String,
+}
+
+/// The newest block of the node's own ledger, or else of its readers' ledgers.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LedgerFreshness {
+    pub source: AnswerSource,
+    pub height: Option<u64>,
+    pub mined_at: Option<Timestamp>,
+    /// Whether the ledger is readable and still growing.
+    pub fresh: Option<bool>,
+    pub message: String,
+}
+
+/// How much of the voters' weight may still fail before seals stop.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct QuorumMargin {
+    pub state: QuorumState,
+    /// The weight of all voters.
+    pub weight: u64,
+    /// The weight of the voters that were heard in the last two sealed rounds, and are not known to
+    /// have gone since. Null unless seals arrive.
+    pub heard_weight: Option<u64>,
+    pub spare_weight: Option<u64>,
+    pub voters: u64,
+    pub heard_voters: Option<u64>,
+    pub message: String,
+}
+
+/// How near the network is to a standstill.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum QuorumState {
+    Safe,
+    /// The loss of one voter, or of a tenth of the weight, could stop seals.
+    Thin,
+    Stalled,
+    /// This node does not see what the network does.
+    Unknown,
+}
+
+impl HolderInputs<'_> {
+    pub(super) fn is_seal_overdue(&self) -> bool {
+        seal_age(self.status) >= Some(SEAL_OVERDUE_ROUNDS)
+    }
+
+    pub(super) fn turn(&self) -> Turn {
+        let HolderInputs { state, status, address, .. } = self;
+        let (clock, duties) = (&self.network.clock, &status.duties);
+        let round = status.round.unwrap_or_default();
+        let tickets = |it: &Address| {
+            let draws = state.active_at(it).is_some() && !state.is_penalised(it, round);
+            let entry = state.member(it).filter(|_| draws && !state.is_void(it));
+            entry.map_or(0, |entry| u64::from(entry.weight))
+        };
+        let all: u64 = state.active().map(|it| tickets(&it.address)).sum();
+        let every_ms =
+            (all * clock.round_ms()).checked_div(tickets(address) * u64::from(clock.slots));
+        let next = duties.next.filter(|_| !self.is_catching_up());
+        let mut message = match (next, every_ms) {
+            (Some(next), _) => {
+                let wait_ms = next.starts_at.since(status.time).max(1_000);
+                format!("Its next turn is in {}.", words(wait_ms))
+            }
+            _ if self.is_catching_up() => "Its turns are known once it has caught up.".to_owned(),
+            _ if state.is_penalised(address, round) => {
+                "It gets no turns for now, because its key has signed twice.".to_owned()
+            }
+            (None, Some(_)) => "It has no more turns in this round or the next.".to_owned(),
+            (None, None) => "Only active members get turns.".to_owned(),
+        };
+        if let Some(every_ms) = every_ms {
+            message += &format!(" On average it has one every {}.", words(every_ms));
+        }
+        if let Some(why) = duties.recent.last().and_then(|duty| duty.missed) {
+            message += &format!(" It missed its last turn: {why}.");
+        }
+        let last_block = duties.recent.iter().rfind(|duty| duty.forged.is_some());
+        Turn {
+            at: next.map(|it| it.starts_at),
+            round: next.map(|it| it.round),
+            slot: next.map(|it| it.slot),
+            every_ms,
+            last_block_at: last_block.map(|duty| clock.start_of(duty.round, duty.slot)),
+            blocks: state.figures.of(address).map_or(0, |it| it.blocks),
+            message,
+        }
+    }
+
+    pub(super) fn ledger_freshness(&self) -> LedgerFreshness {
+        let now = self.status.time;
+        let without_tip = |source, fresh, message| LedgerFreshness {
+            source,
+            height: None,
+            mined_at: None,
+            fresh,
+            message,
+        };
+        if let Some(message) = self.own_ledger_fault() {
+            return without_tip(AnswerSource::Ledger, Some(false), message);
+        }
+        let (source, tip, fresh) = match (self.own_tip, &self.view) {
+            (Some(tip), _) => {
+                (AnswerSource::Ledger, tip, Some(tip.is_fresh(now, self.status.round_ms)))
+            }
+            (None, Some(view)) => (AnswerSource::Readers, view.report.tip, view.is_fresh),
+            (None, None) => return without_tip(AnswerSource::None, None, self.why_no_view()),
+        };
+        let (whose, advice) = match source {
+            AnswerSource::Readers => {
+                ("The readers' ledger", "Nobody can register or leave meanwhile.")
+            }
+            _ => ("The ledger", "Check that the PoW node runs and is in sync."),
+        };
+        let (height, age) = (tip.height, tip.describe_age(now));
+        let message = match fresh {
+            Some(true) => format!("{whose} is fresh: {age}."),
+            Some(false) => {
+                format!("{whose} is stale: {age}. {advice}")
+            }
+            None => "The readers differ on whether the ledger is fresh.".to_owned(),
+        };
+        LedgerFreshness {
+            source,
+            height: Some(height),
+            mined_at: Some(tip.mined_at),
+            fresh,
+            message,
+        }
+    }
+
+    /// Why neither our own ledger nor the readers tell us anything.
+    pub(super) fn why_no_view(&self) -> String {
+        let (answering, all) = self.answering_readers;
+        match self.status.ledger.as_ref().map(|it| it.state) {
+            _ if self.own_ledger_fault().is_some() => {
+                "This node cannot read its ledger.".to_owned()
+            }
+            Some(LedgerState::Reading | LedgerState::Fault) => {
+                "This node is still reading its ledger.".to_owned()
+            }
+            Some(LedgerState::Following) => "This node's ledger has no mined blocks.".to_owned(),
+            _ if all == 0 => "This node has no ledger, and no readers to ask.".to_owned(),
+            _ if answering > all / 2 => "The readers of the ledger differ.".to_owned(),
+            _ => format!("Too few readers of the ledger answer: {answering} of {all}."),
+        }
+    }
+
+    fn own_ledger_fault(&self) -> Option<String> {
+        let ledger =
+            self.status.ledger.as_ref().filter(|it| it.code.as_deref() != Some("locked"))?;
+        let (why, action) = ledger.message.as_ref().zip(ledger.action.as_ref())?;
+        Some(format!("The ledger cannot be read: {why}; {action}."))
+    }
+
+    pub(super) fn quorum_margin(&self) -> QuorumMargin {
+        let (status, voters) = (self.status, &self.state.voters);
+        let weight: u64 = voters.iter().map(|voter| u64::from(voter.weight)).sum();
+        let margin = |state, message: &str| QuorumMargin {
+            state,
+            weight,
+            heard_weight: None,
+            spare_weight: None,
+            voters: voters.len() as u64,
+            heard_voters: None,
+            message: message.to_owned(),
+        };
+        let is_alone = status.peers.masternodes == 0 && status.peers.to_dial > 0;
+        if is_alone || self.is_catching_up() {
+            return margin(QuorumState::Unknown, "This node cannot see the voters at present.");
+        }
+        let open = status.seal.open.as_ref().filter(|open| status.masternode && open.late);
+        if self.is_seal_overdue() || open.is_some_and(|it| it.voted_percent < it.needed_percent) {
+            let message = "No seals are arriving, so no shares are credited for now.";
+            return margin(QuorumState::Stalled, message);
+        }
+        if status.seal.adopted == 0 {
+            return margin(QuorumState::Unknown, "No round is sealed yet.");
+        }
+        let heard: Vec<u64> = self.heard_voters().map(|it| u64::from(it.weight)).collect();
+        let heard_weight: u64 = heard.iter().sum();
+        let spare = heard_weight.saturating_sub(2 * weight / 3 + 1);
+        let is_thin =
+            heard.iter().any(|it| *it > spare) || 100 * spare < THIN_MARGIN_PERCENT * weight;
+        let outlook = match spare {
+            0 => "Seals and rewards can stop with the next one that fails.".to_owned(),
+            _ if is_thin => {
+                format!("Only a further weight of {spare} out of {weight} may fail.")
+            }
+            _ => format!("A further weight of {spare} out of {weight} may fail before seals stop."),
+        };
+        let message =
+            format!("{} of {} voters were heard lately. {outlook}", heard.len(), voters.len());
+        QuorumMargin {
+            heard_weight: Some(heard_weight),
+            spare_weight: Some(spare),
+            heard_voters: Some(heard.len() as u64),
+            ..margin(if is_thin { QuorumState::Thin } else { QuorumState::Safe }, &message)
+        }
+    }
+
+    /// The voters that have shown lately that they run. In a large network we are connected with
+    /// few of them, but the chain has the heartbeats of all. One may slip into the next round.
+    fn heard_voters(&self) -> impl Iterator<Item = &Voter> {
+        let HolderInputs { state, presence, .. } = self;
+        // Founders count as heard at genesis, whether or not they have ever run.
+        let has_run = |address| state.figures.of(address).is_some_and(|it| it.rounds > 0);
+        let heard = state.heard.iter().filter(|it| match state.is_void(&it.address) {
+            // Blocks take no heartbeats of a voided voter.
+            true => it.address == self.address || presence.is_there(&it.public_key),
+            false => it.last_round >= state.round.previous() && has_run(&it.address),
+        });
+        let keys: BTreeSet<PublicKey> =
+            heard.map(|it| it.public_key).filter(|key| presence.away(key).is_none()).collect_tree();
+        state.voters.iter().filter(move |voter| keys.contains(&voter.public_key))
+    }
+}

@@ -1,0 +1,447 @@
+//! Where a registration stands, why, and what happens next.
+//!
+//! The sealed state says what is in force, and outranks everything else. The ledger is a round or
+//! two ahead of it, so it says what is coming, and it knows the causes. But a ledger may also be
+//! behind, so what it lacks proves something only if it is fresh.
+
+use std::net::Ipv4Addr;
+
+use serde::{Deserialize, Serialize};
+
+use super::{AnswerSource, HolderInputs};
+use crate::contract::status::Standing;
+use crate::report::signing;
+use crate::types::checkpoint::Registered;
+use crate::types::clock::{Timestamp, words};
+use crate::types::extension::inquiry::{EndCause, Ending, Facts, RefusedRow};
+use crate::types::pow::{OrderKind, coins};
+use crate::types::text::plain;
+
+/// The stages of a registration.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Stage {
+    /// No seal has the node, and no ledger can be asked.
+    Unknown,
+    NotSent,
+    Refused,
+    /// The ledger has the registration, and no seal has it yet.
+    Seen,
+    /// A seal has the registration, but no recent heartbeat of the node.
+    Counted,
+    Active,
+    /// The registration is over, and the node is still a member.
+    Ending,
+    Ended,
+    /// The node is a member by the network file alone.
+    Founder,
+}
+
+/// Where the registration of this node stands.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RegistrationStatus {
+    pub stage: Stage,
+    pub title: String,
+    pub message: String,
+    /// What happens next, or what the owner should do.
+    pub next: Option<String>,
+    /// About when `next` happens.
+    pub next_at: Option<Timestamp>,
+    /// The code of the reason for a refusal or an end.
+    pub cause: Option<String>,
+    /// The block of the ledger that has led to this stage.
+    pub height: Option<u64>,
+    /// How many coins of the collateral were missing in that block.
+    pub missing: Option<String>,
+    /// The data of a refused row. Anybody may have written it.
+    pub data: Option<String>,
+    /// Whether the node votes on the next seal.
+    pub voting: bool,
+    pub source: AnswerSource,
+    /// What is registered, or was last.
+    pub entry: Option<RegisteredEntry>,
+}
+
+/// A registration, with its addresses as the wallet writes them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RegisteredEntry {
+    pub owner: String,
+    pub reward: String,
+    pub ip: Ipv4Addr,
+    pub port: u16,
+    pub weight: u8,
+}
+
+impl Stage {
+    /// All stages, each with its name in JSON.
+    pub const ALL: &[(Stage, &str)] = &[
+        (Stage::Unknown, "unknown"),
+        (Stage::NotSent, "not_sent"),
+        (Stage::Refused, "refused"),
+        (Stage::Seen, "seen"),
+        (Stage::Counted, "counted"),
+        (Stage::Active, "active"),
+        (Stage::Ending, "ending"),
+        (Stage::Ended, "ended"),
+        (Stage::Founder, "founder"),
+    ];
+
+    fn title(self) -> &'static str {
+        match self {
+            Stage::Unknown => "Registration unknown",
+            Stage::NotSent => "Not registered",
+            Stage::Refused => "Registration refused",
+            Stage::Seen => "Registration seen",
+            Stage::Counted => "Waiting for a heartbeat",
+            Stage::Active => "Active",
+            Stage::Ending => "Registration ending",
+            Stage::Ended => "Registration ended",
+            Stage::Founder => "Founder, not registered",
+        }
+    }
+}
+
+impl RegistrationStatus {
+    /// The message, followed by what happens next.
+    pub fn text(&self) -> String {
+        self.next.iter().fold(self.message.clone(), |text, next| format!("{text} {next}"))
+    }
+
+    fn with_next(self, next: impl Into<String>, next_at: Option<Timestamp>) -> Self {
+        RegistrationStatus { next: Some(next.into()), next_at, ..self }
+    }
+
+    fn with_cause(self, cause: &str) -> Self {
+        RegistrationStatus { cause: Some(cause.to_owned()), ..self }
+    }
+}
+
+impl HolderInputs<'_> {
+    pub(super) fn registration(&self) -> RegistrationStatus {
+        let mut answer = match self.sealed_entry() {
+            _ if self.state.is_void(&self.address) => self.voided(),
+            Some(sealed) => self.in_force(sealed),
+            None => self.not_in_force(),
+        };
+        let is_by_seal = answer.source == AnswerSource::Seal;
+        if is_by_seal && self.is_seal_overdue() {
+            let sealed_at = self.network.clock.end_of_forging(self.state.round);
+            let age = words(self.status.time.since(sealed_at));
+            answer.message += &format!(" This rests on a seal that is {age} old.");
+        } else if !is_by_seal && self.is_view_stale() {
+            answer.message += " The ledger is stale, so newer transactions may be missing.";
+        }
+        answer
+    }
+
+    /// The answer while the newest seal has our registration.
+    fn in_force(&self, sealed: &Registered) -> RegistrationStatus {
+        let view = self.view.as_ref().filter(|it| it.report.facts.entry.is_none());
+        if let Some(view) = view.filter(|it| it.report.tip.height >= sealed.since) {
+            let ending = view.report.facts.ending.as_ref().filter(|it| it.height >= sealed.since);
+            if ending.is_some() || view.is_fresh == Some(true) {
+                return self.over(ending, Some(sealed));
+            }
+        }
+        let answer = match self.state.active_at(&self.address) {
+            Some(_) => self.active(sealed),
+            None => self.counted(sealed),
+        };
+        let (source, height) = (AnswerSource::Seal, Some(sealed.since));
+        let answer = RegistrationStatus { source, height, ..answer };
+        match self.facts().and_then(|it| it.entry).filter(|it| it.since > sealed.since) {
+            Some(Registered { since, weight, .. }) => answer.with_next(
+                format!("The registration in block {since}, with weight {weight}, replaces it."),
+                self.expected_seal(),
+            ),
+            None => answer,
+        }
+    }
+
+    /// The answer while the newest seal has no registration of ours.
+    fn not_in_force(&self) -> RegistrationStatus {
+        let member = self.state.member(&self.address);
+        let leaving = member.filter(|entry| entry.since > 0);
+        let is_founder =
+            self.network.founders.iter().any(|it| it.public_key == self.status.public_key);
+        let was_sealed =
+            leaving.is_some() || self.status.standing == Some(Standing::Former) && !is_founder;
+        let has_ended = was_sealed && !self.is_catching_up();
+        let unknown = Facts::default();
+        let facts = self.facts().unwrap_or(&unknown);
+        if let Some(entry) = &facts.entry {
+            // A ledger that is behind still shows the registration that a seal has ended.
+            let is_outdated = leaving.map_or(self.is_view_stale(), |it| entry.since <= it.since);
+            return match has_ended && is_outdated {
+                true => self.over(None, Some(entry)),
+                false => self.seen(entry),
+            };
+        }
+        if let Some(row) = &facts.refusal {
+            return self.refused(row);
+        }
+        if facts.ending.is_some() || has_ended {
+            return self.over(facts.ending.as_ref(), leaving);
+        }
+        if let Some(other) = facts.other_node {
+            let message = format!("The owner has registered another node, {other}, not this one.");
+            let next = "An owner can have one node. Unregister that one, or use another owner.";
+            return self
+                .answer(Stage::Refused, message, None)
+                .with_cause("other_node")
+                .with_next(next, None);
+        }
+        self.without_any_row(member.is_some())
+    }
+
+    fn without_any_row(&self, is_founder: bool) -> RegistrationStatus {
+        if is_founder {
+            let message = "This node seals as a founder. No registration of it is in force.";
+            let next = "Keep it running, and register it if you have not, or it loses its place to \
+                        those who do.";
+            let answer = self.answer(Stage::Founder, message, None).with_next(next, None);
+            return RegistrationStatus { source: AnswerSource::Seal, ..answer };
+        }
+        if self.view.is_none() {
+            let message = format!("No seal here has this node as a member. {}", self.why_no_view());
+            let next = "If you have sent the registration, it shows once a seal has it.";
+            return self.answer(Stage::Unknown, message, None).with_next(next, None);
+        }
+        if let Some(height) = self.last_seen_height {
+            let message =
+                format!("The ledger has rolled back block {height} with the registration.");
+            let next =
+                "It is usually mined again. If your wallet no longer shows it, send it again.";
+            return self
+                .answer(Stage::NotSent, message, None)
+                .with_cause("rolled_back")
+                .with_next(next, None);
+        }
+        self.answer(Stage::NotSent, "The ledger has no registration of this node.", None)
+            .with_next("Send the transaction. It shows here as soon as it is mined.", None)
+    }
+
+    fn refused(&self, row: &RefusedRow) -> RegistrationStatus {
+        let next = match &*row.code {
+            "no_collateral" => "Add coins, also for the fee, and send it again.",
+            "sender_taken" => "Unregister the other node first, or use another owner.",
+            "ip_taken" => "Each member needs an IP of its own. Send it again with another one.",
+            "too_early" => "Send it again when the ledger has reached that block.",
+            _ => "Send it again, exactly as this node shows it.",
+        };
+        let next = match self.is_voter() {
+            true => &format!("{next} Keep the node running, since seals still need its vote."),
+            false => next,
+        };
+        let answer = self.answer(Stage::Refused, self.describe_refusal(row), None);
+        RegistrationStatus {
+            height: Some(row.height),
+            missing: (row.missing > 0).then(|| coins(row.missing)),
+            data: Some(row.data.clone()),
+            ..answer.with_cause(&row.code).with_next(next, None)
+        }
+    }
+
+    pub(super) fn describe_refusal(&self, row: &RefusedRow) -> String {
+        let why = match &*row.code {
+            "no_collateral" => &format!(
+                "after the fee, {} coins were missing from the collateral of {}",
+                coins(row.missing),
+                self.network.collateral()
+            ),
+            "too_early" => {
+                &format!("registrations count only from block {}", self.network.ledger.first_height)
+            }
+            "bad_data" => "its data is not IP, port and node address with colons between them",
+            "bad_sender" => "this network does not take the sender's kind of address",
+            "bad_source" => "its option source is not the sender",
+            "bad_ip" => "its IP is mistyped, or is not a public IPv4 address",
+            "bad_port" => "its port is not a number from 1 to 65535",
+            "bad_address" => "the node's address in it is mistyped",
+            "bad_reward" => "its reward address is mistyped, or of a kind that is not taken here",
+            "sender_taken" => "the sender has a node registered already",
+            "ip_taken" => "another member is registered with this IP",
+            "address_taken" => "this node was registered already",
+            "not_registered" => "the sender has no node registered",
+            "mismatch" => "its IP, port or node address is not the registered one",
+            other => &plain(other),
+        };
+        let what = match row.kind {
+            OrderKind::Register => "registration",
+            OrderKind::Unregister => "request to unregister",
+        };
+        let sender = match &self.intended.owner {
+            Some(owner) if *owner == row.sender => String::new(),
+            Some(_) => format!(" It came from {}, not from the owner.", plain(&row.sender)),
+            None => format!(" It came from {}.", plain(&row.sender)),
+        };
+        format!("The {what} in block {} was refused: {why}.{sender}", row.height)
+    }
+
+    fn seen(&self, entry: &Registered) -> RegistrationStatus {
+        let Registered { since, weight, .. } = entry;
+        let message =
+            format!("The registration is in block {since} of the ledger, with weight {weight}.");
+        let next = match self.expected_seal() {
+            Some(_) => "It counts from the first seal for which that block is deep enough.",
+            None if self.is_catching_up() => {
+                "This node is catching up, and then sees if it counts."
+            }
+            None if self.is_seal_overdue() => "It counts only with a seal, and none are arriving.",
+            None if self.is_view_stale() => "It counts only after the ledger has grown.",
+            None => {
+                "It should count by now, but the voters have not agreed on the new list of \
+                     members. Do not send it again."
+            }
+        };
+        let answer = self.answer(Stage::Seen, message, Some(entry));
+        RegistrationStatus { height: Some(*since), ..answer.with_next(next, self.expected_seal()) }
+    }
+
+    fn counted(&self, sealed: &Registered) -> RegistrationStatus {
+        let message = match self.state.figures.of(&self.address).is_some_and(|it| it.rounds > 0) {
+            true => "The registration counts, but the network has not heard this node lately.",
+            false => {
+                "The registration counts, and the network waits for the node's first heartbeat."
+            }
+        };
+        let answer = self.answer(Stage::Counted, message, Some(sealed));
+        let end_of = |round| self.network.clock.end_of_forging(round);
+        let sign_state = &self.status.sign_state;
+        if !sign_state.proven && sign_state.reason.is_none() {
+            let next =
+                "It first makes sure that no other node uses its key, and then starts to earn.";
+            return answer.with_next(next, sign_state.ready_in.map(end_of));
+        }
+        if signing::why_unsigned(self.status).is_some() {
+            return answer.with_next("It signs nothing at present. Its health says why.", None);
+        }
+        // Blocks take a newcomer's messages only from the second round after its seal on (§6).
+        let first = self.state.figures.of(&self.address).map(|it| it.since.next().next());
+        let round = first.unwrap_or_default().max(self.state.round.next());
+        let at = Some(end_of(round)).filter(|_| !self.is_seal_overdue());
+        answer.with_next("It earns shares and gets turns once a heartbeat is sealed.", at)
+    }
+
+    fn active(&self, sealed: &Registered) -> RegistrationStatus {
+        let Registered { since, weight, .. } = sealed;
+        let votes = if self.is_voter() { ", and votes on seals" } else { "" };
+        let message =
+            format!("This node is registered in block {since} with weight {weight}{votes}.");
+        let answer = self.answer(Stage::Active, message, Some(sealed));
+        if answer.voting {
+            return answer;
+        }
+        let next = "It earns already. It also gets a vote once enough members run to seal without \
+                    the heaviest of them, which takes at least four.";
+        answer.with_next(next, None)
+    }
+
+    fn voided(&self) -> RegistrationStatus {
+        let member = self.state.member(&self.address);
+        let listed = self.state.registry.iter().find(|it| it.address == self.address);
+        let (stage, next) = match member {
+            Some(_) => (Stage::Ending, "Seals still need its vote, so keep it running."),
+            None => (Stage::Ended, "Only another vote of the members can undo that."),
+        };
+        let message = "The members have voted to void this node's registration.";
+        let answer = self.answer(stage, message, listed.or(member).filter(|it| it.since > 0));
+        let answer = answer.with_cause("voided").with_next(next, None);
+        RegistrationStatus { source: AnswerSource::Seal, ..answer }
+    }
+
+    /// The answer for a registration that is over in the ledger, in the seal, or in both.
+    fn over(&self, ending: Option<&Ending>, last: Option<&Registered>) -> RegistrationStatus {
+        let (stage, next) = match (self.sealed_entry(), self.state.member(&self.address)) {
+            (Some(_), _) => (
+                Stage::Ending,
+                "Keep the node running. A seal has yet to take that in, and to decide whether its vote is still needed.",
+            ),
+            (None, Some(_)) => (
+                Stage::Ending,
+                "Its vote is still needed for seals. Keep it running: it earns until others take over.",
+            ),
+            (None, None) => (
+                Stage::Ended,
+                "The node earns nothing, and may be switched off. To come back, register again.",
+            ),
+        };
+        let Some(Ending { height, entry, cause }) = ending else {
+            // A ledger that has neither the registration nor its end has rolled it back.
+            let has_vanished = !self.is_view_stale()
+                && self.facts().is_some_and(|it| it.entry.is_none() && !it.has_forgotten_rows);
+            let answer = if self.sealed_entry().is_some() || has_vanished {
+                let message = "The ledger has rolled back the block with the registration.";
+                self.answer(stage, message, last).with_cause("rolled_back")
+            } else {
+                let message = "A seal has ended the registration. No ledger at hand says why.";
+                RegistrationStatus {
+                    source: AnswerSource::Seal,
+                    ..self.answer(stage, message, last)
+                }
+            };
+            return answer.with_next(next, None);
+        };
+        let (code, why, missing) = match cause {
+            EndCause::Sold { missing } => {
+                let missing = coins(*missing);
+                let why = format!("the owner's balance fell {missing} coins below the collateral");
+                ("sold", why, Some(missing))
+            }
+            EndCause::Unregistered => {
+                ("unregistered", "the owner unregistered it".to_owned(), None)
+            }
+            EndCause::Removed { reason } => {
+                let reason = reason.as_deref().map(|it| format!(", saying \"{}\"", plain(it)));
+                let why =
+                    format!("the network's controller removed it{}", reason.unwrap_or_default());
+                ("removed", why, None)
+            }
+        };
+        let message = format!("The registration ended in block {height}: {why}.");
+        let answer = self.answer(stage, message, Some(entry)).with_cause(code);
+        let next_at = self.sealed_entry().and(self.expected_seal());
+        RegistrationStatus { height: Some(*height), missing, ..answer.with_next(next, next_at) }
+    }
+
+    /// About when a seal takes in the ledger's last change. `None` if that is overdue or held up.
+    fn expected_seal(&self) -> Option<Timestamp> {
+        let (at, now) = (self.view.as_ref()?.report.sealed_at?, self.status.time);
+        let is_held_up = self.is_view_stale() || self.is_seal_overdue();
+        // One seal may keep the old registry, for example because its first proposer was away.
+        let next_seal = self.network.clock.end_of_forging(self.state.round.next());
+        (!is_held_up && now.since(at) < 2 * self.status.round_ms).then(|| at.max(next_seal))
+    }
+
+    fn is_voter(&self) -> bool {
+        self.state.voters.iter().any(|voter| voter.public_key == self.status.public_key)
+    }
+
+    fn answer(
+        &self,
+        stage: Stage,
+        message: impl Into<String>,
+        entry: Option<&Registered>,
+    ) -> RegistrationStatus {
+        RegistrationStatus {
+            stage,
+            title: stage.title().to_owned(),
+            message: message.into(),
+            next: None,
+            next_at: None,
+            cause: None,
+            height: None,
+            missing: None,
+            data: None,
+            voting: self.is_voter(),
+            source: self.view_source(),
+            entry: entry.map(|&Registered { ip, port, weight, owner, reward, .. }| {
+                let [owner, reward] = [owner, reward].map(|it| self.text_of(&it));
+                RegisteredEntry { owner, reward, ip, port, weight }
+            }),
+        }
+    }
+}

@@ -1,0 +1,280 @@
+//! Checks that blocks arrive and rounds are sealed.
+
+use super::facts::Facts;
+use super::health::{Health, Reason};
+use super::status::NodeStatus;
+use super::{connections, joining};
+use crate::contract::status::OpenSeal;
+use crate::homes::line::LineState;
+use crate::rules::beats::Beats;
+use crate::types::clock::{DAY_MS, Round, Slot, words};
+use crate::types::name::title;
+
+/// A seal comes at the end of its round, so the newest one is at most one round old. From this age
+/// on, in rounds, a whole round or more should have been sealed and was not.
+pub(super) const SEAL_OVERDUE_ROUNDS: u64 = 3;
+/// Peers may have a different tip for this many slots before we report it. Blocks take time to
+/// spread, and a fork usually ends with the next block.
+const TIPS_DIFFER_SLOTS_MAX: u64 = 2;
+/// A syncing node counts as stuck when no block has arrived for this long, or for a round if that
+/// is longer.
+const SYNC_STUCK_MS: u64 = 60_000;
+/// A voter should have cast its first vote within this many rounds of its start.
+const FIRST_VOTE_GRACE_ROUNDS: u64 = 4;
+
+/// What keeps blocks or seals from coming. With a wrong clock most checks are left out, since they
+/// would blame others for being late or silent.
+pub(super) fn check(facts: &Facts, is_clock_wrong: bool) -> [Option<Reason>; 2] {
+    let status = &facts.status;
+    if status.is_fetching() {
+        // An old tip and an old seal say nothing about the network while newer ones are being
+        // fetched. But a hostile member can keep us fetching blocks that never come, and that must
+        // not hide that sealing has stopped.
+        let are_seals_due = !is_clock_wrong && grows_without_seals(status);
+        return [Some(sync_reason(facts)), check_seal_progress(facts).filter(|_| are_seals_due)];
+    }
+    if is_clock_wrong {
+        return [None, None];
+    }
+    let tips = check_shared_tip(status);
+    let sealing = check_future_round_sealed(status)
+        .or_else(|| check_future_round_prepared(status))
+        .or_else(|| check_seal_progress(facts))
+        .or_else(|| status.beats?.lacks_voters.then(|| too_few_voters(facts)))
+        .or_else(|| check_first_vote(status));
+    // Frozen voters stay connected and lack our newest block, so their silence is the cause.
+    let are_votes_missing = sealing.as_ref().is_some_and(|it| it.code == "votes_missing");
+    if are_votes_missing { [sealing, tips] } else { [tips, sealing] }
+}
+
+/// Whether our newest block is recent, and our newest seal is several rounds older than that block.
+fn grows_without_seals(status: &NodeStatus) -> bool {
+    let ages = tip_age_rounds(status).zip(seal_age(status));
+    ages.is_some_and(|(tip, seal)| tip < SEAL_OVERDUE_ROUNDS && seal >= tip + SEAL_OVERDUE_ROUNDS)
+}
+
+fn sync_reason(facts: &Facts) -> Reason {
+    let status = &facts.status;
+    if status.sync.refused && !status.masternode && status.ledger.is_none() {
+        let text = "the members send this node no blocks: on a private network it gets them once it is admitted";
+        // The node is not catching up while it waits to be admitted.
+        let health = if joining::is_waiting(facts) { Health::Starting } else { Health::Syncing };
+        return Reason::new("not_served", text).with_health(health);
+    }
+    let height = status.tip.point.height;
+    let target = status.sync.target.map_or(String::new(), |target| format!(" of {target}"));
+    let at = format!("at height {height}{target}");
+    let minutes = status.sync.still_ms / 60_000;
+    if status.sync.still_ms >= SYNC_STUCK_MS.max(status.round_ms) {
+        let text = format!(
+            "blocks that others have do not arrive: {at} for {minutes} min; restart the node if this lasts{}",
+            status.by_network(", and compare `hypernode heights` with other operators", "")
+        );
+        return Reason::new("sync_stuck", text);
+    }
+    let text =
+        format!("fetches blocks that others have: {at}; it forges and votes when it has them");
+    Reason::new("syncing", text)
+}
+
+fn check_shared_tip(status: &NodeStatus) -> Option<Reason> {
+    let peers = status.peers;
+    let apart_ms = peers.apart_ms.filter(|ms| *ms > TIPS_DIFFER_SLOTS_MAX * status.slot_ms)?;
+    let text = format!(
+        "{} of {} connected members have our newest block, for {} s: they follow another chain, or the line works in \
+         one direction only; {}",
+        peers.sharing_tip,
+        peers.dial_list,
+        apart_ms / 1000,
+        status.by_network(
+            "compare `hypernode heights` with other operators",
+            "restart the node if this lasts"
+        )
+    );
+    Some(Reason::new("tips_differ", text))
+}
+
+/// Reports a sealed round that is still in the future by our clock. Every new block must be of a
+/// later round, so nobody forges until then. The seal looks recent, so no other check notices.
+fn check_future_round_sealed(status: &NodeStatus) -> Option<Reason> {
+    // A quick seal does not show its round, but it is that of the tip if the tip is final.
+    let is_tip_final = status.seal.quick.is_some_and(|it| it.height == status.tip.point.height);
+    let sealed = status.tip.round.filter(|_| is_tip_final).unwrap_or(status.seal.round);
+    let now = status.round?;
+    let rounds = sealed.0.checked_sub(now.0).filter(|rounds| *rounds > 0)?;
+    let wait = words(rounds.saturating_mul(status.round_ms));
+    let text = format!(
+        "round {sealed} is sealed, and the clock shows round {now}: no block can come for about {wait}; if the clock is behind, \
+         set it; if it is right, clocks were ahead when that round was sealed: wait, or see \"after a clock that was ahead\" in \
+         the manual"
+    );
+    Some(Reason::new("sealed_ahead", text))
+}
+
+/// Whether the voters have prepared a round that is not over by the clock, and were interrupted
+/// before they sealed it. They must propose its checkpoint again and again, and cannot accept that
+/// checkpoint before the round is over (§3).
+fn check_future_round_prepared(status: &NodeStatus) -> Option<Reason> {
+    let (now, prepared) = (status.round?, status.seal.open.as_ref()?.prepared_round?);
+    let rounds = prepared.0.checked_sub(now.0)?;
+    // The present round is prepared in its seal slot as a matter of course, and a moment before
+    // that if our clock is a little behind. In that case the round before it is sealed, and nothing
+    // waits.
+    if rounds == 0 && (status.seal_slot || status.seal.age_rounds? <= 1) {
+        return None;
+    }
+    let wait = words(rounds.saturating_add(1).saturating_mul(status.round_ms));
+    let text = format!(
+        "the voters have begun to seal round {prepared}, and the clock shows round {now}: no round can be sealed for up to \
+         {wait}, and then the blocks forged meanwhile are taken back; if the clock is behind, set it; if it is right, \"after a \
+         clock that was ahead\" in the manual says how to keep these blocks"
+    );
+    Some(Reason::new("prepared_ahead", text))
+}
+
+/// Reports that rounds are not being sealed. A node whose network stands still is degraded even if
+/// it does everything right itself.
+fn check_seal_progress(facts: &Facts) -> Option<Reason> {
+    let status = &facts.status;
+    let seal = &status.seal;
+    let age = seal_age(status)?;
+    // Votes go to masternodes only, so an observer cannot say who is missing.
+    let open = seal.open.as_ref().filter(|open| status.masternode && open.late);
+    if let Some(open) = open.filter(|open| open.voted_percent < open.needed_percent) {
+        let text = format!(
+            "no round can be sealed: voters with {} % of the weight are heard, and {} % are needed; blocks go on and can \
+             still be taken back; {}",
+            open.voted_percent,
+            open.needed_percent,
+            describe_missing_voters(open, status)
+        );
+        return Some(votes_missing(facts, &text));
+    }
+    // Before the first seal the age counts from the beginning of the network, whenever its nodes
+    // were started.
+    let watched = status.uptime_ms / status.round_ms.max(1);
+    if seal.index == 0 && watched < SEAL_OVERDUE_ROUNDS {
+        let text = "no round is sealed yet: the network begins, or this node has not heard of its seals; wait for a round";
+        return Some(Reason::new("first_seal", text));
+    }
+    if age < SEAL_OVERDUE_ROUNDS {
+        return None;
+    }
+    let tip_age = tip_age_rounds(status).unwrap_or(age);
+    if tip_age >= SEAL_OVERDUE_ROUNDS {
+        let text = format!(
+            "no block for {tip_age} rounds: the network stands still, or this node is cut off from it; {}look at \
+             `hypernode peers`",
+            status.by_network("ask other operators, and ", "")
+        );
+        return Some(Reason::new("no_blocks", text));
+    }
+    let text = format!(
+        "no round was sealed for {age} rounds: blocks go on and can still be taken back; {}",
+        status.by_network(
+            "`hypernode status` of a member says what the next seal waits for",
+            "keep the node running"
+        )
+    );
+    Some(Reason::new("no_seal", text))
+}
+
+/// Which voters are not heard, and what to do about it.
+fn describe_missing_voters(open: &OpenSeal, status: &NodeStatus) -> String {
+    if open.missing.contains(&status.address) {
+        return "this node itself does not vote: if its database was replaced by an older one, compare the last vote in \
+                `hypernode sign-state show` with the newest seal"
+            .to_owned();
+    }
+    let named = u32::try_from(open.missing.len()).unwrap_or(u32::MAX);
+    let more = match open.missing_count.saturating_sub(named) {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    let silent: Vec<String> =
+        open.missing_members().map(|(name, address)| title(name, address)).collect();
+    // Going on without a voter that still runs splits the network, and most are back within a day.
+    let among_friends = match seal_age(status).unwrap_or(0).saturating_mul(status.round_ms) {
+        ..DAY_MS => "tell their operators",
+        _ => {
+            "tell their operators, or see `hypernode members gone --help` if they will never come back"
+        }
+    };
+    let action = status.by_network(among_friends,
+        "keep this node running: seals go on when they are back, or when the network's maintainers restart it",
+    );
+    format!("not heard: {}{more}; {action}", silent.join(", "))
+}
+
+/// Rounds since the newest seal, not counting idle ones. `None` before the network's origin.
+pub fn seal_age(status: &NodeStatus) -> Option<u64> {
+    let age = status.round.and(status.seal.age_rounds)?;
+    let age = age.saturating_sub(idle_rounds_after(status, status.seal.round));
+    // With a pace a round is sealed after its end (§3), so that seal is not late in the first slot
+    // of the next.
+    let has_pace = status.rules.as_ref().is_some_and(|it| it.pace_ms.is_some());
+    let is_on_its_way = has_pace && age == 2 && status.slot == Some(Slot(0));
+    Some(age - u64::from(is_on_its_way))
+}
+
+/// While the network has nothing to do: the milliseconds from the start of this slot to the next
+/// beat.
+pub fn idle_ms_until_next_beat(status: &NodeStatus) -> Option<u64> {
+    let beats = status.beats.filter(|beats| beats.waiting_since.is_none())?;
+    let (round, slot) = status.round.zip(status.slot)?;
+    let rounds = Beats::every(beats.beat_rounds).from(round).0 - round.0;
+    // A node that is alone, has missed a beat, or lacks blocks does not know what the network does.
+    let is_connected = status.peers.masternodes > 0 || status.peers.to_dial == 0;
+    let is_up_to_date = is_connected && !status.sync.behind && seal_age(status)? <= 1;
+    let passed_ms = u64::from(slot.0) * status.slot_ms;
+    (rounds > 0 && is_up_to_date)
+        .then(|| rounds.saturating_mul(status.round_ms).saturating_sub(passed_ms))
+}
+
+/// Rounds since our newest block, not counting idle ones. `None` before the first block.
+fn tip_age_rounds(status: &NodeStatus) -> Option<u64> {
+    let last = status.tip.round?;
+    Some(status.round?.0.saturating_sub(last.0).saturating_sub(idle_rounds_after(status, last)))
+}
+
+/// How many rounds after `last` needed no block: those until the next beat, or until there was
+/// something to seal.
+fn idle_rounds_after(status: &NodeStatus, last: Round) -> u64 {
+    let Some(beats) = status.beats else { return 0 };
+    let beat = Beats::every(beats.beat_rounds).from(last.next());
+    beats.waiting_since.map_or(beat, |since| since.min(beat)).0.saturating_sub(last.next().0)
+}
+
+/// Reports that too many voters are offline for a seal. An idle network has no late seal that would
+/// show this. It is only a guess, so the text must not advise `members gone`, which can split the
+/// network.
+pub(crate) fn too_few_voters(facts: &Facts) -> Reason {
+    let status = &facts.status;
+    let text = "no write could be sealed: a third of the voters or more is away or cannot be reached; `hypernode members` \
+                says who";
+    let action = status.by_network("Tell their operators", "Keep this node running");
+    votes_missing(facts, &format!("{text}. {action}"))
+}
+
+/// While the fault may be ours, `text` would advise giving up on voters that are running.
+fn votes_missing(facts: &Facts, text: &str) -> Reason {
+    let is_cut_off = facts.board.line == LineState::Down || facts.ports.may_hide_voters();
+    Reason::new("votes_missing", if is_cut_off { connections::TOO_FEW_REACHED } else { text })
+}
+
+/// Reports a voter that has not voted since its start. Without this, a software update that cannot
+/// vote would pass its trial while the network is idle.
+fn check_first_vote(status: &NodeStatus) -> Option<Reason> {
+    status.beats.filter(|beats| beats.awaits_vote && status.sign_state.proven)?;
+    Some(match status.uptime_ms / status.round_ms.max(1) {
+        0..=FIRST_VOTE_GRACE_ROUNDS => {
+            let text =
+                "this node has not voted on a seal since its start; it does within two rounds";
+            Reason::new("first_vote", text)
+        }
+        _ => {
+            let text = "this node has not voted on a seal since its start: look at the other reasons, and at its log";
+            Reason::new("first_vote", text).with_health(Health::Degraded)
+        }
+    })
+}

@@ -1,0 +1,53 @@
+//! The health of a node that takes the place of an earlier board.
+
+use super::facts::Facts;
+use super::health::{Health, Reason};
+use crate::contract::event::step::RestoreStage;
+use crate::contract::status::Standing;
+use crate::types::sign::UnprovenReason;
+
+/// A restore that waits for somebody for longer than this needs its owner.
+const PATIENCE_MS: u64 = 30 * 60_000;
+
+/// Whether a restored key does not sign yet, and nothing else is wrong with it.
+pub(super) fn is_key_waiting(Facts { status, board, restore, .. }: &Facts) -> bool {
+    let has_other_trouble = status.standing == Some(Standing::Former)
+        || status.sign_state.reason.is_some_and(|it| it != UnprovenReason::Missing);
+    // If that takes long, the usual reasons say better what is wrong.
+    let awaits_votes =
+        board.is_named_by_cold_key && !status.masternode && status.uptime_ms <= PATIENCE_MS;
+    !has_other_trouble && (restore.is_some() || awaits_votes)
+}
+
+/// Says what a restore still waits for.
+pub(super) fn check(facts: &Facts) -> Option<Reason> {
+    let (status, is_waiting) = (&facts.status, is_key_waiting(facts));
+    let (text, may_be_stuck) = match facts.restore.filter(|_| is_waiting) {
+        None if is_waiting => {
+            ("the other boards let it in by themselves, which takes a few minutes", false)
+        }
+        None if facts.board.monitors_to_restore == 0 || !status.masternode => return None,
+        None => (
+            "your monitors are not watched yet. This board adds them as soon as it can write",
+            true,
+        ),
+        Some(RestoreStage::Searching) => (
+            "no other member has answered yet, so nothing is signed, and your monitors may not run",
+            true,
+        ),
+        Some(RestoreStage::Fetching) => ("it fetches what has happened since the backup", false),
+        Some(RestoreStage::MembersMissing) if status.ledger.is_some() => {
+            ("it signs nothing until a new round is sealed", false)
+        }
+        Some(RestoreStage::MembersMissing | RestoreStage::SealLost) => {
+            ("it signs nothing until all members have answered; its page says who is missing", true)
+        }
+        Some(RestoreStage::Unconfirmed) => {
+            ("it signs nothing until you confirm on its page that all members have answered", true)
+        }
+        Some(_) => ("it makes sure that the old board no longer runs. This ends by itself", false),
+    };
+    let is_stuck = may_be_stuck && status.uptime_ms > PATIENCE_MS;
+    let health = if is_stuck { Health::Degraded } else { Health::Starting };
+    Some(Reason::new("restoring", text).with_health(health))
+}

@@ -1,0 +1,150 @@
+//! Checks what keeps a node from signing: a halt, its sign state, its version and its clock.
+
+use super::health::{Health, Reason};
+use super::status::NodeStatus;
+use crate::contract::note::ClockDistrust;
+use crate::types::clock::words;
+use crate::types::sign::UnprovenReason;
+
+/// Why a masternode signs nothing at present. `None` if it signs, or if it is an observer.
+pub fn why_unsigned(status: &NodeStatus) -> Option<String> {
+    if !status.masternode {
+        return None;
+    }
+    let outdated = || check_version(status).filter(|_| is_software_outdated(status));
+    let reason = check_halt(status)
+        .or_else(|| check_sign_state(status))
+        .or_else(outdated)
+        .or_else(|| check_clock(status));
+    reason.map(|reason| reason.text)
+}
+
+/// Advice for the owner of a key whose sign state may lack signatures.
+pub fn advice(reason: UnprovenReason) -> &'static str {
+    match reason {
+        UnprovenReason::Missing | UnprovenReason::Older | UnprovenReason::Copied => {
+            "make sure that no other node has this key, stop this one, then `hypernode sign-state import` what the \
+             key signed last, or `hypernode sign-state wait`"
+        }
+        UnprovenReason::Retired => {
+            "the key goes on elsewhere; to go on here, bring back what it signs there with `hypernode sign-state import`"
+        }
+        UnprovenReason::Elsewhere => {
+            "find the other node that has this key and end it for good, then `hypernode sign-state wait`"
+        }
+    }
+}
+
+pub(super) fn check_halt(status: &NodeStatus) -> Option<Reason> {
+    let halt = status.halt.as_ref()?;
+    let text = format!(
+        "{}: the node has halted and signs nothing; `hypernode halt show` has the evidence, send it to {}",
+        halt.message,
+        status.by_network("the other operators", "the network's maintainers")
+    );
+    Some(Reason::new("halted", text))
+}
+
+/// Whether the present round has a parameter that this version does not know.
+pub(super) fn is_software_outdated(status: &NodeStatus) -> bool {
+    let since = status.update.and_then(|update| update.since);
+    since.is_some_and(|since| since <= status.time)
+}
+
+/// Whether this version is too old for what the members have decided, or are about to decide. The
+/// operator should learn of it while the node still works.
+pub(super) fn check_version(status: &NodeStatus) -> Option<Reason> {
+    let update = status.update?;
+    let Some(since) = update.since else {
+        let text = "members vote on a parameter that this version does not know: update hypernode before they have decided";
+        return Some(Reason::new("update_needed", text).with_health(Health::Healthy));
+    };
+    let when = match is_software_outdated(status) {
+        true => "the node signs nothing and follows no blocks".to_owned(),
+        false => {
+            let left = words(since.since(status.time));
+            format!("it counts in {left}, and from then on the node signs nothing")
+        }
+    };
+    let text = format!(
+        "the members have decided on a parameter that this version does not know: {when}; update hypernode, then the node \
+         goes on by itself"
+    );
+    Some(Reason::new("update_needed", text))
+}
+
+pub(super) fn check_sign_state(status: &NodeStatus) -> Option<Reason> {
+    let state = &status.sign_state;
+    if !status.masternode || state.proven {
+        return None;
+    }
+    if let Some(reason) = state.reason {
+        let text = format!("nothing is signed: {reason}; {}", advice(reason));
+        return Some(Reason::new("sign_state", text));
+    }
+    let until = match state.ready_in {
+        Some(round) => {
+            let rounds = round.0.saturating_sub(status.round.unwrap_or_default().0).max(1);
+            format!(
+                "until round {round}, for about {}",
+                words(rounds.saturating_mul(status.round_ms))
+            )
+        }
+        None if status.beats.is_some_and(|beats| beats.beat_rounds > 1) => {
+            "through the next beat, once it has peers and the newest seal".to_owned()
+        }
+        None => "for two rounds, once it has peers and the newest seal".to_owned(),
+    };
+    let text = format!(
+        "nothing is signed yet: the node first listens for signatures of its key {until}; then it signs by itself"
+    );
+    Some(Reason::new("listening", text))
+}
+
+pub(super) fn check_clock(status: &NodeStatus) -> Option<Reason> {
+    let why = status.clock.distrust?;
+    if let Some(behind_ms) = clock_behind_ms(status, why) {
+        let behind = words(behind_ms);
+        let text = format!("nothing is signed: the clock is {behind} behind its peers; set it");
+        return Some(Reason::new("clock", text));
+    }
+    let (health, action) = match why {
+        ClockDistrust::BeforeOrigin => {
+            (Health::Starting, "wait, or set the clock if the network runs already")
+        }
+        ClockDistrust::BeforeBuild => (Health::Degraded, "set the clock"),
+        // The other reasons matter only to a node that signs.
+        _ if !status.masternode => return None,
+        ClockDistrust::Stepped => (Health::Degraded, "it signs again a slot later, by itself"),
+        ClockDistrust::Unsynchronised => {
+            (Health::Degraded, "start a time service: `sudo timedatectl set-ntp true`")
+        }
+        ClockDistrust::BeforeLastSignature => (
+            Health::Degraded,
+            "set it if it is behind, or wait if it was ahead when that was signed",
+        ),
+        ClockDistrust::AheadOfPeers => (Health::Degraded, "set it"),
+    };
+    Some(Reason::new("clock", format!("nothing is signed: {why}; {action}")).with_health(health))
+}
+
+/// How far the clock is behind its peers, where that explains why it is not trusted.
+fn clock_behind_ms(status: &NodeStatus, why: ClockDistrust) -> Option<u64> {
+    let is_explained = match why {
+        ClockDistrust::BeforeOrigin | ClockDistrust::BeforeBuild => true,
+        ClockDistrust::BeforeLastSignature => status.masternode,
+        ClockDistrust::Unsynchronised | ClockDistrust::Stepped | ClockDistrust::AheadOfPeers => {
+            false
+        }
+    };
+    let offset_ms = status.clock.peers_offset_ms.filter(|_| is_explained)?;
+    u64::try_from(offset_ms).ok().filter(|ms| *ms > status.slot_ms)
+}
+
+/// Reports a clock that is behind. The node still signs, but its blocks come too late.
+pub(super) fn check_late_clock(status: &NodeStatus) -> Option<Reason> {
+    let text = "the clock is more than a slot behind most members: the node takes blocks late, and misses any slots that it has; \
+                set the clock";
+    let other_way = status.by_network(", or tell the other operators if theirs are wrong", "");
+    status.clock.behind.then(|| Reason::new("clock", format!("{text}{other_way}")))
+}

@@ -1,0 +1,145 @@
+//! Remembers in which slots a block was needed, whoever their juror was.
+//!
+//! Between beats a juror forges only if a message waits. The chain does not say when that was so,
+//! and so cannot tell an idle slot from a missed one. A node that is connected sees the waiting
+//! messages itself. It keeps that in memory only, because an idle node must not write to its card.
+//! Of all other slots it knows nothing.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+
+use crate::types::clock::{Monotonic, Now, Round, Slot, Timestamp};
+use crate::types::point::Point;
+use crate::validator::forging::ForgeInputs;
+
+/// How many runs of slots are remembered. A client's write adds two at most.
+const SLOT_RUNS_MAX: usize = 2_048;
+
+/// In which slots a block was needed, as far as this node has seen since its start.
+#[derive(Debug, Default)]
+pub(crate) struct BlockDemandHistory {
+    /// The runs of observed slots, oldest first. They do not overlap.
+    runs: VecDeque<SlotRun>,
+    /// The slot of the last update.
+    last_update_slot: Option<(Round, Slot)>,
+    /// Since when the mempool has had a message for a block, without a break.
+    txs_waiting_since: Option<Timestamp>,
+    /// Whether a record waited for a juror at the last update.
+    had_record: bool,
+    /// The idle slots that may end without an update.
+    asleep: Option<Range<Timestamp>>,
+}
+
+/// Slots in a row, of which all needed a block, or none.
+#[derive(Debug)]
+struct SlotRun {
+    from: Timestamp,
+    until: Timestamp,
+    was_block_needed: bool,
+}
+
+/// How long records have waited without a new block.
+#[derive(Debug, Default)]
+pub(crate) struct RecordWait {
+    /// The tip on which records wait, and since when they do.
+    since: Option<(Point, Monotonic)>,
+}
+
+impl RecordWait {
+    /// Returns from when on the waiting records are a juror's job, or `None` if none waits. Where
+    /// proposers forge, that is only after a whole slot, so that blocks go on without a quorum.
+    pub(crate) fn update(&mut self, now: Now, inputs: &ForgeInputs) -> Option<Timestamp> {
+        let tip = inputs.chain.tip().point;
+        let waited = self.since.filter(|(on, _)| *on == tip).unwrap_or((tip, now.mono));
+        self.since = inputs.mempool.has_waiting_record().then_some(waited);
+        let due = self.since?.1.plus(inputs.network.clock.slot_ms);
+        Some(match inputs.chain.proposers_forge_at(now.wall) {
+            true => now.wall.plus(due.since(now.mono)),
+            false => now.wall,
+        })
+    }
+}
+
+impl BlockDemandHistory {
+    /// Whether the slot that began at this time needed a block. `None` if we did not see it.
+    pub(crate) fn was_needed(&self, start: Timestamp) -> Option<bool> {
+        if self.asleep.as_ref().is_some_and(|it| it.contains(&start)) {
+            return Some(false);
+        }
+        let run = self.runs.get(self.runs.partition_point(|run| run.until <= start))?;
+        (run.from <= start).then_some(run.was_block_needed)
+    }
+
+    /// Notes that no block is needed in this time, unless an update comes first. That counts only
+    /// if we have seen the slot before it.
+    pub(crate) fn sleep(&mut self, time: Range<Timestamp>) {
+        self.asleep = self.runs.back().is_some_and(|run| run.until == time.start).then_some(time);
+    }
+
+    /// Notes whether messages are waiting, and classifies the slots that have ended. Call it after
+    /// each event and at the end of each slot. `has_record` says whether a record waits for a juror.
+    pub(crate) fn update(&mut self, now: Timestamp, inputs: &ForgeInputs, has_record: bool) {
+        let at = inputs.network.clock.at(now);
+        if let Some(last) =
+            std::mem::replace(&mut self.last_update_slot, at).filter(|last| Some(*last) != at)
+        {
+            self.record_finished_slots(last, now, inputs);
+        }
+        (self.had_record, self.asleep) = (has_record, None);
+        let is_waiting = has_record || inputs.mempool.has_waiting_statement();
+        self.txs_waiting_since = is_waiting.then(|| self.txs_waiting_since.unwrap_or(now));
+    }
+
+    /// Records for each finished slot from `first` on whether it needed a block.
+    fn record_finished_slots(
+        &mut self,
+        first: (Round, Slot),
+        now: Timestamp,
+        inputs: &ForgeInputs,
+    ) {
+        let (clock, chain) = (&inputs.network.clock, inputs.chain);
+        let mut from = clock.start_of(first.0, first.1);
+        // The clock may have been set back.
+        while self.runs.back().is_some_and(|run| run.until > from.min(now)) {
+            self.runs.pop_back();
+        }
+        let (connected, _) = inputs.peers.count_sharing_tip(&chain.tip().point);
+        let is_alone = connected == 0 && inputs.peers.dial_list_len() > 0;
+        let has_slept = now.since(from) > clock.round_ms() + clock.slot_ms;
+        if is_alone || has_slept || chain.is_behind() {
+            return;
+        }
+        let tip = chain.entry(&chain.tip().point.hash).map(|it| &it.header.header);
+        let is_proposed =
+            tip.is_some_and(|it| it.is_further() && chain.proposers_forge_in(it.round));
+        let jurors_tip_slot = chain.tip().at.filter(|_| !is_proposed);
+        while let Some((round, slot)) = clock.at(from).filter(|_| from.plus(clock.slot_ms) <= now) {
+            // A message that came in the second half may not have reached the juror in time.
+            let has_waited =
+                self.txs_waiting_since.is_some_and(|it| it <= from.plus(clock.slot_ms / 2));
+            let is_due = match clock.is_forging(slot) {
+                true => has_waited || chain.beats(round).has(round),
+                false => has_waited && self.had_record,
+            };
+            let was_block_needed = is_due || jurors_tip_slot == Some((round, slot));
+            let until = from.plus(clock.slot_ms);
+            self.add(SlotRun { from, until, was_block_needed });
+            from = until;
+        }
+    }
+
+    fn add(&mut self, run: SlotRun) {
+        debug_assert!(self.runs.back().is_none_or(|last| last.until <= run.from));
+        match self.runs.back_mut() {
+            Some(last)
+                if (last.until, last.was_block_needed) == (run.from, run.was_block_needed) =>
+            {
+                last.until = run.until;
+            }
+            _ => self.runs.push_back(run),
+        }
+        if self.runs.len() > SLOT_RUNS_MAX {
+            self.runs.pop_front();
+        }
+    }
+}

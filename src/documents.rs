@@ -1,0 +1,323 @@
+//! The JSON documents of the API. Each is one object that names its schema, with keys in snake_case
+//! and null for what is unknown. Within one version of a schema, keys may only be added.
+//!
+//! The server and its clients use the same types.
+//!
+//! May import: `units`, `settings`.
+
+use hypernode_core::contract::status::{
+    BannedPeer, EndedPeer, PeerStatus, PoolEntry, UnreachedMember,
+};
+use hypernode_core::contract::tables::{self, Reader, StoredHeader};
+use hypernode_core::node::MemberConnectivity;
+use hypernode_core::rules::names::Names;
+use hypernode_core::types::block::genesis;
+use hypernode_core::types::clock::{Height, Round, Slot, Timestamp};
+use hypernode_core::types::hash::{BlockHash, Hash, TxId};
+use hypernode_core::types::key::{PublicKey, Signature};
+use hypernode_core::types::name::Name;
+use hypernode_core::types::point::{Point, SealRef};
+use hypernode_core::types::tx::{Body, Tx};
+use serde::{Deserialize, Serialize};
+
+mod figures;
+mod halt;
+mod invitation;
+pub(crate) mod join_line;
+mod line;
+mod listing;
+mod masternode;
+mod member_list;
+mod members;
+mod names;
+mod outages;
+mod overview;
+pub(crate) mod pasted;
+mod port;
+mod presence;
+mod reconnect;
+mod record;
+mod record_search;
+mod round;
+mod seal;
+mod search;
+mod space;
+mod stamp;
+mod status;
+mod vote;
+mod watch;
+
+pub(crate) use figures::PeriodDocument;
+pub use figures::{FigureDocument, FiguresDocument};
+pub use halt::{Evidence, HaltDocument};
+pub use invitation::InvitationDocument;
+pub use invitation::{ENDPOINTS_MAX, Invitation, one_time_key};
+pub(crate) use invitation::{EndedInvitations, InvitationChange, InvitationLine};
+pub(crate) use line::LineDocument;
+#[cfg(test)]
+pub(crate) use line::VerdictDocument;
+pub use listing::ListingDocument;
+pub(crate) use listing::{RecoveryOrder, RestartDocument, RestartOrder};
+pub(crate) use masternode::{GivenChange, GivenDocument, MasternodeDocument, SharesDocument};
+pub(crate) use member_list::{FoundMembers, ListedMember, MemberList, MemberOrder, MemberQuery};
+pub use members::{
+    ColdKeyDocument, DecisionDocument, MemberDocument, MemberState, MembersDocument,
+    RequestDocument,
+};
+pub(crate) use outages::{OutageDocument, OutagesDocument, UnattributedOutageDocument};
+pub(crate) use overview::{OverviewDocument, TrafficEvent, TrafficKind, redact_for_public};
+pub(crate) use port::PortDocument;
+pub(crate) use presence::DaysDocument;
+pub(crate) use reconnect::{ReconnectChange, ReconnectDocument};
+pub(crate) use record::WrittenDocument;
+pub use record::{NewRecord, ProofDocument, RecordDocument, RecordsDocument};
+pub(crate) use record_search::{PageRequest, RecordSearch, RecordsPage};
+pub use round::{RoundDocument, SlotDocument, SlotState};
+pub(crate) use round::{RoundWithOutcomes, SlotOutcome, SlotWithOutcome};
+pub use seal::{SealDocument, VoterDocument};
+pub use search::{AccountDocument, FoundDocument, SentDocument};
+pub(crate) use space::{ADVICE_TO_WRITE, RootDocument, SpaceDocument, SpacesDocument};
+pub(crate) use stamp::Verified;
+pub(crate) use status::{StatusDocument, TaskReport};
+pub(crate) use vote::find_member;
+pub use vote::{VoteError, VoteOrder, WantedDecision};
+pub use watch::{AwayDocument, NoticeDocument, SentNotice, WatchDocument, WatchOrder};
+pub(crate) use watch::{OwnerDocument, WatchAnswer};
+
+/// A JSON object with an added key `schema`, which names its format and version.
+#[derive(Debug, Serialize)]
+pub struct Document<T> {
+    schema: &'static str,
+    #[serde(flatten)]
+    body: T,
+}
+
+/// A document with the key `reach`, for which the released types have no field.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct WithReachability<T> {
+    #[serde(flatten)]
+    pub document: T,
+    /// What the node knows about reachability. It is empty in the answers of older versions.
+    #[serde(default)]
+    pub reach: MemberConnectivity,
+}
+
+/// The node's current, ended and missing connections (`hypernode.peers/1`).
+#[derive(Debug, Serialize, Deserialize)]
+pub struct PeersDocument {
+    pub peers: Vec<PeerStatus>,
+    /// The last 64 connections that ended and the last 64 that were refused, newest first.
+    #[serde(default)]
+    pub ended: Vec<EndedPeer>,
+    /// Banned peers, the newest ban first: the last 64.
+    #[serde(default)]
+    pub banned: Vec<BannedPeer>,
+    /// The members that the node dials and is not connected with.
+    #[serde(default)]
+    pub unreached: Vec<UnreachedMember>,
+}
+
+/// The messages that wait for a block (`hypernode.mempool/1`).
+#[derive(Debug, Serialize, Deserialize)]
+pub struct MempoolDocument {
+    pub messages: Vec<PoolEntry>,
+}
+
+/// Confirms that a submitted message is stored on disk (`hypernode.tx/1`).
+#[derive(Debug, Serialize)]
+pub struct TxIdDocument {
+    pub id: TxId,
+}
+
+/// A list of block headers of the best chain (`hypernode.headers/1`).
+#[derive(Debug, Serialize, Deserialize)]
+pub struct HeadersDocument {
+    pub headers: Vec<HeaderDocument>,
+}
+
+/// `hypernode.recent/1`: valid blocks as they came in, on whatever fork, oldest first.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct RecentDocument {
+    pub blocks: Vec<RecentBlock>,
+}
+
+/// A valid block that came in or that we made, on whatever fork.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecentBlock {
+    #[serde(flatten)]
+    pub point: Point,
+    pub round: Round,
+    pub slot: Slot,
+    pub forger: PublicKey,
+    pub forger_name: Option<Name>,
+    /// The number of messages in the block.
+    pub messages: u32,
+}
+
+/// One page of blocks with their messages (`hypernode.blocks/1`).
+#[derive(Debug, Serialize, Deserialize)]
+pub struct BlocksDocument {
+    pub blocks: Vec<BlockDocument>,
+    /// If not all requested blocks fit, the height to pass as `start` for the next page.
+    pub next: Option<Height>,
+}
+
+/// A block with its messages (`hypernode.block/1`).
+#[derive(Debug, Serialize, Deserialize)]
+pub struct BlockDocument {
+    #[serde(flatten)]
+    pub header: HeaderDocument,
+    pub messages: Vec<TxDocument>,
+}
+
+/// A block of the best chain without its messages. Genesis has only a height and a hash.
+#[derive(Debug, Default, Clone, Serialize, Deserialize)]
+pub struct HeaderDocument {
+    pub height: Height,
+    pub hash: Option<BlockHash>,
+    /// The chain's weight at this block: the distinct forgers of each round, summed over rounds.
+    pub weight: u64,
+    pub round: Option<Round>,
+    pub slot: Option<Slot>,
+    pub timestamp: Option<Timestamp>,
+    pub previous: Option<BlockHash>,
+    pub messages_root: Option<Hash>,
+    pub seal: Option<SealRef>,
+    pub reveal: Option<Hash>,
+    pub forger: Option<PublicKey>,
+    pub forger_address: Option<String>,
+    pub forger_name: Option<Name>,
+    pub signature: Option<Signature>,
+}
+
+/// A message of a block.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct TxDocument {
+    pub id: TxId,
+    pub kind: String,
+    pub round: Round,
+    pub sender: PublicKey,
+    pub sender_address: String,
+    pub sender_name: Option<Name>,
+    pub body: Body,
+    pub signature: Signature,
+}
+
+impl<T: Serialize> Document<T> {
+    /// Labels `body` with a schema, such as `hypernode.status/1`.
+    pub fn new(schema: &'static str, body: T) -> Document<T> {
+        Document { schema, body }
+    }
+
+    /// Encodes the document as one line of JSON, with a newline.
+    pub fn to_json(&self) -> Vec<u8> {
+        let mut json = serde_json::to_vec(self).expect("documents are plain data with text keys");
+        json.push(b'\n');
+        json
+    }
+}
+
+impl HeaderDocument {
+    /// Reads the header at a height of the best chain. Returns `None` above the tip.
+    pub fn at(db: &dyn Reader, names: Names<'_>, height: Height) -> Option<HeaderDocument> {
+        if height == Height(0) {
+            let hash = Some(genesis(names.network).hash);
+            return Some(HeaderDocument { height, hash, ..HeaderDocument::default() });
+        }
+        let hash = tables::main_record(db, height)?.hash;
+        let stored = tables::header(db, &Point { height, hash })?;
+        let header = &stored.header.header;
+        let (forger_address, forger_name) =
+            names::address_and_name_at(db, names, &stored, &header.forger);
+        Some(HeaderDocument {
+            height,
+            hash: Some(hash),
+            weight: stored.weight,
+            round: Some(header.round),
+            slot: Some(header.slot),
+            timestamp: Some(header.timestamp),
+            previous: Some(header.previous),
+            messages_root: Some(header.messages_root),
+            seal: Some(header.seal),
+            reveal: header.reveal,
+            forger: Some(header.forger),
+            forger_address: Some(forger_address),
+            forger_name,
+            signature: Some(stored.header.signature),
+        })
+    }
+}
+
+impl BlocksDocument {
+    /// Bytes of JSON after which an answer takes no further block.
+    const ANSWER_JSON_BYTES_MAX: usize = 1024 * 1024;
+
+    /// As many of these blocks as one answer holds, and at least one.
+    pub fn of(all: impl Iterator<Item = BlockDocument>) -> BlocksDocument {
+        let (mut blocks, mut bytes) = (Vec::new(), 0);
+        for block in all {
+            if bytes >= Self::ANSWER_JSON_BYTES_MAX {
+                return BlocksDocument { blocks, next: Some(block.header.height) };
+            }
+            bytes += serde_json::to_vec(&block).map_or(0, |json| json.len());
+            blocks.push(block);
+        }
+        BlocksDocument { blocks, next: None }
+    }
+}
+
+impl BlockDocument {
+    /// Reads the block at a height of the best chain, with its messages.
+    pub fn at(db: &dyn Reader, names: Names<'_>, height: Height) -> Option<BlockDocument> {
+        let header = HeaderDocument::at(db, names, height)?;
+        let point = Point { height, hash: header.hash? };
+        let messages = if height == Height(0) { Vec::new() } else { tables::body(db, &point)? };
+        let stored = tables::header(db, &point);
+        let messages = messages
+            .into_iter()
+            .map(|tx| TxDocument::new(tx, db, names, stored.as_ref()))
+            .collect();
+        Some(BlockDocument { header, messages })
+    }
+}
+
+impl TxDocument {
+    /// `block` holds the message, and gives the name of a sender that has left since.
+    fn new(tx: Tx, db: &dyn Reader, names: Names<'_>, block: Option<&StoredHeader>) -> TxDocument {
+        let (sender_address, sender_name) = match block {
+            Some(block) => names::address_and_name_at(db, names, block, &tx.sender),
+            None => names.of(&tx.sender),
+        };
+        TxDocument {
+            id: tx.id(),
+            kind: tx.body.kind().to_owned(),
+            round: tx.round,
+            sender: tx.sender,
+            sender_address,
+            sender_name,
+            body: tx.body,
+            signature: tx.signature,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn answer_with_large_blocks_ends_early_and_says_where_to_go_on() {
+        let answer = |bytes: usize| {
+            let block = |height| {
+                let (height, forger_address) = (Height(height), Some("x".repeat(bytes)));
+                let header = HeaderDocument { height, forger_address, ..HeaderDocument::default() };
+                BlockDocument { header, messages: Vec::new() }
+            };
+            let answer = BlocksDocument::of((10..74).map(block));
+            (answer.blocks.len(), answer.next)
+        };
+        assert_eq!(answer(100), (64, None));
+        assert_eq!(answer(BlocksDocument::ANSWER_JSON_BYTES_MAX / 2), (2, Some(Height(12))));
+        assert_eq!(answer(BlocksDocument::ANSWER_JSON_BYTES_MAX * 2), (1, Some(Height(11))));
+    }
+}

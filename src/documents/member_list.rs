@@ -1,0 +1,231 @@
+//! The list of members with their figures, as a client has searched and sorted it.
+//!
+//! [`MembersDocument`] is released and cannot gain fields, so these types extend it.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::str::FromStr;
+
+use hypernode_core::contract::status::RulesStatus;
+use hypernode_core::contract::tables::Reader;
+use hypernode_core::internal::OutageView;
+use hypernode_core::internal::homes::line::HomeLine;
+use hypernode_core::node::Node;
+use hypernode_core::types::checkpoint::Registered;
+use hypernode_core::types::clock::{DAY_MS, Now, Round, Timestamp};
+use hypernode_core::types::compact::{CollectTree, CompactSort};
+use hypernode_core::types::host_port::HostPort;
+use hypernode_core::types::name::is_called;
+use hypernode_core::types::network::{Network, Parameters, Source};
+use hypernode_core::types::pow::PowAddress;
+use serde::{Deserialize, Serialize};
+
+use super::figures::FiguresDocument;
+use super::members::{
+    DecisionDocument, MemberDocument, MemberState, MembersDocument, RequestDocument,
+};
+use super::outages::fraction;
+use super::presence::uptime_fraction;
+use crate::settings::followed::is_followed;
+
+/// The time that the figures cover.
+const PERIOD_MS: u64 = 30 * DAY_MS;
+
+/// `hypernode.members/1`. Fields without a comment are those of [`MembersDocument`].
+#[derive(Serialize)]
+pub(crate) struct MemberList {
+    #[serde(flatten)]
+    pub found: FoundMembers,
+    leaving: Vec<MemberDocument>,
+    parameters: Parameters,
+    later_parameters: BTreeMap<String, u64>,
+    rules: Option<RulesStatus>,
+    own: String,
+    others: Vec<HostPort>,
+    requests: Vec<RequestDocument>,
+    decisions: Vec<DecisionDocument>,
+}
+
+/// The members that a client has asked for. A node of release 0.3.0 gives only `members`.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct FoundMembers {
+    pub members: Vec<ListedMember>,
+    /// Whether the members register on a ledger.
+    pub public: bool,
+    /// How many members there are, and how many of them match the search.
+    pub total: usize,
+    pub matching: usize,
+    /// The names and addresses that the owner follows, and that no member has.
+    pub follow_missing: Vec<String>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct ListedMember {
+    #[serde(flatten)]
+    pub member: MemberDocument,
+    /// Whether the owner gets alerts about this member. Among friends, that is so for all.
+    #[serde(default)]
+    pub followed: bool,
+    /// What the member has registered on the ledger. Null among friends, and for founders.
+    owner: Option<String>,
+    reward: Option<String>,
+    registered_ip: Option<IpAddr>,
+    /// Among friends, the fraction of the known time in which the member was online. On a public
+    /// network, the fraction of its sealed rounds in which it was heard.
+    pub present: Option<f32>,
+    blocks: Option<u64>,
+    slots: Option<u64>,
+}
+
+/// Which members a client wants, and in which order.
+pub(crate) struct MemberQuery {
+    pub search: String,
+    /// Whether to list only this node and the members that its owner follows.
+    pub only_followed: bool,
+    pub order: Option<MemberOrder>,
+    pub offset: usize,
+    pub limit: usize,
+}
+
+/// What the members are sorted by. The largest figure and the newest absence come first.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum MemberOrder {
+    Name,
+    Weight,
+    State,
+    Since,
+    Present,
+    Blocks,
+}
+
+impl FromStr for MemberOrder {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<MemberOrder, Self::Err> {
+        match text.trim().to_lowercase().as_str() {
+            "name" | "address" => Ok(MemberOrder::Name),
+            "weight" => Ok(MemberOrder::Weight),
+            "state" => Ok(MemberOrder::State),
+            "since" => Ok(MemberOrder::Since),
+            "present" => Ok(MemberOrder::Present),
+            "blocks" => Ok(MemberOrder::Blocks),
+            _ => Err("sort by name, weight, state, since, present or blocks"),
+        }
+    }
+}
+
+impl MemberOrder {
+    fn compare(self, a: &ListedMember, b: &ListedMember) -> Ordering {
+        let states = [MemberState::Up, MemberState::Away, MemberState::New, MemberState::Void];
+        let rank = |it: &ListedMember| states.iter().position(|state| *state == it.member.state);
+        let name = |it: &ListedMember| (it.member.name.is_none(), it.member.name);
+        let order = match self {
+            MemberOrder::Name => Ordering::Equal,
+            MemberOrder::Weight => b.member.weight.cmp(&a.member.weight),
+            MemberOrder::State => rank(a).cmp(&rank(b)),
+            MemberOrder::Since => b.member.since.cmp(&a.member.since),
+            MemberOrder::Present => b.present.partial_cmp(&a.present).unwrap_or(Ordering::Equal),
+            MemberOrder::Blocks => b.blocks.cmp(&a.blocks),
+        };
+        order.then_with(|| (name(a), &a.member.address).cmp(&(name(b), &b.member.address)))
+    }
+}
+
+impl MemberList {
+    /// All members in the order of the registry, without their figures.
+    pub(crate) fn new(
+        all: MembersDocument,
+        (node, network): (&Node, &Network),
+        follow: &[String],
+    ) -> MemberList {
+        let members = all.members;
+        let (public, total) = (network.source == Source::Ledger, members.len());
+        let is_member = |who: &str| members.iter().any(|it| is_called(it.name, &it.address, who));
+        let follow_missing =
+            follow.iter().filter(|who| public && !is_member(who)).cloned().collect();
+        let extend = |(member, entry): (MemberDocument, &Registered)| {
+            let entry = Some(entry).filter(|it| public && it.owner != PowAddress([0; 28]));
+            ListedMember {
+                followed: !public || is_followed(follow, member.name, &member.address),
+                owner: entry.map(|it| node.ledger().registry().text_of(&it.owner)),
+                reward: entry.map(|it| node.ledger().registry().text_of(&it.reward)),
+                registered_ip: entry.map(|it| it.endpoint().ip),
+                present: None,
+                blocks: None,
+                slots: None,
+                member,
+            }
+        };
+        let members = members.into_iter().zip(&node.sealed_state().registry).map(extend).collect();
+        let found = FoundMembers { members, public, total, matching: total, follow_missing };
+        MemberList {
+            found,
+            leaving: all.leaving,
+            parameters: all.parameters,
+            later_parameters: all.later_parameters,
+            rules: all.rules,
+            own: all.own,
+            others: all.others,
+            requests: all.requests,
+            decisions: all.decisions,
+        }
+    }
+
+    /// Adds the figures of the last 30 days. Call this before [`MemberList::select`].
+    pub(crate) fn add_figures(
+        &mut self,
+        db: &dyn Reader,
+        (node, network): (&Node, &Network),
+        line: &HomeLine,
+        now: Now,
+    ) {
+        let state = node.sealed_state();
+        let from = Round(state.round.next().0.saturating_sub(PERIOD_MS / network.clock.round_ms()));
+        let period = FiguresDocument::read(db, (network, state), (from, state.round));
+        let figures: BTreeMap<_, _> =
+            period.iter().flat_map(|it| &it.members).map(|it| (&it.address, it)).collect_tree();
+        for listed in &mut self.found.members {
+            let Some(it) = figures.get(&listed.member.address) else { continue };
+            (listed.blocks, listed.slots) = (Some(it.blocks), Some(it.slots));
+            listed.present = uptime_fraction(it.rounds, it.of_rounds)
+                .filter(|_| listed.member.state != MemberState::New);
+        }
+        if !self.found.public {
+            let since = Timestamp(now.wall.0.saturating_sub(PERIOD_MS));
+            let view = OutageView::new(node, line);
+            let histories = view.histories(now, state.registry.iter());
+            for (listed, (_, history)) in self.found.members.iter_mut().zip(histories) {
+                listed.present = history.tally(since, now.wall).uptime_per_mille().map(fraction);
+            }
+        }
+    }
+
+    /// Keeps the members that the query asks for, in its order.
+    pub(crate) fn select(&mut self, query: &MemberQuery) {
+        let FoundMembers { members, matching, .. } = &mut self.found;
+        let search = query.search.trim().to_lowercase();
+        members.retain(|it| !query.only_followed || it.followed || it.member.address == self.own);
+        members.retain(|it| search.is_empty() || it.matches(&search));
+        *matching = members.len();
+        if let Some(order) = query.order {
+            members.compact_sort_by(|a, b| order.compare(a, b));
+        }
+        members.drain(..query.offset.min(*matching));
+        members.truncate(query.limit);
+    }
+}
+
+impl ListedMember {
+    /// Whether the name or any address of this member contains `search`, which is in lower case.
+    fn matches(&self, search: &str) -> bool {
+        let MemberDocument { name, address, ips, .. } = &self.member;
+        let addresses = [address].into_iter().chain(&self.owner).chain(&self.reward);
+        let mut texts = addresses
+            .map(|it| it.to_lowercase())
+            .chain(name.map(|it| it.to_string()))
+            .chain(ips.iter().map(IpAddr::to_string));
+        texts.any(|text| text.contains(search))
+    }
+}

@@ -1,0 +1,300 @@
+//! What the page shows to everybody: health, names and rounds. It has no record, address or
+//! contact.
+
+use hypernode_core::contract::status::PeerStatus;
+use hypernode_core::contract::tables::Reader;
+use hypernode_core::internal::OutageView;
+use hypernode_core::internal::homes::line::HomeLine;
+use hypernode_core::internal::report::health::Verdict;
+use hypernode_core::internal::report::progress::idle_ms_until_next_beat;
+use hypernode_core::internal::report::status::NodeStatus;
+use hypernode_core::node::Node;
+use hypernode_core::types::clock::{Height, Now, Round, Slot, Timestamp};
+use hypernode_core::types::compact::CompactSort;
+use hypernode_core::types::name::{Name, title};
+use hypernode_core::types::network::{Network, Source};
+use hypernode_core::types::record::{CONTENT_MAX, LONG_CONTENT_MAX};
+use serde::Serialize;
+
+use super::members::{MemberState, MembersDocument};
+use super::round::{RoundWithOutcomes, SlotOutcome, SlotState};
+use super::seal::SealDocument;
+
+/// The most members that are shown.
+pub(super) const SHOWN_MEMBERS_MAX: usize = 64;
+/// How many characters of its address are shown for a member without a name.
+const SHORT_ADDRESS_CHARS: usize = 8;
+/// A longer word in a text is taken for an address or a key, and hidden from the public.
+const UNREDACTED_WORD_LENGTH_MAX: usize = 24;
+
+/// The public summary of the network that the node's page shows (`hypernode.overview/1`).
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct OverviewDocument {
+    network: String,
+    /// Whether members register on a ledger, and so are strangers to each other.
+    public: bool,
+    pub name: String,
+    time: Timestamp,
+    slot_ms: u64,
+    round_ms: u64,
+    /// The longest text of a record, in bytes.
+    text_max: usize,
+    height: Height,
+    seal: Option<SealView>,
+    /// While the network is idle: the time from the start of this slot to the next beat.
+    idle_ms: Option<u64>,
+    member_count: usize,
+    /// How many of all members are up and away. `members` may show only some of them.
+    members_up: usize,
+    members_away: usize,
+    members: Vec<MemberView>,
+    round: Option<RoundView>,
+    /// Who has signed the newest seal.
+    signers: Vec<String>,
+    traffic: Vec<TrafficView>,
+}
+
+/// A block or a vote that this node has sent or received.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct TrafficEvent {
+    pub id: u64,
+    pub at: Timestamp,
+    pub kind: TrafficKind,
+    pub peer: u64,
+    pub is_sent: bool,
+}
+
+/// The kind of a message that the page shows travelling between members.
+#[derive(Debug, Clone, Copy, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum TrafficKind {
+    Block,
+    Vote,
+    Seal,
+}
+
+#[derive(Debug, Serialize)]
+struct SealView {
+    index: u64,
+    round: Round,
+    height: Height,
+    delay_ms: Option<u64>,
+}
+
+#[derive(Debug, Serialize)]
+struct MemberView {
+    name: String,
+    state: MemberState,
+    /// Whether its state is `away` only because this node cannot tell.
+    unknown: bool,
+    /// Whether the member does not answer now, even if it does not count as away yet.
+    silent: bool,
+    since: Option<u64>,
+    votes: bool,
+    own: bool,
+    connected: bool,
+    round_trip_ms: Option<u64>,
+}
+
+#[derive(Debug, Serialize)]
+struct RoundView {
+    round: Round,
+    starts_at: Timestamp,
+    forged_until: Timestamp,
+    ends_at: Timestamp,
+    voting_starts_at: Option<Timestamp>,
+    sealed: bool,
+    #[serde(rename = "final")]
+    is_final: bool,
+    slots: Vec<SlotView>,
+}
+
+#[derive(Debug, Serialize)]
+struct SlotView {
+    slot: Slot,
+    starts_at: Timestamp,
+    state: SlotState,
+    outcome: SlotOutcome,
+    juror: Option<String>,
+    own: bool,
+    height: Option<Height>,
+    messages: Option<u32>,
+}
+
+#[derive(Debug, Serialize)]
+struct TrafficView {
+    id: u64,
+    at: Timestamp,
+    kind: TrafficKind,
+    from: String,
+    to: String,
+}
+
+impl OverviewDocument {
+    /// The overview of a node whose database is not open: only the network's name and timing.
+    pub(crate) fn without_database(network: &Network, now: Now) -> OverviewDocument {
+        let (slot_ms, round_ms) = (network.clock.slot_ms, network.clock.round_ms());
+        let (public, network) = (network.source == Source::Ledger, network.name.clone());
+        OverviewDocument {
+            network,
+            public,
+            time: now.wall,
+            slot_ms,
+            round_ms,
+            ..Default::default()
+        }
+    }
+
+    /// Builds the overview from the node's state and its recent `traffic`.
+    pub(crate) fn new(
+        db: &dyn Reader,
+        (node, status): (&Node, &NodeStatus),
+        line: &HomeLine,
+        now: Now,
+        traffic: &[TrafficEvent],
+    ) -> OverviewDocument {
+        let (network, peers) = (&**node.network(), node.peers(now));
+        let name = name_or_short_address(status.name, &status.address);
+        let mut members = MembersDocument::new(node, network, now).members;
+        let (member_count, reach) = (members.len(), OutageView::new(node, line).connectivity(now));
+        let unknown = reach.unknown;
+        for member in members.iter_mut().filter(|it| it.state == MemberState::Up) {
+            if unknown.contains(&title(member.name, &member.address)) {
+                member.state = MemberState::Away;
+            }
+        }
+        let [members_up, members_away] = [MemberState::Up, MemberState::Away]
+            .map(|state| members.iter().filter(|it| it.state == state).count());
+        let peer_of =
+            |address: &str| peers.iter().find(|it| it.address.as_deref() == Some(address));
+        // If not all members fit, prefer this node and its peers.
+        members.compact_sort_by_key(|it| {
+            (it.address != status.address, peer_of(&it.address).is_none())
+        });
+        members.truncate(SHOWN_MEMBERS_MAX);
+        members.compact_sort_by_key(|it| name_or_short_address(it.name, &it.address));
+        let members = members.into_iter().map(|member| MemberView {
+            name: name_or_short_address(member.name, &member.address),
+            state: member.state,
+            unknown: unknown.contains(&title(member.name, &member.address)),
+            since: member.since,
+            silent: reach.silent.contains(&title(member.name, &member.address)),
+            votes: member.votes,
+            own: member.address == status.address,
+            connected: peer_of(&member.address).is_some(),
+            round_trip_ms: peer_of(&member.address).and_then(|peer| peer.round_trip_ms),
+        });
+        let index = status.seal.newest_index();
+        let voters = SealDocument::at(db, node.names(), index).map(|seal| seal.voters);
+        let signers = voters.iter().flatten().filter(|voter| voter.signed == Some(true));
+        let round = status
+            .round
+            .map(|round| RoundWithOutcomes::describe(db, (node, network), now.wall, round));
+        let seal = &status.seal;
+        OverviewDocument {
+            text_max: if status.beats.is_some() { LONG_CONTENT_MAX } else { CONTENT_MAX },
+            height: status.tip.point.height,
+            seal: (seal.index > 0).then_some(SealView {
+                index,
+                round: seal.round,
+                height: seal.final_height(),
+                delay_ms: seal.delay_ms.filter(|_| seal.quick.is_none()),
+            }),
+            idle_ms: idle_ms_until_next_beat(status),
+            member_count,
+            members_up,
+            members_away,
+            members: members.collect(),
+            round: round.map(RoundView::from),
+            signers: signers
+                .take(SHOWN_MEMBERS_MAX)
+                .map(|it| name_or_short_address(it.name, &it.address))
+                .collect(),
+            traffic: traffic.iter().filter_map(|it| TrafficView::new(it, &name, &peers)).collect(),
+            name,
+            ..OverviewDocument::without_database(network, now)
+        }
+    }
+}
+
+impl From<RoundWithOutcomes> for RoundView {
+    fn from(judged: RoundWithOutcomes) -> RoundView {
+        let slots = judged.slots.into_iter().map(|slot| SlotView {
+            outcome: slot.outcome(),
+            slot: slot.facts.slot,
+            starts_at: slot.facts.starts_at,
+            state: slot.facts.state,
+            juror: slot
+                .facts
+                .juror
+                .map(|address| name_or_short_address(slot.facts.juror_name, &address)),
+            own: slot.facts.own,
+            height: slot.facts.height,
+            messages: slot.facts.messages,
+        });
+        RoundView {
+            round: judged.round,
+            starts_at: judged.starts_at,
+            forged_until: judged.forged_until,
+            ends_at: judged.ends_at,
+            voting_starts_at: judged.voting_starts_at,
+            sealed: judged.sealed,
+            is_final: judged.is_final,
+            slots: slots.collect(),
+        }
+    }
+}
+
+impl TrafficView {
+    /// Returns `None` unless the peer is a member that is still connected.
+    fn new(seen: &TrafficEvent, own: &str, peers: &[PeerStatus]) -> Option<TrafficView> {
+        let peer = peers.iter().find(|it| it.peer == seen.peer && it.masternode)?;
+        let (own, other) =
+            (own.to_owned(), name_or_short_address(peer.name, peer.address.as_ref()?));
+        let (from, to) = if seen.is_sent { (own, other) } else { (other, own) };
+        Some(TrafficView { id: seen.id, at: seen.at, kind: seen.kind, from, to })
+    }
+}
+
+/// A member's name, or the start of its address if it has none.
+pub(super) fn name_or_short_address(name: Option<Name>, address: &str) -> String {
+    name.map_or_else(
+        || address.chars().take(SHORT_ADDRESS_CHARS).collect(),
+        |name| name.to_string(),
+    )
+}
+
+/// Redacts a health verdict for the public: hides words that may be hosts, addresses or paths.
+pub(crate) fn redact_for_public(mut verdict: Verdict) -> Verdict {
+    let is_private = |word: &str| {
+        let inner = word.trim_end_matches(['.', ',', ':', ';', ')', '`']);
+        let is_page = inner.ends_with(".md") && inner.starts_with("docs/");
+        let is_time =
+            matches!(inner.as_bytes(), [b'0'..=b'2', b'0'..=b'9', b':', b'0'..=b'5', b'0'..=b'9']);
+        !is_page
+            && !is_time
+            && (inner.len() > UNREDACTED_WORD_LENGTH_MAX || inner.contains(['.', ':', '@', '/']))
+    };
+    // Applicants are not members, and have not agreed to be shown.
+    verdict.reasons.retain(|reason| reason.code != "applicants");
+    for reason in &mut verdict.reasons {
+        let words = reason.text.split(' ').map(|word| if is_private(word) { "…" } else { word });
+        reason.text = words.collect::<Vec<_>>().join(" ");
+    }
+    verdict
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn strangers_get_the_advice_without_the_places() {
+        let text = "anna at [2001:db8::1]:6969, 203.0.113.1, home.example.org: and t8vB5h6Cf3oZPxt8vB5h6Cf3oZPxt8vB5h; \
+                    tell a@b, see /var/lib, and run `hypernode check` at 14:05.";
+        let mut verdict = Verdict::storage_failed("", "");
+        verdict.reasons[0].text = text.to_owned();
+        let shown = redact_for_public(verdict).reasons.remove(0).text;
+        assert_eq!(shown, "anna at … … … and … tell … see … and run `hypernode check` at 14:05.");
+    }
+}

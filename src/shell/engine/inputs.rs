@@ -1,0 +1,81 @@
+//! The inputs that wait for the core's next step.
+//!
+//! Tasks cannot call the core, because only the driver can carry out its outputs. So they leave
+//! their inputs here. A reopened core has forgotten its settings, and gets those again.
+
+use std::collections::VecDeque;
+use std::mem::discriminant;
+
+use hypernode_core::contract::event::step::Input;
+use hypernode_core::types::codec;
+
+/// A queue with at most one input about each subject, which is its bound.
+#[derive(Default)]
+pub(super) struct InputQueue {
+    waiting: VecDeque<Input>,
+    /// The inputs that every core must get.
+    settings: Vec<Input>,
+}
+
+impl InputQueue {
+    pub(super) fn push(&mut self, input: Input) {
+        self.waiting.retain(|it| !is_same_subject(it, &input));
+        self.waiting.push_back(input);
+    }
+
+    pub(super) fn pop(&mut self) -> Option<Input> {
+        self.waiting.pop_front()
+    }
+
+    /// Queues a setting unless it is in force already, and keeps it for later cores.
+    pub(super) fn set(&mut self, setting: Input) {
+        if self.settings.iter().all(|it| codec::encode(it) != codec::encode(&setting)) {
+            self.unset(&setting);
+            self.settings.push(setting.clone());
+            self.push(setting);
+        }
+    }
+
+    /// Forgets the setting of this kind.
+    pub(super) fn unset(&mut self, kind: &Input) {
+        self.settings.retain(|it| !is_same_subject(it, kind));
+        self.waiting.retain(|it| !is_same_subject(it, kind));
+    }
+
+    /// Puts what a new core must know in front. The number of our last record has to be first.
+    pub(super) fn start_over(&mut self, last_record: u64) {
+        let number = (last_record > 0).then_some(Input::LastRecordNumber(last_record));
+        for input in self.settings.iter().cloned().chain(number) {
+            self.waiting.retain(|it| !is_same_subject(it, &input));
+            self.waiting.push_front(input);
+        }
+    }
+}
+
+fn is_same_subject(one: &Input, other: &Input) -> bool {
+    match (one, other) {
+        (Input::MemberMoved { member: a, .. }, Input::MemberMoved { member: b, .. }) => a == b,
+        _ => discriminant(one) == discriminant(other),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hypernode_core::types::key::PublicKey;
+
+    use super::*;
+
+    #[test]
+    fn new_core_gets_its_last_record_then_the_settings_then_one_input_for_each_subject() {
+        let moved = |key| Input::MemberMoved { member: PublicKey([key; 32]), hosts: Vec::new() };
+        let (mut queue, setting) = (InputQueue::default(), Input::Readers(Vec::new()));
+        queue.set(setting.clone());
+        queue.pop().unwrap();
+        queue.set(setting.clone());
+        assert!(queue.pop().is_none());
+        [1, 2, 1].into_iter().for_each(|key| queue.push(moved(key)));
+        queue.start_over(9);
+        let expected = [Input::LastRecordNumber(9), setting, moved(2), moved(1)];
+        assert_eq!(format!("{:?}", queue.waiting), format!("{expected:?}"));
+    }
+}
