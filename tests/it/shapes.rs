@@ -70,7 +70,7 @@ fn generate_page_types(definitions: &Definitions, config: &Value, openapi: &str)
 }
 
 /// The types of `/v1/settings`, whose fields come from the table of settings.
-fn page_settings() -> Source {
+pub fn page_settings() -> Source {
     let (mut shown, mut changed) = (String::new(), String::new());
     for (key, description, is_list) in hypernode::internal::page_settings() {
         let (answer, request) = if is_list { ("Vec", "Vec<String>") } else { ("Option", "String") };
@@ -78,7 +78,8 @@ fn page_settings() -> Source {
         changed += &format!("/// {description}\n{key}: Option<{request}>,\n");
     }
     let text = format!(
-        "#[derive(serde::Serialize)] struct PageValues {{ {shown} }}
+        "#[derive(serde::Serialize)]
+         struct PageValues {{\n{shown}}}
          /// The body of `POST /v1/settings`, with values as people type them. An empty one means
          /// none, and what is left out stays as it is.
          #[derive(Deserialize)] #[serde(deny_unknown_fields)] struct SettingsChange {{ {changed} }}"

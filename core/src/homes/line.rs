@@ -115,6 +115,7 @@ impl HomeLine {
         line
     }
 
+    /// What is known about our connection to the internet.
     pub fn state(&self) -> LineState {
         self.tester.state()
     }
@@ -148,6 +149,7 @@ impl HomeLine {
         (date(self.tester.void_until(now.mono)), date(self.tester.cleared_until(now.mono)))
     }
 
+    /// Takes what the node observes now, and returns what the shell has to do.
     pub fn step(&mut self, now: Now, observed: &Observations) -> Effects {
         self.observe_members(now.mono, observed);
         let lost_members_at = self.isolated_since.filter(|_| {
@@ -186,6 +188,7 @@ impl HomeLine {
         }
     }
 
+    /// Takes the result of the test that a step has started.
     pub fn on_test_result(&mut self, now: Monotonic, result: TestResult) {
         self.tester.on_result(now, result);
     }

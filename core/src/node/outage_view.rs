@@ -18,6 +18,7 @@ pub struct OutageView<'a> {
 }
 
 impl<'a> OutageView<'a> {
+    /// Combines a node with the verdicts of its board.
     pub fn new(node: &'a Node, line: &'a HomeLine) -> OutageView<'a> {
         let network = node.names().network;
         let others = line.verdicts.members().map(|key| (network.address_of(key), Some(key)));
@@ -73,6 +74,7 @@ impl<'a> OutageView<'a> {
         self.line.verdicts.unreachable().map(|key| self.name_of(key)).collect()
     }
 
+    /// A member's name, or else its address.
     pub fn name_of(&self, key: &PublicKey) -> String {
         let (address, name) = self.node.names().of(key);
         title(name, &address)

@@ -127,7 +127,9 @@ fn every_setting_is_in_force_after_a_storage_failure() {
     let key = SecretKey::from_seed([1; 32]).public();
     let network = format!(
         "name = 'coin'\norigin = 900\nslot_seconds = 10\nslots = 3\nseal_slots = 1\nsource = 'ledger'\n\
-         [[founders]]\npublic_key = '{key}'\nendpoint = '203.0.113.1:6969'"
+         [ledger]\ndepth = 2\nstep = 1\nfirst_height = 1\ncontroller = '{}'\n\
+         [[founders]]\npublic_key = '{key}'\nendpoint = '203.0.113.1:6969'",
+        "0".repeat(56)
     );
     let network = Rc::new(Network::parse(&network).unwrap());
     let mut parts =

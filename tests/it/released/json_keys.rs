@@ -72,7 +72,8 @@ fn names(line: &str) -> impl Iterator<Item = String> {
 #[test]
 fn json_keys_of_each_release_keep_their_names() {
     let root = checkout().unwrap_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).to_owned());
-    let files = repository_at(&root);
+    let mut files = repository_at(&root);
+    files.push(crate::shapes::page_settings());
     let mut today: Vec<String> = files.iter().filter(|it| it.is_shipped()).flat_map(keys).collect();
     today.sort();
     for release in RELEASES {

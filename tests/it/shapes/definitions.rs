@@ -91,6 +91,7 @@ impl Definitions {
         }
         let import = self.imports.get(&(module.to_owned(), path.to_owned()));
         let path = absolute_path(import.map_or(path, String::as_str), module);
+        let path = path.replace("::internal::", "::");
         let (parent, name) = path.rsplit_once("::").unwrap_or(("", &path));
         let mut found: Vec<_> = self.all.iter().filter(|it| it.item.ident == name).collect();
         if found.len() > 1 && !parent.is_empty() {

@@ -11,6 +11,9 @@ use crate::harness::released::RELEASES;
 /// list is emptied when a release is recorded.
 const NEWLY_OFFERED: &[&str] = &[];
 
+/// Files with a type that only has the name of a released one.
+const NAMESAKES: [&str; 2] = ["src/base/failure.rs", "src/services/update/source.rs"];
+
 /// The simulator's own released functions return these views.
 const VIEWS_OF_THE_SIMULATOR: &str = "sim/src/scenario/membership/homes.rs";
 
@@ -44,7 +47,9 @@ pub fn new_paths(files: &[Source]) -> Vec<String> {
         std::fs::read_to_string(format!("{root}/tests/released/{newest}/paths.rs")).unwrap();
     let is_released = |path: &str| released.contains(&format!("use {path} as _;"));
     let mut complaints = Vec::new();
-    for (file, name) in files.iter().filter_map(|file| Some((file, module(file)?))) {
+    let files =
+        files.iter().filter(|it| it.code.contains("pub ") && !NAMESAKES.contains(&&*it.path));
+    for (file, name) in files.filter_map(|file| Some((file, module(file)?))) {
         let items = syn::parse_file(&file.text).unwrap().items;
         let package = name.split("::").next().unwrap();
         let mut new: Vec<String> =
