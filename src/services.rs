@@ -1,4 +1,4 @@
-//! Jobs that run on their own beside a node, mostly started by systemd.
+//! Jobs that make a node, or run on their own beside one. Most are started by systemd.
 //!
 //! A service knows nothing of arguments. It logs to standard error and returns its results, which
 //! the command in `cli` prints.
@@ -10,6 +10,7 @@ pub(crate) mod change;
 pub(crate) mod devnet;
 pub(crate) mod first_boot;
 pub(crate) mod migrate;
+pub(crate) mod new_node;
 mod prober;
 pub(crate) mod setup;
 pub(crate) mod update;

@@ -92,6 +92,11 @@ impl Failure {
         self.action.as_deref()
     }
 
+    /// The identifier for scripts.
+    pub(crate) fn code(&self) -> &str {
+        &self.code
+    }
+
     /// Whether the failure has this error code.
     pub fn has_code(&self, code: &str) -> bool {
         self.code == code

@@ -4,6 +4,7 @@
 //! May import: `exit`, `failure`, `text`.
 
 pub(crate) mod api;
+pub(crate) mod cold_file;
 pub(crate) mod config;
 pub(crate) mod file;
 pub(crate) mod home;
@@ -12,6 +13,7 @@ pub(crate) mod invitation;
 pub(crate) mod join_target;
 pub(crate) mod network_file;
 pub(crate) mod parent;
+pub(crate) mod peer_client;
 pub(crate) mod secret;
 pub(crate) mod sign_state;
 pub(crate) mod toml_text;

@@ -3,12 +3,12 @@
 //! May import: `global_options`, `input`.
 
 pub(super) mod devnet;
+mod hints;
 pub(super) mod init;
 pub(super) mod invite;
 pub(super) mod join;
 pub(super) mod launch;
 mod mailbox_question;
 pub(super) mod network;
-pub(super) mod new_node;
 pub(super) mod run;
 pub(super) mod setup;

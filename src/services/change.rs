@@ -11,7 +11,7 @@
 //! `next` is beside the sign state: other services cannot read a key there, and the new sign state
 //! can be renamed into its place. A copy of it would not be trusted.
 //!
-//! May import: `first_boot`, `setup`.
+//! May import: `first_boot`, `new_node`, `setup`.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};

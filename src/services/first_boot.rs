@@ -18,10 +18,10 @@
 //!
 //! The board is not online yet. So the section `[hypernode]` is saved, and `first-boot --join` uses
 //! it later (`join`). Without that section the board waits on its setup page, whose `wish` comes to
-//! the same command through the `mailbox`. The file of a public network may also lie on the card
+//! the same command through `wish_files`. The file of a public network may also lie on the card
 //! (`card_network`).
 //!
-//! May import: `update`.
+//! May import: `new_node`, `update`.
 
 use std::fs::OpenOptions;
 use std::io::{self, Write};
@@ -42,12 +42,12 @@ use section::{Accounts, ParsedSection, SSHD_CONFIG_FILE};
 mod card_network;
 mod change;
 pub(crate) mod join;
-pub(crate) mod mailbox;
 mod section;
 mod ssh_key;
 #[cfg(test)]
 mod tests;
 pub(crate) mod wish;
+pub(crate) mod wish_files;
 mod wlan;
 
 const FILE_BYTES_MAX: u64 = 64 * 1024;

@@ -4,7 +4,7 @@
 //! password, and then says which network to join, or names a new one. Password and tokens are files
 //! in the node's data directory, so the node has them when it takes the address over.
 //!
-//! The server only validates the wish and leaves it in a `Mailbox`. On a card a root service
+//! The server only validates the wish and leaves it in `WishFiles`. On a card a root service
 //! fulfils it from there; anywhere else this process does. All state is in files, so after a power
 //! cut everything goes on where it was. `server` answers the requests, and `restore` turns a backup
 //! file into a wish.
@@ -18,8 +18,8 @@ use hypernode_core::types::endpoint::{Endpoint, Family};
 use smol::Timer;
 use smol::future::FutureExt;
 
-use super::first_boot::join::NodeMaker;
-use super::first_boot::mailbox::Mailbox;
+use super::first_boot::join::{CommandArguments, NodeMaker};
+use super::first_boot::wish_files::WishFiles;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::api::non_empty_env_var;
@@ -36,8 +36,6 @@ use server::Server;
 pub(crate) mod restore;
 mod server;
 
-/// The name of the data directory in a node's own directory.
-pub(crate) const DATA_DIR_NAME: &str = "data";
 /// Holds the address of the page, for `hypernode page`.
 const ADDRESS_FILE: &str = "setup-address";
 /// Holds the wish until its result is final, if this process makes the node.
@@ -61,13 +59,6 @@ pub(crate) struct SetupPage {
     pub commands: Option<CommandArguments>,
 }
 
-/// What is added to the commands that make a node.
-pub(crate) struct CommandArguments {
-    /// For `join` and `network new`.
-    pub both: Vec<String>,
-    pub network_new: Vec<String>,
-}
-
 /// Why the setup page has closed.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Ending {
@@ -82,10 +73,9 @@ impl SetupPage {
         let maker = self.commands.as_ref().map(|it| NodeMaker {
             config: self.config.clone(),
             data_dir: self.data_dir.clone(),
-            mailbox: Mailbox::in_dir(&self.data_dir),
+            wish_files: WishFiles::in_dir(&self.data_dir),
             pending: self.data_dir.join(PENDING_FILE),
-            arguments: it.both.clone(),
-            network_arguments: it.network_new.clone(),
+            arguments: it.clone(),
         });
         if !file::exists(&self.config)? && self.serve(maker.as_ref())? == Ending::Stopped {
             return Ok(Ending::Stopped);
@@ -164,7 +154,7 @@ pub(crate) fn port_url(at: Endpoint) -> String {
     base_url.strip_suffix(":80").unwrap_or(&base_url).to_owned()
 }
 
-/// Tries the wishes that come into the mailbox, until the node exists.
+/// Tries the wishes that the page leaves, until the node exists.
 async fn make_node(maker: &NodeMaker) -> Result<(), Failure> {
     while !file::exists(&maker.config)? {
         let Some(mut attempt) = maker.begin()? else {
@@ -175,15 +165,15 @@ async fn make_node(maker: &NodeMaker) -> Result<(), Failure> {
             Timer::after(POLL_INTERVAL).await;
         }
         let outcome = attempt.wait();
-        let before = maker.mailbox.progress();
+        let before = maker.wish_files.progress();
         maker.conclude(&outcome)?;
         match &outcome {
             Ok(told) => told.lines().for_each(print_stderr),
-            Err(_) if maker.mailbox.progress() == before => {}
+            Err(_) if maker.wish_files.progress() == before => {}
             Err(failure) => print_stderr(failure.message()),
         }
         for _ in 0..RETRY_POLLS {
-            if outcome.is_ok() || maker.mailbox.has_wish() {
+            if outcome.is_ok() || maker.wish_files.has_wish() {
                 break;
             }
             Timer::after(POLL_INTERVAL).await;

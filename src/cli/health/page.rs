@@ -15,6 +15,7 @@ use crate::base::input::file;
 use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::cli::global_options::GlobalOptions;
 use crate::cli::maintain::token::{NO_HTTP_PORT_ADVICE, TokenStore};
+use crate::services::new_node::DATA_DIR_NAME;
 use crate::services::setup;
 pub(super) use crate::services::setup::port_url;
 use crate::settings::{self, SettingKey};
@@ -184,7 +185,7 @@ fn waiting_setup(global: &GlobalOptions) -> Result<Option<Layers>, Failure> {
     let mut waiting = files.iter().filter_map(|file| {
         let data_dir = match file == installed {
             true => settings::DATA_DIR.into(),
-            false => std::path::absolute(folder_of(file).join(setup::DATA_DIR_NAME)).ok()?,
+            false => std::path::absolute(folder_of(file).join(DATA_DIR_NAME)).ok()?,
         };
         Some((file, setup::address(&data_dir)?, data_dir))
     });

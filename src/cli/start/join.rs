@@ -1,48 +1,36 @@
-//! `join`: makes a node for the network of a friend, and asks its members to admit it. `public`
-//! makes one for a public network.
-//!
-//! What comes from outside is believed only as far as the invitation proves it. The definition of
-//! the network must have the id that the invitation names. The seal that it names is listed as a
-//! checkpoint in our network file, so the node refuses every chain that does not contain it.
+//! `join`: the arguments and output of the ways in which `services::new_node` joins a network.
 
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::types::checkpoint::Checkpoint;
-use hypernode_core::types::cold_key::{ColdAnswer, ColdMessage, ColdOrder, ColdRefusal, Role};
+use hypernode_core::types::cold_key::ColdAnswer;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
-use hypernode_core::types::hash::{Hash, hash};
-use hypernode_core::types::host_port::{HostPort, PEERS_MAX};
-use hypernode_core::types::invitation::{JoinRequest, JoinVerdict};
-use hypernode_core::types::key::{PublicKey, SecretKey, Verifier};
-use hypernode_core::types::message::Message;
+use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::name::{Name, title};
-use hypernode_core::types::network::{Listed, Network, Profile, Source};
-use serde::Serialize;
+use hypernode_core::types::network::{Network, Profile, Source};
 
-use super::launch;
-use super::new_node::{NewNode, PagePort, parse_http_option, wildcard_endpoint};
+use super::{hints, launch, mailbox_question};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::config::{Layers, PORT};
+use crate::base::input::cold_file::ColdKeyFile;
+use crate::base::input::config::Layers;
+use crate::base::input::file;
 use crate::base::input::host_name::{self, parse_name};
 use crate::base::input::invitation::Invitation;
 use crate::base::input::join_target::JoinTarget;
-use crate::base::input::secret;
+use crate::base::text::network_summary::NetworkSummary;
 use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::cli::global_options::GlobalOptions;
-use crate::cli::input::cold_file::{ColdKeyFile, cold_order_limit_failure};
-use crate::cli::input::peer_client::{NO_ROUTE_ADVICE, PeerClient, with_peer};
-use crate::cli::start::mailbox_question;
-use crate::settings::SettingKey;
+use crate::services::first_boot::wish::WISH_BYTES_MAX;
+use crate::services::new_node::cold_key::Takeover;
+use crate::services::new_node::outcome::{JoinStanding, NodeOutcome};
+use crate::services::new_node::{NewNode, NodeOptions, PagePort, parse_http_option, systemd};
 use crate::settings::contact::parse_contact;
 use crate::settings::mailbox::MailboxChoice;
 use crate::settings::value::parse_listen;
 use crate::units::duration::words;
-
-mod public;
-mod restore;
+use crate::units::number::format_count;
 
 /// Join a friend's network by an invitation, or a public network by its join line or its file.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -106,28 +94,6 @@ pub(crate) struct Join {
     pub invitation: Vec<String>,
 }
 
-#[derive(Serialize)]
-struct Report<'a> {
-    network: &'a str,
-    id: String,
-    config: PathBuf,
-    public_key: PublicKey,
-    name: Option<Name>,
-    /// Whether this key was a member already, so that nobody has to admit it.
-    member: bool,
-    /// Whether a member has this name already, whose place this key would take.
-    name_is_taken: bool,
-}
-
-/// A member's verified answer to our request to join.
-struct JoinAnswer {
-    /// The name under which the members see our request, and whether a member has it already.
-    /// `None` if we are a member.
-    name_and_is_taken: Option<(Name, bool)>,
-    /// The network, with the invitation's seal listed as a checkpoint.
-    network: Network,
-}
-
 impl Join {
     /// Creates the node and asks to join. If the node exists, only the request is repeated.
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
@@ -145,19 +111,18 @@ impl Join {
                     self.with_invitation(global, &invitation, out)?
                 }
                 JoinTarget::Public(network) if self.check => {
-                    return self.print_summary(global, &network, out).map(|()| Exit::Done);
+                    return print_summary(global, &network, out).map(|()| Exit::Done);
                 }
                 JoinTarget::Public(network) => self.with_public_network(global, &network, out)?,
             },
         };
         self.choose_mailbox(global, &node, out)?;
         if !global.json {
-            node.warn_about_contact(self.contact.as_ref(), out)?;
-            node.point_to_page(out)?;
+            hints::print_contact_and_page(&node, self.contact.as_ref(), out)?;
         }
         if self.no_start {
             if !global.json {
-                out.line(format_args!("Next: {}", launch::start_command_text(&node.config)))?;
+                out.line(format_args!("Next: {}", systemd::start_command_text(&node.config)))?;
             }
             return Ok(Exit::Done);
         }
@@ -182,7 +147,7 @@ impl Join {
         let is_among_friends = network
             .is_ok_and(|it| it.source == Source::Members && it.profile != Some(Profile::Programs));
         let may_ask = is_among_friends && !global.json;
-        mailbox_question::save_choice(self.dir.as_deref(), self.mailbox.as_ref(), may_ask, out)
+        mailbox_question::save_choice(node, self.mailbox.as_ref(), may_ask, out)
     }
 
     fn with_invitation(
@@ -194,21 +159,10 @@ impl Join {
         if self.peer.is_some() {
             return Err(Failure::usage("--peer goes with --cold-key, or with a public network"));
         }
-        let node = self.prepare(invitation.network_id)?;
-        let given = self
-            .name
-            .map_or_else(|| host_name::hostname_with_key_suffix(&node.public_key, "--name"), Ok);
-        let name = given?;
-        let JoinAnswer { name_and_is_taken: standing, network } =
-            ask_members(invitation, node.public_key, name)?;
-        self.write_node_files(&node, &network, &invitation.endpoints, standing.is_none())?;
-        if global.json {
-            let (name, name_is_taken) = standing.unwrap_or((name, false));
-            let report = Report::new(&network, &node, Some(name), standing.is_none());
-            out.json("join", &Report { name_is_taken, ..report })?;
-        } else {
-            print(standing, &network, &node, out)?;
-        }
+        let node = NewNode::prepare_to_join(self.options(), invitation.network_id)?;
+        let default_name = || host_name::hostname_with_key_suffix(&node.public_key, "--name");
+        let standing = node.join_invited(invitation, self.name.map_or_else(default_name, Ok)?)?;
+        print_standing(global, standing, out)?;
         Ok(node)
     }
 
@@ -224,17 +178,18 @@ impl Join {
             ));
         }
         let file = ColdKeyFile::read(path)?;
-        let (node, ColdAnswer { cold, is_needed, .. }) = self.reclaim(&file)?;
-        let (network, is_member) = (&file.network, cold.board == node.public_key);
-        if is_needed && !is_member {
+        let network = &file.network;
+        let node = NewNode::prepare_to_join(self.options(), network.id())?;
+        let takeover = if self.force { Takeover::Forced } else { Takeover::UnlessRunning };
+        let (standing, ColdAnswer { cold, is_needed, .. }) =
+            node.reclaim(&file, self.peer.clone(), takeover)?;
+        if is_needed && !standing.member {
             print_stderr(
                 "warning: the other voters cannot seal without your old board. Unless it runs and is not the only voter, nothing will happen: then restore its key from a backup",
             );
         }
-        if global.json {
-            out.json("join", &Report::new(network, &node, cold.name, is_member))?;
-        } else if is_member {
-            print(None, network, &node, out)?;
+        if global.json || standing.member {
+            print_standing(global, standing, out)?;
         } else {
             let (who, round) =
                 (title(cold.name, &cold.board.to_string()), words(network.clock.round_ms()));
@@ -248,334 +203,109 @@ impl Join {
         Ok(node)
     }
 
-    /// Makes a node, and has the members vote it into the place of the cold key's owner.
-    fn reclaim(&self, file: &ColdKeyFile) -> Result<(NewNode, ColdAnswer), Failure> {
-        let (network, node) = (&file.network, self.prepare(file.network.id())?);
-        let peers: Vec<HostPort> =
-            self.peer.iter().chain(&file.peers).take(PEERS_MAX).cloned().collect();
-        let founders = network.founders.iter().filter_map(|it| it.endpoint).map(HostPort::Ip);
-        let mut hosts = peers.clone();
-        let listed = network.peers.iter().cloned().chain(founders);
-        hosts.extend(listed.filter(|it| !peers.contains(it)).take(PEERS_MAX));
-        let answer = reclaim_membership(file, &hosts, &secret::read(&node.key)?, self)?;
-        let is_member = answer.cold.board == node.public_key;
-        self.write_node_files(&node, network, &peers, is_member)?;
-        Ok((node, answer))
+    fn with_public_network(
+        &self,
+        global: &GlobalOptions,
+        network: &Network,
+        out: &mut Output,
+    ) -> Result<NewNode, Failure> {
+        if self.name.is_some() {
+            print_stderr("the name is not used: a public network knows its members by address");
+        }
+        let node = NewNode::prepare_to_join(self.options(), network.id())?;
+        let outcome = node.join_public(network, self.peer.clone())?;
+        let updated = matches!(outcome, NodeOutcome::JoinedPublic { updated: true, .. });
+        if updated && (self.no_start || !systemd::restart_service(&node.config)) {
+            print_stderr("if the node is running, restart it so that it reads the new file");
+        }
+        if global.json {
+            out.json("join", &outcome)?;
+            return Ok(node);
+        }
+        print_summary(global, network, out)?;
+        let address = network.address_of(&node.public_key);
+        out.line(format_args!("\nThis node has the address {address}."))?;
+        let config = hints::config_option(&node);
+        out.line(match (node.config_existed, updated) {
+            (true, true) => "Its network file is updated.".to_owned(),
+            (true, false) => "It is on this network already, so nothing has changed.".to_owned(),
+            (false, _) if network.register_command().is_some() => {
+                format!(
+                    "Once it runs, its page and `hypernode status{config}` show how to register it."
+                )
+            }
+            (false, _) => {
+                format!(
+                    "Once it runs, register it on its page, or with: hypernode registry \
+                 register{config} --owner YOUR-POW-ADDRESS"
+                )
+            }
+        })?;
+        Ok(node)
     }
 
-    fn prepare(&self, network_id: Hash) -> Result<NewNode, Failure> {
-        let mut node = NewNode::prepare(self.dir.as_deref())?;
-        node.page = PagePort::from_option(self.http.as_deref());
-        if node.config_existed {
-            let layers = Layers::read(Some(&node.config))?;
-            if layers.network()?.id() != network_id {
-                let message = "this node belongs to another network";
-                return Err(Failure::new(Exit::Failed, "exists", message)
-                    .action("choose another place with --dir, and another port with --listen"));
+    fn with_backup(&self, global: &GlobalOptions, out: &mut Output) -> Result<NewNode, Failure> {
+        let is_alone = !self.check && self.cold_key.is_none() && self.invitation.is_empty();
+        let restore = match self.restore.as_deref().filter(|_| is_alone) {
+            Some("key") => NewNode::restore_key,
+            Some("cold-key") => NewNode::restore_by_cold_key,
+            _ => {
+                return Err(Failure::usage("--restore is for the setup page")
+                    .action("run `hypernode setup`, and choose your backup file there"));
             }
-            if self.contact.is_some()
-                && layers.value(SettingKey::Contact, |it| it.contact)? != self.contact
-            {
-                print_stderr(format_args!(
-                    "the contact is not changed, since this node exists already: set it in {}",
-                    escape_path(&node.config)
-                ));
-            }
+        };
+        let input = file::read_stdin(WISH_BYTES_MAX)?;
+        let (node, outcome) = restore(self.options(), &input, self.peer.clone())?;
+        if global.json {
+            out.json("join.restore", &outcome)?;
         }
         Ok(node)
     }
 
-    fn write_node_files(
-        &self,
-        node: &NewNode,
-        network: &Network,
-        peers: &[HostPort],
-        is_member: bool,
-    ) -> Result<(), Failure> {
-        if node.config_existed {
-            return Ok(());
-        }
-        if is_member {
-            // A copy of the key may have joined on another board since the last try.
-            node.mark_key_as_used()?;
-        }
-        let (file, listen) =
-            (node.write_network(network)?, self.listen.unwrap_or(wildcard_endpoint(PORT)));
-        node.finish(network, &file.to_string_lossy(), listen, peers, self.contact.as_ref())
-    }
-}
-
-impl<'a> Report<'a> {
-    fn new(network: &'a Network, node: &NewNode, name: Option<Name>, member: bool) -> Report<'a> {
-        let (id, config) = (network.id().to_string(), node.config.clone());
-        Report {
-            network: &network.name,
-            id,
-            config,
-            public_key: node.public_key,
-            name,
-            member,
-            name_is_taken: false,
+    fn options(&self) -> NodeOptions {
+        NodeOptions {
+            dir: self.dir.clone(),
+            listen: self.listen,
+            page: PagePort::from_option(self.http.as_deref()),
+            contact: self.contact.clone(),
+            ..NodeOptions::default()
         }
     }
 }
 
-fn print(
-    standing: Option<(Name, bool)>,
-    network: &Network,
-    node: &NewNode,
+fn print_standing(
+    global: &GlobalOptions,
+    standing: JoinStanding,
     out: &mut Output,
 ) -> Result<(), Failure> {
-    let (key, network) = (node.public_key, &network.name);
-    let Some((name, is_taken)) = standing else {
-        return out.line(format_args!("This key is a member of {network} already."));
-    };
-    out.line(format_args!("The members of {network} see your request now."))?;
-    if is_taken {
-        out.line(format_args!("One of them types: hypernode members admit {name} {key}"))?;
-        out.line(format_args!(
-            "There is a member called {name}, and your key takes its place. If that is not you, tell them another name."
-        ))?;
-    } else {
-        out.line(format_args!("One of them types: hypernode members admit {name}"))?;
-        out.line(format_args!("They see your public key then, and can compare it: {key}"))?;
+    if global.json {
+        return out.json("join", &NodeOutcome::Joined(standing));
     }
+    if standing.member {
+        return out.line(format_args!("This key is a member of {} already.", standing.network));
+    }
+    out.line(standing.describe_request("One of them types"))?;
     out.line("`hypernode status` says who has answered, and when you are in.")
 }
 
-/// Asks the members that the invitation names, one after the other, until one gives a good answer:
-/// a single one may lie, or be behind.
-fn ask_members(
-    invitation: &Invitation,
-    applicant: PublicKey,
-    name: Name,
-) -> Result<JoinAnswer, Failure> {
-    let mut failures: Vec<Failure> = Vec::new();
-    for host in &invitation.endpoints {
-        let talk = async |client: &mut PeerClient<'_>| {
-            request_join(client, invitation, applicant, name).await
-        };
-        match with_peer(invitation.network_id, host, talk) {
-            Ok(answer) => return Ok(answer),
-            Err(failure) => failures.push(failure),
-        }
+/// Prints which network this is, and whom its nodes trust.
+fn print_summary(
+    global: &GlobalOptions,
+    network: &Network,
+    out: &mut Output,
+) -> Result<(), Failure> {
+    let summary = NetworkSummary::new(network);
+    if global.json {
+        return out.json("join.check", &summary);
     }
-    // A member's refusal is more useful to report than that another member is unreachable.
-    let answer = failures.iter().find(|failure| failure.exit() != Exit::Unreachable);
-    if let Some(answer) = answer {
-        return Err(answer.clone());
+    out.line(format_args!("Public network {}, id {}", summary.network, summary.id))?;
+    out.line(format_args!(
+        "A node needs a collateral of {}.",
+        format_count(summary.collateral, "coin")
+    ))?;
+    for group in &summary.trust {
+        out.line(format_args!("\nIt trusts {}. {}", group.who, group.power))?;
+        group.keys.iter().try_for_each(|key| out.line(format_args!("  {key}")))?;
     }
-    let all: Vec<&str> = failures.iter().map(Failure::message).collect();
-    let action = if invitation.endpoints.iter().all(HostPort::is_private) {
-        "this invitation works only in your friend's home network or VPN. If you are in it, ask whether the node runs; if not, ask for one \
-         made with `hypernode invite --address`"
-    } else if failures.iter().all(|failure| failure.advice() == Some(NO_ROUTE_ADVICE)) {
-        NO_ROUTE_ADVICE
-    } else {
-        "ask your friend whether the node runs, whether these addresses are right, and whether its port is open; then give the same command again"
-    };
-    Err(Failure::new(Exit::Unreachable, "unreachable", all.join("; ")).action(action))
-}
-
-/// Checks that the node knows the seal of the invitation, and only then asks to join: the
-/// invitation works only once.
-async fn request_join(
-    client: &mut PeerClient<'_>,
-    invitation: &Invitation,
-    applicant: PublicKey,
-    name: Name,
-) -> Result<JoinAnswer, Failure> {
-    let seal = invitation.seal;
-    let mut checkpoint = None;
-    if let Some(after) = seal.index.checked_sub(1) {
-        client.send(&Message::WantSeals { request: 1, after });
-        let seals = loop {
-            if let Message::Seals { seals, .. } = &*client.receive().await? {
-                break seals.clone();
-            }
-        };
-        let first = seals.first().map(|seal| seal.certificate.checkpoint);
-        checkpoint = first.filter(|checkpoint| checkpoint.seal() == seal);
-        if checkpoint.is_none() {
-            let message = "the member shows another history than the one to which you were invited";
-            return Err(invitation_failure("other_history", message));
-        }
-    }
-    let (id, verifier) = (invitation.network_id, Verifier::default());
-    let key = invitation.one_time_key();
-    let request = JoinRequest::sign(&key, invitation.voucher, applicant, name, &id, &verifier);
-    client.send(&Message::Join(Box::new(request)));
-    let mut recoveries = String::new();
-    let (verdict, definition) = loop {
-        let message = client.receive().await?;
-        if let Message::Recoveries(text) = &*message {
-            recoveries.clone_from(text);
-        }
-        if let Message::Joined { verdict, definition } = &*message {
-            break (*verdict, definition.clone());
-        }
-    };
-    let name_and_is_taken = interpret_verdict(verdict)?;
-    Ok(JoinAnswer {
-        name_and_is_taken,
-        network: build_invited_network(invitation, &definition, checkpoint, &recoveries)?,
-    })
-}
-
-/// Builds the network from a definition that must match the invitation's id. The invitation's seal
-/// is listed after the recovery checkpoints. The blocks below that seal refer to those checkpoints,
-/// so the node cannot sync past a forged one.
-fn build_invited_network(
-    invitation: &Invitation,
-    definition: &[u8],
-    checkpoint: Option<Checkpoint>,
-    recoveries: &str,
-) -> Result<Network, Failure> {
-    let other = || invitation_failure("other_network", "the member describes another network");
-    if hash("network", &[definition]) != invitation.network_id {
-        return Err(other());
-    }
-    let bare = Network::from_definition(definition).map_err(|error| other().with_cause(&error))?;
-    let mut network = Network::parse(&format!("{}\n{recoveries}", bare.to_toml()))
-        .map_err(|error| other().with_cause(&error))?;
-    if network.id() != bare.id() {
-        return Err(other());
-    }
-    let last = network.checkpoints.last().map(|listed| listed.checkpoint);
-    if last != checkpoint {
-        if last.is_some_and(|last| last.index >= invitation.seal.index) {
-            let message =
-                "since this invitation was made, the network has gone on without some members";
-            return Err(invitation_failure("other_history", message));
-        }
-        network.checkpoints.extend(checkpoint.map(Listed::new));
-    }
-    // Read again as the node will read it, which checks the listed seal, too.
-    Network::parse(&network.to_toml()).map_err(|error| other().with_cause(&error))
-}
-
-fn invitation_failure(code: &'static str, message: &str) -> Failure {
-    Failure::new(Exit::Failed, code, message).action("ask your friend for a new invitation")
-}
-
-/// The name under which our request stands, and whether a member has it already. `None` if we are a
-/// member.
-fn interpret_verdict(verdict: JoinVerdict) -> Result<Option<(Name, bool)>, Failure> {
-    let exit = if matches!(verdict, JoinVerdict::Full) { Exit::Later } else { Exit::Failed };
-    let (code, why, action) = match verdict {
-        JoinVerdict::Stands { name, is_taken } => return Ok(Some((name, is_taken))),
-        JoinVerdict::Member => return Ok(None),
-        JoinVerdict::Used => (
-            "used",
-            "somebody else has used this invitation, or a member has withdrawn it",
-            "ask your friend for a new one",
-        ),
-        JoinVerdict::Expired => {
-            ("expired", "this invitation is too old", "ask your friend for a new one")
-        }
-        JoinVerdict::NotInvited => (
-            "not_invited",
-            "the members do not know who has made this invitation",
-            "ask a member for a new one",
-        ),
-        JoinVerdict::Full => (
-            "full",
-            "too many people want to join at the moment",
-            "ask your friend to look at `hypernode members`, and try again later",
-        ),
-    };
-    Err(Failure::new(exit, code, why).action(action))
-}
-
-/// Asks the members in turn to record the order that moves the membership to this board's key. If
-/// the old board still runs, that needs `--force`.
-///
-/// Nothing that members answer is written to the node's files, so a dishonest one can only cause a
-/// delay.
-fn reclaim_membership(
-    file: &ColdKeyFile,
-    hosts: &[HostPort],
-    board: &SecretKey,
-    options: &Join,
-) -> Result<ColdAnswer, Failure> {
-    let mut refusal = None;
-    for host in hosts {
-        let talk =
-            async |client: &mut PeerClient<'_>| send_cold_order(client, file, board, options).await;
-        match with_peer(file.network.id(), host, talk) {
-            Ok(cold) => return Ok(cold),
-            Err(failure) if failure.exit() == Exit::Unreachable => print_stderr(failure.message()),
-            Err(failure) if failure.has_code("running") => return Err(failure),
-            Err(failure) => refusal = refusal.or(Some(failure)),
-        }
-    }
-    Err(refusal.unwrap_or_else(|| {
-        Failure::new(Exit::Unreachable, "unreachable", "no member has answered").action(
-            "add --peer HOST:PORT with the present address of a member that runs 0.2.0 or later; a lone founder needs a backup of the key",
-        )
-    }))
-}
-
-async fn send_cold_order(
-    client: &mut PeerClient<'_>,
-    file: &ColdKeyFile,
-    board: &SecretKey,
-    options: &Join,
-) -> Result<ColdAnswer, Failure> {
-    let known = cold_request(client, ColdMessage::Ask(file.key.public())).await?;
-    let cold = known.cold;
-    if cold.wanted.unwrap_or(cold.board) == board.public() {
-        return Ok(known);
-    }
-    if known.is_needed && options.restore.is_some() {
-        let message = "the other members cannot decide anything without your old board";
-        return Err(Failure::new(Exit::Failed, "needed", message)
-            .action("restore its key from a backup file, or start a new network"));
-    }
-    if known.is_running && !options.force && options.restore.is_none() {
-        return Err(Failure::new(
-            Exit::Failed,
-            "running",
-            "the cold key is right, but your old board still runs",
-        )
-        .action("if it is stolen, or is to lose its place all the same, add --force"));
-    }
-    let number = cold.number.saturating_add(1);
-    let order = ColdOrder::sign(Role::Board, number, [&file.key, board], &file.network.id());
-    cold_request(client, ColdMessage::Order(Box::new(order))).await
-}
-
-async fn cold_request(
-    client: &mut PeerClient<'_>,
-    asked: ColdMessage,
-) -> Result<ColdAnswer, Failure> {
-    client.send(&Message::Cold(asked));
-    loop {
-        if let Message::Cold(ColdMessage::Answer(answer)) = &*client.receive().await? {
-            return answer.map_err(cold_failure);
-        }
-    }
-}
-
-fn cold_failure(why: ColdRefusal) -> Failure {
-    let by_hand = "ask a member for an invitation";
-    match why {
-        ColdRefusal::Unknown => {
-            let message =
-                "this is the cold key of no member: it was replaced, or its member was dropped";
-            Failure::new(Exit::Failed, "unknown_key", message)
-                .action(format!("use your newest cold key, or {by_hand}"))
-        }
-        ColdRefusal::Used => {
-            Failure::new(Exit::Failed, "used", "the key of this node has been in use")
-                .action("move the node's files away, or choose another place with --dir")
-        }
-        ColdRefusal::TooMany => cold_order_limit_failure().action(by_hand),
-        ColdRefusal::Invalid | ColdRefusal::Later => Failure::new(
-            Exit::Later,
-            "not_ready",
-            "the members cannot take the order at the moment",
-        )
-        .action("give the same command again in a round"),
-    }
+    summary.warnings.iter().try_for_each(|warning| out.line(format_args!("\n{warning}")))
 }

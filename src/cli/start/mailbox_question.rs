@@ -1,16 +1,13 @@
 //! Asks the owner of a new node among friends whether it may use the mailbox.
 
 use std::io::{self, IsTerminal};
-use std::path::Path;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use super::new_node::config_and_data_dir;
 use crate::base::failure::Failure;
-use crate::base::input::file;
 use crate::base::text::output::Output;
+use crate::services::new_node::NewNode;
 use crate::settings::mailbox::MailboxChoice;
-use crate::shell::disk::settings::SettingsFile;
 
 /// A script that was started at a terminal must not wait for ever.
 const ANSWER_TIMEOUT: Timespec = Timespec { tv_sec: 60, tv_nsec: 0 };
@@ -20,24 +17,16 @@ const EXPLANATION: [&str; 3] = [
     "Nextcloud what that address is, also when you invite somebody. All three see your address, and no data.",
 ];
 
-/// Saves the value of `--mailbox`, or else the owner's answer, for the node in `dir`. It goes into
-/// the settings, since the page could not change it in the configuration.
+/// Saves the value of `--mailbox`, or else the owner's answer.
 pub(super) fn save_choice(
-    dir: Option<&Path>,
+    node: &NewNode,
     given: Option<&MailboxChoice>,
     may_ask: bool,
     out: &mut Output,
 ) -> Result<(), Failure> {
     let may_ask = may_ask && given.is_none() && io::stdin().is_terminal() && out.is_terminal();
     let answer = if may_ask { ask(out)? } else { None };
-    let Some(choice) = given.or(answer.as_ref()) else { return Ok(()) };
-    let (_, data_dir) = config_and_data_dir(dir)?;
-    let file = SettingsFile::in_dir(&data_dir);
-    let written = file.read().and_then(|mut settings| {
-        settings.mailbox = Some(choice.as_str().to_owned());
-        file.write(&settings)
-    });
-    written.map_err(|error| file::write_failure(&data_dir, &error))
+    given.or(answer.as_ref()).map_or(Ok(()), |choice| node.save_mailbox(choice))
 }
 
 /// Returns `None` if nobody answers.

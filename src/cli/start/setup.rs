@@ -9,13 +9,14 @@ use hypernode_core::types::network::ClockSource;
 
 use super::launch;
 use super::network::new::{parse_clock_source, parse_slot};
-use super::new_node::{config_and_data_dir, parse_http_option};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::Layers;
 use crate::base::input::config::raw::Raw;
 use crate::base::text::output::Output;
-use crate::services::setup::{CommandArguments, Ending, SetupPage};
+use crate::services::first_boot::join::CommandArguments;
+use crate::services::new_node::{config_and_data_dir, parse_http_option};
+use crate::services::setup::{Ending, SetupPage};
 use crate::settings::SettingKey;
 use crate::settings::value::parse_listen;
 use crate::units::number::parse_positive;

@@ -23,8 +23,8 @@ use crate::base::input::config::{self, CONFIG_FILE_NAME, Layers};
 use crate::base::input::sign_state::sign_state_failure;
 use crate::base::input::{file, network_file, secret, toml_text};
 use crate::base::text::output::print_stderr;
-use crate::services::first_boot::mailbox::{Mailbox, Progress};
-use crate::services::setup::DATA_DIR_NAME;
+use crate::services::first_boot::wish_files::{Progress, WishFiles};
+use crate::services::new_node::DATA_DIR_NAME;
 use crate::settings::SettingKey;
 use crate::settings::value::parse_peers;
 use crate::shell::disk::directory::{self, Lock};
@@ -96,7 +96,7 @@ fn give_up(next: &NextFolder, failure: &Failure) -> Result<(), Failure> {
     print_stderr(&message);
     next.clear()?;
     directory::make(&next.0).map_err(|error| file::write_failure(&next.0, &error))?;
-    Mailbox::in_dir(&next.0).report(&Progress::Failed { code: "not_installed".into(), message })
+    WishFiles::in_dir(&next.0).report(&Progress::Failed { code: "not_installed".into(), message })
 }
 
 fn sign_again(layers: &Layers) -> Result<(), Failure> {

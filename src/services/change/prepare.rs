@@ -14,10 +14,10 @@ use crate::base::input::join_target::JoinTarget;
 use crate::base::input::{file, network_file, secret};
 use crate::base::text::network_summary::NetworkSummary;
 use crate::documents::{Invitation, ListingDocument};
-use crate::services::first_boot::join::{Attempt, NodeMaker};
-use crate::services::first_boot::mailbox::{Mailbox, Progress};
+use crate::services::first_boot::join::{Attempt, CommandArguments, NodeMaker};
 use crate::services::first_boot::wish::Wish;
-use crate::services::setup::DATA_DIR_NAME;
+use crate::services::first_boot::wish_files::{Progress, WishFiles};
+use crate::services::new_node::DATA_DIR_NAME;
 use crate::services::setup::restore::RestoreOrder;
 use crate::settings::{SettingKey, Settings};
 use crate::shell::disk::directory;
@@ -47,10 +47,12 @@ impl Preparer {
         let maker = NodeMaker {
             config: next.join(CONFIG_FILE_NAME),
             data_dir: next.join(DATA_DIR_NAME),
-            mailbox: Mailbox::in_dir(&next.0),
+            wish_files: WishFiles::in_dir(&next.0),
             pending: next.join("pending.toml"),
-            arguments: ["--no-start", "--dir", &dir, "--listen", &listen].map(String::from).into(),
-            network_arguments: if is_for_friends { rounds.into() } else { Vec::new() },
+            arguments: CommandArguments {
+                both: ["--no-start", "--dir", &dir, "--listen", &listen].map(String::from).into(),
+                network_new: if is_for_friends { rounds.into() } else { Vec::new() },
+            },
         };
         let is_clock_local = network.constants.clock == ClockSource::Local;
         Preparer { layers, next, maker, is_clock_local, attempt: None }
@@ -132,7 +134,7 @@ impl ChangeFiles for Preparer {
         let wish = wish.validated().map_err(|it| ApiError::bad_request(it.code(), it.why))?;
         self.cancel()?;
         directory::make(&self.next.0).map_err(|it| file::write_failure(&self.next.0, &it))?;
-        Ok(self.maker.mailbox.leave(&wish)?)
+        Ok(self.maker.wish_files.leave(&wish)?)
     }
 
     fn make_node(&mut self) -> Result<Option<ChangeProgress>, ApiError> {
@@ -146,7 +148,7 @@ impl ChangeFiles for Preparer {
             return Ok(None);
         }
         let with_reason = ChangeProgress::with_reason;
-        Ok(Some(match self.maker.mailbox.progress() {
+        Ok(Some(match self.maker.wish_files.progress() {
             _ if file::exists(&self.maker.config)? => ChangeState::Restarting.into(),
             Progress::New | Progress::Working => ChangeState::Idle.into(),
             Progress::Waiting { code, message } => with_reason(ChangeState::Waiting, code, message),

@@ -3,7 +3,7 @@
 //!
 //! Members may be offline, and a board without a clock battery learns the time only once it is
 //! online. On such temporary errors the command exits with 75, and systemd restarts it. Any other
-//! result is final. The latest result is written to a file on the card, and to the [`Mailbox`].
+//! result is final. The latest result is written to a file on the card, and to the [`WishFiles`].
 //!
 //! The wish stays in a file until its result is final, and `join` and `network new` may be given
 //! again wherever they were interrupted. So the work goes on after a power cut.
@@ -15,13 +15,14 @@ use hypernode_core::contract::event::step::RestoredKey;
 use serde::Deserialize;
 
 use super::change::{SystemChange, spawn_with_input};
-use super::mailbox::{Mailbox, Progress};
 use super::wish::{WISH_BYTES_MAX, Wish};
+use super::wish_files::{Progress, WishFiles};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::{config, file};
+use crate::services::new_node::contact_warning;
+use crate::services::new_node::outcome::{JoinStanding, NodeOutcome};
 use crate::settings;
-use crate::settings::contact::why_not_public;
 use crate::shell::disk::restore_file::{LastBackup, PendingRestore};
 use crate::shell::disk::settings::SettingsFile;
 use crate::shell::host::clock::SystemClock;
@@ -39,13 +40,18 @@ pub(crate) struct NodeMaker {
     /// The configuration of the node. The node is complete when this exists.
     pub config: PathBuf,
     pub data_dir: PathBuf,
-    pub mailbox: Mailbox,
+    pub wish_files: WishFiles,
     /// The file that holds the wish until its result is final.
     pub pending: PathBuf,
-    /// Further arguments for both commands.
-    pub arguments: Vec<String>,
-    /// Further arguments for `network new` alone.
-    pub network_arguments: Vec<String>,
+    pub arguments: CommandArguments,
+}
+
+/// What is added to the commands that make a node.
+#[derive(Clone, Default)]
+pub(crate) struct CommandArguments {
+    /// For `join` and `network new`.
+    pub both: Vec<String>,
+    pub network_new: Vec<String>,
 }
 
 /// One try to fulfil the wish.
@@ -60,10 +66,7 @@ pub(crate) enum Attempt {
 #[serde(untagged)]
 enum Answer {
     Failed { error: ErrorAnswer },
-    Joined { network: String, name: String, public_key: String, member: bool, name_is_taken: bool },
-    Restored { restored: String },
-    Made { network: String, name: String },
-    Public { network: String, id: String, address: String },
+    Made(NodeOutcome),
 }
 
 #[derive(Deserialize)]
@@ -87,10 +90,9 @@ pub(crate) fn run(
     let maker = NodeMaker {
         config: config::FILE.into(),
         data_dir: settings::DATA_DIR.into(),
-        mailbox: Mailbox::in_dir(Path::new(settings::DATA_DIR)),
+        wish_files: WishFiles::in_dir(Path::new(settings::DATA_DIR)),
         pending: PENDING_JOIN_FILE.into(),
-        arguments: Vec::new(),
-        network_arguments: Vec::new(),
+        arguments: CommandArguments::default(),
     };
     let Some(attempt) = maker.begin()? else { return Ok(Exit::Done) };
     let outcome = attempt.wait();
@@ -117,16 +119,16 @@ impl NodeMaker {
     pub(crate) fn begin(&self) -> Result<Option<Attempt>, Failure> {
         let has_node = file::exists(&self.config)?;
         if has_node {
-            // The node owns the mailbox from now on, and it must not give orders to root.
-            self.mailbox.clear()?;
+            // The node owns these files from now on, and it must not give orders to root.
+            self.wish_files.clear()?;
         } else {
-            self.mailbox.move_wish(&self.pending)?;
+            self.wish_files.move_wish(&self.pending)?;
         }
         if !file::exists(&self.pending)? {
             return Ok(None);
         }
-        if !has_node && !matches!(self.mailbox.progress(), Progress::Waiting { .. }) {
-            self.mailbox.report(&Progress::Working)?;
+        if !has_node && !matches!(self.wish_files.progress(), Progress::Waiting { .. }) {
+            self.wish_files.report(&Progress::Working)?;
         }
         Ok(Some(self.start(has_node).unwrap_or_else(|failure| Attempt::Ended(Err(failure)))))
     }
@@ -154,10 +156,10 @@ impl NodeMaker {
                     "the clock of this board is not set yet: it needs the internet for that";
                 return Err(Failure::new(Exit::Later, "clock", message));
             }
-            words.extend_from_slice(&self.network_arguments);
+            words.extend_from_slice(&self.arguments.network_new);
         }
         words.push("--json".to_owned());
-        words.extend_from_slice(&self.arguments);
+        words.extend_from_slice(&self.arguments.both);
         let child =
             spawn_with_input("/proc/self/exe", &words, input).map_err(|it| no_start(&it))?;
         Ok(Attempt::Running(wish, child))
@@ -185,22 +187,20 @@ impl NodeMaker {
         let is_final = !outcome.as_ref().is_err_and(|failure| failure.exit() == Exit::Later);
         match outcome {
             Err(failure) if !file::exists(&self.config)? => {
-                let ErrorAnswer { code, message, .. } = serde_json::to_value(failure)
-                    .and_then(serde_json::from_value)
-                    .expect("a failure has a code and a message");
-                self.mailbox.report(&match is_final {
+                let (code, message) = (failure.code().to_owned(), failure.message().to_owned());
+                self.wish_files.report(&match is_final {
                     true => Progress::Failed { code, message },
                     false => Progress::Waiting { code, message },
                 })?;
             }
-            _ => self.mailbox.clear()?,
+            _ => self.wish_files.clear()?,
         }
         if is_final { file::remove(&self.pending) } else { Ok(()) }
     }
 
     /// Deletes the wish and its progress, when the node exists.
     pub(crate) fn clean_up(&self) -> Result<(), Failure> {
-        self.mailbox.clear().and_then(|()| file::remove(&self.pending))
+        self.wish_files.clear().and_then(|()| file::remove(&self.pending))
     }
 }
 
@@ -219,9 +219,8 @@ impl Attempt {
         match self {
             Attempt::Running(wish, child) => {
                 let told = interpret(&child.wait_with_output().map_err(|it| no_start(&it))?)?;
-                let why = wish.contact().ok().flatten().as_ref().and_then(why_not_public);
-                let warn = |why| format!("Nobody will tell you when this board vanishes: {why}.\n");
-                Ok(told + &why.map(warn).unwrap_or_default())
+                let warning = wish.contact().ok().flatten().as_ref().and_then(contact_warning);
+                Ok(told + &warning.map(|it| it + "\n").unwrap_or_default())
             }
             Attempt::Ended(outcome) => outcome,
         }
@@ -246,33 +245,32 @@ fn interpret(output: &Output) -> Result<String, Failure> {
             let failure = Failure::new(exit, error.code, error.message);
             Err(error.action.into_iter().fold(failure, Failure::action))
         }
-        Some(Answer::Restored { restored }) => {
-            Ok(format!("This board takes the place of your old one in {restored}.\n"))
-        }
-        Some(Answer::Made { network, name }) => {
-            Ok(format!("This board has started the network {network}, with you as {name}.\n"))
-        }
-        Some(Answer::Public { network, id, address }) => Ok(format!(
-            "This board is set up for the public network {network}, whose id is {id}.\n\
-             Its node has the address {address}. The board's page shows how to register it.\n"
-        )),
-        Some(Answer::Joined { network, member: true, .. }) => {
-            Ok(format!("This board is a member of {network} already.\n"))
-        }
-        Some(Answer::Joined { network, name, public_key, name_is_taken, .. }) => {
-            let how = match name_is_taken {
-                true => format!(
-                    "{name} {public_key}\nThere is a member called {name}, and your key takes its place. If that is not you, tell them another name."
-                ),
-                false => format!(
-                    "{name}\nThey see your public key then, and can compare it: {public_key}"
-                ),
-            };
-            Ok(format!(
-                "The members of {network} see your request now.\nThey admit you on their page, or with: hypernode members admit {how}\n"
-            ))
-        }
+        Some(Answer::Made(outcome)) => Ok(describe(&outcome) + "\n"),
         None => Err(Failure::new(exit, "first_boot", String::from_utf8_lossy(&output.stderr))),
+    }
+}
+
+fn describe(outcome: &NodeOutcome) -> String {
+    match outcome {
+        NodeOutcome::Initialised { network, .. } => format!("This board is set up for {network}."),
+        NodeOutcome::Founded { network, name, .. } => {
+            format!("This board has started the network {network}, with you as {name}.")
+        }
+        NodeOutcome::JoinedPublic {
+            standing: JoinStanding { network, id, .. }, address, ..
+        } => {
+            format!(
+                "This board is set up for the public network {network}, whose id is {id}.\n\
+                 Its node has the address {address}. The board's page shows how to register it."
+            )
+        }
+        NodeOutcome::Joined(it) if it.member => {
+            format!("This board is a member of {} already.", it.network)
+        }
+        NodeOutcome::Joined(it) => it.describe_request("They admit you on their page, or with"),
+        NodeOutcome::Restored { restored } => {
+            format!("This board takes the place of your old one in {restored}.")
+        }
     }
 }
 
@@ -281,16 +279,18 @@ mod tests {
     use std::os::unix::process::ExitStatusExt;
     use std::process::ExitStatus;
 
+    use hypernode_core::types::key::SecretKey;
+    use hypernode_core::types::network::Network;
+
     use super::*;
 
     fn maker(dir: &Path) -> NodeMaker {
         NodeMaker {
             config: dir.join("hypernode.toml"),
             data_dir: dir.to_owned(),
-            mailbox: Mailbox::in_dir(dir),
+            wish_files: WishFiles::in_dir(dir),
             pending: dir.join("pending.toml"),
-            arguments: Vec::new(),
-            network_arguments: Vec::new(),
+            arguments: CommandArguments::default(),
         }
     }
 
@@ -308,29 +308,45 @@ mod tests {
         let message = "no".to_owned();
         maker.conclude(&outcome(69 << 8, &error("unreachable"))).unwrap();
         let waiting = Progress::Waiting { code: "unreachable".into(), message: message.clone() };
-        assert_eq!(maker.mailbox.progress(), waiting);
+        assert_eq!(maker.wish_files.progress(), waiting);
         maker.conclude(&outcome(9, "")).unwrap();
         assert!(maker.pending.exists(), "a command that was killed is run again");
         maker.conclude(&outcome(1 << 8, &error("expired"))).unwrap();
-        assert_eq!(maker.mailbox.progress(), Progress::Failed { code: "expired".into(), message });
+        assert_eq!(
+            maker.wish_files.progress(),
+            Progress::Failed { code: "expired".into(), message }
+        );
         assert!(!maker.pending.exists());
     }
 
     #[test]
-    fn wish_in_the_mailbox_of_an_existing_node_is_deleted_and_not_fulfilled() {
+    fn wish_left_for_an_existing_node_is_deleted_and_not_fulfilled() {
         let dir = tempfile::tempdir().unwrap();
         let maker = maker(dir.path());
         std::fs::write(&maker.config, "").unwrap();
-        maker.mailbox.leave(&Wish { network: Some("other".into()), ..Wish::default() }).unwrap();
+        maker.wish_files.leave(&Wish { network: Some("other".into()), ..Wish::default() }).unwrap();
         assert!(maker.begin().unwrap().is_none());
-        assert!(!maker.mailbox.has_wish());
+        assert!(!maker.wish_files.has_wish());
+    }
+
+    #[test]
+    fn answer_about_a_public_network_is_not_taken_for_a_request_to_join() {
+        let key = SecretKey::from_seed([1; 32]).public();
+        let json = serde_json::json!({
+            "network": "coin", "id": "", "config": "", "public_key": key, "name": null,
+            "member": false, "name_is_taken": false,
+            "address": Network::main().address_of(&key), "updated": false,
+        });
+        assert!(outcome(0, &json.to_string()).unwrap().contains("the public network coin"));
     }
 
     #[test]
     fn report_names_the_key_in_the_command_only_if_the_name_is_taken() {
-        for (is_taken, command) in [(false, "admit anna\n"), (true, "admit anna KEY\n")] {
+        let key = SecretKey::from_seed([1; 32]).public();
+        for (is_taken, command) in [(false, "admit anna\n"), (true, &format!("admit anna {key}\n"))]
+        {
             let json = format!(
-                r#"{{"network": "village", "name": "anna", "public_key": "KEY", "member": false, "name_is_taken": {is_taken}}}"#
+                r#"{{"network": "village", "name": "anna", "id": "", "config": "", "public_key": "{key}", "member": false, "name_is_taken": {is_taken}}}"#
             );
             let told = outcome(0, &json).unwrap();
             assert!(told.contains("village see your request") && told.contains(command), "{told}");

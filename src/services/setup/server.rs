@@ -27,9 +27,9 @@ use crate::base::input::host_name;
 use crate::base::input::join_target::JoinTarget;
 use crate::base::text::network_summary::NetworkSummary;
 use crate::base::text::output::print_stderr;
-use crate::services::first_boot::mailbox::{Mailbox, Progress};
 use crate::services::first_boot::open_first_claim;
 use crate::services::first_boot::wish::{WISH_BYTES_MAX, Wish};
+use crate::services::first_boot::wish_files::{Progress, WishFiles};
 use crate::shell::disk::publishers::Publishers;
 use crate::shell::disk::tokens::TokenFile;
 use crate::shell::host::clock::SystemClock;
@@ -52,7 +52,7 @@ pub(super) struct Server<'a> {
     page: &'a SetupPage,
     clock: Rc<SystemClock>,
     login: Login,
-    mailbox: Mailbox,
+    wish_files: WishFiles,
     /// Held while a backup file is decrypted.
     decrypting: Arc<Mutex<()>>,
 }
@@ -83,7 +83,13 @@ impl<'a> Server<'a> {
         let (dir, clock) = (&page.data_dir, Rc::new(SystemClock::start()));
         open_first_claim(dir)?;
         let login = Login::new(dir, Rc::clone(&clock));
-        Ok(Server { page, clock, login, mailbox: Mailbox::in_dir(dir), decrypting: Arc::default() })
+        Ok(Server {
+            page,
+            clock,
+            login,
+            wish_files: WishFiles::in_dir(dir),
+            decrypting: Arc::default(),
+        })
     }
 
     /// Answers on `listener` until `work` ends, and then closes all connections.
@@ -213,7 +219,7 @@ impl<'a> Server<'a> {
         let document = SetupDocument {
             host: host_name::from_hostname("").ok(),
             now: self.clock.now().wall,
-            progress: is_owner.then(|| self.mailbox.progress()),
+            progress: is_owner.then(|| self.wish_files.progress()),
             publishers: is_owner.then(Publishers::of_this_machine),
         };
         json("hypernode.setup/1", &document)
@@ -222,7 +228,7 @@ impl<'a> Server<'a> {
     fn leave(&self, mut wish: Wish) -> Result<(), ApiError> {
         wish.local_clock |= self.page.is_clock_local && wish.network.is_some();
         let wish = wish.validated().map_err(|it| ApiError::bad_request(it.code(), it.why))?;
-        let left = self.mailbox.leave(&wish);
+        let left = self.wish_files.leave(&wish);
         left.map_err(|it| ApiError::storage_failed(it.message(), it.advice().unwrap_or_default()))
     }
 }

@@ -23,10 +23,11 @@ use crate::base::input::config::PORT;
 use crate::base::input::host_name::{self, parse_name};
 use crate::base::text::output::{Output, print_stderr, shell_quote};
 use crate::cli::global_options::GlobalOptions;
-use crate::cli::start::new_node::{
-    NewNode, PagePort, absolute, parse_http_option, wildcard_endpoint,
+use crate::cli::start::{hints, launch, mailbox_question};
+use crate::services::new_node::outcome::NodeOutcome;
+use crate::services::new_node::{
+    NewNode, NodeOptions, PagePort, absolute, parse_http_option, systemd, wildcard_endpoint,
 };
-use crate::cli::start::{launch, mailbox_question};
 use crate::settings::contact::parse_contact;
 use crate::settings::mailbox::MailboxChoice;
 use crate::settings::value::parse_listen;
@@ -137,16 +138,11 @@ pub(crate) struct New {
     pub no_start: bool,
 }
 
+/// The new node, and what is left to do before its network begins.
 #[derive(Serialize)]
-struct Report<'a> {
-    network: &'a str,
-    id: String,
-    /// When round 0 begins, in Unix seconds.
-    origin: u64,
-    file: PathBuf,
-    config: PathBuf,
-    public_key: PublicKey,
-    name: Name,
+struct NewNetworkDocument {
+    #[serde(flatten)]
+    outcome: NodeOutcome,
     /// What the founders have to register; null without a ledger.
     registrations: Option<Vec<FounderRegistration>>,
     /// What `network check` says of the new file.
@@ -168,49 +164,37 @@ impl New {
         let listen = self.listen.unwrap_or(wildcard_endpoint(PORT));
         // The network is first validated with a dummy key, so that a wrong argument leaves no files
         // behind.
-        self.build_network(member, PublicKey([0; 32]), listen, self.origin())?;
+        self.build_network(member, PublicKey([0; 32]), listen)?;
         NewNode::refuse_if_configured(self.dir.as_deref())?;
         self.clock = Some(clock_check::choose(self.clock, !global.json, out)?);
-        let mut node = NewNode::prepare_unconfigured(self.dir.as_deref())?;
-        node.page = PagePort::from_option(self.http.as_deref());
-        node.ledger.clone_from(&self.ledger);
-        node.public = self.public_endpoint(listen)?;
+        let mut node = NewNode::prepare_unconfigured(NodeOptions {
+            dir: self.dir.clone(),
+            listen: self.listen,
+            public: self.public_endpoint(listen)?,
+            page: PagePort::from_option(self.http.as_deref()),
+            contact: self.contact.clone(),
+            ledger: self.ledger.clone(),
+        })?;
         let may_ask = self.profile == Some(Profile::Friends) && !self.is_public() && !global.json;
-        mailbox_question::save_choice(self.dir.as_deref(), self.mailbox.as_ref(), may_ask, out)?;
+        mailbox_question::save_choice(&node, self.mailbox.as_ref(), may_ask, out)?;
         // The clock may have been set while we waited for it.
-        let origin = self.origin();
-        let network = self.build_network(member, node.public_key, listen, origin)?;
-        let file = node.write_network(&network)?;
-        if self.is_public() && self.no_start {
-            // `network check` may advise edits that change the network's id.
-            node.defer_sign_state()?;
-        }
-        node.finish(&network, &file.to_string_lossy(), listen, &[], self.contact.as_ref())?;
+        let network = self.build_network(member, node.public_key, listen)?;
+        // `network check` may advise edits to a public network before it starts.
+        let outcome = node.found(&network, member, self.is_public() && self.no_start)?;
         if global.json {
-            let report = Report {
-                network: &network.name,
-                id: network.id().to_string(),
-                origin,
-                file,
-                config: node.config.clone(),
-                public_key: node.public_key,
-                name: member,
+            let document = NewNetworkDocument {
+                outcome,
                 registrations: self.is_public().then(|| FounderRegistration::list(&network)),
                 warnings: review::find_errors_and_warnings(&network.to_toml()).1,
             };
-            out.json("network.new", &report)?;
+            out.json("network.new", &document)?;
         } else if self.is_public() {
-            self.print_public(&network, &file, &node, out)?;
+            self.print_public(&network, &node, out)?;
         } else {
             self.print(&network, member, &node, out)?;
         }
-        node.warn_about_ledger();
+        hints::warn_about_ledger(&node);
         if self.no_start { Ok(Exit::Done) } else { launch::start(&node.config, out) }
-    }
-
-    /// When the first round begins if the network is made now, in Unix seconds.
-    fn origin(&self) -> u64 {
-        (SystemClock::start().now().wall.0 + ms(self.start_delay())).div_ceil(1000)
     }
 
     /// The seconds of a slot, and the forging slots of a round.
@@ -262,14 +246,13 @@ impl New {
             true => "Keep a copy of it: in a network of up to three boards, only yours can let others in.",
             false => "Keep a copy of it.",
         })?;
-        node.warn_about_contact(self.contact.as_ref(), out)?;
-        node.point_to_page(out)?;
+        hints::print_contact_and_page(node, self.contact.as_ref(), out)?;
         let config = match &self.dir {
             Some(_) => format!(" --config {}", shell_quote(&node.config)),
             None => String::new(),
         };
         if self.no_start {
-            out.line(format_args!("Next: {}", launch::start_command_text(&node.config)))?;
+            out.line(format_args!("Next: {}", systemd::start_command_text(&node.config)))?;
         }
         if !self.members.is_empty() {
             out.line("The other members need the network file: hypernode init --network FILE")?;
@@ -282,7 +265,6 @@ impl New {
         member: Name,
         public_key: PublicKey,
         listen: Endpoint,
-        origin: u64,
     ) -> Result<Network, Failure> {
         let ip = listen.listening_families().find_map(|family| local_ip(listen, family));
         let endpoint = self.public_endpoint(listen)?.or(ip.map(|ip| Endpoint { ip, ..listen }));
@@ -293,6 +275,7 @@ impl New {
             Some(ClockSource::Synchronised) | None => "synchronised",
             Some(ClockSource::Local) => "local",
         };
+        let origin = (SystemClock::start().now().wall.0 + ms(self.start_delay())).div_ceil(1000);
         let (slot_seconds, slots) = self.round_shape();
         let (source, tables) = match self.is_public() {
             true => ("ledger", self.public_tables()),

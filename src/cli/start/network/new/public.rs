@@ -1,7 +1,5 @@
 //! The part of `network new` that makes a public network, whose members register on a PoW ledger.
 
-use std::path::Path;
-
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{Founder, LedgerReader, LedgerRules, Network, NetworkError};
@@ -12,8 +10,8 @@ use super::super::review;
 use super::{New, invalid_network};
 use crate::base::failure::Failure;
 use crate::base::text::output::{Output, shell_quote};
-use crate::cli::start::launch;
-use crate::cli::start::new_node::NewNode;
+use crate::cli::start::hints;
+use crate::services::new_node::{NewNode, systemd};
 use crate::units::date;
 use crate::units::duration::words;
 
@@ -99,7 +97,6 @@ impl New {
     pub(super) fn print_public(
         &self,
         network: &Network,
-        file: &Path,
         node: &NewNode,
         out: &mut Output,
     ) -> Result<(), Failure> {
@@ -110,8 +107,8 @@ impl New {
             network.name
         ))?;
         out.line(format_args!("Your key is {}. Keep a copy of it.", node.key.display()))?;
-        node.warn_about_contact(self.contact.as_ref(), out)?;
-        node.point_to_page(out)?;
+        hints::print_contact_and_page(node, self.contact.as_ref(), out)?;
+        let file = &node.network_file();
         let (path, coins) = (shell_quote(file), network.collateral());
         let ledger = self.ledger.as_ref().map_or("FILE".to_owned(), shell_quote);
         out.line("\nBefore it begins:")?;
@@ -147,7 +144,7 @@ impl New {
         if self.no_start {
             out.line(format_args!(
                 "To start this node: {}",
-                launch::start_command_text(&node.config)
+                systemd::start_command_text(&node.config)
             ))?;
         }
         Ok(())

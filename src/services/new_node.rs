@@ -1,7 +1,12 @@
-//! Makes the files of a node: key, directories, configuration.
+//! Makes a new node: key, directories, network file and configuration.
+//!
+//! A [`NewNode`] is prepared first. One further call gives it a network, and completes it:
+//! `init` or `found` here, or one of the ways in `join`. [`NodeOutcome`] describes the result.
 //!
 //! The configuration comes last. So a node whose configuration exists is complete, and whoever is
 //! interrupted gives the same command again. Nothing that existed before is deleted.
+//!
+//! May import: no other service.
 
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
@@ -10,26 +15,50 @@ use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::{Endpoint, Family};
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::{PublicKey, SecretKey};
+use hypernode_core::types::name::Name;
 use hypernode_core::types::network::Network;
 
-use super::launch;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::{config, file, secret, sign_state};
-use crate::base::text::output::{Output, escape_path, print_stderr, shell_quote};
-use crate::services::setup::DATA_DIR_NAME;
+use crate::base::text::output::print_stderr;
 use crate::settings;
 use crate::settings::contact::why_not_public;
+use crate::settings::mailbox::MailboxChoice;
 use crate::settings::value::parse_http_port;
+use crate::shell::disk::settings::SettingsFile;
 use crate::shell::disk::{directory, draft};
 use crate::shell::http::api::SOCKET_PATH_MAX;
+use outcome::NodeOutcome;
 
+pub(crate) mod cold_key;
+mod invitation;
+mod join;
+pub(crate) mod outcome;
+pub(crate) mod systemd;
+
+/// The name of the data directory in a node's own directory.
+pub(crate) const DATA_DIR_NAME: &str = "data";
 /// A file beside the sign state, from the making of a key until its node is complete. It holds the
 /// public key. Without it, a command that is given again would take the key for one that may have
 /// signed, and the node would first listen for up to half an hour.
 const UNUSED_KEY_MARKER_FILE: &str = "unused-key";
 
-/// A node with a key and directories, and without a configuration so far.
+/// What the owner has chosen for a node, whatever its network is.
+#[derive(Default)]
+pub(crate) struct NodeOptions {
+    /// The one directory for all files. Without it they are where an installed node has them.
+    pub dir: Option<PathBuf>,
+    pub listen: Option<Endpoint>,
+    /// Where others reach the node.
+    pub public: Option<Endpoint>,
+    pub page: PagePort,
+    pub contact: Option<Contact>,
+    /// The PoW ledger that the node is to read.
+    pub ledger: Option<PathBuf>,
+}
+
+/// A node that has its key and directories.
 pub(crate) struct NewNode {
     pub config: PathBuf,
     pub key: PathBuf,
@@ -41,17 +70,13 @@ pub(crate) struct NewNode {
     pub key_existed: bool,
     /// Whether the configuration was there before: the node is complete.
     pub config_existed: bool,
-    /// Where the configuration puts the page.
-    pub page: PagePort,
-    /// The PoW ledger that the node is to read.
-    pub ledger: Option<PathBuf>,
-    /// Where others reach the node, if the owner has said so.
-    pub public: Option<Endpoint>,
+    pub options: NodeOptions,
 }
 
 /// Where a new node serves its page.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) enum PagePort {
+    #[default]
     Off,
     /// On loopback, unless the port is taken or the owner sets `http`.
     Local,
@@ -68,9 +93,9 @@ impl PagePort {
 
 impl NewNode {
     /// Like `prepare`, but fails if the node already has a configuration.
-    pub(crate) fn prepare_unconfigured(dir: Option<&Path>) -> Result<NewNode, Failure> {
-        NewNode::refuse_if_configured(dir)?;
-        NewNode::prepare(dir)
+    pub(crate) fn prepare_unconfigured(options: NodeOptions) -> Result<NewNode, Failure> {
+        NewNode::refuse_if_configured(options.dir.as_deref())?;
+        NewNode::prepare(options)
     }
 
     /// Fails if the node has a configuration. Makes no file.
@@ -80,13 +105,14 @@ impl NewNode {
         if !config.exists() {
             return Ok(());
         }
-        let start = launch::start_command_text(&config);
+        let start = systemd::start_command_text(&config);
         Err(Failure::new(Exit::Failed, "exists", format!("{} exists already", config.display()))
             .action(format!("this node has been made already; to start it: {start}")))
     }
 
-    /// Makes key and directories, all in `dir`, or where an installed node has them.
-    pub(crate) fn prepare(dir: Option<&Path>) -> Result<NewNode, Failure> {
+    /// Makes key and directories.
+    fn prepare(options: NodeOptions) -> Result<NewNode, Failure> {
+        let dir = options.dir.as_deref();
         let place = |name, installed| place(dir, name, installed);
         let (config, data_dir) = config_and_data_dir(dir)?;
         let mut node = NewNode {
@@ -98,12 +124,10 @@ impl NewNode {
             public_key: PublicKey([0; 32]),
             key_existed: false,
             config_existed: false,
-            page: PagePort::Off,
-            ledger: None,
-            public: None,
+            options,
         };
         let with_advice = |failure: Failure| {
-            match dir {
+            match node.options.dir {
             Some(_) => failure,
             None => failure.action(
                 "use sudo if hypernode is installed as a package; otherwise keep the node in a directory of your own: \
@@ -136,6 +160,67 @@ impl NewNode {
         Ok(node)
     }
 
+    /// Completes the node for the network that `choice` names: `main`, `test`, or a file, which is
+    /// not copied.
+    pub(crate) fn init(&self, network: &Network, choice: &str) -> Result<NodeOutcome, Failure> {
+        let in_config = match choice {
+            "main" | "test" => choice.into(),
+            path => absolute(Path::new(path))?,
+        };
+        self.finish(network, &in_config, default_listen(network, &self.public_key), &[])?;
+        Ok(NodeOutcome::Initialised {
+            network: choice.to_owned(),
+            config: self.config.clone(),
+            key: self.key.clone(),
+            key_kept: self.key_existed,
+            public_key: self.public_key,
+            address: network.address_of(&self.public_key),
+            founder: self.is_founder(network),
+        })
+    }
+
+    /// Completes the node as the founder `name` of a new network. The file of a draft may still be
+    /// edited, which changes the network's id.
+    pub(crate) fn found(
+        &mut self,
+        network: &Network,
+        name: Name,
+        is_draft: bool,
+    ) -> Result<NodeOutcome, Failure> {
+        let file = self.write_network(network)?;
+        if is_draft {
+            self.defer_sign_state()?;
+        }
+        self.finish(network, &file, wildcard_endpoint(config::PORT), &[])?;
+        Ok(NodeOutcome::Founded {
+            network: network.name.clone(),
+            id: network.id().to_string(),
+            origin: network.clock.origin.0 / 1000,
+            file,
+            config: self.config.clone(),
+            public_key: self.public_key,
+            name,
+        })
+    }
+
+    pub(crate) fn is_founder(&self, network: &Network) -> bool {
+        network.founders.iter().any(|it| it.public_key == self.public_key)
+    }
+
+    pub(crate) fn network_file(&self) -> PathBuf {
+        self.config.with_file_name("network.toml")
+    }
+
+    /// Saves the choice in the settings, since the page could not change it in the configuration.
+    pub(crate) fn save_mailbox(&self, choice: &MailboxChoice) -> Result<(), Failure> {
+        let file = SettingsFile::in_dir(&self.data_dir);
+        let written = file.read().and_then(|mut settings| {
+            settings.mailbox = Some(choice.as_str().to_owned());
+            file.write(&settings)
+        });
+        written.map_err(|error| file::write_failure(&self.data_dir, &error))
+    }
+
     /// A power cut while the key was written can leave an empty file, which would stop every
     /// further attempt.
     fn remove_unfinished_key(&self) {
@@ -148,8 +233,8 @@ impl NewNode {
 
     /// Writes the file of a network beside the configuration. Without a configuration no node uses
     /// a file that is there already, so it is moved aside.
-    pub(crate) fn write_network(&self, network: &Network) -> Result<PathBuf, Failure> {
-        let path = directory::folder_of(&self.config).join("network.toml");
+    fn write_network(&self, network: &Network) -> Result<PathBuf, Failure> {
+        let path = self.network_file();
         if file::exists(&path)? {
             let aside =
                 draft::move_aside(&path, &path.with_extension("old.toml")).map_err(|error| {
@@ -163,14 +248,13 @@ impl NewNode {
     }
 
     /// Writes the configuration, and with it the node is complete. `choice` is how the
-    /// configuration names the network.
-    pub(crate) fn finish(
+    /// configuration names the network. `listen` counts unless the owner has chosen an address.
+    fn finish(
         &self,
         network: &Network,
-        choice: &str,
+        choice: &Path,
         listen: Endpoint,
         peers: &[HostPort],
-        contact: Option<&Contact>,
     ) -> Result<(), Failure> {
         let mark = std::fs::read_to_string(self.sign_state_dir.join(UNUSED_KEY_MARKER_FILE));
         if !self.key_existed || mark.is_ok_and(|key| key == self.public_key.to_string()) {
@@ -179,7 +263,7 @@ impl NewNode {
         self.mark_key_as_used()?;
         // Half a configuration would count as a complete node, so it appears all at once.
         file::check_creatable(&self.config, "configuration")?;
-        let text = self.config_text(choice, listen, peers, contact);
+        let text = self.config_text(choice, self.options.listen.unwrap_or(listen), peers);
         file::replace(&self.config, text.as_bytes(), 0o644)
     }
 
@@ -187,11 +271,7 @@ impl NewNode {
     ///
     /// The sign state is written first, and is *missing*. So whatever is interrupted, and whichever
     /// release runs next, the key does not sign before it has learned what it has signed.
-    pub(super) fn install_used_key(
-        &mut self,
-        key: &SecretKey,
-        network: &Network,
-    ) -> Result<(), Failure> {
+    fn install_used_key(&mut self, key: &SecretKey, network: &Network) -> Result<(), Failure> {
         sign_state::mark_missing(&self.sign_state_dir, network, key.public())?;
         if self.key_existed && self.public_key != key.public() {
             draft::move_aside(&self.key, &self.key.with_extension("old.pem"))
@@ -204,71 +284,24 @@ impl NewNode {
 
     /// Leaves the sign state, which belongs to one network, to the node's first start. If that is
     /// after the network has begun, the node listens before it signs.
-    pub(super) fn defer_sign_state(&mut self) -> Result<(), Failure> {
+    fn defer_sign_state(&mut self) -> Result<(), Failure> {
         self.key_existed = true;
         self.mark_key_as_used()
     }
 
     /// From now on the key counts as one that may have signed.
-    pub(super) fn mark_key_as_used(&self) -> Result<(), Failure> {
+    fn mark_key_as_used(&self) -> Result<(), Failure> {
         file::remove(&self.sign_state_dir.join(UNUSED_KEY_MARKER_FILE))
     }
 
-    /// Warns the owner of a new node who has no contact, or one that other members do not write to.
-    pub(crate) fn warn_about_contact(
-        &self,
-        contact: Option<&Contact>,
-        out: &mut Output,
-    ) -> Result<(), Failure> {
-        if contact.is_some() || self.config_existed {
-            return warn_if_contact_is_not_public(contact, out);
-        }
-        let config = escape_path(&self.config);
-        out.line(format_args!(
-            "Nobody will tell you when this node fails until you set up alerts on its page, or `contact` in {config}."
-        ))
-    }
-
-    /// Warns if the ledger is not a file. That is no error, since the coin's node may come later.
-    pub(super) fn warn_about_ledger(&self) {
-        let Some(ledger) = self.ledger.as_deref().filter(|it| !it.is_file()) else { return };
-        let (ledger, config) = (escape_path(ledger), escape_path(&self.config));
-        print_stderr(format_args!(
-            "warning: no ledger file is found at {ledger}; if the path is wrong, correct `ledger` in {config}"
-        ));
-    }
-
-    /// What a printed command needs to find this node. It is empty for the installed node.
-    pub(super) fn config_option(&self) -> String {
-        match self.config == Path::new(config::FILE) {
-            true => String::new(),
-            false => format!(" --config {}", shell_quote(&self.config)),
-        }
-    }
-
-    /// Tells the owner of a new node how to open its page.
-    pub(crate) fn point_to_page(&self, out: &mut Output) -> Result<(), Failure> {
-        let is_off = matches!(&self.page, PagePort::Http(it) if parse_http_port(it) == Ok(None));
-        if self.config_existed || is_off {
-            return Ok(());
-        }
-        let config = self.config_option();
-        out.line(format_args!("To open the node's page in a browser: hypernode page{config}"))
-    }
-
     /// The configuration. Paths beside it are relative, so that the directory can be moved.
-    fn config_text(
-        &self,
-        choice: &str,
-        listen: Endpoint,
-        peers: &[HostPort],
-        contact: Option<&Contact>,
-    ) -> String {
+    fn config_text(&self, choice: &Path, listen: Endpoint, peers: &[HostPort]) -> String {
+        let NodeOptions { contact, ledger, public, page, .. } = &self.options;
         let folder = directory::folder_of(&self.config);
         let beside =
             |path: &Path| path.strip_prefix(folder).unwrap_or(path).to_string_lossy().into_owned();
         let mut values = vec![
-            ("network", beside(Path::new(choice))),
+            ("network", beside(choice)),
             ("listen", listen.to_string()),
             ("key", beside(&self.key)),
             ("data_dir", beside(&self.data_dir)),
@@ -279,10 +312,10 @@ impl NewNode {
             let peers: Vec<String> = peers.iter().map(HostPort::to_string).collect();
             values.push(("peers", peers.join(", ")));
         }
-        values.extend(contact.map(|contact| ("contact", contact.to_string())));
-        values.extend(self.ledger.as_deref().map(|ledger| ("ledger", beside(ledger))));
-        values.extend(self.public.map(|public| ("public", public.to_string())));
-        match &self.page {
+        values.extend(contact.as_ref().map(|contact| ("contact", contact.to_string())));
+        values.extend(ledger.as_deref().map(|ledger| ("ledger", beside(ledger))));
+        values.extend(public.map(|public| ("public", public.to_string())));
+        match page {
             PagePort::Off => {}
             // Not `http`: scripts append that key to this file, and TOML allows each key once.
             PagePort::Local => values.push(("local_page", local_page(listen).to_string())),
@@ -307,11 +340,6 @@ fn place(dir: Option<&Path>, name: &str, installed: &str) -> Result<PathBuf, Fai
     dir.map_or_else(|| Ok(installed.into()), |dir| absolute(&dir.join(name)))
 }
 
-/// Checks the value of an option `--http`.
-pub(crate) fn parse_http_option(text: &str) -> Result<String, String> {
-    parse_http_port(text.trim()).map(|_| text.trim().to_owned())
-}
-
 /// The address of the page of a node that listens at `listen`: 16969 for 6969. So nodes on one
 /// machine get different ports, which are neither the popular 8080 nor those of outgoing
 /// connections.
@@ -321,17 +349,14 @@ fn local_page(listen: Endpoint) -> Endpoint {
     Endpoint { ip: [127, 0, 0, 1].into(), port }
 }
 
-/// Warns an owner whose contact gets messages from the own board only.
-pub(crate) fn warn_if_contact_is_not_public(
-    contact: Option<&Contact>,
-    out: &mut Output,
-) -> Result<(), Failure> {
-    let Some(why) = contact.and_then(why_not_public) else { return Ok(()) };
-    out.line(format_args!("Nobody will tell you when this board vanishes: {why}."))
+/// The warning for an owner whose contact gets messages from the own board only.
+pub(crate) fn contact_warning(contact: &Contact) -> Option<String> {
+    why_not_public(contact)
+        .map(|why| format!("Nobody will tell you when this board vanishes: {why}."))
 }
 
 /// Where the node with this key listens by default. A founder takes the port in the network file.
-pub(crate) fn default_listen(network: &Network, key: &PublicKey) -> Endpoint {
+fn default_listen(network: &Network, key: &PublicKey) -> Endpoint {
     let founder = network.founders.iter().find(|it| it.public_key == *key);
     match founder.and_then(|founder| founder.endpoint) {
         Some(endpoint) if endpoint.ip.is_loopback() => endpoint,
@@ -360,4 +385,9 @@ fn make_folder(path: &Path) -> Result<(), Failure> {
         let message = format!("directory {} cannot be made", path.display());
         file::io_failure("directory", message, &error)
     })
+}
+
+/// Checks the value of an option `--http`.
+pub(crate) fn parse_http_option(text: &str) -> Result<String, String> {
+    parse_http_port(text.trim()).map(|_| text.trim().to_owned())
 }

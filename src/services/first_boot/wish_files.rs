@@ -22,7 +22,7 @@ const PROGRESS_FILE: &str = "setup-progress.json";
 
 /// The wish that the page has left, and what has become of the last one.
 #[derive(Debug, Clone)]
-pub(crate) struct Mailbox {
+pub(crate) struct WishFiles {
     data_dir: PathBuf,
 }
 
@@ -45,9 +45,9 @@ pub(crate) enum Progress {
     },
 }
 
-impl Mailbox {
-    pub(crate) fn in_dir(data_dir: &Path) -> Mailbox {
-        Mailbox { data_dir: data_dir.to_owned() }
+impl WishFiles {
+    pub(crate) fn in_dir(data_dir: &Path) -> WishFiles {
+        WishFiles { data_dir: data_dir.to_owned() }
     }
 
     /// Leaves a wish, which replaces any earlier one.
@@ -122,30 +122,30 @@ mod tests {
     #[test]
     fn newest_wish_is_moved_and_hides_the_failure_of_the_last() {
         let dir = tempfile::tempdir().unwrap();
-        let (mailbox, pending) = (Mailbox::in_dir(dir.path()), dir.path().join("root/pending"));
-        assert_eq!(mailbox.progress(), Progress::New);
+        let (files, pending) = (WishFiles::in_dir(dir.path()), dir.path().join("root/pending"));
+        assert_eq!(files.progress(), Progress::New);
         let failed = Progress::Failed { code: "used".into(), message: "it is used".into() };
-        mailbox.report(&failed).unwrap();
-        assert_eq!(mailbox.progress(), failed);
-        mailbox.leave(&wish("first")).unwrap();
-        mailbox.leave(&wish("second")).unwrap();
-        assert_eq!(mailbox.progress(), Progress::Working);
-        mailbox.move_wish(&pending).unwrap();
+        files.report(&failed).unwrap();
+        assert_eq!(files.progress(), failed);
+        files.leave(&wish("first")).unwrap();
+        files.leave(&wish("second")).unwrap();
+        assert_eq!(files.progress(), Progress::Working);
+        files.move_wish(&pending).unwrap();
         assert_eq!(Wish::from_toml(&fs::read_to_string(&pending).unwrap()), Some(wish("second")));
-        assert_eq!((mailbox.has_wish(), mailbox.progress()), (false, Progress::Working));
+        assert_eq!((files.has_wish(), files.progress()), (false, Progress::Working));
     }
 
     #[test]
     fn invalid_wish_and_link_to_a_valid_one_are_deleted_and_not_moved() {
         let dir = tempfile::tempdir().unwrap();
         let [pending, other] = ["pending", "other"].map(|it| dir.path().join(it));
-        let mailbox = Mailbox::in_dir(dir.path());
-        mailbox.leave(&wish("a b")).unwrap();
-        mailbox.move_wish(&pending).unwrap();
-        assert!(!mailbox.has_wish() && !pending.exists());
+        let files = WishFiles::in_dir(dir.path());
+        files.leave(&wish("a b")).unwrap();
+        files.move_wish(&pending).unwrap();
+        assert!(!files.has_wish() && !pending.exists());
         fs::write(&other, wish("village").to_toml()).unwrap();
         std::os::unix::fs::symlink(&other, dir.path().join(WISH_FILE)).unwrap();
-        mailbox.move_wish(&pending).unwrap();
-        assert!(!mailbox.has_wish() && !pending.exists() && other.exists());
+        files.move_wish(&pending).unwrap();
+        assert!(!files.has_wish() && !pending.exists() && other.exists());
     }
 }

@@ -1,0 +1,53 @@
+//! What `init`, `join` and `network new` tell the owner about the node that they have made.
+
+use std::path::Path;
+
+use hypernode_core::types::contact::Contact;
+
+use crate::base::failure::Failure;
+use crate::base::input::config;
+use crate::base::text::output::{Output, escape_path, print_stderr, shell_quote};
+use crate::services::new_node::{NewNode, PagePort, contact_warning};
+use crate::settings::value::parse_http_port;
+
+/// Warns if alerts would not reach the owner, and says how to open the page of a new node.
+pub(super) fn print_contact_and_page(
+    node: &NewNode,
+    contact: Option<&Contact>,
+    out: &mut Output,
+) -> Result<(), Failure> {
+    if let Some(warning) = contact.and_then(contact_warning) {
+        out.line(warning)?;
+    }
+    if node.config_existed {
+        return Ok(());
+    }
+    if contact.is_none() {
+        let config = escape_path(&node.config);
+        out.line(format_args!(
+            "Nobody will tell you when this node fails until you set up alerts on its page, or `contact` in {config}."
+        ))?;
+    }
+    if matches!(&node.options.page, PagePort::Http(it) if parse_http_port(it) == Ok(None)) {
+        return Ok(());
+    }
+    let config = config_option(node);
+    out.line(format_args!("To open the node's page in a browser: hypernode page{config}"))
+}
+
+/// Warns if the ledger is not a file. That is no error, since the coin's node may come later.
+pub(super) fn warn_about_ledger(node: &NewNode) {
+    let Some(ledger) = node.options.ledger.as_deref().filter(|it| !it.is_file()) else { return };
+    let (ledger, config) = (escape_path(ledger), escape_path(&node.config));
+    print_stderr(format_args!(
+        "warning: no ledger file is found at {ledger}; if the path is wrong, correct `ledger` in {config}"
+    ));
+}
+
+/// What a printed command needs to find this node. It is empty for the installed node.
+pub(super) fn config_option(node: &NewNode) -> String {
+    match node.config == Path::new(config::FILE) {
+        true => String::new(),
+        false => format!(" --config {}", shell_quote(&node.config)),
+    }
+}
