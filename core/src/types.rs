@@ -3,6 +3,7 @@
 //! May import: nothing.
 
 pub mod address;
+pub(crate) mod allowance;
 pub mod block;
 pub mod checkpoint;
 pub mod clock;

@@ -11,7 +11,6 @@ pub(crate) mod key_derivation;
 pub mod process;
 pub(crate) mod random;
 pub mod service_manager;
-pub(crate) mod signal;
 pub(crate) mod tasks;
 pub(crate) mod ticker;
 pub(crate) mod worker;

@@ -26,6 +26,7 @@ use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::p2p::peers::Peers;
 use crate::rules::refusal::Refusal;
+use crate::types::allowance::Allowance;
 use crate::types::block::BODY_BYTES_MAX;
 use crate::types::clock::Monotonic;
 use crate::types::codec;
@@ -91,8 +92,8 @@ pub(crate) struct Relay {
     tx_fetcher: TxFetcher,
     pending: BTreeMap<BlockHash, PendingBlock>,
     refused: VecDeque<TxId>,
-    /// When the budget for pushing records over relayed connections is full again.
-    relayed_push_refilled_at: Monotonic,
+    /// The budget for pushing records over relayed connections.
+    relayed_pushes: Allowance,
 }
 
 impl Relay {
@@ -124,12 +125,7 @@ impl Relay {
     /// Whether this many bytes may be pushed over relayed connections now. If so, they are counted.
     pub(crate) fn spend_relayed_push_budget(&mut self, now: Monotonic, bytes: usize) -> bool {
         let cost_ms = (bytes as u64).div_ceil(RELAYED_PUSH_BYTES_PER_MS);
-        let refilled_at = self.relayed_push_refilled_at.max(now).plus(cost_ms);
-        let fits = refilled_at <= now.plus(RELAYED_PUSH_BURST_MS);
-        if fits {
-            self.relayed_push_refilled_at = refilled_at;
-        }
-        fits
+        self.relayed_pushes.try_spend(now.0, cost_ms, RELAYED_PUSH_BURST_MS)
     }
 
     /// Tells a peer the ids of all messages in the mempool that are in no block yet, for example

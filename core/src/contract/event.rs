@@ -185,8 +185,8 @@ pub enum WriteRefusal {
 pub enum Answer {
     /// The id of the submitted message, which is now on disk, or why it was refused.
     Submitted(Result<TxId, Refusal>),
-    /// The vote is on disk, and will be sent until a seal has counted it; or why nobody can vote
-    /// like that.
+    /// A request that has no result was accepted, or why it was refused. If it was a vote, that is
+    /// now on disk, and will be sent until a seal has counted it.
     Voted(Result<(), Refusal>),
     /// The number of the record, which is on disk, and will be sent until a seal covers it; or why
     /// nothing is written.
@@ -202,6 +202,9 @@ pub enum Answer {
     /// The requested part of a snapshot, or `None` if the member lacks it or does not answer.
     SnapshotPart(Option<Vec<u8>>),
 }
+
+/// Our name for [`Answer::Voted`], which answers more than votes, but was released under that name.
+pub(crate) use Answer::Voted as Acknowledged;
 
 /// An action that the core asks its driver to carry out.
 #[derive(Debug, Clone)]

@@ -145,7 +145,7 @@ impl HomeLine {
     /// A failed probe of a public target says nothing if it began before the first of these times.
     /// It counts if it ended before the second.
     pub fn probe_limits(&self, now: Now) -> (Timestamp, Timestamp) {
-        let date = |at: Option<Monotonic>| at.map_or(Timestamp(0), |at| wall_time(now, at));
+        let date = |at: Option<Monotonic>| at.map_or(Timestamp(0), |at| now.wall_time_of(at));
         (date(self.tester.void_until(now.mono)), date(self.tester.cleared_until(now.mono)))
     }
 
@@ -264,17 +264,17 @@ impl HomeLine {
         if let Some((from, until)) = ended.or(ongoing) {
             let grace_ms = if self.has_lost_power { ROUTER_BOOT_MS } else { FIRST_CONNECTION_MS };
             if from > self.started_at || until.since(from) > grace_ms {
-                self.verdicts.end(VerdictKind::Moved, wall_time(now, from));
-                self.verdicts.begin(VerdictKind::LineDown, wall_time(now, from));
+                self.verdicts.end(VerdictKind::Moved, now.wall_time_of(from));
+                self.verdicts.begin(VerdictKind::LineDown, now.wall_time_of(from));
             }
         }
         if let Some((_, until)) = ended {
-            self.verdicts.end(VerdictKind::LineDown, wall_time(now, until));
+            self.verdicts.end(VerdictKind::LineDown, now.wall_time_of(until));
         }
         if !self.is_isolated() {
             self.verdicts.end(VerdictKind::Moved, now.wall);
         } else if self.state() == LineState::Works {
-            let from = wall_time(now, self.heard_at.unwrap_or(self.started_at));
+            let from = now.wall_time_of(self.heard_at.unwrap_or(self.started_at));
             self.verdicts.begin(VerdictKind::Moved, from.max(self.verdicts.last_end()));
         }
     }
@@ -285,7 +285,7 @@ impl HomeLine {
         }
         if self.state() == LineState::Works && self.has_waited_for_members(now.mono) {
             // While our own line was down, the member may have been fine.
-            let earliest = wall_time(now, self.tester.returned_at());
+            let earliest = now.wall_time_of(self.tester.returned_at());
             for (member, since) in &observed.suspects {
                 self.verdicts.begin_unreachable(*member, earliest.max(*since));
             }
@@ -324,7 +324,7 @@ impl HomeLine {
             }
             friend.link = *link;
             if !std::mem::replace(&mut friend.is_informed, true) {
-                let lost_at = friend.lost_at.map(|at| wall_time(now, at));
+                let lost_at = friend.lost_at.map(|at| now.wall_time_of(at));
                 frames.push((
                     link.peer,
                     codec::encode::<VerdictsFrame>(&(self.reported.clone(), lost_at)),
@@ -333,9 +333,4 @@ impl HomeLine {
         }
         frames
     }
-}
-
-/// Dates a past moment by the clock as it is now, which may have been set since.
-fn wall_time(now: Now, at: Monotonic) -> Timestamp {
-    Timestamp(now.wall.0.saturating_sub(now.mono.since(at)))
 }

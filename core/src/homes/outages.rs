@@ -29,6 +29,7 @@ use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::tables::Reader;
 use crate::types::address::Address;
+use crate::types::allowance::Allowance;
 use crate::types::clock::{DAY_MS, Monotonic, Now, Timestamp};
 use crate::types::codec;
 use crate::types::compact::CompactSort;
@@ -101,8 +102,7 @@ struct OutageLogExchange {
 #[derive(Debug, Default)]
 struct WriteLimiter {
     has_changes: bool,
-    /// When the full `WRITE_BURST` is available again.
-    burst_refilled_at: Monotonic,
+    writes: Allowance,
 }
 
 impl Outages {
@@ -322,12 +322,10 @@ impl WriteLimiter {
     /// Whether there are changes and they may be written now. If so, the write is counted.
     fn try_write(&mut self, now: Monotonic) -> bool {
         let may_write =
-            self.has_changes && self.burst_refilled_at < now.plus(WRITE_BURST * WRITE_INTERVAL_MS);
+            self.has_changes && self.writes.used_ms(now.0) < WRITE_BURST * WRITE_INTERVAL_MS;
         if may_write {
-            *self = WriteLimiter {
-                has_changes: false,
-                burst_refilled_at: self.burst_refilled_at.max(now).plus(WRITE_INTERVAL_MS),
-            };
+            self.has_changes = false;
+            self.writes.spend(now.0, WRITE_INTERVAL_MS);
         }
         may_write
     }

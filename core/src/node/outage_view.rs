@@ -7,7 +7,6 @@ use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
 use crate::types::clock::Now;
 use crate::types::key::PublicKey;
-use crate::types::name::title;
 
 /// A node together with its verdicts. Whatever shows outages or presence asks this.
 pub struct OutageView<'a> {
@@ -76,8 +75,7 @@ impl<'a> OutageView<'a> {
 
     /// A member's name, or else its address.
     pub fn name_of(&self, key: &PublicKey) -> String {
-        let (address, name) = self.node.names().of(key);
-        title(name, &address)
+        self.node.replica.display_name(key)
     }
 
     fn key_of(&self, member: &Address) -> Option<Option<&'a PublicKey>> {

@@ -111,7 +111,7 @@ impl Replica {
     /// The last round for which a peer can have accepted a message of ours before our start. It is
     /// counted back from now, since the clock may have been corrected meanwhile.
     pub(super) fn start_round(&self, now: Now) -> Round {
-        let started = Timestamp(now.wall.0.saturating_sub(now.mono.since(self.started_at)));
+        let started = now.wall_time_of(self.started_at);
         self.voting_round(Now { wall: started.plus(CLOCK_SKEW_MS_MAX), ..now })
     }
 

@@ -5,7 +5,7 @@
 
 use super::Node;
 use crate::contract::event::step::Input;
-use crate::contract::event::{Answer, Event, PeerId, Request, RequestId};
+use crate::contract::event::{Acknowledged, Answer, Event, PeerId, Request, RequestId};
 use crate::contract::event_context::EventContext;
 use crate::contract::tables::Reader;
 use crate::fetch::serve;
@@ -130,7 +130,7 @@ impl Node {
                 Answer::Submitted(replica.blocks.submit(ctx, &replica.peers, *tx))
             }
             Request::Vote { decision, is_for } => {
-                Answer::Voted(members.vote_on(ctx, replica, decision, is_for))
+                Acknowledged(members.vote_on(ctx, replica, decision, is_for))
             }
             Request::Write(order) => Answer::Written(
                 records.write(ctx, replica, storage, signing, vec![*order]).map(|it| it[0]),
@@ -140,7 +140,7 @@ impl Node {
             }
             Request::Heartbeat => {
                 signing.request_heartbeat();
-                Answer::Voted(Ok(()))
+                Acknowledged(Ok(()))
             }
             Request::Watch(call) => Answer::Watched(availability.poll_alerts(ctx, replica, &call)),
             Request::Sending(report) => {
@@ -148,14 +148,14 @@ impl Node {
                 Answer::Watched(Vec::new())
             }
             Request::Invitation(order) => {
-                Answer::Voted(self.joining.handle_invitation(ctx, replica, members, *order))
+                Acknowledged(self.joining.handle_invitation(ctx, replica, members, *order))
             }
             Request::Upgrade { is_for } => {
-                Answer::Voted(members.vote_on_upgrade(ctx, replica, is_for))
+                Acknowledged(members.vote_on_upgrade(ctx, replica, is_for))
             }
             Request::ForgeAlone => {
                 signing.allow_forging_alone(replica);
-                Answer::Voted(Ok(()))
+                Acknowledged(Ok(()))
             }
         };
         ctx.out.reply(id, answer);

@@ -46,6 +46,11 @@ pub struct Now {
 }
 
 impl Now {
+    /// The wall time of an earlier moment, by the wall clock as it is set now.
+    pub(crate) fn wall_time_of(&self, at: Monotonic) -> Timestamp {
+        Timestamp(self.wall.0.saturating_sub(self.mono.since(at)))
+    }
+
     /// Wall time minus monotonic time. When this changes, somebody has set the wall clock.
     pub(crate) fn wall_offset_ms(&self) -> i128 {
         i128::from(self.wall.0) - i128::from(self.mono.0)

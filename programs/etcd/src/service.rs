@@ -11,8 +11,6 @@ use hypernode_kv::messages::{
 };
 use hypernode_kv::{self as kv, Code, Refusal};
 use prost::Message;
-use smol::Timer;
-use smol::future::FutureExt;
 
 use crate::backend::{Backend, BoxFuture, MemoryPermit};
 use crate::method::{KvMethod, LeaseMethod};
@@ -317,11 +315,8 @@ async fn with_timeout_of<T>(
     time: Duration,
     work: impl Future<Output = Result<T, Refusal>>,
 ) -> Result<T, Refusal> {
-    let late = async {
-        Timer::after(time).await;
-        Err(Refusal::with_etcd_prefix(Code::Unavailable, "request timed out"))
-    };
-    work.or(late).await
+    let late = || Err(Refusal::with_etcd_prefix(Code::Unavailable, "request timed out"));
+    hypernode_http::timeout(time, work).await.unwrap_or_else(late)
 }
 
 fn decode<M: WireMessage>(bytes: &[u8]) -> Result<M, Refusal> {

@@ -9,11 +9,12 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use hypernode_http::signal::WakeSignal;
 use hypernode_kv::messages::LeaseResponse;
 use hypernode_runner::ranges::{self, GROUP_MAX, Outcome};
 use prost::Message;
 use smol::Timer;
-use smol::channel::{self, Receiver, Sender};
+use smol::channel::Sender;
 
 use crate::servers::FailoverServers;
 
@@ -21,25 +22,18 @@ use crate::servers::FailoverServers;
 const OVERTAKE_DELAY: Duration = Duration::from_millis(250);
 
 /// The renewals that are in the journal, and whose clients wait for an answer.
+#[derive(Default)]
 pub(crate) struct WaitingRenewals {
     /// The lease and the client of each, by call number. The size of the journal bounds it.
     by_call: RefCell<BTreeMap<u64, (i64, Sender<Outcome>)>>,
     is_held_up: Cell<bool>,
-    added: (Sender<()>, Receiver<()>),
+    added: WakeSignal,
 }
 
 impl WaitingRenewals {
-    pub(crate) fn new() -> WaitingRenewals {
-        WaitingRenewals {
-            by_call: RefCell::default(),
-            is_held_up: Cell::new(false),
-            added: channel::bounded(1),
-        }
-    }
-
     pub(crate) fn add(&self, number: u64, lease: i64, client: Sender<Outcome>) {
         self.by_call.borrow_mut().insert(number, (lease, client));
-        let _ = self.added.0.try_send(());
+        self.added.raise();
     }
 
     pub(crate) fn remove(&self, number: u64) {
@@ -80,7 +74,7 @@ impl WaitingRenewals {
     async fn next_held_up(&self) -> Vec<(u64, i64)> {
         loop {
             let Some(newest) = self.by_call.borrow().keys().next_back().copied() else {
-                self.added.1.recv().await.unwrap_or_default();
+                self.added.wait().await;
                 continue;
             };
             Timer::after(OVERTAKE_DELAY).await;

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use hypernode_http::signal::WakeSignal;
 use hypernode_kv::messages::{Found, Query};
 use hypernode_kv::{Store, write_timeout};
 use hypernode_runner::ranges::{self, CallGroup, Epoch, GroupResult, Outcome};
@@ -14,7 +15,7 @@ use prost::Message;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use smol::Timer;
-use smol::channel::{self, Receiver, Sender};
+use smol::channel::{Receiver, Sender};
 use smol::future::FutureExt;
 
 use crate::coordinator::CoordinatorClient;
@@ -90,9 +91,6 @@ pub(crate) struct Submission {
     pub result: Sender<Outcome>,
 }
 
-/// A channel that wakes one task. Several pending wake-ups count as one.
-pub(crate) type Signal = (Sender<()>, Receiver<()>);
-
 pub(crate) struct Worker<'a> {
     journal: RefCell<Journal>,
     nodes: &'a MemberClient,
@@ -100,8 +98,8 @@ pub(crate) struct Worker<'a> {
     /// The clients that wait for a result, by call number.
     waiters_by_call: RefCell<BTreeMap<u64, Vec<Sender<Outcome>>>>,
     renewals: WaitingRenewals,
-    calls_stored: Signal,
-    calls_confirmed: Signal,
+    calls_stored: WakeSignal,
+    calls_confirmed: WakeSignal,
 }
 
 impl<'a> Worker<'a> {
@@ -110,15 +108,14 @@ impl<'a> Worker<'a> {
         nodes: &'a MemberClient,
         etcd: Option<FailoverServers>,
     ) -> Worker<'a> {
-        let (calls_stored, calls_confirmed) = (channel::bounded(1), channel::bounded(1));
         Worker {
             journal: RefCell::new(journal),
             nodes,
             etcd,
             waiters_by_call: RefCell::default(),
-            renewals: WaitingRenewals::new(),
-            calls_stored,
-            calls_confirmed,
+            renewals: WaitingRenewals::default(),
+            calls_stored: WakeSignal::default(),
+            calls_confirmed: WakeSignal::default(),
         }
     }
 
@@ -157,7 +154,7 @@ impl<'a> Worker<'a> {
                     Err(_) => {}
                 }
             }
-            let _ = self.calls_stored.0.try_send(());
+            self.calls_stored.raise();
             smol::future::yield_now().await;
         }
         Ok(())
@@ -186,7 +183,7 @@ impl<'a> Worker<'a> {
                 continue;
             };
             if head.done == head.next {
-                self.calls_stored.1.recv().await.unwrap_or_default();
+                self.calls_stored.wait().await;
                 continue;
             }
             let group = self.journal.borrow().next_unconfirmed_group(range)?;
@@ -271,7 +268,7 @@ impl<'a> Worker<'a> {
             let clients = self.waiters_by_call.borrow_mut().remove(&number);
             clients.iter().flatten().for_each(|client| _ = client.try_send(outcome.clone()));
         }
-        let _ = self.calls_confirmed.0.try_send(());
+        self.calls_confirmed.raise();
         self.journal.borrow_mut().confirm(&outcomes)
     }
 
@@ -282,7 +279,7 @@ impl<'a> Worker<'a> {
                 self.coordinator().publish(&self.nodes.fetch_epoch().await?).await
             })
             .await;
-            self.calls_confirmed.1.recv().await.unwrap_or_default();
+            self.calls_confirmed.wait().await;
         }
         smol::future::pending().await
     }

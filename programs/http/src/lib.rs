@@ -2,13 +2,15 @@
 //!
 //! The node's API, the store, the gateway and the EVM all answer through [`server`], each with its
 //! own limits, and check with [`RequestSender`] where a request comes from. Commands and UPnP ask through
-//! [`client`]. [`json`] is the JSON form of protobuf messages.
+//! [`client`]. [`json`] is the JSON form of protobuf messages. Their tasks wake each other with
+//! [`signal`].
 
 #![warn(unreachable_pub)]
 
 pub mod client;
 pub mod json;
 pub mod server;
+pub mod signal;
 mod source;
 
 use std::time::Duration;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use hypernode_core::internal::Allowance;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::PublicKey;
 
@@ -16,10 +17,6 @@ const RESERVE_MS: u64 = 60 * HOST_INTERVAL_MS;
 /// The most hosts of one owner whose recent probes are counted. A further host must wait.
 const HOSTS_PER_OWNER_MAX: usize = 2 * MONITORS_PER_MEMBER_MAX;
 
-/// A token bucket, kept as the time until which it is used up.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Allowance(Timestamp);
-
 /// The recent probes of each host for other members.
 ///
 /// Owners that watch the same host get equal shares of its allowance. Otherwise one of them could
@@ -28,17 +25,6 @@ pub(crate) struct Allowance(Timestamp);
 pub(crate) struct HostAllowances {
     totals: BTreeMap<String, Allowance>,
     shares: BTreeMap<PublicKey, BTreeMap<String, Allowance>>,
-}
-
-impl Allowance {
-    /// Whether it is used up no further than `ahead_ms` into the future.
-    pub(crate) fn has_room(self, now: Timestamp, ahead_ms: u64) -> bool {
-        self.0.since(now) <= ahead_ms
-    }
-
-    pub(crate) fn spend(&mut self, now: Timestamp, cost_ms: u64) {
-        self.0 = self.0.max(now).plus(cost_ms);
-    }
 }
 
 impl HostAllowances {
@@ -52,7 +38,7 @@ impl HostAllowances {
         may_use_reserve: bool,
     ) -> bool {
         for allowances in self.shares.values_mut().chain([&mut self.totals]) {
-            allowances.retain(|_, it| !it.has_room(now, 0));
+            allowances.retain(|_, it| !it.is_full(now.0));
         }
         self.shares.retain(|_, hosts| !hosts.is_empty());
         let shares = self.shares.entry(owner).or_default();
@@ -63,10 +49,10 @@ impl HostAllowances {
         let total = self.totals.entry(host).or_default();
         let cost_ms = owner_count * HOST_INTERVAL_MS;
         let ahead_ms = if may_use_reserve { RESERVE_MS } else { BURST_FOR_TURNS * cost_ms };
-        let is_allowed = share.has_room(now, ahead_ms) && total.has_room(now, RESERVE_MS);
+        let is_allowed = share.used_ms(now.0) <= ahead_ms && total.used_ms(now.0) <= RESERVE_MS;
         if is_allowed {
-            share.spend(now, cost_ms);
-            total.spend(now, HOST_INTERVAL_MS);
+            share.spend(now.0, cost_ms);
+            total.spend(now.0, HOST_INTERVAL_MS);
         }
         is_allowed
     }

@@ -5,9 +5,9 @@ use hypernode_core::types::clock::{DAY_MS, Timestamp, words};
 use hypernode_core::types::compact::CompactSort;
 use jiff::tz::TimeZone;
 
-use crate::calendar::to_zoned;
 use crate::definition::Check;
 use crate::document::MonitorState;
+use crate::local_time::LocalTime;
 use crate::patience::FLAPPING_UP_AFTER_MS;
 use crate::probe::AlertEvent;
 use crate::surroundings::MemberNames;
@@ -121,7 +121,7 @@ impl<'a> Announcement<'a> {
     }
 
     fn text(&self, now: Timestamp, zone: &TimeZone, name_of: MemberNames<'_>) -> String {
-        let format_time = |at| format_local_time(at, zone);
+        let format_time = |at| LocalTime::new(at, zone).in_full();
         let Tracker { definition, lasting, changed_at, .. } = self.tracker;
         let name = &definition.name;
         let cause = |incident: &OpenIncident| {
@@ -215,22 +215,4 @@ fn ending_certificate(now: Timestamp, tracker: &Tracker) -> Option<Timestamp> {
 
 fn alarms_today(alerted: &Alerted, now: Timestamp) -> u8 {
     if alerted.at.0 / DAY_MS == now.0 / DAY_MS { alerted.alarms_that_day } else { 0 }
-}
-
-/// Formats a time for a message, as in `17 December 2026 at 14:02 UTC`.
-pub fn format_time(at: Timestamp) -> String {
-    format_local_time(at, &TimeZone::UTC)
-}
-
-/// Formats a time on the clocks of a zone, as in `17 December 2026 at 15:02 CET`.
-fn format_local_time(at: Timestamp, zone: &TimeZone) -> String {
-    // By hand, since `strftime` would add all its formats to the program.
-    const MONTHS: &str =
-        "January February March April May June July August September October November December";
-    let local = to_zoned(at, zone);
-    let month =
-        MONTHS.split(' ').nth(usize::from(local.month().unsigned_abs()) - 1).unwrap_or_default();
-    let (day, year, hour, minute) = (local.day(), local.year(), local.hour(), local.minute());
-    let offset = zone.to_offset_info(local.timestamp());
-    format!("{day} {month} {year} at {hour:02}:{minute:02} {}", offset.abbreviation())
 }

@@ -10,10 +10,10 @@ use std::cell::Cell;
 use croner::Cron;
 use croner::parser::{CronParser, FixedTimeRule, Seconds};
 use hypernode_core::types::clock::{DAY_MS, Timestamp};
-use jiff::ZonedDateTime;
 use jiff::tz::TimeZone;
 
 use crate::definition::Definition;
+use crate::local_time::to_zoned;
 use crate::notation::longest_period;
 use crate::surroundings::Surroundings;
 
@@ -127,10 +127,4 @@ impl Calendar {
         // as the window, or a job that always runs in the window would never be missed.
         self.window_end(next).map_or(next, |end| end.plus(period_ms.min(self.window_ms)))
     }
-}
-
-/// The second that `at` lies in, on the clocks of a zone.
-pub(crate) fn to_zoned(at: Timestamp, zone: &TimeZone) -> ZonedDateTime {
-    let seconds = i64::try_from(at.0 / 1_000).unwrap_or(i64::MAX);
-    jiff::Timestamp::from_second(seconds).unwrap_or_default().to_zoned_datetime(zone.clone())
 }

@@ -26,6 +26,7 @@ mod incidents;
 mod job;
 mod job_proof;
 mod job_reports;
+mod local_time;
 mod machine;
 mod news;
 pub mod notation;
@@ -45,9 +46,9 @@ mod verdict;
 mod view;
 mod wire;
 
-pub use announcement::format_time;
 pub use checkpoint::HISTORY_SAVE_INTERVAL_MS;
 pub use job_reports::JobSignal;
+pub use local_time::{LocalTime, format_time};
 pub use machine::{MonitorEffects, Monitors};
 pub use own_line::{Line, LineEvidence};
 pub use record::{IncidentReport, MonitorRecord};

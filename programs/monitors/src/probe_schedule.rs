@@ -164,7 +164,7 @@ impl ProbeSchedule {
         }
         if let ProbeCause::Confirm(home) = cause {
             let cost_ms = round_ms(tracker);
-            tracker.checks.entry(home).or_default().spend(now, cost_ms);
+            tracker.checks.entry(home).or_default().spend(now.0, cost_ms);
         }
         // Tickets follow the clock, so that a late report from before a restart matches none.
         self.last_ticket = (self.last_ticket + 1).max(now.0.saturating_mul(1_000));
@@ -209,7 +209,7 @@ impl ProbeSchedule {
             let checks = tracker.checks.get(home).copied().unwrap_or_default();
             heard.is_up() == is_down
                 && asked_at > answered_at
-                && checks.has_room(now, CHECK_BURST * round_ms(tracker))
+                && checks.used_ms(now.0) <= CHECK_BURST * round_ms(tracker)
         });
         let has_failed = own.is_some_and(|it| !it.is_up() && now.since(it.at) >= LONE_RETRY_MS);
         let is_new = own.is_none() && tracker.age_ms(now) < FIRST_CHECK_MS;

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use hypernode_core::internal::Allowance;
 use hypernode_core::types::clock::{DAY_MS, Timestamp};
 use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::key::PublicKey;
 use serde::{Deserialize, Serialize};
 
-use crate::allowance::Allowance;
 use crate::calendar::Calendar;
 use crate::clock_step::shift;
 use crate::definition::{Check, Definition, MonitorId};

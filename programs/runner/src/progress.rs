@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use smol::channel::{self, Receiver, Sender};
+use hypernode_http::signal::Signal;
 
 use crate::encoding::{StateRoot, hex};
 use crate::error::Error;
@@ -32,8 +32,7 @@ pub(crate) struct Progress {
     pub caught_up_height: Option<u64>,
     /// The roots at the most recent marks, oldest first. Invariant: at most `ROOT_COMPARISONS_MAX`.
     pub comparisons: VecDeque<RootComparison>,
-    /// Set while somebody waits for a change. Nothing is sent: dropping the channel wakes them.
-    change_signal: Option<(Sender<()>, Receiver<()>)>,
+    change_signal: Signal,
 }
 
 /// The state roots that the members have computed at one mark.
@@ -53,17 +52,14 @@ impl SharedProgress {
     /// Runs `work` while holding the lock. That counts as a change.
     pub(crate) fn with<T>(&self, work: impl FnOnce(&mut Progress) -> T) -> T {
         self.with_quietly(|progress| {
-            progress.change_signal = None;
+            progress.change_signal.notify_all();
             work(progress)
         })
     }
 
     /// A future that completes at the first change after this call.
     pub(crate) fn next_change(&self) -> impl Future<Output = ()> + use<> {
-        let closed = self.with_quietly(|it| {
-            it.change_signal.get_or_insert_with(|| channel::bounded(1)).1.clone()
-        });
-        async move { closed.recv().await.unwrap_or_default() }
+        self.with_quietly(|it| it.change_signal.next())
     }
 
     /// Like [`Self::with`], for those who wait for changes, and must not wake themselves.

@@ -3,6 +3,7 @@
 
 use hypernode_core::contract::event::{Answer, Effect};
 use hypernode_core::contract::tables::{Reader, Table};
+use hypernode_core::internal::Acknowledged;
 use hypernode_core::types::message::Message;
 use hypernode_core::types::tx::{Body, Tx};
 
@@ -59,7 +60,7 @@ fn is_acknowledgement(answer: &Answer) -> bool {
     matches!(
         answer,
         Answer::Submitted(Ok(_))
-            | Answer::Voted(Ok(()))
+            | Acknowledged(Ok(()))
             | Answer::Written(Ok(_))
             | Answer::WrittenAll(Ok(_))
     )

@@ -3,11 +3,10 @@
 
 use hypernode_core::internal::homes::line::VerdictKind;
 use hypernode_core::types::clock::Timestamp;
+use hypernode_monitors::LocalTime;
 use jiff::tz::TimeZone;
-use time::OffsetDateTime;
 
 use crate::documents::OwnerDocument;
-use crate::units::date::date_time;
 use crate::units::time_zone;
 
 /// A board, as the reader of a message knows it.
@@ -55,15 +54,16 @@ impl Wording {
 
     /// Such as `14:02 on 31 December`. UTC is named, since it also stands in for an unknown zone.
     pub(crate) fn time(&self, at: Timestamp) -> String {
-        let (local, is_utc) = self.to_local(at);
-        let zone = if is_utc { " UTC" } else { "" };
-        format!("{}{zone} on {} {}", time_of_day(local), local.day(), local.month())
+        let local = LocalTime::new(at, &self.0);
+        let zone = if local.zone == "UTC" { " UTC" } else { "" };
+        format!("{}{zone} on {}", local.time, local.day)
     }
 
     /// Such as `from 14:02 to 14:09 on 31 December`.
     pub(crate) fn span(&self, from: Timestamp, to: Timestamp) -> String {
-        let ((start, _), (end, _)) = (self.to_local(from), self.to_local(to));
-        let from = if start.date() == end.date() { time_of_day(start) } else { self.time(from) };
+        let (start, end) = (LocalTime::new(from, &self.0), LocalTime::new(to, &self.0));
+        let is_same_day = start.year == end.year && start.day == end.day;
+        let from = if is_same_day { start.time } else { self.time(from) };
         format!("from {from} to {}", self.time(to))
     }
 
@@ -78,18 +78,6 @@ impl Wording {
         };
         format!("{what} {}.", self.span(outage.from, outage.to))
     }
-
-    /// What the owner's clocks show at a time, and whether they run on UTC.
-    fn to_local(&self, at: Timestamp) -> (OffsetDateTime, bool) {
-        let moment = jiff::Timestamp::from_second(date_time(at).unix_timestamp());
-        let zone = self.0.to_offset_info(moment.unwrap_or_default());
-        let local = at.0.saturating_add_signed(1000 * i64::from(zone.offset().seconds()));
-        (date_time(Timestamp(local)), zone.abbreviation() == "UTC")
-    }
-}
-
-fn time_of_day(at: OffsetDateTime) -> String {
-    format!("{:02}:{:02}", at.hour(), at.minute())
 }
 
 impl Board<'_> {

@@ -10,6 +10,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hypernode_http::signal::WakeSignal;
 use hypernode_monitors::definition::Check;
 use hypernode_monitors::probe::{
     Alert, Delivery, Obstacle, Outcome, Probe, RUNNING_PROBES_MAX, Work, WorkRequest,
@@ -59,9 +60,6 @@ struct MonitorWorker {
     has_results: WakeSignal,
 }
 
-/// Wakes one task, also if that task starts to wait only later.
-struct WakeSignal(Sender<()>, Receiver<()>);
-
 /// Starts the worker, which runs until the process ends.
 #[allow(clippy::disallowed_methods, reason = "the main thread can block")]
 pub(super) fn start(api: ApiClient, is_fallback: bool) -> Result<WorkerChannels, Failure> {
@@ -72,10 +70,10 @@ pub(super) fn start(api: ApiClient, is_fallback: bool) -> Result<WorkerChannels,
         is_fallback,
         alerts: new_alerts,
         queues: [CURLS_MAX, RUNNING_PROBES_MAX].map(ProbeQueue::new).map(RefCell::new),
-        queues_changed: WakeSignal::new(),
+        queues_changed: WakeSignal::default(),
         outcomes: RefCell::default(),
         deliveries: RefCell::default(),
-        has_results: WakeSignal::new(),
+        has_results: WakeSignal::default(),
     };
     let started = std::thread::Builder::new().name("monitors".to_owned()).spawn(move || {
         let tasks = LocalExecutor::new();
@@ -181,22 +179,6 @@ impl MonitorWorker {
         let request = WorkRequest { is_fallback: self.is_fallback, ..request };
         let client = Arc::clone(&self.api);
         api::parse(&smol::unblock(move || client.post("/v1/probes", &request)).await?)
-    }
-}
-
-impl WakeSignal {
-    fn new() -> WakeSignal {
-        let (sender, receiver) = channel::bounded(1);
-        WakeSignal(sender, receiver)
-    }
-
-    fn raise(&self) {
-        // If the channel is full, the signal is raised already.
-        let _ = self.0.try_send(());
-    }
-
-    async fn wait(&self) {
-        self.1.recv().await.expect("the signal holds its own sender");
     }
 }
 

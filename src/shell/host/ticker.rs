@@ -10,10 +10,9 @@ use std::future::poll_fn;
 use std::time::Duration;
 
 use hypernode_core::types::clock::Monotonic;
+use hypernode_http::signal::Signal;
 use smol::Timer;
 use smol::future::FutureExt;
-
-use super::signal::Signal;
 
 const BUSY_PERIOD_MS: u64 = 1_000;
 /// There is a tick at each multiple of this time.

@@ -22,8 +22,9 @@ use std::time::Duration;
 
 use hypernode_core::p2p::peers::MemberAddresses;
 use hypernode_core::types::endpoint::subnet;
+use hypernode_http::signal::WakeSignal;
 use smol::Timer;
-use smol::channel::{Receiver, Sender};
+use smol::channel::Sender;
 
 use super::token_bucket::{Rate, TokenBucket, now};
 
@@ -46,7 +47,7 @@ pub struct HandshakeQueue {
     /// Hashes connection numbers into an unpredictable order, to break ties.
     tie_breaker: RandomState,
     /// Wakes the scheduler when a handshake joins the queue.
-    wakeup: (Sender<()>, Receiver<()>),
+    wakeup: WakeSignal,
 }
 
 impl Default for HandshakeQueue {
@@ -55,7 +56,7 @@ impl Default for HandshakeQueue {
             waiting: RefCell::default(),
             recent_turns: RefCell::default(),
             tie_breaker: RandomState::new(),
-            wakeup: smol::channel::bounded(1),
+            wakeup: WakeSignal::default(),
         }
     }
 }
@@ -65,8 +66,7 @@ impl HandshakeQueue {
     pub async fn wait(&self, number: u64, ip: IpAddr) {
         let (sender, turn) = smol::channel::bounded(1);
         self.waiting.borrow_mut().insert(number, (ip, sender));
-        // If the channel is full, a wake-up is already pending.
-        let _ = self.wakeup.0.try_send(());
+        self.wakeup.raise();
         let _ = turn.recv().await;
     }
 
@@ -81,7 +81,7 @@ impl HandshakeQueue {
         let mut bucket = TokenBucket::new(now(), HANDSHAKE_RATE.burst);
         let mut forget_at = now() + TURN_COUNT_RESET_INTERVAL;
         loop {
-            let _ = self.wakeup.1.recv().await;
+            self.wakeup.wait().await;
             while let Some(turn) = self.pop_next_waiter(&members()) {
                 let _ = turn.try_send(());
                 let wait = bucket.spend(now(), 1, HANDSHAKE_RATE);

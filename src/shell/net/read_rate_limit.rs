@@ -25,8 +25,8 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use hypernode_http::signal::WakeSignal;
 use smol::Timer;
-use smol::channel::{Receiver, Sender};
 use smol::future::FutureExt;
 
 use super::token_bucket::{Rate, TokenBucket, now};
@@ -74,7 +74,7 @@ pub struct ReadRateLimit {
     class: Cell<PeerClass>,
     bucket: Cell<TokenBucket>,
     /// Ends the wait in `pay` when the peer has turned out to be a masternode.
-    became_member_signal: (Sender<()>, Receiver<()>),
+    became_member_signal: WakeSignal,
 }
 
 impl Default for Strangers {
@@ -109,7 +109,7 @@ impl ReadRateLimit {
             strangers: Rc::clone(strangers),
             class: Cell::new(class),
             bucket: Cell::new(TokenBucket::new(now(), start)),
-            became_member_signal: smol::channel::bounded(1),
+            became_member_signal: WakeSignal::default(),
         }
     }
 
@@ -128,7 +128,7 @@ impl ReadRateLimit {
         } else if class == PeerClass::Masternode {
             // Its first messages come together with its hello, and may have been charged at the
             // rate for unknown peers.
-            let _ = self.became_member_signal.0.try_send(());
+            self.became_member_signal.raise();
         }
     }
 
@@ -136,7 +136,7 @@ impl ReadRateLimit {
     pub async fn pay(&self, records: u64, messages: u32) {
         if let Some(until) = self.charge(now(), records, messages) {
             let earned = async { _ = Timer::at(until).await };
-            earned.or(async { _ = self.became_member_signal.1.recv().await }).await;
+            earned.or(self.became_member_signal.wait()).await;
         }
     }
 

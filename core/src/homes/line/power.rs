@@ -104,7 +104,7 @@ impl Downtime {
     /// The clock must be right by now.
     pub(super) fn verdict(&self, now: Now, boot: Boot, started_at: Monotonic) -> LineVerdict {
         let mark = self.mark;
-        let started = Timestamp(now.wall.0.saturating_sub(now.mono.since(started_at)));
+        let started = now.wall_time_of(started_at);
         let (kind, to) = match mark.is_followed_by_power_cut(boot, now) {
             // The power was back at the boot, however late the node was started.
             true if boot.time(now) > mark.at => (VerdictKind::PowerOff, boot.time(now)),

@@ -164,7 +164,7 @@ impl OutageRecorder {
     ) {
         let updated_at = match self.phase {
             RecorderPhase::Opened { at, ran_until } => {
-                let started = Timestamp(now.wall.0.saturating_sub(now.mono.since(at)));
+                let started = now.wall_time_of(at);
                 self.record_downtime(started, ran_until);
                 started
             }

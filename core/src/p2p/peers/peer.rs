@@ -195,7 +195,7 @@ impl Peer {
 
     /// When the peer's last frame arrived, by our wall clock.
     pub(crate) fn heard_at(&self, now: Now) -> Timestamp {
-        Timestamp(now.wall.0.saturating_sub(now.mono.since(self.activity.heard_at)))
+        now.wall_time_of(self.activity.heard_at)
     }
 
     /// When the peer proved its key, if it has.

@@ -6,6 +6,7 @@
 //! write only if our present hosts are not there. This one rule covers a new address, an expired
 //! letter, a server that has lost its cache, and a node that restarts again and again.
 
+use hypernode_core::internal::Allowance;
 use hypernode_core::types::clock::Monotonic;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::PublicKey;
@@ -36,8 +37,7 @@ pub(super) struct Search {
     subscribed_at: Monotonic,
     next_subscription_at: Monotonic,
     refusal_pause_ms: u64,
-    /// When all letters that we have written are earned again.
-    letters_earned_at: Monotonic,
+    letters: Allowance,
 }
 
 struct Missing {
@@ -126,13 +126,14 @@ impl Search {
         now: Monotonic,
         hosts: &[HostPort],
     ) -> Option<PublicKey> {
-        let earned_at = self.letters_earned_at.max(now).plus(LETTER_INTERVAL_MS);
-        if hosts.is_empty() || earned_at.since(now) > LETTERS_AT_ONCE * LETTER_INTERVAL_MS {
+        let available_at = self.letters.available_at_ms(LETTERS_AT_ONCE, LETTER_INTERVAL_MS);
+        if hosts.is_empty() || now.0 < available_at {
             return None;
         }
         let member =
             self.missing.iter_mut().find(|it| it.is_subscribed && it.our_hosts != hosts)?;
-        (member.our_hosts, self.letters_earned_at) = (hosts.to_vec(), earned_at);
+        member.our_hosts = hosts.to_vec();
+        self.letters.spend(now.0, LETTER_INTERVAL_MS);
         Some(member.key)
     }
 

@@ -48,9 +48,7 @@ pub(crate) async fn submit_message(request: &ApiRequest<'_>) -> ApiResult {
         .map_err(|error| ApiError::bad_request("bad_tx", error.to_string()))?;
     match ask_core(request.context, Request::Submit(Box::new(tx))).await? {
         Answer::Submitted(Ok(id)) => ok("hypernode.tx/1", TxIdDocument { id }),
-        Answer::Submitted(Err(why)) | Answer::Voted(Err(why)) => {
-            Err(ApiError::refused_message(why))
-        }
+        Answer::Submitted(Err(why)) => Err(ApiError::refused_message(why)),
         _ => Err(no_storage_error()),
     }
 }

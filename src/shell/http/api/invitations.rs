@@ -4,8 +4,9 @@
 use std::net::IpAddr;
 
 use hypernode_core::contract::discovery::Mapping;
-use hypernode_core::contract::event::{Answer, InvitationOrder, Request};
+use hypernode_core::contract::event::{InvitationOrder, Request};
 use hypernode_core::contract::status::PortStatus;
+use hypernode_core::internal::Acknowledged;
 use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::node::Node;
 use hypernode_core::rules::refusal::Refusal;
@@ -236,13 +237,13 @@ fn summarize_revocation(node: &Node, invitations: &[OpenInvitation]) -> EndedInv
 
 async fn submit_order(context: &ApiContext, order: InvitationOrder) -> Result<(), ApiError> {
     match ask_core(context, Request::Invitation(Box::new(order))).await? {
-        Answer::Voted(Ok(())) => Ok(()),
-        Answer::Voted(Err(Refusal::PoolFull)) => Err(ApiError::unprocessable(
+        Acknowledged(Ok(())) => Ok(()),
+        Acknowledged(Err(Refusal::PoolFull)) => Err(ApiError::unprocessable(
             "not_revoked",
             "not all could be revoked: a member can revoke 64 invitations of its own in two weeks, and none that has expired",
             "an invitation admits nobody: decline the requests that you do not want",
         )),
-        Answer::Voted(Err(_)) => Err(ApiError::cannot_invite()),
+        Acknowledged(Err(_)) => Err(ApiError::cannot_invite()),
         _ => Err(no_storage_error()),
     }
 }

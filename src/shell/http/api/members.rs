@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use hypernode_core::contract::event::{Answer, Request};
+use hypernode_core::internal::Acknowledged;
 use hypernode_core::internal::OutageView;
 use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::membership::admission::AdmissionProgress;
@@ -161,13 +162,13 @@ pub(crate) async fn vote(request: &ApiRequest<'_>) -> ApiResult {
     let own_drop = Decision::Drop { member: request.engine().node()?.address() };
     let is_own_drop = matches!(vote, Request::Vote { decision, .. } if decision == own_drop);
     match ask_core(request.context, vote).await? {
-        Answer::Voted(Ok(())) => {
+        Acknowledged(Ok(())) => {
             if is_own_drop {
                 note_wish_to_leave(request.service, order.is_for);
             }
             list(request)
         }
-        Answer::Voted(Err(why)) | Answer::Submitted(Err(why)) => Err(ApiError::refused_vote(why)),
+        Acknowledged(Err(why)) | Answer::Submitted(Err(why)) => Err(ApiError::refused_vote(why)),
         _ => Err(no_storage_error()),
     }
 }

@@ -6,8 +6,9 @@
 
 use std::time::Duration;
 
-use hypernode_core::contract::event::{Answer, Request};
+use hypernode_core::contract::event::Request;
 use hypernode_core::contract::tables;
+use hypernode_core::internal::Acknowledged;
 use hypernode_core::internal::report::facts::Facts;
 use hypernode_core::internal::report::judge::judge;
 use hypernode_core::types::decision::Decision;
@@ -294,7 +295,7 @@ async fn vote_to_drop_gone_members(service: &ApiState) -> bool {
         };
         let Some(member) = found else { continue };
         let vote = Request::Vote { decision: Decision::Drop { member }, is_for: true };
-        if !matches!(ask_core(&service.context, vote).await, Ok(Answer::Voted(Ok(())))) {
+        if !matches!(ask_core(&service.context, vote).await, Ok(Acknowledged(Ok(())))) {
             return false;
         }
     }

@@ -11,6 +11,7 @@ use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Height, Monotonic};
 use hypernode_core::types::point::SealRef;
 use hypernode_http::server::Connection;
+use hypernode_http::signal::Signal;
 use smol::Timer;
 use smol::lock::{Mutex, Semaphore};
 
@@ -25,7 +26,6 @@ use crate::settings::value::HttpPortConfig;
 use crate::shell::disk::tokens::TokenFile;
 use crate::shell::disk::update_status;
 use crate::shell::health::{self, KeySpaces};
-use crate::shell::host::signal::Signal;
 use crate::shell::host::tasks::JobSupervisor;
 use crate::shell::host::ticker::Ticker;
 use crate::shell::host::worker::run_in_turn;

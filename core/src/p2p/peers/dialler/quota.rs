@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::types::allowance::Allowance;
 use crate::types::clock::Monotonic;
 use crate::types::endpoint::Endpoint;
 use crate::types::key::PublicKey;
@@ -26,8 +27,8 @@ pub(crate) struct DialQuotas(BTreeMap<EndpointOwner, DialQuota>);
 
 #[derive(Debug, Default)]
 struct DialQuota {
-    /// When the quota is full again. Each dial moves this on by [`QUOTA_REFILL_INTERVAL_MS`].
-    full_at: Monotonic,
+    /// Each dial costs [`QUOTA_REFILL_INTERVAL_MS`].
+    dials: Allowance,
     /// The endpoint of the last dial, unless that dial was refunded.
     last_charged_endpoint: Option<Endpoint>,
 }
@@ -38,27 +39,23 @@ impl DialQuotas {
     pub(crate) fn available_at(&self, owner: &EndpointOwner, is_new: bool) -> Monotonic {
         let usable =
             if is_new { DIALS_PER_QUOTA } else { DIALS_PER_QUOTA - DIALS_RESERVED_FOR_UNTRIED };
-        let full_at = self.0.get(owner).map_or(0, |quota| quota.full_at.0);
-        Monotonic(full_at.saturating_sub((usable - 1) * QUOTA_REFILL_INTERVAL_MS))
+        let dials = self.0.get(owner).map(|quota| quota.dials).unwrap_or_default();
+        Monotonic(dials.available_at_ms(usable, QUOTA_REFILL_INTERVAL_MS))
     }
 
     pub(crate) fn spend(&mut self, owner: EndpointOwner, endpoint: Endpoint, now: Monotonic) {
-        self.0.retain(|_, quota| quota.full_at > now);
+        self.0.retain(|_, quota| !quota.dials.is_full(now.0));
         let quota = self.0.entry(owner).or_default();
-        *quota = DialQuota {
-            full_at: quota.full_at.max(now).plus(QUOTA_REFILL_INTERVAL_MS),
-            last_charged_endpoint: Some(endpoint),
-        };
+        quota.dials.spend(now.0, QUOTA_REFILL_INTERVAL_MS);
+        quota.last_charged_endpoint = Some(endpoint);
     }
 
     /// Refunds the last dial of each owner that spent it on this endpoint and passes `deserves`.
     pub(crate) fn refund(&mut self, endpoint: Endpoint, deserves: impl Fn(&EndpointOwner) -> bool) {
         for (owner, quota) in &mut self.0 {
             if quota.last_charged_endpoint == Some(endpoint) && deserves(owner) {
-                *quota = DialQuota {
-                    full_at: Monotonic(quota.full_at.0 - QUOTA_REFILL_INTERVAL_MS),
-                    last_charged_endpoint: None,
-                };
+                quota.dials.refund(QUOTA_REFILL_INTERVAL_MS);
+                quota.last_charged_endpoint = None;
             }
         }
     }

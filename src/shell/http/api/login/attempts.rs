@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use hypernode_core::internal::Allowance;
 use hypernode_core::types::clock::Monotonic;
 
 const PER_CLIENT: Rate = Rate { burst: 5, interval_ms: 60_000 };
@@ -14,42 +15,36 @@ struct Rate {
     interval_ms: u64,
 }
 
-/// The attempts that still count. Each moves a time forward by its rate's interval, and when that
-/// time has come, all are forgotten.
+/// The attempts that still count.
 #[derive(Default)]
 pub(super) struct AttemptLimiter {
     /// `OVERALL` bounds this map: an entry needs an attempt in the last five minutes.
-    forgotten_at: BTreeMap<u32, Monotonic>,
-    all_forgotten_at: Monotonic,
-}
-
-impl Rate {
-    fn wait_ms(&self, forgotten_at: Monotonic, now: Monotonic) -> u64 {
-        forgotten_at.since(now).saturating_sub((self.burst - 1) * self.interval_ms)
-    }
+    by_client: BTreeMap<u32, Allowance>,
+    overall: Allowance,
 }
 
 impl AttemptLimiter {
     /// Counts an attempt, or returns how many milliseconds the client must wait. An attempt counts
     /// before its password is checked, so that parallel requests gain nothing.
     pub(super) fn count(&mut self, client: u32, now: Monotonic) -> Result<(), u64> {
-        self.forgotten_at.retain(|_, at| *at > now);
-        let own = self.forgotten_at.get(&client).copied().unwrap_or(now);
-        let all = self.all_forgotten_at.max(now);
-        if let wait_ms @ 1.. = PER_CLIENT.wait_ms(own, now).max(OVERALL.wait_ms(all, now)) {
+        self.by_client.retain(|_, it| !it.is_full(now.0));
+        let own = self.by_client.get(&client).copied().unwrap_or_default();
+        let own_at = own.available_at_ms(PER_CLIENT.burst, PER_CLIENT.interval_ms);
+        let overall_at = self.overall.available_at_ms(OVERALL.burst, OVERALL.interval_ms);
+        if let wait_ms @ 1.. = Monotonic(own_at.max(overall_at)).since(now) {
             return Err(wait_ms);
         }
-        self.forgotten_at.insert(client, own.plus(PER_CLIENT.interval_ms));
-        self.all_forgotten_at = all.plus(OVERALL.interval_ms);
+        self.by_client.entry(client).or_default().spend(now.0, PER_CLIENT.interval_ms);
+        self.overall.spend(now.0, OVERALL.interval_ms);
         Ok(())
     }
 
     /// Takes back an attempt that had the right password.
     pub(super) fn refund(&mut self, client: u32) {
-        if let Some(own) = self.forgotten_at.get_mut(&client) {
-            own.0 = own.0.saturating_sub(PER_CLIENT.interval_ms);
+        if let Some(own) = self.by_client.get_mut(&client) {
+            own.refund(PER_CLIENT.interval_ms);
         }
-        self.all_forgotten_at.0 = self.all_forgotten_at.0.saturating_sub(OVERALL.interval_ms);
+        self.overall.refund(OVERALL.interval_ms);
     }
 }
 
@@ -74,6 +69,6 @@ mod tests {
         let mut limiter = AttemptLimiter::default();
         let each_second = |it: &u32| limiter.count(*it, Monotonic(u64::from(*it) * 1_000)).is_ok();
         assert_eq!((0..=3_600).filter(each_second).count(), 20 + 180);
-        assert!(limiter.forgotten_at.len() <= 3);
+        assert!(limiter.by_client.len() <= 3);
     }
 }

@@ -1,0 +1,49 @@
+//! Writes times for messages. It does so by hand, since `strftime` would add all its formats to
+//! the program.
+
+use hypernode_core::types::clock::Timestamp;
+use jiff::ZonedDateTime;
+use jiff::tz::TimeZone;
+
+const MONTHS: &str =
+    "January February March April May June July August September October November December";
+
+/// What the clocks of a zone show at some moment, in the parts of which sentences are made.
+pub struct LocalTime {
+    pub year: i16,
+    /// Such as `17 December`.
+    pub day: String,
+    /// Such as `15:02`.
+    pub time: String,
+    /// Such as `CET`.
+    pub zone: String,
+}
+
+impl LocalTime {
+    pub fn new(at: Timestamp, zone: &TimeZone) -> LocalTime {
+        let local = to_zoned(at, zone);
+        let month = MONTHS.split(' ').nth(usize::from(local.month().unsigned_abs()) - 1);
+        LocalTime {
+            year: local.year(),
+            day: format!("{} {}", local.day(), month.unwrap_or_default()),
+            time: format!("{:02}:{:02}", local.hour(), local.minute()),
+            zone: zone.to_offset_info(local.timestamp()).abbreviation().to_owned(),
+        }
+    }
+
+    /// Such as `17 December 2026 at 15:02 CET`.
+    pub(crate) fn in_full(&self) -> String {
+        format!("{} {} at {} {}", self.day, self.year, self.time, self.zone)
+    }
+}
+
+/// Formats a time for a message, as in `17 December 2026 at 14:02 UTC`.
+pub fn format_time(at: Timestamp) -> String {
+    LocalTime::new(at, &TimeZone::UTC).in_full()
+}
+
+/// The second that `at` lies in, on the clocks of a zone.
+pub(crate) fn to_zoned(at: Timestamp, zone: &TimeZone) -> ZonedDateTime {
+    let seconds = i64::try_from(at.0 / 1_000).unwrap_or(i64::MAX);
+    jiff::Timestamp::from_second(seconds).unwrap_or_default().to_zoned_datetime(zone.clone())
+}
