@@ -22,6 +22,7 @@ use serde::{Deserialize, Serialize};
 
 mod figures;
 mod halt;
+mod history;
 mod invitation;
 pub(crate) mod join_line;
 mod line;
@@ -44,26 +45,31 @@ mod search;
 mod space;
 mod stamp;
 mod status;
+mod tokens;
 mod vote;
 mod watch;
 
 pub(crate) use figures::PeriodDocument;
 pub use figures::{FigureDocument, FiguresDocument};
 pub use halt::{Evidence, HaltDocument};
+pub(crate) use history::{HistoryDocument, HistoryRow};
 pub use invitation::InvitationDocument;
 pub use invitation::{ENDPOINTS_MAX, Invitation, one_time_key};
-pub(crate) use invitation::{EndedInvitations, InvitationChange, InvitationLine};
+pub(crate) use invitation::{EncodedInvitation, EndedInvitations, InvitationChange};
 pub(crate) use line::LineDocument;
 #[cfg(test)]
 pub(crate) use line::VerdictDocument;
 pub use listing::ListingDocument;
 pub(crate) use listing::{RecoveryOrder, RestartDocument, RestartOrder};
-pub(crate) use masternode::{GivenChange, GivenDocument, MasternodeDocument, SharesDocument};
-pub(crate) use member_list::{FoundMembers, ListedMember, MemberList, MemberOrder, MemberQuery};
+pub(crate) use masternode::{
+    GivenChange, GivenDocument, LedgerDocument, MasternodeDocument, SharesDocument,
+};
+pub(crate) use member_list::{ListedMember, MemberList, MemberOrder, MemberQuery};
 pub use members::{
     ColdKeyDocument, DecisionDocument, MemberDocument, MemberState, MembersDocument,
     RequestDocument,
 };
+pub(crate) use names::display_name;
 pub(crate) use outages::{OutageDocument, OutagesDocument, UnattributedOutageDocument};
 pub(crate) use overview::{OverviewDocument, TrafficEvent, TrafficKind, redact_for_public};
 pub(crate) use port::PortDocument;
@@ -72,13 +78,14 @@ pub(crate) use reconnect::{ReconnectChange, ReconnectDocument};
 pub(crate) use record::WrittenDocument;
 pub use record::{NewRecord, ProofDocument, RecordDocument, RecordsDocument};
 pub(crate) use record_search::{PageRequest, RecordSearch, RecordsPage};
-pub use round::{RoundDocument, SlotDocument, SlotState};
 pub(crate) use round::{RoundWithOutcomes, SlotOutcome, SlotWithOutcome};
+pub use round::{SlotDocument, SlotState};
 pub use seal::{SealDocument, VoterDocument};
 pub use search::{AccountDocument, FoundDocument, SentDocument};
 pub(crate) use space::{ADVICE_TO_WRITE, RootDocument, SpaceDocument, SpacesDocument};
 pub(crate) use stamp::Verified;
 pub(crate) use status::{StatusDocument, TaskReport};
+pub(crate) use tokens::{NewToken, Token, TokenOrder, TokensDocument};
 pub(crate) use vote::find_member;
 pub use vote::{VoteError, VoteOrder, WantedDecision};
 pub use watch::{AwayDocument, NoticeDocument, SentNotice, WatchDocument, WatchOrder};

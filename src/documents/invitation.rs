@@ -31,7 +31,7 @@ pub struct Invitation {
 
 /// `hypernode.invite/1`: an invitation as people send it.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct InvitationLine {
+pub(crate) struct EncodedInvitation {
     pub invitation: String,
     /// When the invitation expires, in Unix seconds.
     pub until: u64,
@@ -111,7 +111,7 @@ impl InvitationDocument {
         &self,
         secret: [u8; 16],
         address: Option<HostPort>,
-    ) -> Option<InvitationLine> {
+    ) -> Option<EncodedInvitation> {
         let mut endpoints = address.map_or_else(|| self.own.clone(), |given| vec![given]);
         // Leave one endpoint for another member, in case our port is closed.
         let spare = endpoints.split_off(endpoints.len().min(ENDPOINTS_MAX - 1));
@@ -122,7 +122,7 @@ impl InvitationDocument {
         }
         let (network_id, seal, voucher) = (self.network_id, self.seal, self.voucher()?);
         let invitation = Invitation { network_id, seal, secret, voucher, endpoints };
-        (!invitation.endpoints.is_empty()).then(|| InvitationLine {
+        (!invitation.endpoints.is_empty()).then(|| EncodedInvitation {
             invitation: invitation.to_text(),
             until: self.until,
             is_private: invitation.endpoints.iter().all(HostPort::is_private),

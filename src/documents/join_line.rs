@@ -1,8 +1,8 @@
 //! The join line: the file of a public network as one word, for a web site or a chat
 //! (`docs/reference/join-line.md`).
 //!
-//! An invitation only names a network, and a member has to supply the rest. A published line must
-//! also work before the launch, and years after its author has left. So it holds the network itself.
+//! An invitation only names a network, and a member has to supply the rest. A join line must also
+//! work before the launch, and years after its author has left. So it holds the network itself.
 //!
 //! It has the alphabet of Bech32, but not its checksum, which is defined for at most 1,023
 //! characters. It states its own length, so a reader finds its end in a text with broken lines, and
@@ -21,17 +21,17 @@ use hypernode_core::types::text::mailed_words;
 use serde::{Deserialize, Serialize};
 
 pub(crate) const PREFIX: &str = "hnet1";
-/// The longest line. A terminal takes 4,095 characters in one line of input.
+/// The longest join line. A terminal takes 4,095 characters in one line of input.
 const CHARS_MAX: usize = 4_000;
 /// The prefix, and three characters for the length.
 const HEAD_CHARS: usize = PREFIX.len() + 3;
 const CHECKSUM_BYTES: usize = 5;
 const CHECKSUM_CHARS: usize = 8;
 const VERSION: u8 = 0;
-/// How many places in a text are tried as the beginning of a line.
+/// How many places in a text are tried as the beginning of a join line.
 const START_POSITIONS_MAX: usize = 64;
 
-/// A line as commands and the API give it (`hypernode.join_line/1`).
+/// A join line as commands and the API give it (`hypernode.join_line/1`).
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct JoinLineDocument {
     pub line: String,
@@ -53,7 +53,7 @@ pub(crate) enum LineError {
     TooLong { chars: usize },
 }
 
-/// Why the line in a text cannot be read.
+/// Why the join line in a text cannot be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ReadError {
     #[error("the join line is cut off: it has {chars} of {expected} characters")]
@@ -67,7 +67,7 @@ pub(crate) enum ReadError {
     Unsupported,
 }
 
-/// What a line encodes. Published lines never expire, so a change needs a new [`VERSION`].
+/// What a join line encodes. Published ones never expire, so a change needs a new [`VERSION`].
 #[derive(Serialize, Deserialize)]
 struct Content {
     version: u8,
@@ -95,7 +95,7 @@ pub(crate) fn encode(network: &Network) -> Result<String, LineError> {
     Ok(format!("{text}{}", checksum(&text)))
 }
 
-/// The network of the join line in a text, such as a chat. `None` if no line begins in it.
+/// The network of the join line in a text, such as a chat. `None` if none begins in it.
 pub(crate) fn find(text: &str) -> Option<Result<Network, ReadError>> {
     let text = text.to_lowercase();
     let starts = text.match_indices(PREFIX).take(START_POSITIONS_MAX);
@@ -103,7 +103,7 @@ pub(crate) fn find(text: &str) -> Option<Result<Network, ReadError>> {
     let mut lines = attempts.iter().flatten();
     Some(match lines.next() {
         Some(first) if lines.any(|other| other != first) => Err(ReadError::Several),
-        Some(line) => decode(line).ok_or(ReadError::Unsupported),
+        Some(join_line) => decode(join_line).ok_or(ReadError::Unsupported),
         None => Err(*attempts.last()?.as_ref().err()?),
     })
 }
@@ -213,7 +213,7 @@ impl Content {
     }
 }
 
-/// Puts together the line with which a text begins, and checks its length and checksum.
+/// Puts together the join line with which a text begins, and checks its length and checksum.
 fn read_line(text: &str) -> Result<String, ReadError> {
     // A page may hyphenate a long word.
     let letters = mailed_words(text).flat_map(str::chars).filter(|it| *it != '-');
@@ -223,14 +223,14 @@ fn read_line(text: &str) -> Result<String, ReadError> {
     if !(HEAD_CHARS + CHECKSUM_CHARS..=CHARS_MAX).contains(&expected) {
         return Err(ReadError::Damaged);
     }
-    let line =
+    let join_line =
         letters.get(..expected).ok_or(ReadError::CutOff { chars: letters.len(), expected })?;
-    let (checked, given) = line.split_at(expected - CHECKSUM_CHARS);
-    if checksum(checked) == given { Ok(line.to_owned()) } else { Err(ReadError::Damaged) }
+    let (checked, given) = join_line.split_at(expected - CHECKSUM_CHARS);
+    if checksum(checked) == given { Ok(join_line.to_owned()) } else { Err(ReadError::Damaged) }
 }
 
-fn decode(line: &str) -> Option<Network> {
-    let digits = from_base32(&line[HEAD_CHARS..line.len() - CHECKSUM_CHARS])?;
+fn decode(join_line: &str) -> Option<Network> {
+    let digits = from_base32(&join_line[HEAD_CHARS..join_line.len() - CHECKSUM_CHARS])?;
     let bytes: Vec<u8> = digits.into_iter().fes_to_bytes().collect();
     codec::decode::<Content>(&bytes, CHARS_MAX).ok()?.into_network()
 }

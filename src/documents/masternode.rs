@@ -5,10 +5,12 @@ use std::collections::BTreeSet;
 
 use hypernode_core::contract::event::step::IntendedRegistration;
 use hypernode_core::contract::tables::Reader;
+use hypernode_core::internal::registry::ledger::LedgerExtract;
 use hypernode_core::internal::report::holder::HolderStatus;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{DAY_MS, Round, Timestamp};
 use hypernode_core::types::compact::CollectTree;
+use hypernode_core::types::hash::Hash;
 use hypernode_core::types::network::Network;
 use serde::{Deserialize, Serialize};
 
@@ -64,6 +66,14 @@ pub(crate) struct PeriodShare {
     pub blocks: u64,
     pub missed_slots: u64,
     pub message: String,
+}
+
+/// What the node has read in its PoW ledger (`hypernode.ledger/1`).
+#[derive(Serialize, Deserialize)]
+pub(crate) struct LedgerDocument {
+    pub network_id: Hash,
+    #[serde(flatten)]
+    pub extract: LedgerExtract,
 }
 
 impl SharesDocument {

@@ -1,9 +1,10 @@
 //! The list of members with their figures, as a client has searched and sorted it.
 //!
-//! [`MembersDocument`] is released and cannot gain fields, so these types extend it.
+//! [`MembersDocument`] is released and cannot gain fields, so these types extend it. Keys with a
+//! default are missing in the answers of older nodes.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::str::FromStr;
 
@@ -11,6 +12,7 @@ use hypernode_core::contract::status::RulesStatus;
 use hypernode_core::contract::tables::Reader;
 use hypernode_core::internal::OutageView;
 use hypernode_core::internal::homes::line::HomeLine;
+use hypernode_core::membership::admission::AdmissionProgress;
 use hypernode_core::node::Node;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::{DAY_MS, Now, Round, Timestamp};
@@ -27,38 +29,42 @@ use super::members::{
 };
 use super::outages::fraction;
 use super::presence::uptime_fraction;
+use super::vote::WantedDecision;
 use crate::settings::followed::is_followed;
 
 /// The time that the figures cover.
 const PERIOD_MS: u64 = 30 * DAY_MS;
 
-/// `hypernode.members/1`. Fields without a comment are those of [`MembersDocument`].
-#[derive(Serialize)]
+/// The members that a client has asked for, and what all are deciding (`hypernode.members/1`).
+#[derive(Serialize, Deserialize)]
 pub(crate) struct MemberList {
-    #[serde(flatten)]
-    pub found: FoundMembers,
-    leaving: Vec<MemberDocument>,
-    parameters: Parameters,
-    later_parameters: BTreeMap<String, u64>,
-    rules: Option<RulesStatus>,
-    own: String,
-    others: Vec<HostPort>,
-    requests: Vec<RequestDocument>,
-    decisions: Vec<DecisionDocument>,
-}
-
-/// The members that a client has asked for. A node of release 0.3.0 gives only `members`.
-#[derive(Default, Serialize, Deserialize)]
-#[serde(default)]
-pub(crate) struct FoundMembers {
     pub members: Vec<ListedMember>,
     /// Whether the members register on a ledger.
+    #[serde(default)]
     pub public: bool,
     /// How many members there are, and how many of them match the search.
+    #[serde(default)]
     pub total: usize,
+    #[serde(default)]
     pub matching: usize,
     /// The names and addresses that the owner follows, and that no member has.
+    #[serde(default)]
     pub follow_missing: Vec<String>,
+    #[serde(default)]
+    pub leaving: Vec<MemberDocument>,
+    parameters: Parameters,
+    #[serde(default)]
+    later_parameters: BTreeMap<String, u64>,
+    pub rules: Option<RulesStatus>,
+    pub own: String,
+    #[serde(default)]
+    others: Vec<HostPort>,
+    pub requests: Vec<RequestDocument>,
+    pub decisions: Vec<DecisionDocument>,
+    #[serde(default)]
+    pub admissions: Vec<AdmissionProgress>,
+    /// The warning that a drop of this node would have.
+    leave_warning: Option<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -136,10 +142,20 @@ impl MemberOrder {
 impl MemberList {
     /// All members in the order of the registry, without their figures.
     pub(crate) fn new(
-        all: MembersDocument,
         (node, network): (&Node, &Network),
         follow: &[String],
+        now: Now,
     ) -> MemberList {
+        let all = MembersDocument::new(node, network, now);
+        let voted = all.decisions.iter().filter(|it| it.kind == "admit");
+        let voted = voted.filter_map(|it| match it.decision {
+            Some(WantedDecision::Admit { public_key, .. }) => Some(public_key),
+            _ => None,
+        });
+        let keys: BTreeSet<_> =
+            all.requests.iter().map(|it| it.public_key).chain(voted).collect_tree();
+        let admissions = node.admissions(&Vec::from_iter(keys), now);
+        let leave_warning = all.removal_warning(&all.own, network.source == Source::Members);
         let members = all.members;
         let (public, total) = (network.source == Source::Ledger, members.len());
         let is_member = |who: &str| members.iter().any(|it| is_called(it.name, &it.address, who));
@@ -159,9 +175,12 @@ impl MemberList {
             }
         };
         let members = members.into_iter().zip(&node.sealed_state().registry).map(extend).collect();
-        let found = FoundMembers { members, public, total, matching: total, follow_missing };
         MemberList {
-            found,
+            members,
+            public,
+            total,
+            matching: total,
+            follow_missing,
             leaving: all.leaving,
             parameters: all.parameters,
             later_parameters: all.later_parameters,
@@ -170,7 +189,14 @@ impl MemberList {
             others: all.others,
             requests: all.requests,
             decisions: all.decisions,
+            admissions,
+            leave_warning,
         }
+    }
+
+    /// The members without their figures.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &MemberDocument> + Clone {
+        self.members.iter().map(|it| &it.member)
     }
 
     /// Adds the figures of the last 30 days. Call this before [`MemberList::select`].
@@ -186,17 +212,17 @@ impl MemberList {
         let period = FiguresDocument::read(db, (network, state), (from, state.round));
         let figures: BTreeMap<_, _> =
             period.iter().flat_map(|it| &it.members).map(|it| (&it.address, it)).collect_tree();
-        for listed in &mut self.found.members {
+        for listed in &mut self.members {
             let Some(it) = figures.get(&listed.member.address) else { continue };
             (listed.blocks, listed.slots) = (Some(it.blocks), Some(it.slots));
             listed.present = uptime_fraction(it.rounds, it.of_rounds)
                 .filter(|_| listed.member.state != MemberState::New);
         }
-        if !self.found.public {
+        if !self.public {
             let since = Timestamp(now.wall.0.saturating_sub(PERIOD_MS));
             let view = OutageView::new(node, line);
             let histories = view.histories(now, state.registry.iter());
-            for (listed, (_, history)) in self.found.members.iter_mut().zip(histories) {
+            for (listed, (_, history)) in self.members.iter_mut().zip(histories) {
                 listed.present = history.tally(since, now.wall).uptime_per_mille().map(fraction);
             }
         }
@@ -204,9 +230,9 @@ impl MemberList {
 
     /// Keeps the members that the query asks for, in its order.
     pub(crate) fn select(&mut self, query: &MemberQuery) {
-        let FoundMembers { members, matching, .. } = &mut self.found;
+        let MemberList { members, matching, own, .. } = self;
         let search = query.search.trim().to_lowercase();
-        members.retain(|it| !query.only_followed || it.followed || it.member.address == self.own);
+        members.retain(|it| !query.only_followed || it.followed || it.member.address == *own);
         members.retain(|it| search.is_empty() || it.matches(&search));
         *matching = members.len();
         if let Some(order) = query.order {

@@ -4,7 +4,7 @@ use hypernode_core::contract::tables::{Reader, StoredHeader};
 use hypernode_core::membership::past;
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::name::Name;
+use hypernode_core::types::name::{Name, title};
 use hypernode_core::types::network::Source;
 
 /// The address of a key, and the name that its owner has now or else had when the block was forged.
@@ -23,4 +23,10 @@ pub(super) fn address_and_name_at(
     let then =
         || seals.into_iter().find_map(|seal| past::name_at(db, names.network, seal, &address));
     (address.to_string(), names.at(&address).or_else(then))
+}
+
+/// How people call the member with this key: by its name, or else by its address.
+pub(crate) fn display_name(names: Names<'_>, key: &PublicKey) -> String {
+    let (address, name) = names.of(key);
+    title(name, &address)
 }

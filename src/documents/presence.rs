@@ -11,7 +11,7 @@ use hypernode_core::node::Node;
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::Registered;
-use hypernode_core::types::clock::{Now, Round, Slot, Timestamp};
+use hypernode_core::types::clock::{DAY_MS, Now, Round, Slot, Timestamp};
 use hypernode_core::types::network::Network;
 use serde::Serialize;
 
@@ -20,7 +20,6 @@ use super::outages::fraction;
 use super::overview::{SHOWN_MEMBERS_MAX, name_or_short_address};
 
 const SHOWN_DAYS: u64 = 30;
-const DAY_MS: u64 = 86_400_000;
 /// The most outages that are shown for one member.
 const OUTAGES_PER_MEMBER_MAX: usize = 10;
 /// A shorter absence is not an outage, since a heartbeat may be one round late.

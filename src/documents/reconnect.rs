@@ -18,11 +18,11 @@ pub(crate) struct ReconnectDocument {
     pub warning: Option<String>,
     /// The members that this node has lost.
     pub missing: Vec<String>,
-    /// The line that another member can paste, if the request has asked for it.
+    /// The address card that another member can paste, if the request has asked for it.
     pub line: Option<String>,
-    /// The member whose line the request has pasted.
+    /// The member whose address card the request has pasted.
     pub dialling: Option<String>,
-    /// The hosts in the line that was made or pasted.
+    /// The hosts in the address card that was made or pasted.
     pub hosts: Vec<HostPort>,
 }
 
@@ -34,8 +34,8 @@ pub(crate) struct ReconnectChange {
     pub mailbox: Option<String>,
     /// The DNS name of this home; empty for none.
     pub name: Option<String>,
-    /// Makes a line that leads to this address. If it is empty, a STUN server is asked.
+    /// Makes an address card that leads to this address. If it is empty, a STUN server is asked.
     pub line_to: Option<String>,
-    /// A text that holds the line of another member, which the node then dials.
+    /// A text that holds the address card of another member, which the node then dials.
     pub paste: Option<String>,
 }

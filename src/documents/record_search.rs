@@ -61,18 +61,6 @@ impl RecordsDocument {
     pub(crate) fn first_recent_height(tip: Height) -> Height {
         search::default_start_height(tip)
     }
-
-    /// The records in the blocks from a height on, of all topics or of one. By default those of the
-    /// last 1,000 blocks, and the newest.
-    pub fn search(
-        db: &dyn Reader,
-        node: &Node,
-        topic: Option<&str>,
-        from: Option<Height>,
-    ) -> RecordsDocument {
-        let filter = Filter { topic: topic.map(str::to_owned), ..Filter::default() };
-        RecordSearch::new(db, node, &filter).search_forward(from, PageRequest::default()).document
-    }
 }
 
 impl<'a> RecordSearch<'a> {

@@ -16,24 +16,6 @@ use hypernode_core::types::network::{Network, TestKind};
 use hypernode_core::types::point::Point;
 use serde::{Deserialize, Serialize};
 
-/// The schedule of a round, and the blocks of its slots (`hypernode.round/1`).
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RoundDocument {
-    pub round: Round,
-    pub starts_at: Timestamp,
-    /// The end of the round's last forging slot, after which the round is sealed.
-    pub forged_until: Timestamp,
-    pub ends_at: Timestamp,
-    /// The index of the seal from which jurors and tests are drawn; null if its state is pruned.
-    pub drawn_from: Option<u64>,
-    /// Whether a round seal has closed it, so that it gets no more blocks.
-    pub sealed: bool,
-    pub blocks: u32,
-    /// Slots that needed a block and got none.
-    pub missed: u32,
-    pub slots: Vec<SlotDocument>,
-}
-
 /// A forging slot.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SlotDocument {
@@ -141,29 +123,6 @@ struct SlotContext<'a> {
     slot_schedule: Option<&'a Plan>,
     is_heartbeat_round: Option<bool>,
     blocks: &'a [ChainBlock],
-}
-
-impl RoundDocument {
-    /// Describes a round as this node sees it at the time `now`.
-    pub fn at(
-        db: &dyn Reader,
-        (node, network): (&Node, &Network),
-        now: Timestamp,
-        round: Round,
-    ) -> RoundDocument {
-        let judged = RoundWithOutcomes::describe(db, (node, network), now, round);
-        RoundDocument {
-            round,
-            starts_at: judged.starts_at,
-            forged_until: judged.forged_until,
-            ends_at: judged.ends_at,
-            drawn_from: judged.drawn_from,
-            sealed: judged.sealed,
-            blocks: judged.blocks,
-            missed: judged.missed,
-            slots: judged.slots.into_iter().map(|slot| slot.facts).collect(),
-        }
-    }
 }
 
 impl RoundWithOutcomes {

@@ -2,14 +2,14 @@
 
 use hypernode_core::internal::homes::presence::Away;
 use hypernode_core::node::Node;
-use hypernode_core::rules::names::Names;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::extension::preferences::AlertPreferences;
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::name::title;
 use hypernode_core::types::watch::{Notice, Occasion, SendingReport, WatchCall};
 use serde::{Deserialize, Serialize};
+
+use super::names::display_name;
 
 /// The members that are offline, and the alerts to send (`hypernode.watch/1`).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -203,9 +203,4 @@ fn list_absent(node: &Node, absence_of: &dyn Fn(&PublicKey) -> Option<Away>) -> 
         Some(AwayDocument { member, since, switched_off: is_leaving })
     });
     absent.collect()
-}
-
-fn display_name(names: Names<'_>, key: &PublicKey) -> String {
-    let (address, name) = names.of(key);
-    title(name, &address)
 }

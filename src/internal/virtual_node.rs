@@ -38,7 +38,7 @@ impl VirtualNode {
 
     /// Borrows the engine, which the API shares.
     pub fn engine(&self) -> RefMut<'_, Engine> {
-        self.service.context.engine.borrow_mut()
+        self.service.handle.engine_mut()
     }
 
     /// Passes an input to the core, and returns its outputs for peers and clients.
@@ -55,14 +55,14 @@ impl VirtualNode {
         socket: &Path,
         now: Now,
     ) -> Result<Api, SocketError> {
-        self.service.context.clock.set_virtual_time(now);
+        self.service.handle.context.clock.set_virtual_time(now);
         self.service.after_input(now.mono);
         Ok(Api::start_with(executor, api::bind(socket)?, socket, Rc::clone(&self.service)))
     }
 
     /// Closes the database cleanly. The API must have been stopped.
     pub fn close(self) -> Result<(), StoreError> {
-        let engine = Rc::clone(&self.service.context.engine);
+        let engine = Rc::clone(&self.service.handle.context.engine);
         drop(self);
         Rc::into_inner(engine).expect("no API is running").into_inner().close()
     }

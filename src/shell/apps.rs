@@ -3,7 +3,7 @@
 //!
 //! The masternode works without them, and only the driver imports this module. Each application
 //! owns its state, its task and its table of routes. It reads the node and writes records through
-//! [`ApiState`], as the masternode's own handlers do.
+//! a [`NodeHandle`], as the masternode's own handlers do.
 //!
 //! May import: `host`, `disk`, `net`, `outbound`, `engine`, `http`, `health`.
 
@@ -18,7 +18,7 @@ use smol::channel::{Receiver, Sender};
 use smol::{LocalExecutor, Task};
 
 use super::http::api::node_change::OwnMonitors;
-use super::http::api::{APPS_MEMORY_BYTES, ApiState, AppRoutes};
+use super::http::api::{APPS_MEMORY_BYTES, AppRoutes, NodeHandle};
 use backup::BackupApp;
 use line::LineApp;
 pub(crate) use monitors::FallbackWorker;
@@ -82,25 +82,32 @@ impl Apps {
     pub(crate) fn start(
         &mut self,
         executor: &Rc<LocalExecutor<'static>>,
-        service: &Rc<ApiState>,
+        handle: &Rc<NodeHandle>,
         store: Option<Command>,
         worker: Option<FallbackWorker>,
     ) {
         if let Some(command) = store {
-            let is_needed = service.settings.configured.etcd_listen.is_some();
-            let run = Rc::clone(&self.store).run(Rc::clone(service), command, is_needed);
+            let is_needed = handle.settings.configured.etcd_listen.is_some();
+            let run = Rc::clone(&self.store).run(Rc::clone(handle), command, is_needed);
             self.tasks.push(executor.spawn(run));
         }
-        self.line = LineApp::open(service);
+        self.line = LineApp::open(handle);
         self.tasks.extend(self.line.clone().map(|it| executor.spawn(it.run(self.frames.clone()))));
         self.tasks
-            .push(executor.spawn(preferences::exchange(Rc::clone(service), self.frames.clone())));
-        self.tasks.push(backup::spawn_restore(executor, Rc::clone(service)));
+            .push(executor.spawn(preferences::exchange(Rc::clone(handle), self.frames.clone())));
+        let monitors = Rc::clone(&self.monitors);
+        self.tasks.push(backup::spawn_restore(executor, monitors, Rc::clone(handle)));
         let search =
-            reconnect::run(Rc::clone(&self.reconnect), Rc::clone(service), self.frames.clone());
+            reconnect::run(Rc::clone(&self.reconnect), Rc::clone(handle), self.frames.clone());
         self.tasks.push(executor.spawn(search));
         let app = Rc::clone(&self.monitors);
-        self.tasks.push(monitors::MonitorTask::spawn(executor, app, Rc::clone(service), worker));
+        self.tasks.push(monitors::MonitorTask::spawn(executor, app, Rc::clone(handle), worker));
+    }
+
+    /// Returns a function that reads the monitors which a node takes along when it starts over.
+    pub(crate) fn own_monitors_reader(&self) -> impl AsyncFn(&NodeHandle) -> OwnMonitors + use<> {
+        let monitors = Rc::clone(&self.monitors);
+        async move |handle| monitors.own_monitors(handle).await
     }
 
     /// Passes a peer's frame to the application that it is for, if any.
@@ -124,9 +131,4 @@ impl Apps {
         self.line.inspect(|line| line.close(now));
         self.monitors.close(now);
     }
-}
-
-/// The monitors that a node takes along when it starts over.
-pub(crate) async fn own_monitors(service: &ApiState) -> OwnMonitors {
-    service.app::<MonitorsApp>().own_monitors(service).await
 }

@@ -24,7 +24,7 @@ use smol::LocalExecutor;
 use smol::channel::{Receiver, Sender};
 use smol::future::{FutureExt, yield_now};
 
-use super::apps::{AppFrame, Apps, FallbackWorker, own_monitors};
+use super::apps::{AppFrame, Apps, FallbackWorker};
 use super::disk::ledger::Watch;
 use super::disk::lmdb::Store;
 use super::disk::sign_state_file::SignStateFile;
@@ -36,7 +36,7 @@ use super::host::process::{Control, ControlSignals, Tie};
 use super::host::service_manager::ServiceManager;
 use super::host::tasks::JobSupervisor;
 use super::http::api::change_state::ChangeFiles;
-use super::http::api::{self, Api, ApiContext, ApiState, Submission, node_change};
+use super::http::api::{self, Api, ApiContext, ApiState, NodeHandle, Submission, node_change};
 use super::net::discovery::{Discoverer, DiscoveryOptions};
 use super::net::tcp::{self, Tcp};
 use super::telemetry::logging;
@@ -142,9 +142,10 @@ pub(crate) async fn drive_node(
     log::info!("uses at most {} MiB of memory", launch.bounds.bytes() >> 20);
     launch.settings.http_port().map_or(Ok(()), |port| driver.open_http_port(port))?;
     driver.service_manager.ready();
-    driver.apps.start(&executor, &driver.api.service, launch.store, launch.fallback_worker);
+    driver.apps.start(&executor, &driver.api.service.handle, launch.store, launch.fallback_worker);
     let service = Rc::clone(&driver.api.service);
     service.change.files.replace(launch.change_files);
+    let own_monitors = driver.apps.own_monitors_reader();
     let changing = executor.spawn(async move { node_change::work(&service, own_monitors).await });
     let why = driver.run_until_stopped().await;
     changing.cancel().await;
@@ -252,9 +253,10 @@ impl Driver {
             refused: tcp.refused(),
             submissions: sender,
         };
-        let mut service = ApiState::configured(view, Some(&settings.data_dir), settings.clone());
+        let mut handle = NodeHandle::new(view, Some(&settings.data_dir), settings.clone());
+        handle.tasks = tasks.clone();
         let apps = Apps::new();
-        (service.apps, service.tasks) = (apps.routes(), tasks.clone());
+        let service = ApiState::with_apps(handle, apps.routes());
         let api = Api::start_with(executor, socket, &settings.api_socket, Rc::new(service));
         let ledger = settings.ledger.as_ref().filter(|_| network.source == Source::Ledger);
         let ledger = ledger.inspect(|path| log::info!("the PoW ledger is {}", path.display()));
@@ -344,14 +346,14 @@ impl Driver {
     /// Tells the clients, the tasks and the service manager what they need to know after an input.
     fn finish_turn(&mut self) -> Result<(), RunError> {
         let now = self.clock.now();
-        if self.api.service.ticker.turn(now.mono) {
+        if self.api.service.handle.ticker.turn(now.mono) {
             if let Some(why) = self.tasks.fatal_failure() {
                 return Err(RunError::System(std::io::Error::other(why)));
             }
         }
         logging::catch_up();
         if logging::is_losing_lines() {
-            self.api.service.ticker.request(now.mono);
+            self.api.service.handle.ticker.request(now.mono);
         }
         self.update_job_states();
         self.api.keep();
@@ -392,7 +394,7 @@ impl Driver {
         };
         let wake = async {
             // A tick wakes the core too, which then learns what tasks have changed in the engine.
-            self.alarm.wait(now, wait).or(self.api.service.ticker.due()).await;
+            self.alarm.wait(now, wait).or(self.api.service.handle.ticker.due()).await;
             LoopEvent::Input(Event::Wake.into())
         };
         let ledger = async {
@@ -458,7 +460,7 @@ impl Driver {
             }
         }
         if self.concerns_tasks(&input) {
-            self.api.service.request_tick();
+            self.api.service.handle.request_tick();
         }
         let extension = match &input {
             Input::Received { peer, message, .. } => Some((*peer, Rc::clone(message))),
@@ -469,13 +471,13 @@ impl Driver {
         if self.sealed_height() != sealed_before {
             // Writers and streams wait for this seal.
             self.yield_before_next_input();
-            self.api.service.request_tick();
+            self.api.service.handle.request_tick();
         }
         // The core goes first, since it closes the connection of a peer that sends too much.
         if let (Some((peer, frame)), Ok(node)) = (extension, self.engine.borrow().node()) {
             self.apps.on_frame(node, now, peer, &frame);
             if let ExtensionMessage::Preferences(new) = &*frame {
-                self.api.service.settings.watched.borrow_mut().on_frame(node, peer, new);
+                self.api.service.handle.settings.watched.borrow_mut().on_frame(node, peer, new);
             }
         }
         let StepOutcome { outward, is_lost, stop } = outcome;
@@ -519,7 +521,7 @@ impl Driver {
                 let now = self.clock.now();
                 let has_silent_member =
                     |node: &Node| node.member_links(now).iter().any(|it| it.is_silent);
-                !self.api.service.ticker.is_due_soon(now.mono)
+                !self.api.service.handle.ticker.is_due_soon(now.mono)
                     && self.engine.borrow().node().is_ok_and(has_silent_member)
             }
             Event::Connected { .. }
@@ -549,7 +551,7 @@ impl Driver {
                 } else {
                     self.tcp.close(peer);
                 }
-                self.api.service.request_tick();
+                self.api.service.handle.request_tick();
             }
             Effect::Reply { id, answer } => {
                 if let Some(waiting) = self.pending_replies.remove(&id) {
@@ -576,7 +578,7 @@ impl Driver {
     fn drop_connections_and_requests(&mut self) {
         self.tcp.clear();
         self.pending_replies.clear();
-        self.api.service.request_tick();
+        self.api.service.handle.request_tick();
     }
 
     async fn stop(mut self) {

@@ -24,8 +24,8 @@ use crate::base::input::{file, toml_text};
 use crate::base::text::output::{Output, print_stderr, shell_quote};
 use crate::cli::global_options::GlobalOptions;
 use crate::cli::maintain::token::NO_HTTP_PORT_ADVICE;
+use crate::documents::TokensDocument;
 use crate::shell::host::clock::{SystemClock, sleep};
-use crate::shell::http::api::TokensDocument;
 use arguments::{ExportMonitors, ImportMonitors, ListMonitors, MonitorCommand, ShowMonitor};
 
 mod arguments;

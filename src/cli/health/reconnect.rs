@@ -69,13 +69,13 @@ impl Reconnect {
 fn describe(document: ReconnectDocument) -> Vec<String> {
     let ReconnectDocument { mailbox, mailbox_error, name, warning, missing, hosts, .. } = document;
     let hosts = hosts.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-    if let Some(line) = document.line {
+    if let Some(card) = document.line {
         return vec![
             format!(
                 "This line leads to {hosts}. If your router shows another address, add --address."
             ),
             "Another member pastes it on the page, or runs:".to_owned(),
-            format!("hypernode reconnect {line}"),
+            format!("hypernode reconnect {card}"),
         ];
     }
     if let Some(member) = document.dialling {

@@ -9,10 +9,10 @@ use crate::base::input::config::Layers;
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
+use crate::documents::{self, NewToken, TokenOrder, TokensDocument};
 use crate::shell::disk::file_permissions;
-use crate::shell::disk::tokens::{self, TokenError, TokenFile};
+use crate::shell::disk::tokens::{TokenError, TokenFile};
 use crate::shell::host::clock::SystemClock;
-use crate::shell::http::api::{NewToken, TokenOrder, TokensDocument};
 use crate::units::date;
 
 /// What to do about a node without an HTTP port.
@@ -186,15 +186,20 @@ impl TokenStore {
             }
             TokenStore::File(tokens, _) => {
                 let created = SystemClock::start().now().wall;
-                let known = tokens::Token { name, write, write_data, created };
+                let known = documents::Token { name, write, write_data, created };
                 Ok(NewToken { token: tokens.add(known.clone()).map_err(|it| failure(&it))?, known })
             }
         }
     }
 
-    fn accept(&self, name: &str, hash: &str, write_data: bool) -> Result<tokens::Token, Failure> {
+    fn accept(
+        &self,
+        name: &str,
+        hash: &str,
+        write_data: bool,
+    ) -> Result<documents::Token, Failure> {
         let (name, created) = (name.to_owned(), SystemClock::start().now().wall);
-        let known = tokens::Token { name: name.clone(), write: false, write_data, created };
+        let known = documents::Token { name: name.clone(), write: false, write_data, created };
         match self {
             TokenStore::Node(api) => {
                 let order = TokenOrder::Accept { name, token: hash.to_owned(), write_data };
@@ -217,7 +222,7 @@ impl TokenStore {
     }
 }
 
-fn rights(token: &tokens::Token) -> &'static str {
+fn rights(token: &documents::Token) -> &'static str {
     match (token.write, token.write_data) {
         (true, _) => "read and write, vote and invite",
         (false, true) => "read and write data",

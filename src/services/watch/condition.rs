@@ -22,8 +22,8 @@ use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::api::{self, ApiClient};
 use crate::documents::{
-    AwayDocument, DecisionDocument, FoundMembers, LineDocument, MemberDocument, MembersDocument,
-    NoticeDocument, OwnerDocument, StatusDocument, WatchAnswer, WatchDocument,
+    AwayDocument, DecisionDocument, LineDocument, MemberDocument, MemberList, NoticeDocument,
+    OwnerDocument, StatusDocument, WatchAnswer, WatchDocument,
 };
 use crate::services::alerts::message::{Event, Message};
 use crate::services::alerts::wording::{Board, PastOutage, Wording};
@@ -170,8 +170,8 @@ impl PollFindings {
             .conditions
             .extend(news.map(|text| Condition::new(Event::Update, Some(text.clone()), text)));
         let documents = (api.fetch_json("/v1/status"), fetch_followed_members(api));
-        if let (Ok(answer), (Ok(status), Some((members, found)))) = (answer, documents) {
-            facts.is_public = found.public;
+        if let (Ok(answer), (Ok(status), Some(members))) = (answer, documents) {
+            facts.is_public = members.public;
             let StatusWithHolder { status, holder } = status;
             facts.line = fetch_line(api);
             facts.add_node_conditions(&answer.watch, status, &members);
@@ -179,11 +179,11 @@ impl PollFindings {
             if let Some(holder) = holder {
                 facts.adjust_for_holder(&holder);
             }
-            facts.members.extend_from_slice(&found.follow_missing);
+            facts.members.extend_from_slice(&members.follow_missing);
             if !facts.is_starting_or_syncing {
                 facts
                     .conditions
-                    .extend(found.follow_missing.into_iter().map(unregistered_condition));
+                    .extend(members.follow_missing.into_iter().map(unregistered_condition));
             }
         } else {
             let text =
@@ -355,18 +355,18 @@ impl PollFindings {
         &mut self,
         watch: &WatchDocument,
         status: StatusDocument,
-        members: &MembersDocument,
+        members: &MemberList,
     ) {
         self.node_answered = true;
         self.there.clone_from(&watch.there);
         let title = |member: &MemberDocument| title(member.name, &member.address);
-        self.members = members.members.iter().map(title).collect();
-        let others = || members.members.iter().filter(|it| it.address != members.own);
+        self.members = members.iter().map(title).collect();
+        let others = || members.iter().filter(|it| it.address != members.own);
         let weight = |it: &MemberDocument| u64::from(it.votes) * u64::from(it.weight);
         let missing: u64 =
             others().filter(|it| !watch.there.contains(&title(it))).map(weight).sum();
-        self.lacks_friends = !self.is_public
-            && 3 * missing >= members.members.iter().map(weight).sum::<u64>().max(1);
+        self.lacks_friends =
+            !self.is_public && 3 * missing >= members.iter().map(weight).sum::<u64>().max(1);
         let has_others = self.is_public || others().next().is_some();
         if watch.cut_off.is_some() {
             self.isolation = IsolationLevel::CutOff;
@@ -381,13 +381,13 @@ impl PollFindings {
         // seal is late, since the others may just be restarting.
         let open_seal = status.status.as_ref().and_then(|it| it.seal.open.as_ref());
         let may_be_restart =
-            !is_voter_away(&watch.away, &members.members) && !open_seal.is_some_and(|it| it.late);
+            !is_voter_away(&watch.away, members.iter()) && !open_seal.is_some_and(|it| it.late);
         let told = reasons.iter().filter(|it| it.raises_alert(self.is_public));
         let told = told.filter(|it| !(may_be_restart && it.code == "votes_missing"));
         let told = told.filter(|it| !OUTAGE_REASONS.contains(&it.code.as_str()));
         self.conditions.extend(told.map(|reason| health_condition(reason, self.is_public)));
         if let Some(NodeStatus { duties, disk, uptime_ms, ports, .. }) = status.status {
-            let own = members.members.iter().find(|it| it.address == members.own);
+            let own = members.iter().find(|it| it.address == members.own);
             self.home_ips = own.map(|it| it.ips.clone()).unwrap_or_default();
             self.home_ips.extend(ports.iter().map(|it| it.endpoint.ip));
             self.has_just_started = uptime_ms < SETTLED_AFTER_MS;
@@ -404,8 +404,11 @@ impl PollFindings {
 }
 
 /// Whether one of those who are away may have a vote. `members` may lack some members.
-fn is_voter_away(away: &[AwayDocument], members: &[MemberDocument]) -> bool {
-    let without_vote = || members.iter().filter(|it| !it.votes);
+fn is_voter_away<'a>(
+    away: &[AwayDocument],
+    members: impl Iterator<Item = &'a MemberDocument> + Clone,
+) -> bool {
+    let without_vote = || members.clone().filter(|it| !it.votes);
     away.iter().any(|away| without_vote().all(|it| title(it.name, &it.address) != away.member))
 }
 
@@ -421,12 +424,11 @@ fn fetch_line(api: &ApiClient) -> Option<LineDocument> {
 }
 
 /// This node and the members that its owner follows. A node of release 0.3.0 can only list all.
-fn fetch_followed_members(api: &ApiClient) -> Option<(MembersDocument, FoundMembers)> {
-    let json = match api.fetch_text("/v1/members?followed=1&figures=0") {
-        Err(failure) if failure.has_code("bad_query") => api.fetch_text("/v1/members").ok()?,
-        answer => answer.ok()?,
-    };
-    api::parse(&json).ok().zip(api::parse(&json).ok())
+fn fetch_followed_members(api: &ApiClient) -> Option<MemberList> {
+    match api.fetch_json("/v1/members?followed=1&figures=0") {
+        Err(failure) if failure.has_code("bad_query") => api.fetch_json("/v1/members").ok(),
+        answer => answer.ok(),
+    }
 }
 
 /// A followed member that has sold its coins, or a mistake in its address.
@@ -466,8 +468,8 @@ fn format_as_sentence(text: &str) -> String {
 }
 
 /// A condition for each request to join and each decision on which this node has not voted.
-fn open_decisions(document: &MembersDocument, is_public: bool) -> Vec<Condition> {
-    let own = document.members.iter().find(|member| member.address == document.own);
+fn open_decisions(document: &MemberList, is_public: bool) -> Vec<Condition> {
+    let own = document.iter().find(|member| member.address == document.own);
     let Some(own) = own.filter(|own| own.votes) else { return Vec::new() };
     let own = title(own.name, &own.address);
     let requests = document.requests.iter().filter(|request| !request.voted).map(|request| {
@@ -484,8 +486,7 @@ fn open_decisions(document: &MembersDocument, is_public: bool) -> Vec<Condition>
         // Under rules 2 the nodes vote on an upgrade by themselves.
         let has_rules_2 = document.rules.as_ref().is_some_and(|it| it.upgrade.is_none());
         let needs_nobody = decision.kind == "upgrade" && has_rules_2;
-        let is_ours =
-            document.members.iter().any(|it| title(it.name, &it.address) == decision.subject);
+        let is_ours = document.iter().any(|it| title(it.name, &it.address) == decision.subject);
         let is_notable = decision.percent >= NOTABLE_DECISION_PERCENT
             && !matches!(decision.kind.as_str(), "void" | "unvoid");
         (!is_public || is_ours || is_notable)
@@ -546,9 +547,9 @@ mod tests {
         });
         let away =
             |name| from_value(json!({"member": name, "since": 0, "switched_off": false})).unwrap();
-        assert!(!is_voter_away(&[], &members));
-        assert!(!is_voter_away(&[away("ben")], &members));
-        assert!(is_voter_away(&[away("ben"), away("anna")], &members));
-        assert!(is_voter_away(&[away("unlisted")], &members));
+        assert!(!is_voter_away(&[], members.iter()));
+        assert!(!is_voter_away(&[away("ben")], members.iter()));
+        assert!(is_voter_away(&[away("ben"), away("anna")], members.iter()));
+        assert!(is_voter_away(&[away("unlisted")], members.iter()));
     }
 }

@@ -23,7 +23,9 @@ use crate::shell::host::random;
 use crate::shell::http::api::Access::{Read, Write};
 use crate::shell::http::api::route::Handler::{Async, LongBody, Sync};
 use crate::shell::http::api::route::{get, post};
-use crate::shell::http::api::{ApiError, ApiRequest, ApiResult, ApiState, AppRoutes, ok, writing};
+use crate::shell::http::api::{
+    ApiError, ApiRequest, ApiResult, AppRoutes, NodeHandle, ok, writing,
+};
 pub(super) use restore::spawn_restore;
 
 mod restore;
@@ -76,7 +78,7 @@ pub(super) fn routes(state: Rc<BackupApp>) -> AppRoutes {
 }
 
 async fn show(request: &ApiRequest<'_>) -> ApiResult {
-    let last = LastBackup::read(data_dir(request.service)?).map_err(|it| file_error(&it))?;
+    let last = LastBackup::read(data_dir(request.handle)?).map_err(|it| file_error(&it))?;
     let (sealed, kept) = (sealed_cold_key(request)?, last.cold_key.as_ref());
     let has_separate_cold_key = sealed.is_some() && sealed != kept.map(|it| it.public_key);
     let mut outdated = Vec::new();
@@ -96,29 +98,28 @@ async fn show(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Needs the password, because the file has the keys, which cannot be revoked as a token can.
 async fn create(request: &ApiRequest<'_>) -> ApiResult {
-    let (order, service): (BackupOrder, _) =
-        (request.parse_json_body("bad_password")?, request.service);
-    service.login()?.check_password(request.client.visitor, &order.password).await?;
+    let order: BackupOrder = request.parse_json_body("bad_password")?;
+    request.check_password(&order.password).await?;
     if request.engine().node()?.restore_progress().is_some() {
         let action = "keep the file that it came from, and try again later";
         return Err(ApiError::conflict("restoring", "this board is still being restored", action));
     }
-    let _turn = service.app::<BackupApp>().turn.lock().await;
+    let _turn = request.app::<BackupApp>().turn.lock().await;
     let mut backup = gather(request).await?;
     backup.cold_key = provide_cold_key(request, &order).await?;
     // A card that takes no more writes is the best reason for a backup.
-    if let Err(error) = LastBackup::of(&backup).write(data_dir(service)?) {
+    if let Err(error) = LastBackup::of(&backup).write(data_dir(request.handle)?) {
         log::warn!("the time of this backup cannot be saved: {error}");
     }
     let salt = random::bytes()?;
-    let file = service.compute(move || backup.encrypt(&order.password, salt)).await;
+    let file = request.handle.compute(move || backup.encrypt(&order.password, salt)).await;
     ok("hypernode.backup_file/1", NewBackup { file })
 }
 
 /// A backup of this moment, without the cold key.
 async fn gather(request: &ApiRequest<'_>) -> Result<Backup, ApiError> {
-    let monitors = request.service.app::<MonitorsApp>().own_monitors(request.service).await?;
-    let (engine, chosen) = (request.engine(), &request.service.settings);
+    let monitors = request.app::<MonitorsApp>().own_monitors(request.handle).await?;
+    let (engine, chosen) = (request.engine(), &request.handle.settings);
     let (node, network) = (engine.node()?, engine.network());
     // A new board has no configuration, so what this one has there goes into the settings.
     let mut settings = chosen.saved().clone();
@@ -153,7 +154,7 @@ async fn provide_cold_key(
     request: &ApiRequest<'_>,
     order: &BackupOrder,
 ) -> Result<Option<LockedColdKey>, ApiError> {
-    let (service, dir) = (request.service, data_dir(request.service)?);
+    let (handle, dir) = (request.handle, data_dir(request.handle)?);
     let mut last = LastBackup::read(dir).map_err(|it| file_error(&it))?;
     let (sealed, may_name) = (sealed_cold_key(request)?, may_name_cold_key(request)?);
     let kept = last.cold_key.take().filter(|it| sealed.is_none_or(|key| key == it.public_key));
@@ -161,7 +162,7 @@ async fn provide_cold_key(
     let earlier = order.earlier_password.as_ref().unwrap_or(&order.password).clone();
     let seed = match kept {
         Some(_) if earlier.is_empty() => return Ok(None),
-        Some(kept) => service.compute(move || kept.unlock(&earlier)).await.map_err(|_| {
+        Some(kept) => handle.compute(move || kept.unlock(&earlier)).await.map_err(|_| {
             let message = "your last backup has another password, which also locks its cold key";
             ApiError::conflict("earlier_password", message, "type that password too")
         })?,
@@ -169,7 +170,7 @@ async fn provide_cold_key(
         None => return Ok(None),
     };
     let (password, salt) = (order.password.clone(), random::bytes()?);
-    last.cold_key = Some(service.compute(move || LockedColdKey::new(seed, &password, salt)).await);
+    last.cold_key = Some(handle.compute(move || LockedColdKey::new(seed, &password, salt)).await);
     if may_name {
         let content = request.engine().sign_first_cold_order(&SecretKey::from_seed(seed)).to_text();
         let record = WriteOrder { topic: TOPIC.to_owned(), content, number: None, key: None };
@@ -193,8 +194,8 @@ fn may_name_cold_key(request: &ApiRequest<'_>) -> Result<bool, ApiError> {
         && sealed_cold_key(request)?.is_none())
 }
 
-fn data_dir(service: &ApiState) -> Result<&Path, ApiError> {
-    service.data_dir.as_deref().ok_or_else(|| ApiError::not_found("this API has no files"))
+fn data_dir(handle: &NodeHandle) -> Result<&Path, ApiError> {
+    handle.data_dir.as_deref().ok_or_else(|| ApiError::not_found("this API has no files"))
 }
 
 fn file_error(error: &std::io::Error) -> ApiError {

@@ -23,7 +23,7 @@ use super::AppFrame;
 use crate::settings::providers::Webhook;
 use crate::shell::engine::Engine;
 use crate::shell::host::ticker::period_end;
-use crate::shell::http::api::ApiState;
+use crate::shell::http::api::NodeHandle;
 use crate::shell::net::discovery::route::local_ip;
 use caller::{Caller, Host};
 use files::LineFiles;
@@ -40,7 +40,7 @@ const WAITING_REPORTS_MAX: usize = 32;
 
 /// The IO around [`HomeLine`], which itself is part of the engine.
 pub(super) struct LineApp {
-    service: Rc<ApiState>,
+    handle: Rc<NodeHandle>,
     files: RefCell<LineFiles>,
     reports: RefCell<Vec<(PublicKey, Vec<u8>)>>,
     /// Stays set, because a clock keeps its time when the time servers are lost.
@@ -51,13 +51,13 @@ pub(super) struct LineApp {
 
 impl LineApp {
     /// Reads what the previous run has left. `None` if the API has no data directory.
-    pub(super) fn open(service: &Rc<ApiState>) -> Option<Rc<LineApp>> {
-        let (files, mark, verdicts) = LineFiles::open(service.data_dir.as_deref()?);
-        let now = service.context.clock.now();
+    pub(super) fn open(handle: &Rc<NodeHandle>) -> Option<Rc<LineApp>> {
+        let (files, mark, verdicts) = LineFiles::open(handle.data_dir.as_deref()?);
+        let now = handle.now();
         let line = HomeLine::open(now, files::read_boot(now.mono), mark, verdicts);
-        service.context.engine.borrow_mut().line = line;
+        handle.engine_mut().line = line;
         Some(Rc::new(LineApp {
-            service: Rc::clone(service),
+            handle: Rc::clone(handle),
             files: RefCell::new(files),
             reports: RefCell::default(),
             is_clock_right: Cell::new(false),
@@ -68,12 +68,12 @@ impl LineApp {
     pub(super) async fn run(self: Rc<Self>, frames: Sender<AppFrame>) {
         let (start_test, tests) = channel::bounded(1);
         let (finish_test, results) = channel::bounded(1);
-        let context = &self.service.context;
+        let context = &self.handle.context;
         let steps = async {
             let mut was_down = false;
             loop {
                 // A tick must not be missed while frames wait for the driver.
-                let tick = self.service.ticker.next();
+                let tick = self.handle.ticker.next();
                 for (peer, frame) in self.step(&start_test, &mut was_down) {
                     // Sending fails only when the driver has stopped.
                     let _ = frames.send((peer, ExtensionMessage::Line(frame))).await;
@@ -101,26 +101,26 @@ impl LineApp {
         let fits = reports.len() < WAITING_REPORTS_MAX && frame.len() <= REPORT_BYTES_MAX;
         if fits && node.names().network.source != Source::Ledger {
             reports.push((key, frame.to_vec()));
-            self.service.request_tick();
+            self.handle.request_tick();
         }
     }
 
     /// Notes on the disk that this run ends in order.
     pub(super) fn close(&self, now: Now) {
-        let line = &mut self.service.context.engine.borrow_mut().line;
+        let line = &mut self.handle.engine_mut().line;
         let mark = line.stop(now, self.is_clock_right.get());
         self.files.borrow_mut().save(now.mono, &line.verdicts, mark);
     }
 
     fn step(&self, start_test: &Sender<()>, was_down: &mut bool) -> Vec<(PeerId, Vec<u8>)> {
-        let context = &self.service.context;
+        let context = &self.handle.context;
         let (mut engine, now) = (context.engine.borrow_mut(), context.clock.now());
         let observed = self.gather_facts(&engine, now);
         let line = &mut engine.line;
         self.reports.take().iter().for_each(|(sender, frame)| line.on_frame(*sender, frame));
         let effects = line.step(now, &observed);
         if let Some(deadline) = line.next_step(now.mono, &observed) {
-            self.service.ticker.request_at(now.mono, deadline);
+            self.handle.ticker.request_at(now.mono, deadline);
         }
         if effects.starts_test {
             start_test.try_send(()).expect("only one test runs at a time");
@@ -136,11 +136,11 @@ impl LineApp {
     }
 
     async fn run_tests(&self, tests: Receiver<()>, results: Sender<TestResult>) {
-        let (context, mut caller) = (&self.service.context, Caller::default());
+        let (context, mut caller) = (&self.handle.context, Caller::default());
         while tests.recv().await.is_ok() {
             let contact = contact_host(&context.engine.borrow());
             let mut targets = context.engine.borrow().line.evidence.hosts.clone();
-            let contacts = self.service.settings.in_force().contacts();
+            let contacts = self.handle.settings.in_force().contacts();
             let servers = contacts.iter().flatten().filter_map(server_of);
             targets.extend(servers.filter(|it| Some(it) != contact.as_ref()));
             let own_hosts = context.engine.borrow().node().map(Node::own_hosts).unwrap_or_default();

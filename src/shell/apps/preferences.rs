@@ -11,18 +11,18 @@ use hypernode_core::types::extension::ExtensionMessage;
 use smol::channel::Sender;
 
 use super::AppFrame;
-use crate::shell::http::api::ApiState;
+use crate::shell::http::api::NodeHandle;
 
 /// Sends the preferences once on each connection with a watcher, and again when they change.
-pub(super) async fn exchange(service: Rc<ApiState>, frames: Sender<AppFrame>) {
+pub(super) async fn exchange(handle: Rc<NodeHandle>, frames: Sender<AppFrame>) {
     let (mut informed, mut sent) = (Vec::new(), None);
     loop {
-        service.ticker.next_idle().await;
-        let watchers = service.context.engine.borrow().node().map_or(Vec::new(), |node| {
-            service.settings.watched.borrow_mut().save(node, service.context.clock.now().mono);
+        handle.ticker.next_idle().await;
+        let watchers = handle.engine().node().map_or(Vec::new(), |node| {
+            handle.settings.watched.borrow_mut().save(node, handle.now().mono);
             connected_watchers(node)
         });
-        let preferences = service.settings.own_preferences().for_watchers();
+        let preferences = handle.settings.own_preferences().for_watchers();
         if sent.as_ref() != Some(&preferences) {
             informed.clear();
         }

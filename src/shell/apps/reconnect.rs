@@ -1,9 +1,10 @@
 //! Brings friends together again after a new internet address (`docs/protocol.md` §26).
 //!
 //! When the only open port moves, nobody can dial anybody, so the new address must travel outside
-//! the network: by a DNS name, as a *letter* in a mailbox on an ntfy server, or as a line that one
-//! owner sends to another. `search.rs` decides when the mailbox is used, and `task.rs` does it.
-//! `risk.rs` warns beforehand, and `routes.rs` serves the page and the command.
+//! the network: by a DNS name, as a *letter* in a mailbox on an ntfy server, or as a signed
+//! *address card* that one owner sends to another. Flags, JSON keys and texts call that a "line".
+//! `search.rs` decides when the mailbox is used, and `task.rs` does it. `risk.rs` warns beforehand,
+//! and `routes.rs` serves the page and the command.
 //!
 //! May import: no other application.
 
@@ -12,10 +13,8 @@ use std::collections::BTreeMap;
 
 use hypernode_core::contract::event::PeerId;
 use hypernode_core::node::Node;
-use hypernode_core::types::key::PublicKey;
 
 use crate::settings::mailbox::{MailboxChoice, URL_BYTES_MAX};
-use crate::shell::engine::Engine;
 pub(super) use routes::routes;
 pub(super) use task::run;
 
@@ -43,9 +42,4 @@ impl ReconnectApp {
         choices.insert(peer, choice.unwrap_or(MailboxChoice::Off));
         choices.retain(|peer, _| connected.contains(peer));
     }
-}
-
-fn member_name(engine: &Engine, key: &PublicKey) -> String {
-    let (address, name) = engine.names().of(key);
-    name.map_or(address, |name| name.to_string())
 }

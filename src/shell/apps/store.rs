@@ -28,7 +28,7 @@ use crate::shell::http::api::Access::{Read, WriteData};
 use crate::shell::http::api::exchange::{self, CONNECTION_TIMEOUT_MS, HttpExchange};
 use crate::shell::http::api::route::{Handler, JSON, get, post};
 use crate::shell::http::api::spaces::{DEFAULT_KEY_SPACE, require_rules_2};
-use crate::shell::http::api::{ApiError, ApiState, AppRoutes, RawResult, text_option};
+use crate::shell::http::api::{ApiError, AppRoutes, NodeHandle, RawResult, text_option};
 
 /// The most memory that the node uses for the store's requests and answers.
 pub(super) const MEMORY_BYTES: usize = CONCURRENT_BODIES_MAX * BODY_BYTES_MAX
@@ -64,7 +64,7 @@ pub(super) struct StoreApp {
 
 /// One key space of the store. The node runs the default one, and the owner may run others.
 struct KeySpace<'a> {
-    service: &'a ApiState,
+    handle: &'a NodeHandle,
     name: String,
     topic: String,
     server: Server,
@@ -116,13 +116,13 @@ impl StoreApp {
     /// Only if all members run it can they compare their states and prune old calls.
     pub(super) async fn run(
         self: Rc<Self>,
-        service: Rc<ApiState>,
+        handle: Rc<NodeHandle>,
         mut command: Command,
         at_once: bool,
     ) {
-        let Ok(space) = KeySpace::new(&service, None) else { return };
+        let Ok(space) = KeySpace::new(&handle, None) else { return };
         while !(at_once || self.start_signal.1.is_closed() || space.has_calls()) {
-            smol::future::or(service.ticker.next(), async { _ = self.start_signal.1.recv().await })
+            smol::future::or(handle.ticker.next(), async { _ = self.start_signal.1.recv().await })
                 .await;
         }
         while space.server.answers().await {
@@ -130,17 +130,17 @@ impl StoreApp {
         }
         let attempt = async || {
             let how = child::run_once(&mut command).await;
-            self.ended_at.set(service.context.clock.now().mono);
+            self.ended_at.set(handle.now().mono);
             how
         };
-        service.tasks.run(Job::Store, attempt).await;
+        handle.tasks.run(Job::Store, attempt).await;
     }
 }
 
 /// Passes a request to its key space, once there is memory for its body and the key space runs.
 async fn forward(client: &HttpExchange<'_>, head: &Parts, body: Incoming) -> RawResult {
     client.keep_open_for(PERMIT_TIMEOUT_MS)?;
-    let app = client.service.app::<StoreApp>();
+    let app = client.app::<StoreApp>();
     let is_streamed = length_max(&body) > BODY_BYTES_MAX;
     let permits = if is_streamed { &app.stream_permits } else { &app.body_permits };
     let prepared = async {
@@ -150,7 +150,7 @@ async fn forward(client: &HttpExchange<'_>, head: &Parts, body: Incoming) -> Raw
         let permit = permit.ok_or_else(busy_error)?;
         client.close_after(CONNECTION_TIMEOUT_MS);
         let name = text_option(head.uri.query().unwrap_or(""), "space")?;
-        let space = KeySpace::new(client.service, name)?;
+        let space = KeySpace::new(client.handle, name)?;
         space.wait_until_running(app).await?;
         Ok((permit, space))
     };
@@ -165,29 +165,29 @@ async fn forward(client: &HttpExchange<'_>, head: &Parts, body: Incoming) -> Raw
 
 impl<'a> KeySpace<'a> {
     /// The key space of this name, or else the default one.
-    fn new(service: &'a ApiState, name: Option<String>) -> Result<KeySpace<'a>, ApiError> {
+    fn new(handle: &'a NodeHandle, name: Option<String>) -> Result<KeySpace<'a>, ApiError> {
         let name = name.unwrap_or_else(|| DEFAULT_KEY_SPACE.to_owned());
         let no_store = || ApiError::not_found("this API has no store");
-        let data_dir = service.data_dir.as_deref().ok_or_else(no_store)?;
+        let data_dir = handle.data_dir.as_deref().ok_or_else(no_store)?;
         let topic = hypernode_runner::topic(Store::NAME, &name)
             .map_err(|why| ApiError::bad_query(format!("space: {why}")))?;
         let server = Server::Space(hypernode_runner::directory(data_dir, &topic));
-        Ok(KeySpace { service, name, topic, server })
+        Ok(KeySpace { handle, name, topic, server })
     }
 
     fn has_calls(&self) -> bool {
-        let engine = self.service.context.engine.borrow();
+        let engine = self.handle.engine();
         engine.read(|db| RecordIndex::has_topic(db, &self.topic)).unwrap_or(false)
     }
 
     /// Starts the key space if it is the node's own, and gives it a moment to come up.
     async fn wait_until_running(&self, app: &StoreApp) -> Result<(), ApiError> {
-        require_rules_2(&self.service.context)?;
+        require_rules_2(&self.handle.context)?;
         let is_ours = self.name == DEFAULT_KEY_SPACE;
         if is_ours {
             app.start_signal.0.close();
         }
-        let spaces = &self.service.key_spaces;
+        let spaces = &self.handle.key_spaces;
         let last = spaces.borrow().reports.get(&self.topic).map(|(it, at)| (it.phase, *at));
         if last.is_some_and(|(phase, at)| phase == Phase::Running && at > app.ended_at.get()) {
             return Ok(());
@@ -211,7 +211,7 @@ impl<'a> KeySpace<'a> {
         let read = async |response: hyper::Response<_>| {
             let is_json = response.headers().get(CONTENT_TYPE).is_some_and(|it| it == JSON);
             let media_type = if is_json { JSON } else { "application/octet-stream" };
-            let _turn = self.service.app::<StoreApp>().response_lock.lock().await;
+            let _turn = client.app::<StoreApp>().response_lock.lock().await;
             Ok((response.status(), media_type, http::whole(response).await))
         };
         let length = length_max(&body);
@@ -241,7 +241,7 @@ impl<'a> KeySpace<'a> {
     }
 
     fn not_running_error(&self) -> ApiError {
-        let (name, spaces) = (self.name.as_str(), self.service.key_spaces.borrow());
+        let (name, spaces) = (self.name.as_str(), self.handle.key_spaces.borrow());
         let reason = spaces.reports.get(&self.topic).and_then(|(it, _)| it.reason.as_ref());
         let reason = reason.map(|it| format!(": {it}")).unwrap_or_default();
         let message = format!("the key space {name} does not run on this node{reason}");

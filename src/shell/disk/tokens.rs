@@ -14,6 +14,7 @@ use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
 use super::{directory, json_file};
+use crate::documents::Token;
 use crate::shell::host::random;
 
 /// The file's name in the data directory.
@@ -36,19 +37,6 @@ pub(crate) struct TokenFile {
     dir: PathBuf,
     /// The bytes that `find` has read last, and their entries. Streams ask before each message.
     last_read: RefCell<Option<(Vec<u8>, Vec<Stored>)>>,
-}
-
-/// An access token's name and permissions, without its secret.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Token {
-    pub name: String,
-    /// Whether the token may do everything in the member's name: write, vote and invite.
-    pub write: bool,
-    /// Whether it may write records and the store, although `write` is false. Release 0.2.0 ignores
-    /// this, so there the token only reads.
-    #[serde(default)]
-    pub write_data: bool,
-    pub created: Timestamp,
 }
 
 /// An entry of `tokens.json`: a token and the hash of its secret.

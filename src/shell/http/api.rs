@@ -51,6 +51,7 @@ mod masternode;
 mod members;
 pub(crate) mod metrics;
 pub(crate) mod node_change;
+mod node_handle;
 mod overview;
 mod past;
 mod port;
@@ -75,12 +76,11 @@ pub(crate) use answer::{ApiResult, RawResult, ok};
 pub use error::ApiError;
 pub(crate) use exchange::HttpExchange;
 use exchange::{BODY_BYTES_MAX, HEAD_BYTES_MAX};
-pub(crate) use history::HistoryDocument;
+pub(crate) use node_handle::NodeHandle;
 pub(crate) use request::{ApiRequest, text_option};
 pub(crate) use service::ApiState;
 pub use socket::{SOCKET_PATH_MAX, SocketError, bind};
 pub(crate) use spaces::DEFAULT_KEY_SPACE;
-pub(crate) use tokens::{NewToken, TokenOrder, TokensDocument};
 pub(crate) use writing::QUOTA_WAIT_MS_MAX;
 
 /// The most memory that the API may use, in bytes. The socket and the port each hold a request for
@@ -122,7 +122,7 @@ pub struct ApiContext {
 /// What an application adds to the API. Its routes get the same checks and limits as all others.
 pub(crate) struct AppRoutes {
     pub routes: Vec<route::Route>,
-    /// The application's state, which its handlers get back from [`ApiState::app`].
+    /// The application's state, which its handlers get back from [`ApiRequest::app`].
     pub state: Rc<dyn Any>,
     /// Adds the application's series to `/metrics`.
     pub write_metrics: Option<fn(&ApiRequest<'_>, &mut metrics::MetricsWriter)>,
@@ -167,7 +167,7 @@ impl Api {
         let mut api = Api {
             path: path.to_owned(),
             executor: Rc::clone(executor),
-            next_check: period_end(service.context.clock.now().mono, IDLE_PERIOD_MS),
+            next_check: period_end(service.handle.now().mono, IDLE_PERIOD_MS),
             service,
             socket: ListenerTasks::default(),
             port: ListenerTasks::default(),
@@ -231,7 +231,7 @@ impl Api {
                     .await;
             }
         };
-        self.service.tasks.spawn(&self.executor, job, async move || {
+        self.service.handle.tasks.spawn(&self.executor, job, async move || {
             let Err(error) = connections.accept(&executor, CONNECTIONS_MAX, &next, &serve).await;
             error.to_string()
         })
@@ -240,7 +240,7 @@ impl Api {
     /// Records a message between this node and a peer, for the page's picture of the traffic.
     pub(crate) fn record_traffic(&self, peer: PeerId, message: &Message, is_sent: bool) {
         if self.port.accepting.is_some() {
-            let clock = &self.service.context.clock;
+            let clock = &self.service.handle.context.clock;
             self.service.traffic.borrow_mut().record(clock, peer, is_sent, message);
         }
     }
@@ -250,13 +250,13 @@ impl Api {
     /// It wakes the clients that wait for a seal. Every few seconds it also recreates the socket if
     /// somebody has deleted it, since all commands would otherwise say that no node is running.
     pub fn keep(&mut self) {
-        let now = self.service.context.clock.now().mono;
+        let now = self.service.handle.now().mono;
         self.service.after_input(now);
         if now < self.next_check {
             return;
         }
         self.next_check = period_end(now, IDLE_PERIOD_MS);
-        members::forget_old_wish_to_leave(&self.service);
+        members::forget_old_wish_to_leave(&self.service.handle);
         self.service.refresh_stale_health_problems(now);
         let existed = std::mem::replace(&mut self.socket_exists, self.path.exists());
         if self.socket_exists {
@@ -282,7 +282,7 @@ impl Api {
             }
             listening.connections.close().await;
         }
-        self.service.history.borrow_mut().save_on_shutdown(&self.service.context);
+        self.service.history.borrow_mut().save_on_shutdown(&self.service.handle.context);
     }
 }
 

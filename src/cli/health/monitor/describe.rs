@@ -1,6 +1,6 @@
 //! A monitor's state and settings in words.
 
-use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::clock::{DAY_MS, Timestamp};
 use hypernode_core::types::text::plain;
 use hypernode_monitors::definition::{Check, Timing};
 use hypernode_monitors::document::{
@@ -14,7 +14,6 @@ use crate::base::text::output::shell_quote;
 use crate::units::date::format_in_words;
 use crate::units::number::format_count;
 
-const DAY_MS: u64 = 86_400_000;
 /// The most monitors that `status` names as down.
 const DOWN_NAMES_MAX: usize = 3;
 

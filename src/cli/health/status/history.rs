@@ -9,8 +9,8 @@ use crate::base::failure::CommandResult;
 use crate::base::input::api::ApiClient;
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
-use crate::shell::disk::status_history::{HOUR_MS, HOURS_KEPT, Row};
-use crate::shell::http::api::HistoryDocument;
+use crate::documents::{HistoryDocument, HistoryRow};
+use crate::shell::disk::status_history::{HOUR_MS, HOURS_KEPT};
 use crate::units::date;
 use crate::units::duration::words;
 
@@ -55,7 +55,8 @@ pub(crate) fn show(
     ];
     let mut table = Table::new(&heads);
     for group in rows.chunk_by(|one, next| one.at.0 / step == next.at.0 / step) {
-        let mut row = Row { at: Timestamp(group[0].at.0 / step * step), ..Row::default() };
+        let mut row =
+            HistoryRow { at: Timestamp(group[0].at.0 / step * step), ..HistoryRow::default() };
         group.iter().for_each(|hour| row.merge_next_period(hour));
         table.add_row(vec![
             date::format_to_second(row.at).chars().take(shown).collect(),

@@ -8,7 +8,7 @@ use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::{self, ApiClient};
 use crate::base::text::output::{Output, print_stderr};
-use crate::documents::FoundMembers;
+use crate::documents::MemberList;
 use crate::settings::followed::parse_followed;
 
 /// Get alerts when these members of a public network are away or back. Without a member, it lists
@@ -39,11 +39,10 @@ impl Follow {
         if self.no && named.is_empty() {
             return Err(Failure::usage("name the members that you no longer want to follow"));
         }
-        let all: FoundMembers = api.fetch_json("/v1/members?figures=0")?;
+        let all: MemberList = api.fetch_json("/v1/members?figures=0")?;
         let mut setting: FollowSetting = api.fetch_json("/v1/settings")?;
         let address_of = |who: &str| {
-            let mut members = all.members.iter().map(|it| &it.member);
-            members.find(|it| is_called(it.name, &it.address, who)).map(|it| it.address.clone())
+            all.iter().find(|it| is_called(it.name, &it.address, who)).map(|it| it.address.clone())
         };
         for who in &named {
             // A founder loses its name when it registers, so the address is stored.

@@ -14,8 +14,8 @@ use crate::base::text::output::{Output, shell_quote};
 use crate::base::text::rules;
 use crate::base::text::table::Table;
 use crate::documents::{
-    DecisionDocument, FoundMembers, ListedMember, MemberDocument, MemberState, MembersDocument,
-    RequestDocument, WithReachability,
+    DecisionDocument, ListedMember, MemberDocument, MemberList, MemberState, RequestDocument,
+    WithReachability,
 };
 use crate::shell::host::clock::SystemClock;
 use crate::units::duration::words;
@@ -34,31 +34,30 @@ pub(crate) fn render_member_list(
     out: &Output,
 ) -> Result<String, Failure> {
     let WithReachability { document: mut answer, reach } =
-        api::parse::<WithReachability<MembersDocument>>(json)?;
-    let mut found: FoundMembers = api::parse(json)?;
-    answer.members.compact_sort_by_key(|member| member.name);
+        api::parse::<WithReachability<MemberList>>(json)?;
+    let cold_keys = describe_cold_keys(answer.iter().collect(), out);
     if !is_sorted {
-        found.members.compact_sort_by_key(|it| (it.member.name.is_none(), it.member.name));
+        answer.members.compact_sort_by_key(|it| (it.member.name.is_none(), it.member.name));
     }
     // Only a node of release 0.3.0 or older leaves the members' presence out.
-    let month = work::MonthlyMemberStats::read(api, found.total == 0);
-    let mut text = members_table(&found, &answer.own, &reach, &month, out);
-    if found.matching == 0 && found.total > 0 {
-        text = format!("None of the {} members matches.", found.total);
-    } else if found.members.len() < found.total {
-        text += &format!("\n\n{} of {} members.", found.members.len(), found.total);
-    } else if found.public {
-        let up = answer.members.iter().filter(|it| it.state == MemberState::Up);
+    let month = work::MonthlyMemberStats::read(api, answer.total == 0);
+    let mut text = members_table(&answer, &reach, &month, out);
+    if answer.matching == 0 && answer.total > 0 {
+        text = format!("None of the {} members matches.", answer.total);
+    } else if answer.members.len() < answer.total {
+        text += &format!("\n\n{} of {} members.", answer.members.len(), answer.total);
+    } else if answer.public {
+        let up = answer.iter().filter(|it| it.state == MemberState::Up);
         let up = up.filter(|it| !reach.silent.contains(&title(it.name, &it.address))).count();
         text += &format!(
             "\n\nUp: {up} of {}. --search, --followed and --limit list fewer.",
-            found.total
+            answer.total
         );
     }
     if let Some(rules) = &answer.rules {
         text += &format!("\n\nRules {}.", rules::describe(rules, None));
     }
-    text += &describe_cold_keys(&answer.members, out);
+    text += &cold_keys;
     for MemberDocument { name, address, .. } in &answer.leaving {
         let who = title(*name, address);
         text += &format!(
@@ -76,10 +75,11 @@ pub(crate) fn render_member_list(
 }
 
 /// Who has a cold key, so that an owner sees one that is not theirs.
-fn describe_cold_keys(list: &[MemberDocument], out: &Output) -> String {
+fn describe_cold_keys(mut list: Vec<&MemberDocument>, out: &Output) -> String {
+    list.compact_sort_by_key(|member| member.name);
     let mut table = Table::new(&["cold key of", "public key"]);
     let mut wanted = String::new();
-    for MemberDocument { name, address, cold_key, .. } in list {
+    for MemberDocument { name, address, cold_key, .. } in &list {
         let (Some(cold), who) = (cold_key, title(*name, address)) else { continue };
         if let Some(key) = cold.wanted {
             wanted +=
@@ -94,11 +94,11 @@ fn describe_cold_keys(list: &[MemberDocument], out: &Output) -> String {
 }
 
 /// A command for each request that this node has not voted for.
-fn admit_commands(answer: &MembersDocument, config: Option<&Path>) -> String {
+fn admit_commands(answer: &MemberList, config: Option<&Path>) -> String {
     let config = config.map(|path| format!(" --config {}", shell_quote(path))).unwrap_or_default();
     let way = |RequestDocument { name, public_key, .. }: &RequestDocument| {
         let admit = format!("hypernode members{config} admit {name}");
-        let is_taken = answer.members.iter().any(|member| member.name == Some(*name));
+        let is_taken = answer.iter().any(|member| member.name == Some(*name));
         let alike = answer.requests.iter().filter(|other| other.name == *name).count();
         match (is_taken, alike) {
             (true, _) => format!(
@@ -112,8 +112,7 @@ fn admit_commands(answer: &MembersDocument, config: Option<&Path>) -> String {
 }
 
 fn members_table(
-    found: &FoundMembers,
-    own: &str,
+    answer: &MemberList,
     reach: &MemberConnectivity,
     month: &work::MonthlyMemberStats,
     out: &Output,
@@ -123,10 +122,10 @@ fn members_table(
         "version",
     ];
     let mut table = Table::new(&heads);
-    for ListedMember { member, followed, present, .. } in &found.members {
+    for ListedMember { member, followed, present, .. } in &answer.members {
         let MemberDocument { name, address, weight, votes, state, since, version, .. } = member;
-        let unnamed = match found.public {
-            true if address == own => "(you)",
+        let unnamed = match answer.public {
+            true if *address == answer.own => "(you)",
             true if *followed => "(followed)",
             _ => "-",
         };
@@ -136,7 +135,7 @@ fn members_table(
         table.add_row(vec![
             name.map_or_else(|| unnamed.to_owned(), |name| name.to_string()),
             // Whoever has searched for a stranger needs its whole address to follow it.
-            if found.public && found.matching < found.total {
+            if answer.public && answer.matching < answer.total {
                 address.clone()
             } else {
                 out.address(address)
@@ -206,8 +205,8 @@ pub(crate) fn decisions_table(list: &[DecisionDocument], out: &Output) -> String
 }
 
 /// A line for each address, and a comment for each member of which none is known.
-pub(crate) fn hosts_file(document: &MembersDocument) -> String {
-    document.members.iter().flat_map(host_lines).collect::<Vec<_>>().join("\n")
+pub(crate) fn hosts_file(document: &MemberList) -> String {
+    document.iter().flat_map(host_lines).collect::<Vec<_>>().join("\n")
 }
 
 fn host_lines(member: &MemberDocument) -> Vec<String> {

@@ -15,7 +15,6 @@ use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::extension::join::JoinStage;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::{Name, is_called, title};
-use serde::Deserialize;
 
 use super::list;
 use crate::base::exit::Exit;
@@ -24,7 +23,8 @@ use crate::base::input::api::{self, ApiClient};
 use crate::base::input::host_name::parse_name;
 use crate::base::text::output::{Output, print_stderr};
 use crate::documents::{
-    EndedInvitations, InvitationChange, MembersDocument, RequestDocument, VoteOrder, WantedDecision,
+    EndedInvitations, InvitationChange, MemberList, MembersDocument, RequestDocument, VoteOrder,
+    WantedDecision,
 };
 use crate::shell::host::clock::SystemClock;
 
@@ -32,13 +32,6 @@ use crate::shell::host::clock::SystemClock;
 pub(crate) struct VoteClient<'a> {
     pub api: &'a ApiClient,
     pub json: bool,
-}
-
-/// The part of `hypernode.members/1` that older nodes do not have.
-#[derive(Deserialize)]
-struct Admissions {
-    #[serde(default)]
-    admissions: Vec<AdmissionProgress>,
 }
 
 impl VoteClient<'_> {
@@ -144,7 +137,7 @@ impl VoteClient<'_> {
         if self.json {
             return out.line(text).map(|()| Exit::Done);
         }
-        let answer: MembersDocument = api::parse(&text)?;
+        let answer: MemberList = api::parse(&text)?;
         for request in answer.requests.iter().filter(|request| keys.contains(&request.public_key)) {
             let RequestDocument { name, public_key, invited_by, .. } = request;
             out.line(format_args!(
@@ -152,7 +145,7 @@ impl VoteClient<'_> {
             ))?;
         }
         out.line(self.describe_outcome(&answer, is_for))?;
-        let Admissions { mut admissions } = api::parse(&text)?;
+        let mut admissions = answer.admissions;
         admissions.retain(|it| keys.contains(&it.public_key));
         admissions.compact_sort_by_key(|it| it.expected_at);
         let now = SystemClock::start().now().wall;
@@ -165,8 +158,8 @@ impl VoteClient<'_> {
         Ok(Exit::Done)
     }
 
-    fn describe_outcome(&self, answer: &MembersDocument, is_for: bool) -> String {
-        let has_vote = answer.members.iter().any(|it| it.address == answer.own && it.votes);
+    fn describe_outcome(&self, answer: &MemberList, is_for: bool) -> String {
+        let has_vote = answer.iter().any(|it| it.address == answer.own && it.votes);
         match (is_for, has_vote, self.api.why_no_seal()) {
             (false, _, _) => "Your node does not vote for it. If a block of this round has the vote already, it still counts at the end of \
                               the round."

@@ -7,10 +7,8 @@ use std::time::Duration;
 use hypernode_core::contract::status::LedgerState;
 use hypernode_core::internal::registry::ledger::LedgerExtract;
 use hypernode_core::internal::report::holder::Stage;
-use hypernode_core::types::hash::Hash;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::text::plain;
-use serde::Deserialize;
 
 use super::replay::{Replay, ReplayExtent, newest_block, replay};
 use crate::base::exit::Exit;
@@ -20,7 +18,7 @@ use crate::base::input::config::Layers;
 use crate::base::text::output::Output;
 use crate::cli::global_options::GlobalOptions;
 use crate::cli::health::status::{Lines, holder};
-use crate::documents::{GivenChange, MasternodeDocument};
+use crate::documents::{GivenChange, LedgerDocument, MasternodeDocument};
 use crate::shell::host::clock::{SystemClock, sleep};
 
 const POLL_PAUSE: Duration = Duration::from_millis(100);
@@ -53,12 +51,6 @@ fn fetch_replay(
     extent: ReplayExtent,
     wanted: Wanted<'_>,
 ) -> Option<Replay> {
-    #[derive(Deserialize)]
-    struct Ledger {
-        network_id: Hash,
-        #[serde(flatten)]
-        extract: LedgerExtract,
-    }
     let configured = Layers::read(None).ok()?.ledger()?;
     if fs::canonicalize(configured).ok()? != fs::canonicalize(path).ok()? {
         return None;
@@ -74,7 +66,7 @@ fn fetch_replay(
         options.push(format!("owner={owner}"));
     }
     let url = format!("/v1/ledger?{}", options.join("&"));
-    let Ledger { network_id, extract } = api.fetch_json(url.trim_end_matches('?')).ok()?;
+    let LedgerDocument { network_id, extract } = api.fetch_json(url.trim_end_matches('?')).ok()?;
     if network_id != network.id() || wanted == Wanted::AllRows && !extract.complete {
         return None;
     }

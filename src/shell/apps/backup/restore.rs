@@ -14,7 +14,7 @@ use super::{data_dir, file_error};
 use crate::shell::apps::monitors::MonitorsApp;
 use crate::shell::disk::restore_file::PendingRestore;
 use crate::shell::engine::Engine;
-use crate::shell::http::api::{ApiError, ApiRequest, ApiResult, ApiState, ok};
+use crate::shell::http::api::{ApiError, ApiRequest, ApiResult, NodeHandle, ok};
 
 /// The pause between two attempts to add the monitors. They end once the node is a member.
 const RETRY_INTERVAL: Duration = Duration::from_secs(3);
@@ -37,22 +37,25 @@ struct RestoreConfirmation {
 }
 
 /// Call this before the core gets its first input.
-pub(crate) fn spawn_restore(executor: &LocalExecutor<'static>, service: Rc<ApiState>) -> Task<()> {
-    let pending =
-        read(&service).inspect_err(|it| log::error!("{}", it.message)).unwrap_or_default();
-    service.app::<MonitorsApp>().carry(&service, &pending.monitors);
-    service.context.engine.borrow_mut().set_restored_key(pending.wait.clone());
-    service.context.engine.borrow_mut().board.monitors_to_restore = pending.monitors.len();
-    service.context.engine.borrow_mut().board.is_named_by_cold_key = pending.is_by_cold_key;
+pub(crate) fn spawn_restore(
+    executor: &LocalExecutor<'static>,
+    monitors: Rc<MonitorsApp>,
+    handle: Rc<NodeHandle>,
+) -> Task<()> {
+    let pending = read(&handle).inspect_err(|it| log::error!("{}", it.message)).unwrap_or_default();
+    monitors.carry(&handle, &pending.monitors);
+    handle.engine_mut().set_restored_key(pending.wait.clone());
+    handle.engine_mut().board.monitors_to_restore = pending.monitors.len();
+    handle.engine_mut().board.is_named_by_cold_key = pending.is_by_cold_key;
     executor.spawn(async move {
         // Meanwhile the node's health says that monitors are missing, or why it cannot write.
-        while !service.app::<MonitorsApp>().adopt_monitors(&service).await.unwrap_or(false) {
+        while !monitors.adopt_monitors(&handle).await.unwrap_or(false) {
             Timer::after(RETRY_INTERVAL).await;
         }
-        service.context.engine.borrow_mut().set_restored_key(None);
-        service.context.engine.borrow_mut().board.monitors_to_restore = 0;
+        handle.engine_mut().set_restored_key(None);
+        handle.engine_mut().board.monitors_to_restore = 0;
         if pending != PendingRestore::default() {
-            match write(&service, &PendingRestore::default()) {
+            match write(&handle, &PendingRestore::default()) {
                 Ok(()) => log::info!("the restore is complete"),
                 Err(error) => log::warn!("{}", error.message),
             }
@@ -76,23 +79,23 @@ pub(super) fn confirm(request: &ApiRequest<'_>) -> ApiResult {
         matches!(it.stage, RestoreStage::MembersMissing | RestoreStage::Unconfirmed)
             && titles(&request.engine(), &it.missing) == gone
     });
-    let mut pending = read(request.service)?;
+    let mut pending = read(request.handle)?;
     let Some((progress, wait)) = progress.zip(pending.wait.as_mut()) else {
         let message = "this is not what the board is waiting for";
         return Err(ApiError::conflict("not_asked", message, "look again at who has answered"));
     };
     wait.gone.get_or_insert_default().extend(progress.missing);
-    write(request.service, &pending)?;
-    request.context.engine.borrow_mut().set_restored_key(pending.wait);
+    write(request.handle, &pending)?;
+    request.handle.engine_mut().set_restored_key(pending.wait);
     show(request)
 }
 
-fn read(service: &ApiState) -> Result<PendingRestore, ApiError> {
-    PendingRestore::read(data_dir(service)?).map_err(|it| file_error(&it))
+fn read(handle: &NodeHandle) -> Result<PendingRestore, ApiError> {
+    PendingRestore::read(data_dir(handle)?).map_err(|it| file_error(&it))
 }
 
-fn write(service: &ApiState, pending: &PendingRestore) -> Result<(), ApiError> {
-    pending.write(data_dir(service)?).map_err(|it| file_error(&it))
+fn write(handle: &NodeHandle, pending: &PendingRestore) -> Result<(), ApiError> {
+    pending.write(data_dir(handle)?).map_err(|it| file_error(&it))
 }
 
 /// The names of these members, or else their addresses.

@@ -12,13 +12,16 @@ use super::MonitorsApp;
 use super::files::SavedSecrets;
 use super::host::MonitorHost;
 use crate::shell::host::random;
-use crate::shell::http::api::{ApiError, ApiState, writing};
+use crate::shell::http::api::{ApiError, NodeHandle, writing};
 use crate::units::time_zone;
 
 /// Makes all of these changes or none. The caller holds `change_lock`.
-pub(super) async fn commit(service: &ApiState, changes: &[Change]) -> Result<(), ApiError> {
-    let (app, context) = (service.app::<MonitorsApp>(), &service.context);
-    let own_key = context.engine.borrow().public_key();
+pub(super) async fn commit(
+    app: &MonitorsApp,
+    handle: &NodeHandle,
+    changes: &[Change],
+) -> Result<(), ApiError> {
+    let own_key = handle.engine().public_key();
     let (mut texts, mut coming) = (Vec::new(), Vec::new());
     for change in changes {
         let record = match change.clone() {
@@ -39,8 +42,8 @@ pub(super) async fn commit(service: &ApiState, changes: &[Change]) -> Result<(),
         ApiError::storage_failed(message, "see `hypernode check`")
     })?;
     let orders = texts.iter().cloned().map(write_order).collect();
-    let written = writing::submit(context, orders, true).await;
-    let (mut host, now) = (app.host()?, context.clock.now().wall);
+    let written = writing::submit(&handle.context, orders, true).await;
+    let (mut host, now) = (app.host()?, handle.now().wall);
     if written.is_err() {
         // New headers for an unchanged check are in force as soon as they are saved.
         host.restore_secrets(earlier_secrets);
@@ -65,11 +68,11 @@ pub(super) fn own_monitor(host: &MonitorHost, id: &MonitorId) -> Option<OwnMonit
     Some((host.machine.definition(id)?.clone(), host.secrets_of(id).cloned().unwrap_or_default()))
 }
 
-pub(super) fn request_context(service: &ApiState) -> Result<RequestContext, ApiError> {
-    let engine = service.context.engine.borrow();
-    let own_zone = service.settings.zone_of(engine.node()?, &engine.public_key());
+pub(super) fn request_context(handle: &NodeHandle) -> Result<RequestContext, ApiError> {
+    let engine = handle.engine();
+    let own_zone = handle.settings.zone_of(engine.node()?, &engine.public_key());
     Ok(RequestContext {
-        now: service.context.clock.now().wall,
+        now: handle.now().wall,
         fresh_secret: hex::encode(&random::bytes::<16>()?),
         own_zone: own_zone.iana_name().unwrap_or("UTC").to_owned(),
         find_zone: |name| time_zone::parse_name(name).ok()?,

@@ -11,7 +11,7 @@ use toml::de::DeTable;
 use super::changes::{commit, own_monitor, request_context};
 use super::{MonitorsApp, placement};
 use crate::shell::disk::toml_syntax::{describe_parse_error, with_plain_spaces};
-use crate::shell::http::api::{ApiError, ApiRequest, ApiResult, ApiState, ok};
+use crate::shell::http::api::{ApiError, ApiRequest, ApiResult, ok};
 
 pub(super) fn export(request: &ApiRequest<'_>) -> ApiResult {
     let with_secrets = request.query.number("secrets").is_some_and(|it| it > 0);
@@ -26,7 +26,7 @@ pub(super) fn export(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Checks the whole file, and only then writes its changes.
 pub(super) async fn import(request: &ApiRequest<'_>) -> ApiResult {
-    let (app, own_key) = (request.service.app::<MonitorsApp>(), request.engine().public_key());
+    let (app, own_key) = (request.app::<MonitorsApp>(), request.engine().public_key());
     let _turn = app.change_lock.lock().await;
     let ImportPlan { mut changes, mut outcomes, unplaced, placed } = plan(request)?;
     let answers = placement::are_at_home(&unplaced).await;
@@ -37,8 +37,7 @@ pub(super) async fn import(request: &ApiRequest<'_>) -> ApiResult {
             monitor.0.home |= answer_for(&monitor.0.name) == Some(Some(true));
         }
     }
-    let (written, postponed) =
-        changes.split_at(commit_within_quota(request.service, &changes).await?);
+    let (written, postponed) = changes.split_at(commit_within_quota(request, &changes).await?);
     for it in &mut outcomes {
         let is_in = |changes: &[Change]| changes.iter().any(|change| change.name() == it.name);
         let answer = answer_for(&it.name).filter(|_| is_in(written));
@@ -64,7 +63,7 @@ fn plan(request: &ApiRequest<'_>) -> Result<ImportPlan, ApiError> {
             "correct the file, which must be TOML as from an export",
         )
     })?;
-    let (present, context) = (own_monitors(request)?, request_context(request.service)?);
+    let (present, context) = (own_monitors(request)?, request_context(request.handle)?);
     read_sections(&text, file.get_ref())
         .and_then(|sections| plan_import(&sections, &present, order.remove_others, &context))
         .map_err(|error| refuse(error.to_string(), &error.1.action))
@@ -72,10 +71,13 @@ fn plan(request: &ApiRequest<'_>) -> Result<ImportPlan, ApiError> {
 
 /// Writes all changes, or else the first few, and returns how many. On a public network fifty
 /// records can exceed a member's whole quota, so that waiting alone would never help.
-async fn commit_within_quota(service: &ApiState, changes: &[Change]) -> Result<usize, ApiError> {
+async fn commit_within_quota(
+    request: &ApiRequest<'_>,
+    changes: &[Change],
+) -> Result<usize, ApiError> {
     let mut count = changes.len();
     loop {
-        match commit(service, &changes[..count]).await {
+        match commit(request.app(), request.handle, &changes[..count]).await {
             Err(error) if error.code == "quota" && count > 1 => count /= 2,
             result => return result.map(|()| count),
         }
@@ -84,8 +86,7 @@ async fn commit_within_quota(service: &ApiState, changes: &[Change]) -> Result<u
 
 /// This member's monitors in the order of their names.
 fn own_monitors(request: &ApiRequest<'_>) -> Result<Vec<OwnMonitor>, ApiError> {
-    let (host, own_key) =
-        (request.service.app::<MonitorsApp>().host()?, request.engine().public_key());
+    let (host, own_key) = (request.app::<MonitorsApp>().host()?, request.engine().public_key());
     let all = host.machine.view(request.now().wall, &|_| None).ids();
     Ok(all.iter().filter(|it| it.1 == own_key).filter_map(|it| own_monitor(&host, &it.0)).collect())
 }

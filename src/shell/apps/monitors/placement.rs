@@ -15,7 +15,7 @@ use smol::{LocalExecutor, Timer};
 
 use super::MonitorsApp;
 use super::changes::{commit, own_monitor};
-use crate::shell::http::api::{ApiError, ApiState};
+use crate::shell::http::api::{ApiError, NodeHandle};
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(30);
@@ -48,30 +48,29 @@ pub(super) fn set_unplaced(app: &MonitorsApp, id: MonitorId, is_unplaced: bool) 
 }
 
 /// Keeps looking up the names that had no address. It never returns.
-pub(super) async fn place_late_names(service: &ApiState) {
+pub(super) async fn place_late_names(app: &MonitorsApp, handle: &NodeHandle) {
     loop {
-        while service.app::<MonitorsApp>().unplaced.borrow().is_empty() {
-            service.ticker.next().await;
+        while app.unplaced.borrow().is_empty() {
+            handle.ticker.next().await;
         }
         Timer::after(LOOKUP_INTERVAL).await;
-        let unplaced = service.app::<MonitorsApp>().unplaced.borrow().clone();
+        let unplaced = app.unplaced.borrow().clone();
         for id in unplaced {
-            if let Err(error) = place(service, id).await {
+            if let Err(error) = place(app, handle, id).await {
                 log::debug!("a monitor cannot be moved into the home yet: {}", error.message);
             }
         }
     }
 }
 
-async fn place(service: &ApiState, id: MonitorId) -> Result<(), ApiError> {
-    let app = service.app::<MonitorsApp>();
+async fn place(app: &MonitorsApp, handle: &NodeHandle, id: MonitorId) -> Result<(), ApiError> {
     let _turn = app.change_lock.lock().await;
     let monitor = own_monitor(&*app.host()?, &id).filter(|_| app.unplaced.borrow().contains(&id));
     if let Some((old, secrets)) = monitor {
         let Some(home) = is_at_home(&old).await else { return Ok(()) };
         if home != old.home {
-            let new = Definition { home, since: service.context.clock.now().wall, ..old };
-            commit(service, &[Change::Set(Box::new((new, secrets)))]).await?;
+            let new = Definition { home, since: handle.now().wall, ..old };
+            commit(app, handle, &[Change::Set(Box::new((new, secrets)))]).await?;
         }
     }
     set_unplaced(app, id, false);

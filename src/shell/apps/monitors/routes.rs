@@ -32,8 +32,8 @@ use crate::shell::http::api::metrics::{MetricsWriter, label, seconds};
 use crate::shell::http::api::route::Handler::{Async, LongBody, Raw, Sync};
 use crate::shell::http::api::route::{get, post};
 use crate::shell::http::api::{
-    ApiContext, ApiError, ApiRequest, ApiResult, ApiState, AppRoutes, HttpExchange, RawResult,
-    exchange, ok, writing,
+    ApiContext, ApiError, ApiRequest, ApiResult, AppRoutes, HttpExchange, RawResult, exchange, ok,
+    writing,
 };
 
 /// How the path begins at which a job reports.
@@ -74,8 +74,7 @@ fn list(request: &ApiRequest<'_>) -> ApiResult {
         _ => HistoryDepth::ForList,
     };
     let monitors = describe(request, depth, owner_filter(request)?)?;
-    let is_probing =
-        request.service.app::<MonitorsApp>().host()?.worker.is_present(request.now().mono);
+    let is_probing = request.app::<MonitorsApp>().host()?.worker.is_present(request.now().mono);
     let has_contact = request.engine().node()?.watchers().contact().is_some();
     ok("hypernode.monitors/1", MonitorsDocument { monitors, is_probing, has_contact })
 }
@@ -108,7 +107,7 @@ fn show(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Adds, changes, pauses, resumes or removes one of our monitors.
 async fn change(request: &ApiRequest<'_>) -> ApiResult {
-    let app = request.service.app::<MonitorsApp>();
+    let app = request.app::<MonitorsApp>();
     let mut order: MonitorRequest = request.parse_json_body("bad_monitor")?;
     let id = MonitorId::new(&request.engine().public_key(), &clean_name(&order.name));
     let (draft, _) = apply(request, &id, &order)?;
@@ -127,7 +126,7 @@ async fn change(request: &ApiRequest<'_>) -> ApiResult {
         MonitorAction::Remove => (Some(describe_it()?), Change::Remove(monitor.0.name)),
         _ => (None, Change::Set(Box::new(monitor))),
     };
-    commit(request.service, &[change]).await?;
+    commit(app, request.handle, &[change]).await?;
     if decides_place {
         placement::set_unplaced(app, id, order.home.is_none());
     }
@@ -136,20 +135,20 @@ async fn change(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Ignores the body of a job's report, in which clients of Healthchecks send a log.
 async fn answer_ping(http: &HttpExchange<'_>, head: &Parts, body: Incoming) -> RawResult {
-    let taken = http.throttle(|| take_ping(http.service, &head.uri)).await;
+    let taken = http.throttle(|| take_ping(http, &head.uri)).await;
     exchange::discard_body(body).await;
     taken.map(|()| (StatusCode::OK, TEXT, "OK\n".into()))
 }
 
 /// Takes a job's report. The path is `/ping/SECRET`, with what the job says behind it.
-fn take_ping(service: &ApiState, uri: &Uri) -> Result<(), ApiError> {
+fn take_ping(http: &HttpExchange<'_>, uri: &Uri) -> Result<(), ApiError> {
     let rest = uri.path().trim_start_matches(PING_PREFIX).trim_end_matches('/');
     let (secret, word) = rest.split_once('/').unwrap_or((rest, ""));
     let signal = JobSignal::parse(word).ok_or_else(|| {
         ApiError::not_found("a job cannot report this")
             .with_advice("let start, fail, log or an exit code from 0 to 255 follow the secret")
     })?;
-    let (app, now) = (service.app::<MonitorsApp>(), service.context.clock.now().wall);
+    let (app, now) = (http.app::<MonitorsApp>(), http.handle.now().wall);
     if !app.host()?.machine.on_ping(now, secret, signal.with_query(uri.query().unwrap_or(""))) {
         let advice = "`hypernode monitor show` on its owner's board prints the right address";
         return Err(ApiError::not_found("no job has this secret").with_advice(advice));
@@ -160,7 +159,7 @@ fn take_ping(service: &ApiState, uri: &Uri) -> Result<(), ApiError> {
 
 /// Takes a worker's results, and gives it new work if it waits for some.
 async fn exchange_work(request: &ApiRequest<'_>) -> ApiResult {
-    let (app, now) = (request.service.app::<MonitorsApp>(), request.now());
+    let (app, now) = (request.app::<MonitorsApp>(), request.now());
     let order: WorkRequest = request.parse_json_body("bad_order")?;
     let signal = {
         let mut host = app.host()?;
@@ -177,7 +176,7 @@ async fn exchange_work(request: &ApiRequest<'_>) -> ApiResult {
     };
     let next_work = async {
         let Some(signal) = signal else { return Ok::<_, ApiError>(Work::default()) };
-        request.service.mark_long_lived(request.connection)?;
+        request.mark_long_lived()?;
         loop {
             let work = app.host()?.worker.take();
             match work {
@@ -231,7 +230,7 @@ fn describe(
     depth: HistoryDepth,
     is_wanted: impl Fn(&PublicKey, &Definition) -> bool,
 ) -> Result<Vec<MonitorDocument>, ApiError> {
-    let (engine, host) = (request.engine(), request.service.app::<MonitorsApp>().host()?);
+    let (engine, host) = (request.engine(), request.app::<MonitorsApp>().host()?);
     let node = engine.node()?;
     let name_of = |key: &PublicKey| member_name(node, key);
     let view = host.machine.view(request.now().wall, &name_of);
@@ -269,7 +268,7 @@ fn apply(
     id: &MonitorId,
     order: &MonitorRequest,
 ) -> Result<(Definition, Secrets), ApiError> {
-    let host = request.service.app::<MonitorsApp>().host()?;
+    let host = request.app::<MonitorsApp>().host()?;
     let old = host.machine.definition(id);
     match (order.action, old) {
         (MonitorAction::Add, Some(_)) => {
@@ -288,7 +287,7 @@ fn apply(
         }
     }
     let old_secrets = host.secrets_of(id).cloned().unwrap_or_default();
-    let applied = order.apply(old.map(|it| (it, &old_secrets)), &request_context(request.service)?);
+    let applied = order.apply(old.map(|it| (it, &old_secrets)), &request_context(request.handle)?);
     applied.map_err(|RequestError { message, action }| {
         ApiError::bad_request("bad_monitor", message).with_advice(&action)
     })

@@ -19,7 +19,7 @@ use super::host::{ReadProgress, read_records};
 use super::routes::write_record;
 use crate::shell::disk::backup_file::CarriedMonitor;
 use crate::shell::engine::Engine;
-use crate::shell::http::api::{ApiError, ApiState};
+use crate::shell::http::api::{ApiError, NodeHandle};
 
 /// The monitors of this member under all its keys. The chain is read only when somebody asks.
 #[derive(Default)]
@@ -68,7 +68,7 @@ impl SeatMonitors {
 impl MonitorsApp {
     /// Takes the monitors of a backup file, for [`Self::adopt_monitors`]. Call this before the
     /// monitors start, so that a first probe has its secrets.
-    pub(crate) fn carry(&self, service: &ApiState, monitors: &[CarriedMonitor]) {
+    pub(crate) fn carry(&self, handle: &NodeHandle, monitors: &[CarriedMonitor]) {
         let parse = |it: &CarriedMonitor| match MonitorRecord::parse(&it.record)? {
             MonitorRecord::Set(definition) => Some((
                 definition,
@@ -77,13 +77,13 @@ impl MonitorsApp {
             MonitorRecord::Remove(_) | MonitorRecord::Incidents(_) => None,
         };
         let carried: Vec<(Definition, Secrets)> = monitors.iter().filter_map(parse).collect();
-        let own = service.context.engine.borrow().public_key();
+        let own = handle.engine().public_key();
         let mut saved = Vec::new();
         for (it, secrets) in carried.iter().filter(|it| it.1 != Secrets::default()) {
             let (id, check) = (MonitorId::new(&own, &it.name), it.check.clone());
             saved.push(SavedSecrets { id, check, secrets: secrets.clone() });
         }
-        let files = service.data_dir.as_deref().map(MonitorFiles::in_dir);
+        let files = handle.data_dir.as_deref().map(MonitorFiles::in_dir);
         if let Some(files) = files.filter(|it| !saved.is_empty() && it.read_secrets().is_empty()) {
             // If this fails, `adopt_monitors` saves them.
             let _ = files.write_secrets(&saved);
@@ -94,29 +94,29 @@ impl MonitorsApp {
     /// This member's monitors, with those that are still to be added, and also after it has left.
     pub(crate) async fn own_monitors(
         &self,
-        service: &ApiState,
+        handle: &NodeHandle,
     ) -> Result<Vec<CarriedMonitor>, ApiError> {
         let carry = |(definition, _)| {
-            let secrets = self.find_secrets(service, &definition)?.secrets;
+            let secrets = self.find_secrets(handle, &definition)?.secrets;
             let secrets = serde_json::to_value(secrets).expect("plain data");
             Ok(CarriedMonitor { record: MonitorRecord::Set(definition).to_text(), secrets })
         };
-        self.read_seat(service).await?.0.into_values().map(carry).collect()
+        self.read_seat(handle).await?.0.into_values().map(carry).collect()
     }
 
     /// Gives restored monitors their secrets, and writes those that our key lacks. Returns whether
     /// that is complete.
-    pub(crate) async fn adopt_monitors(&self, service: &ApiState) -> Result<bool, ApiError> {
-        let (engine, _turn) = (&service.context.engine, self.change_lock.lock().await);
+    pub(crate) async fn adopt_monitors(&self, handle: &NodeHandle) -> Result<bool, ApiError> {
+        let (engine, _turn) = (&handle.context.engine, self.change_lock.lock().await);
         let is_ready = engine.borrow().node()?.knows_own_past();
         if self.seat.borrow().carried.is_empty() && engine.borrow().node()?.former_keys().is_empty()
         {
             return Ok(is_ready);
         }
-        let all = self.read_seat(service).await?.0;
+        let all = self.read_seat(handle).await?.0;
         engine.borrow_mut().board.monitors_to_restore = all.values().filter(|it| !it.1).count();
         for (definition, is_ours) in all.into_values() {
-            let saved = self.find_secrets(service, &definition)?;
+            let saved = self.find_secrets(handle, &definition)?;
             let is_new = !is_ours && is_ready;
             if is_new && !self.host()?.machine.has_room() {
                 return Ok(false);
@@ -130,9 +130,9 @@ impl MonitorsApp {
             }
             if is_new {
                 // A job must not be late for the time in which no board could take its reports.
-                let since = service.context.clock.now().wall;
+                let since = handle.now().wall;
                 let text = MonitorRecord::Set(Definition { since, ..definition }).to_text();
-                let number = write_record(&service.context, text.clone()).await?;
+                let number = write_record(&handle.context, text.clone()).await?;
                 self.host()?.on_own_record(since, number, &text);
                 engine.borrow_mut().board.monitors_to_restore -= 1;
             }
@@ -140,10 +140,10 @@ impl MonitorsApp {
         Ok(is_ready)
     }
 
-    async fn read_seat(&self, service: &ApiState) -> Result<NewestDefinitions, ApiError> {
-        let engine = &service.context.engine;
+    async fn read_seat(&self, handle: &NodeHandle) -> Result<NewestDefinitions, ApiError> {
+        let engine = &handle.context.engine;
         loop {
-            match service.throttle(|| self.seat.borrow_mut().read_chain(&engine.borrow())).await {
+            match handle.throttle(|| self.seat.borrow_mut().read_chain(&engine.borrow())).await {
                 ReadProgress::Done => break,
                 ReadProgress::More => {}
                 ReadProgress::Blocked => {
@@ -163,10 +163,10 @@ impl MonitorsApp {
     /// another target than the one that it was given with.
     fn find_secrets(
         &self,
-        service: &ApiState,
+        handle: &NodeHandle,
         definition: &Definition,
     ) -> Result<SavedSecrets, ApiError> {
-        let own = service.context.engine.borrow().public_key();
+        let own = handle.engine().public_key();
         let (id, check) = (MonitorId::new(&own, &definition.name), definition.check.clone());
         let (saved, seat) = (self.host()?.saved_secrets(), self.seat.borrow());
         let saved = saved.iter().map(|it| (it.id, &it.check, &it.secrets));

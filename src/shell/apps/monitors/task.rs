@@ -20,7 +20,7 @@ use super::placement::place_late_names;
 use super::routes::write_record;
 use crate::shell::host::child;
 use crate::shell::host::tasks::Job;
-use crate::shell::http::api::ApiState;
+use crate::shell::http::api::NodeHandle;
 
 /// The pause while the records of the monitors cannot be read.
 const LOAD_RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -35,7 +35,7 @@ pub(crate) type FallbackWorker = Rc<dyn Fn() -> Command>;
 /// The state of the task.
 pub(crate) struct MonitorTask {
     app: Rc<MonitorsApp>,
-    service: Rc<ApiState>,
+    handle: Rc<NodeHandle>,
     executor: Weak<LocalExecutor<'static>>,
     fallback_worker: Option<FallbackWorker>,
     /// Runs the fallback worker. Dropping it kills that process.
@@ -47,13 +47,13 @@ impl MonitorTask {
     pub(crate) fn spawn(
         executor: &Rc<LocalExecutor<'static>>,
         app: Rc<MonitorsApp>,
-        service: Rc<ApiState>,
+        handle: Rc<NodeHandle>,
         fallback_worker: Option<FallbackWorker>,
     ) -> Task<()> {
         let mut task = MonitorTask {
-            next_write: service.context.clock.now().mono,
+            next_write: handle.now().mono,
             app,
-            service,
+            handle,
             executor: Rc::downgrade(executor),
             fallback_worker,
             fallback: None,
@@ -61,21 +61,21 @@ impl MonitorTask {
         executor.spawn(async move {
             while let Some(host) = task.load().await {
                 task.app.host.replace(Some(host));
-                let service = Rc::clone(&task.service);
-                smol::future::or(task.run_until_reload(), place_late_names(&service)).await;
-                task.app.close(task.service.context.clock.now());
+                let (app, handle) = (Rc::clone(&task.app), Rc::clone(&task.handle));
+                smol::future::or(task.run_until_reload(), place_late_names(&app, &handle)).await;
+                task.app.close(task.handle.now());
             }
         })
     }
 
     /// Reads the monitors from the chain and the disk. `None` if the API has no data directory.
     async fn load(&self) -> Option<MonitorHost> {
-        let ApiState { context, data_dir, .. } = &*self.service;
+        let NodeHandle { context, data_dir, .. } = &*self.handle;
         let files = MonitorFiles::in_dir(data_dir.as_deref()?);
         let own_key = context.engine.borrow().public_key();
         let mut host = MonitorHost::new(own_key, context.clock.now(), files);
         loop {
-            match self.service.throttle(|| host.read_chain(&context.engine.borrow())).await {
+            match self.handle.throttle(|| host.read_chain(&context.engine.borrow())).await {
                 ReadProgress::Done => break,
                 ReadProgress::More => {}
                 ReadProgress::Blocked => {
@@ -92,20 +92,20 @@ impl MonitorTask {
     }
 
     async fn run_until_reload(&mut self) {
-        let (app, service) = (Rc::clone(&self.app), Rc::clone(&self.service));
-        let read_slice = || Some(app.host().ok()?.read_chain(&service.context.engine.borrow()));
+        let (app, handle) = (Rc::clone(&self.app), Rc::clone(&self.handle));
+        let read_slice = || Some(app.host().ok()?.read_chain(&handle.engine()));
         loop {
-            while service.throttle(read_slice).await == Some(ReadProgress::More) {}
-            let tick = service.ticker.next();
+            while handle.throttle(read_slice).await == Some(ReadProgress::More) {}
+            let tick = handle.ticker.next();
             let Some(frames) = self.step() else { return };
             for (peer, frame) in frames {
                 // Sending fails only when the driver has stopped.
                 let _ = app.frames.send((peer, ExtensionMessage::Monitor(frame))).await;
             }
             self.write_incidents().await;
-            let earliest = service.context.clock.now().mono.plus(STEP_GAP_MS);
+            let earliest = handle.now().mono.plus(STEP_GAP_MS);
             smol::future::or(async { _ = app.has_input.1.recv().await }, tick).await;
-            if let left_ms @ 1.. = earliest.since(service.context.clock.now().mono) {
+            if let left_ms @ 1.. = earliest.since(handle.now().mono) {
                 Timer::after(Duration::from_millis(left_ms)).await;
             }
         }
@@ -113,8 +113,8 @@ impl MonitorTask {
 
     /// Steps the machine, and returns its frames. `None` if it has to be loaded anew.
     fn step(&mut self) -> Option<Vec<(PeerId, Vec<u8>)>> {
-        let (app, service) = (Rc::clone(&self.app), Rc::clone(&self.service));
-        let (engine, now) = (service.context.engine.borrow(), service.context.clock.now());
+        let (app, handle) = (Rc::clone(&self.app), Rc::clone(&self.handle));
+        let (engine, now) = (handle.engine(), handle.now());
         let (Ok(mut host), Ok(node)) = (app.host(), engine.node()) else {
             return Some(Vec::new());
         };
@@ -129,25 +129,19 @@ impl MonitorTask {
             void_until,
             cleared_until,
         };
-        let zone_of = |owner: &PublicKey| service.settings.zone_of(node, owner);
-        let frames = host.step(
-            now,
-            node,
-            line,
-            &zone_of,
-            self.service.settings.configured.probes_for_others,
-        );
+        let zone_of = |owner: &PublicKey| handle.settings.zone_of(node, owner);
+        let frames =
+            host.step(now, node, line, &zone_of, handle.settings.configured.probes_for_others);
         let has_work = host.machine.needs_worker() || engine.contact().is_some();
         self.keep_fallback(has_work && host.worker.needs_fallback(now.mono));
         if !host.machine.is_idle() {
-            service.ticker.request(now.mono);
+            handle.ticker.request(now.mono);
         } else if has_work && self.fallback.is_none() {
-            service.ticker.request_at(now.mono, host.worker.fallback_needed_at());
+            handle.ticker.request_at(now.mono, host.worker.fallback_needed_at());
         }
         drop(engine);
         let LineEvidence { doubt_at, answered_at, hosts } = host.machine.line_evidence();
-        service.context.engine.borrow_mut().line.evidence =
-            ProbeEvidence { doubt_at, answered_at, hosts };
+        handle.engine_mut().line.evidence = ProbeEvidence { doubt_at, answered_at, hosts };
         Some(frames)
     }
 
@@ -156,7 +150,7 @@ impl MonitorTask {
         if is_needed == self.fallback.is_some() {
             return;
         }
-        let tasks = &self.service.tasks;
+        let tasks = &self.handle.tasks;
         if self.fallback.take().is_some() {
             return tasks.forget(Job::Prober);
         }
@@ -168,10 +162,10 @@ impl MonitorTask {
 
     /// Writes the next record of incidents. If the core refuses it, the reports wait in the state.
     async fn write_incidents(&mut self) {
-        let (service, now) = (&self.service, self.service.context.clock.now().mono);
+        let (handle, now) = (&self.handle, self.handle.now().mono);
         let next = self.app.host().ok().and_then(|it| it.machine.next_incident_record());
         let Some((text, count)) = next.filter(|_| now >= self.next_write) else { return };
-        match (write_record(&service.context, text).await, self.app.host()) {
+        match (write_record(&handle.context, text).await, self.app.host()) {
             (Ok(_), Ok(mut host)) => host.machine.on_reports_written(count),
             _ => self.next_write = now.plus(WRITE_RETRY_MS),
         }

@@ -1,5 +1,5 @@
 //! The two forms in which an address travels outside the network: an encrypted letter for one
-//! member, and a signed line for any.
+//! member, and a signed address card for any.
 
 use bech32::{Bech32m, Hrp};
 use chacha20poly1305::{AeadInPlace, ChaCha20Poly1305, KeyInit};
@@ -16,7 +16,7 @@ use crate::documents::pasted;
 const CONTENT_BYTES: usize = 192;
 const NONCE_BYTES: usize = 12;
 const TAG_BYTES: usize = 16;
-const LINE_PREFIX: Hrp = Hrp::parse_unchecked("hnat");
+const CARD_PREFIX: Hrp = Hrp::parse_unchecked("hnat");
 
 /// The topic and the key that two members share.
 pub(super) struct Pair {
@@ -55,13 +55,13 @@ impl Pair {
     }
 }
 
-pub(super) fn encode_line(record: &PeerRecord) -> String {
-    bech32::encode::<Bech32m>(LINE_PREFIX, &codec::encode(record)).expect("it is short enough")
+pub(super) fn encode_address_card(record: &PeerRecord) -> String {
+    bech32::encode::<Bech32m>(CARD_PREFIX, &codec::encode(record)).expect("it is short enough")
 }
 
-/// The record of the line in a text, such as a chat. Its signature is not checked yet.
-pub(super) fn find_line(text: &str) -> Result<PeerRecord, String> {
-    codec::decode_start(&pasted::find_word(text, LINE_PREFIX)?)
+/// The record of the address card in a text, such as a chat. Its signature is not checked yet.
+pub(super) fn find_address_card(text: &str) -> Result<PeerRecord, String> {
+    codec::decode_start(&pasted::find_word(text, CARD_PREFIX)?)
         .map_err(|_| "another version of hypernode may have made it".to_owned())
 }
 

@@ -1,4 +1,4 @@
-//! The routes that choose a mailbox or a DNS name, and that make and take a line.
+//! The routes that choose a mailbox or a DNS name, and that make and take an address card.
 
 use std::rc::Rc;
 
@@ -8,8 +8,8 @@ use hypernode_core::types::key::Verifier;
 use hypernode_core::types::network::Source;
 use hypernode_core::types::peer_record::PeerRecord;
 
-use super::{ReconnectApp, letter, member_name};
-use crate::documents::{ReconnectChange, ReconnectDocument};
+use super::{ReconnectApp, letter};
+use crate::documents::{ReconnectChange, ReconnectDocument, display_name};
 use crate::settings::mailbox::MailboxChoice;
 use crate::shell::http::api::Access::Write;
 use crate::shell::http::api::route::Handler::{Async, Sync};
@@ -29,7 +29,7 @@ pub(crate) fn routes(state: Rc<ReconnectApp>) -> AppRoutes {
 }
 
 fn describe(request: &ApiRequest<'_>) -> Result<ReconnectDocument, ApiError> {
-    let (engine, settings) = (request.engine(), &request.service.settings);
+    let (engine, settings) = (request.engine(), &request.handle.settings);
     if engine.network().source != Source::Members {
         let message = "on a public network, members find each other through the PoW ledger";
         return Err(ApiError::unprocessable("public", message, "there is nothing to set"));
@@ -41,11 +41,11 @@ fn describe(request: &ApiRequest<'_>) -> Result<ReconnectDocument, ApiError> {
     let missing = engine.node()?.whereabouts().into_iter().filter(|it| it.is_missing);
     Ok(ReconnectDocument {
         mailbox: settings.in_force().mailbox.as_ref().map(|it| it.as_str().to_owned()),
-        mailbox_error: request.service.app::<ReconnectApp>().error.borrow().clone(),
+        mailbox_error: request.app::<ReconnectApp>().error.borrow().clone(),
         name: engine.public_host().filter(|it| it.name().is_some()).cloned(),
         configured: configured.iter().filter(|it| it.1).map(|it| it.0.to_owned()).collect(),
-        warning: request.service.address_warning.borrow().as_ref().map(|it| it.text.clone()),
-        missing: missing.map(|it| member_name(&engine, &it.key)).collect(),
+        warning: request.handle.address_warning.borrow().as_ref().map(|it| it.text.clone()),
+        missing: missing.map(|it| display_name(engine.names(), &it.key)).collect(),
         line: None,
         dialling: None,
         hosts: Vec::new(),
@@ -66,16 +66,16 @@ async fn change(request: &ApiRequest<'_>) -> ApiResult {
     let mailbox = mailbox
         .map_err(|why| ApiError::bad_request("bad_mailbox", why).with_advice("correct it"))?;
     let name = name.map(|typed| parse_name(request, &typed)).transpose()?;
-    let theirs = paste.map(|text| read_line(request, &text)).transpose()?;
+    let theirs = paste.map(|text| read_address_card(request, &text)).transpose()?;
     let ours = match line_to {
-        Some(address) => Some(sign_line(request, &address).await?),
+        Some(address) => Some(sign_address_card(request, &address).await?),
         None => None,
     };
     if mailbox.is_some() || name.is_some() {
         // The task judges the new settings at its next tick.
-        request.service.address_warning.take();
+        request.handle.address_warning.take();
     }
-    request.service.settings.change(request.context, |settings| {
+    request.handle.settings.change(request.context, |settings| {
         if let Some(mailbox) = mailbox {
             settings.mailbox = Some(mailbox.as_str().to_owned());
         }
@@ -85,15 +85,13 @@ async fn change(request: &ApiRequest<'_>) -> ApiResult {
     })?;
     let mut document = describe(request)?;
     if let Some(PeerRecord { key, hosts, .. }) = theirs {
-        request
-            .context
-            .engine
-            .borrow_mut()
-            .tell(Input::MemberMoved { member: key, hosts: hosts.clone() });
-        (document.dialling, document.hosts) = (Some(member_name(&request.engine(), &key)), hosts);
+        request.handle.engine_mut().tell(Input::MemberMoved { member: key, hosts: hosts.clone() });
+        (document.dialling, document.hosts) =
+            (Some(display_name(request.engine().names(), &key)), hosts);
     }
     if let Some(record) = ours {
-        (document.line, document.hosts) = (Some(letter::encode_line(&record)), record.hosts);
+        (document.line, document.hosts) =
+            (Some(letter::encode_address_card(&record)), record.hosts);
     }
     ok(SCHEMA, document)
 }
@@ -105,7 +103,7 @@ fn parse_host(request: &ApiRequest<'_>, typed: &str) -> Result<Option<HostPort>,
     }
     let host = typed.split_once("://").map_or(typed, |(_, rest)| rest);
     let host = host.split('/').next().unwrap_or_default().trim();
-    let own = request.service.hosts_with(None);
+    let own = request.handle.hosts_with(None);
     let port = own.iter().find_map(HostPort::endpoint).unwrap_or(request.engine().listen()).port;
     let spellings = [host.to_owned(), format!("{host}:{port}"), format!("[{host}]:{port}")];
     spellings.iter().find_map(|it| it.parse().ok()).map(Some).ok_or_else(|| {
@@ -126,24 +124,22 @@ fn parse_name(request: &ApiRequest<'_>, typed: &str) -> Result<Option<HostPort>,
     Err(ApiError::bad_request("bad_name", why).with_advice(advice))
 }
 
-async fn sign_line(request: &ApiRequest<'_>, address: &str) -> Result<PeerRecord, ApiError> {
+async fn sign_address_card(
+    request: &ApiRequest<'_>,
+    address: &str,
+) -> Result<PeerRecord, ApiError> {
     let hosts = match parse_host(request, address)? {
         Some(given) => vec![given],
-        None => request.service.hosts_with(request.service.look_up_outer_ip().await),
+        None => request.handle.hosts_with(request.handle.look_up_outer_ip().await),
     };
     if hosts.is_empty() {
-        let message = "this node does not know where others can reach it";
-        return Err(ApiError::unprocessable(
-            "no_address",
-            message,
-            "give the address that your router shows",
-        ));
+        return Err(ApiError::no_address("give the address that your router shows"));
     }
     Ok(request.engine().sign_hosts(hosts, request.now()))
 }
 
-fn read_line(request: &ApiRequest<'_>, text: &str) -> Result<PeerRecord, ApiError> {
-    let record = letter::find_line(text).map_err(|why| {
+fn read_address_card(request: &ApiRequest<'_>, text: &str) -> Result<PeerRecord, ApiError> {
+    let record = letter::find_address_card(text).map_err(|why| {
         ApiError::bad_request("bad_line", format!("this is no line to reconnect: {why}"))
             .with_advice("copy all of it, from hnat1 to its end")
     })?;

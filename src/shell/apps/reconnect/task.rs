@@ -17,18 +17,19 @@ use smol::Timer;
 use smol::channel::Sender;
 use smol::future::FutureExt;
 
+use super::ReconnectApp;
 use super::letter::Pair;
 use super::risk::{Home, find_warning};
 use super::search::Search;
-use super::{ReconnectApp, member_name};
+use crate::documents::display_name;
 use crate::shell::apps::AppFrame;
 use crate::shell::host::random;
-use crate::shell::http::api::ApiState;
+use crate::shell::http::api::NodeHandle;
 use crate::shell::outbound::mailbox::{self, Events, MailboxError};
 
 /// How often a subscription looks whether it has a letter to write.
 const WRITE_INTERVAL: Duration = Duration::from_secs(2);
-/// The pause after each line from the server, so that it cannot keep the node busy.
+/// The pause after each event from the server, so that it cannot keep the node busy.
 const READ_PAUSE: Duration = Duration::from_millis(10);
 /// A new IPv4 address does not break a subscription over IPv6, so we also ask for it this often.
 const LOOKUP_INTERVAL_MS: u64 = 10 * 60_000;
@@ -39,7 +40,7 @@ const GREETING_MS: u64 = 10_000;
 
 struct Task {
     app: Rc<ReconnectApp>,
-    service: Rc<ApiState>,
+    handle: Rc<NodeHandle>,
     frames: Sender<AppFrame>,
     search: RefCell<Search>,
     /// The mailbox's server at the last tick.
@@ -59,12 +60,12 @@ struct Subscription<'a> {
 }
 
 /// Runs for as long as the node. Among strangers there is nothing to do: the ledger has addresses.
-pub(crate) async fn run(app: Rc<ReconnectApp>, service: Rc<ApiState>, frames: Sender<AppFrame>) {
-    if service.context.engine.borrow().network().source != Source::Members {
+pub(crate) async fn run(app: Rc<ReconnectApp>, handle: Rc<NodeHandle>, frames: Sender<AppFrame>) {
+    if handle.engine().network().source != Source::Members {
         return;
     }
     let (search, server, told) = Default::default();
-    let task = Task { app, service, frames, search, server, told };
+    let task = Task { app, handle, frames, search, server, told };
     loop {
         task.tick().await;
         let Some(server) = task.server.borrow().clone() else { continue };
@@ -90,19 +91,19 @@ pub(crate) async fn run(app: Rc<ReconnectApp>, service: Rc<ApiState>, frames: Se
 
 impl Task {
     fn now(&self) -> Monotonic {
-        self.service.context.clock.now().mono
+        self.handle.now().mono
     }
 
     /// Waits for the next tick, and then passes news between the node and the search.
     async fn tick(&self) {
-        self.service.ticker.next().await;
+        self.handle.ticker.next().await;
         let (server, mut search) =
-            (self.service.settings.in_force().mailbox_server(), self.search.borrow_mut());
+            (self.handle.settings.in_force().mailbox_server(), self.search.borrow_mut());
         if self.server.replace(server.clone()) != server {
             *search = Search::default();
             self.told.take();
         }
-        let engine = &self.service.context.engine;
+        let engine = &self.handle.context.engine;
         let mut members_to_save = None;
         if let Ok(node) = engine.borrow().node() {
             let members = node.whereabouts();
@@ -111,7 +112,7 @@ impl Task {
             match node.restore_progress() {
                 _ if server.is_none() => {}
                 Some(progress) if progress.answered.is_empty() => {
-                    missing.extend(&self.service.settings.saved().mailbox_members)
+                    missing.extend(&self.handle.settings.saved().mailbox_members)
                 }
                 Some(_) => {}
                 None => members_to_save = Some(members.iter().map(|it| it.key).collect()),
@@ -119,7 +120,7 @@ impl Task {
             if missing.is_empty() {
                 self.app.error.take();
             } else {
-                self.service.request_tick();
+                self.handle.request_tick();
             }
             search.set_missing(self.now(), &missing);
             self.announce(node, &server.unwrap_or_default());
@@ -136,7 +137,7 @@ impl Task {
     /// Writes the settings only if the members have changed.
     fn save_members(&self, mut members: Vec<PublicKey>) {
         members.compact_sort();
-        let ApiState { settings, context, .. } = &*self.service;
+        let NodeHandle { settings, context, .. } = &*self.handle;
         // The node reports a failing disk by itself, and the next tick tries again.
         let _ = settings.change(context, |it| it.mailbox_members = members);
     }
@@ -155,9 +156,9 @@ impl Task {
     }
 
     fn update_warning(&self, node: &Node, members: &[Whereabouts]) {
-        let (engine, told) = (self.service.context.engine.borrow(), self.told.borrow());
+        let (engine, told) = (self.handle.engine(), self.told.borrow());
         let describe = |it: &Whereabouts, mailbox| Home {
-            member: member_name(&engine, &it.key),
+            member: display_name(engine.names(), &it.key),
             has_name: it.has_name,
             has_open_port: it.has_open_port,
             mailbox,
@@ -169,8 +170,8 @@ impl Task {
             Some(describe(member, self.app.choices.borrow().get(&peer).cloned()))
         });
         let own =
-            describe(&node.own_whereabouts(), self.service.settings.in_force().mailbox.clone());
-        self.service.address_warning.replace(find_warning(&own, &others.collect::<Vec<_>>()));
+            describe(&node.own_whereabouts(), self.handle.settings.in_force().mailbox.clone());
+        self.handle.address_warning.replace(find_warning(&own, &others.collect::<Vec<_>>()));
     }
 
     /// Reads and writes letters until a request fails.
@@ -179,7 +180,7 @@ impl Task {
         server: &str,
         members: Vec<PublicKey>,
     ) -> Result<(), MailboxError> {
-        let engine = &self.service.context.engine;
+        let engine = &self.handle.context.engine;
         let pair = |key| Some((key, Pair::new(&engine.borrow().shared_secret(&key)?)));
         let (own_key, pairs) =
             (engine.borrow().public_key(), members.into_iter().filter_map(pair).collect());
@@ -231,14 +232,14 @@ impl Task {
             if passed_ms >= pause_ms || has_new_letter.get() && passed_ms >= LOOKUP_INTERVAL_MIN_MS
             {
                 has_new_letter.set(false);
-                outer_ip = self.service.look_up_outer_ip().await.or(outer_ip);
+                outer_ip = self.handle.look_up_outer_ip().await.or(outer_ip);
                 looked_up_at = self.now();
                 pause_ms = match outer_ip {
                     Some(_) => LOOKUP_INTERVAL_MS,
                     None => (2 * pause_ms).clamp(LOOKUP_INTERVAL_MIN_MS, LOOKUP_INTERVAL_MS),
                 };
             }
-            let hosts = self.service.hosts_with(outer_ip);
+            let hosts = self.handle.hosts_with(outer_ip);
             let next_recipient = || self.search.borrow_mut().take_recipient(self.now(), &hosts);
             while let Some(member) = next_recipient() {
                 let pair = pairs.iter().find(|it| it.0 == member);
@@ -246,7 +247,7 @@ impl Task {
                 has_written.set(true);
                 mailbox::publish(server, &pair.topic, &pair.encrypt(own_key, &hosts, nonce))
                     .await?;
-                let name = member_name(&self.service.context.engine.borrow(), &member);
+                let name = display_name(self.handle.engine().names(), &member);
                 log::info!("{name} is missing, so this node has left its address at {server}");
             }
         }

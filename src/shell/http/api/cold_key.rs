@@ -30,7 +30,7 @@ struct NewColdKey {
 /// token can.
 pub(crate) async fn create(request: &ApiRequest<'_>) -> ApiResult {
     let PasswordOrder { password } = request.parse_json_body("bad_password")?;
-    request.service.login()?.check_password(request.client.visitor, &password).await?;
+    request.check_password(&password).await?;
     let engine = request.engine();
     let network = engine.network();
     if network.source == Source::Ledger {

@@ -107,6 +107,11 @@ impl ApiError {
         ApiError::unprocessable(why.code(), why.to_string(), action)
     }
 
+    pub(crate) fn no_address(action: &str) -> ApiError {
+        let message = "this node does not know where others can reach it";
+        ApiError::unprocessable("no_address", message, action)
+    }
+
     pub(super) fn cannot_invite() -> ApiError {
         ApiError::unprocessable(
             "cannot_invite",

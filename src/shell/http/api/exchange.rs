@@ -22,6 +22,7 @@ use smol::lock::{Semaphore, SemaphoreGuard};
 use super::access::{Access, Listener};
 use super::answer::ApiResult;
 use super::error::ApiError;
+use super::node_handle::NodeHandle;
 use super::request::{ApiRequest, Query};
 use super::route::{self, Handler, JSON};
 use super::service::ApiState;
@@ -54,7 +55,8 @@ const SECURITY_HEADERS: [(&str, &str); 5] = [
 
 /// The handling of the one request on a connection.
 pub(crate) struct HttpExchange<'a> {
-    pub service: &'a ApiState,
+    service: &'a ApiState,
+    pub handle: &'a NodeHandle,
     listener: &'a Listener,
     connection: &'a Connection,
     /// When the connection is closed, whether or not it has been answered.
@@ -76,7 +78,9 @@ pub(crate) async fn serve_connection(
     connection: &Connection,
     may_send: impl Fn(usize) -> bool,
 ) {
-    let exchange = HttpExchange { service, listener, connection, deadline: Cell::default() };
+    let handle = &service.handle;
+    let exchange =
+        HttpExchange { service, handle, listener, connection, deadline: Cell::default() };
     exchange.close_after(CONNECTION_TIMEOUT_MS);
     let serving = async {
         // The future is boxed, so that its memory is free while a stream runs.
@@ -85,7 +89,7 @@ pub(crate) async fn serve_connection(
         }
     };
     let expired = async {
-        while let left @ 1.. = exchange.deadline.get().since(service.context.clock.now().mono) {
+        while let left @ 1.. = exchange.deadline.get().since(handle.now().mono) {
             Timer::after(Duration::from_millis(left.min(CONNECTION_TIMEOUT_MS))).await;
         }
     };
@@ -93,8 +97,13 @@ pub(crate) async fn serve_connection(
 }
 
 impl HttpExchange<'_> {
+    /// The state of an application, for its own handlers.
+    pub(crate) fn app<T: 'static>(&self) -> &T {
+        self.service.app()
+    }
+
     pub(crate) fn close_after(&self, ms: u64) {
-        self.deadline.set(self.service.context.clock.now().mono.plus(ms));
+        self.deadline.set(self.handle.now().mono.plus(ms));
     }
 
     /// Reads the request and answers it. If it asks for a stream of records, this returns the
@@ -138,7 +147,7 @@ impl HttpExchange<'_> {
         let (needed, route) = route::find(&service.apps, &head.method, head.uri.path());
         let client = self.listener.authorize(service, &head, needed)?;
         let route = route?;
-        service.refresh_stale_health_problems(service.context.clock.now().mono);
+        service.refresh_stale_health_problems(service.handle.now().mono);
         let header = |name: &str| head.headers.get(name).map(HeaderValue::as_bytes);
         let request = |body: Bytes| -> Result<ApiRequest<'_>, ApiError> {
             if !body.is_empty() {
@@ -150,8 +159,17 @@ impl HttpExchange<'_> {
                 &route.text_query_options,
             )?;
             let path_parameter = head.uri.path().rsplit('/').next().unwrap_or("");
-            let context = &service.context;
-            Ok(ApiRequest { service, context, connection, client, path_parameter, query, body })
+            let (handle, context) = (self.handle, &self.handle.context);
+            Ok(ApiRequest {
+                service,
+                handle,
+                context,
+                connection,
+                client,
+                path_parameter,
+                query,
+                body,
+            })
         };
         let is_post = head.method == Method::POST;
         let short_request = async |body| {
@@ -196,7 +214,7 @@ impl HttpExchange<'_> {
             }
         };
         if !head.method.is_safe() {
-            service.request_tick();
+            service.handle.request_tick();
         }
         Ok(Reply::Whole(status, route.media_type, body.into()))
     }
@@ -207,7 +225,7 @@ impl HttpExchange<'_> {
             return read();
         }
         self.connection.is_request_queued.set(true);
-        let result = self.service.throttle(read).await;
+        let result = self.handle.throttle(read).await;
         self.connection.is_request_queued.set(false);
         result
     }
@@ -223,7 +241,7 @@ impl HttpExchange<'_> {
         connection.is_request_queued.set(true);
         let queued = async {
             // The requests that have the permits may be waiting for the quota.
-            if let Some(wait_ms) = writing::quota_wait_ms(&service.context, key) {
+            if let Some(wait_ms) = writing::quota_wait_ms(&service.handle.context, key) {
                 self.keep_open_for(wait_ms).unwrap_or_default();
             }
             smol::future::pending().await
@@ -234,9 +252,9 @@ impl HttpExchange<'_> {
         self.close_after(CONNECTION_TIMEOUT_MS);
         let request = request(read_body(incoming, LONG_BODY_BYTES_MAX).await?)?;
         if !writing::should_wait_for_seal(&request.query)? {
-            return self.write_within_quota(&request, key).await?.answer(&service.context);
+            return self.write_within_quota(&request, key).await?.answer(&service.handle.context);
         }
-        let wait_ms = writing::seal_wait_ms(&service.context);
+        let wait_ms = writing::seal_wait_ms(&service.handle.context);
         self.keep_open_for(wait_ms)?;
         let accepted = self.write_within_quota(&request, key).await?;
         self.close_after(wait_ms + CONNECTION_TIMEOUT_MS);

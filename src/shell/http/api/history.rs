@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 
 use hypernode_core::internal::report::health::Health;
 use hypernode_core::types::clock::{Monotonic, Timestamp};
-use serde::{Deserialize, Serialize};
 
 use super::ApiContext;
 use super::error::ApiError;
-use crate::shell::disk::status_history::{HOUR_MS, HistoryFile, Row};
+use crate::documents::{HistoryDocument, HistoryRow};
+use crate::shell::disk::status_history::{HOUR_MS, HistoryFile};
 use crate::shell::host::process;
 use crate::shell::host::ticker::period_end;
 use crate::shell::net::byte_count;
@@ -21,23 +21,14 @@ const RECENT_SAMPLES_MAX: usize = 360;
 pub(crate) const SEAL_DELAY_BUCKETS_MS: [u64; 9] =
     [50, 100, 250, 500, 1_000, 2_500, 10_000, 60_000, 600_000];
 
-/// The node's measurements over time, `hypernode.history/1`. The oldest row comes first.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct HistoryDocument {
-    /// A row for each hour in which the node ran, including the current hour.
-    pub hours: Vec<Row>,
-    /// A row for each ten seconds of the last hour, since the node started.
-    pub recent: Vec<Row>,
-}
-
 /// Samples the node's resource use and duties, and sums the samples up by hour.
 pub(crate) struct StatusHistory {
     data_dir: Option<PathBuf>,
     /// The counters at the last sample.
     last: Counters,
-    recent_samples: VecDeque<Row>,
+    recent_samples: VecDeque<HistoryRow>,
     /// The sum of the current hour's samples so far.
-    current_hour: Option<Row>,
+    current_hour: Option<HistoryRow>,
     pub delays: SealDelays,
 }
 
@@ -157,12 +148,12 @@ impl StatusHistory {
         }
     }
 
-    fn add_to_hour(&mut self, row: &Row, at: Timestamp) {
+    fn add_to_hour(&mut self, row: &HistoryRow, at: Timestamp) {
         if self.current_hour.is_none_or(|hour| hour.at != at) {
             self.save_hour();
             // The node may have run in this hour before.
             let stored = self.file().and_then(|file| file.read(at, 1).ok()?.pop());
-            self.current_hour = Some(stored.unwrap_or(Row { at, ..Row::default() }));
+            self.current_hour = Some(stored.unwrap_or(HistoryRow { at, ..HistoryRow::default() }));
         }
         self.current_hour.iter_mut().for_each(|hour| hour.merge_next_period(row));
     }
@@ -192,9 +183,9 @@ impl Counters {
         }
     }
 
-    fn since(&self, last: &Counters) -> Row {
+    fn since(&self, last: &Counters) -> HistoryRow {
         let seals = self.delays.count - last.delays.count;
-        Row {
+        HistoryRow {
             // Rounding each end, and not the difference, makes the seconds of many rows add up.
             seconds: self.at.0 / 1000 - last.at.0 / 1000,
             cpu_ms: self.cpu_ms.saturating_sub(last.cpu_ms),
@@ -205,7 +196,7 @@ impl Counters {
             seal_delay_ms: (self.delays.sum_ms - last.delays.sum_ms).checked_div(seals),
             forged: self.slots_forged_and_missed.0.saturating_sub(last.slots_forged_and_missed.0),
             missed: self.slots_forged_and_missed.1.saturating_sub(last.slots_forged_and_missed.1),
-            ..Row::default()
+            ..HistoryRow::default()
         }
     }
 }

@@ -23,18 +23,18 @@ use super::request::ApiRequest;
 use super::{ApiContext, ApiError};
 use crate::documents::join_line::{self, JoinLineDocument};
 use crate::documents::{
-    ENDPOINTS_MAX, EndedInvitations, InvitationChange, InvitationDocument, InvitationLine,
+    ENDPOINTS_MAX, EncodedInvitation, EndedInvitations, InvitationChange, InvitationDocument,
     PortDocument, one_time_key,
 };
 use crate::shell::host::container::is_bridge_ip;
 use crate::shell::host::random;
 use crate::shell::net::discovery::route;
 
-/// `hypernode.invite/1`, with what the page needs beside the line.
+/// `hypernode.invite/1`, with what the page needs beside the invitation.
 #[derive(Serialize)]
 struct NewInvitation {
     #[serde(flatten)]
-    line: InvitationLine,
+    invitation: EncodedInvitation,
     key: PublicKey,
     port: PortDocument,
 }
@@ -77,7 +77,7 @@ pub(crate) fn serve_join_line(request: &ApiRequest<'_>) -> ApiResult {
     let address = request.query.text("address")?.as_deref().map(HostPort::typed).transpose();
     let address = address.map_err(ApiError::bad_query)?;
     let engine = request.engine();
-    // Signed restarts would make the line long, and a new node fetches them from its peers.
+    // Signed restarts would make the join line long, and a new node fetches them from its peers.
     let (node, mut network) = (engine.node()?, engine.network_file().clone());
     let named = join_line::hosts(&network);
     // An address in our home is of no use to strangers, unless the whole network is in that home.
@@ -128,8 +128,8 @@ fn remember_order(key: PublicKey, document: &InvitationDocument) -> InvitationOr
     InvitationOrder::Remember(OpenInvitation { key, until_hour })
 }
 
-/// Makes a one-time key and answers with the complete invitation line, for clients that cannot make
-/// a key.
+/// Makes a one-time key and answers with the complete invitation, for clients that cannot make a
+/// key.
 async fn create_full_invitation(request: &ApiRequest<'_>, address: &str) -> ApiResult {
     let context = request.context;
     let address = (!address.is_empty()).then(|| HostPort::typed(address)).transpose();
@@ -138,15 +138,13 @@ async fn create_full_invitation(request: &ApiRequest<'_>, address: &str) -> ApiR
     let key = one_time_key(&secret).public();
     let document = sign_with_present_address(request, &key).await?;
     let remember = remember_order(key, &document);
-    let line = document.complete_with_secret(secret, address).ok_or_else(|| {
-        let message = "this node does not know where others can reach it";
-        let action = "give its address, such as 192.168.1.11:6969";
-        ApiError::unprocessable("no_address", message, action)
-    })?;
+    let invitation = document
+        .complete_with_secret(secret, address)
+        .ok_or_else(|| ApiError::no_address("give its address, such as 192.168.1.11:6969"))?;
     submit_order(context, remember).await?;
     let engine = context.engine.borrow();
     let port = describe_port(&engine.node_status(context.clock.now())?.ports, engine.listen());
-    ok("hypernode.invite/1", NewInvitation { line, key, port })
+    ok("hypernode.invite/1", NewInvitation { invitation, key, port })
 }
 
 /// The core knows no public address before a friend has joined, and an old one after a move.
@@ -155,9 +153,9 @@ async fn sign_with_present_address(
     key: &PublicKey,
 ) -> Result<InvitationDocument, ApiError> {
     let document = sign(request.context, key)?;
-    let outer_ip = request.service.look_up_outer_ip_if_allowed().await;
-    request.service.wait_for_first_address().await;
-    Ok(InvitationDocument { own: request.service.hosts_with(outer_ip), ..document })
+    let outer_ip = request.handle.look_up_outer_ip_if_allowed().await;
+    request.handle.wait_for_first_address().await;
+    Ok(InvitationDocument { own: request.handle.hosts_with(outer_ip), ..document })
 }
 
 fn sign(context: &ApiContext, key: &PublicKey) -> Result<InvitationDocument, ApiError> {

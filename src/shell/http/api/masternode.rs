@@ -3,18 +3,17 @@
 use std::net::Ipv4Addr;
 
 use hypernode_core::contract::event::Request;
-use hypernode_core::internal::registry::ledger::LedgerExtract;
 use hypernode_core::internal::report::facts::Facts;
 use hypernode_core::internal::report::holder::HolderStatus;
 use hypernode_core::types::clock::{DAY_MS, Round};
-use hypernode_core::types::hash::Hash;
 use hypernode_core::types::network::Source;
-use serde::Serialize;
 
 use super::ApiError;
 use super::answer::{ApiResult, ask_core, ok};
 use super::request::ApiRequest;
-use crate::documents::{GivenChange, GivenDocument, MasternodeDocument, SharesDocument};
+use crate::documents::{
+    GivenChange, GivenDocument, LedgerDocument, MasternodeDocument, SharesDocument,
+};
 use crate::settings::pow_address::parse_pow_address;
 
 pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
@@ -25,7 +24,7 @@ pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
 /// Stores the owner, the reward address or the IP that the registration should have.
 pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
     let GivenChange { owner, reward, ip } = request.parse_json_body("bad_settings")?;
-    let settings = &request.service.settings;
+    let settings = &request.handle.settings;
     if request.engine().network().source != Source::Ledger {
         return Err(no_ledger_error());
     }
@@ -50,12 +49,6 @@ pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Answers with what the node has read in its ledger, so that commands need not read it again.
 pub(crate) fn serve_ledger(request: &ApiRequest<'_>) -> ApiResult {
-    #[derive(Serialize)]
-    struct Ledger {
-        network_id: Hash,
-        #[serde(flatten)]
-        extract: LedgerExtract,
-    }
     let (engine, query) = (request.engine(), &request.query);
     let read = |text: String| {
         let address = engine.network().address_forms().read(&text);
@@ -70,7 +63,7 @@ pub(crate) fn serve_ledger(request: &ApiRequest<'_>) -> ApiResult {
         ApiError::not_found("this node has not read that part of a ledger, or no longer keeps it")
             .with_advice("use `hypernode registry explain --ledger FILE`")
     })?;
-    ok("hypernode.ledger/1", Ledger { network_id: engine.network().id(), extract })
+    ok("hypernode.ledger/1", LedgerDocument { network_id: engine.network().id(), extract })
 }
 
 /// The core's answers for the holder, with those of the shell. `None` without a ledger.
@@ -88,7 +81,7 @@ pub(super) fn describe(
     }
     let unknown = SharesDocument { today: None, week: None };
     let shares = cache.as_ref().map_or(unknown, |(_, shares)| shares.clone());
-    let settings = &request.service.settings;
+    let settings = &request.handle.settings;
     let given = GivenDocument {
         intended: settings.registration(),
         configured: settings.configured.has_registration(),

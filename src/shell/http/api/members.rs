@@ -1,42 +1,28 @@
 //! The routes about members: their list and outages, watching them, votes, and recovery when voters
 //! are gone for good.
 
-use std::collections::BTreeSet;
-
 use hypernode_core::contract::event::{Answer, Request};
 use hypernode_core::internal::Acknowledged;
 use hypernode_core::internal::OutageView;
 use hypernode_core::internal::report::status::NodeStatus;
-use hypernode_core::membership::admission::AdmissionProgress;
 use hypernode_core::node::{Node, SwitchStatus};
 use hypernode_core::rules::quorum::is_two_thirds;
 use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::{Now, Timestamp};
-use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::name::title;
-use hypernode_core::types::network::{Listed, Network, Source};
-use serde::Serialize;
+use hypernode_core::types::network::{Listed, Network};
 
 use super::answer::{ApiResult, ask_core, no_storage_error, ok};
+use super::node_handle::NodeHandle;
 use super::request::ApiRequest;
-use super::service::ApiState;
 use super::{ApiContext, ApiError};
 use crate::documents::{
-    LineDocument, ListingDocument, MemberList, MemberQuery, MembersDocument, OutagesDocument,
-    OwnerDocument, RecoveryOrder, VoteError, VoteOrder, WantedDecision, WatchAnswer, WatchDocument,
-    WatchOrder, WithReachability, find_member,
+    LineDocument, ListingDocument, MemberList, MemberQuery, OutagesDocument, OwnerDocument,
+    RecoveryOrder, VoteError, VoteOrder, WantedDecision, WatchAnswer, WatchDocument, WatchOrder,
+    WithReachability, find_member,
 };
-
-#[derive(Serialize)]
-struct Members {
-    #[serde(flatten)]
-    members: MemberList,
-    admissions: Vec<AdmissionProgress>,
-    /// The warning that a drop of this node would have.
-    leave_warning: Option<String>,
-}
 
 /// The members, and what they are deciding.
 pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
@@ -44,28 +30,14 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
     let engine = request.engine();
     let node = engine.node()?;
     let now = request.now();
-    let members = MembersDocument::new(node, engine.network(), now);
-    let voted = members.decisions.iter().filter(|it| it.kind == "admit");
-    let voted = voted.filter_map(|it| match it.decision {
-        Some(WantedDecision::Admit { public_key, .. }) => Some(public_key),
-        _ => None,
-    });
-    let keys: BTreeSet<_> =
-        members.requests.iter().map(|it| it.public_key).chain(voted).collect_tree();
-    let admissions = node.admissions(&Vec::from_iter(keys), now);
-    let leave_warning =
-        members.removal_warning(&members.own, engine.network().source == Source::Members);
     let known = (node, engine.network());
-    let mut members = MemberList::new(members, known, &request.service.settings.in_force().follow);
+    let mut members = MemberList::new(known, &request.handle.settings.in_force().follow, now);
     if request.query.number("figures") != Some(0) {
         engine.read(|db| members.add_figures(db, known, &engine.line, now))?;
     }
     members.select(&query);
-    let document = WithReachability {
-        document: Members { members, admissions, leave_warning },
-        reach: OutageView::new(node, &engine.line).connectivity(now),
-    };
-    ok("hypernode.members/1", document)
+    let reach = OutageView::new(node, &engine.line).connectivity(now);
+    ok("hypernode.members/1", WithReachability { document: members, reach })
 }
 
 fn parse_member_query(request: &ApiRequest<'_>) -> Result<MemberQuery, ApiError> {
@@ -132,7 +104,7 @@ pub(crate) async fn poll_outage_alerts(request: &ApiRequest<'_>) -> ApiResult {
     let node = engine.node()?;
     let watched = node.watchers().watched_members().copied().filter(|_| can_tell);
     let owners = [node.public_key()].into_iter().chain(watched).map(|member| {
-        OwnerDocument::new(node, &member, request.service.settings.preferences_of(node, &member))
+        OwnerDocument::new(node, &member, request.handle.settings.preferences_of(node, &member))
     });
     let document = WatchDocument::new(node, request.now().wall, &notices);
     ok("hypernode.watch/1", WatchAnswer::new(node, document, owners.collect()))
@@ -164,7 +136,7 @@ pub(crate) async fn vote(request: &ApiRequest<'_>) -> ApiResult {
     match ask_core(request.context, vote).await? {
         Acknowledged(Ok(())) => {
             if is_own_drop {
-                note_wish_to_leave(request.service, order.is_for);
+                note_wish_to_leave(request.handle, order.is_for);
             }
             list(request)
         }
@@ -175,25 +147,25 @@ pub(crate) async fn vote(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Forgets the owner's wish to leave if the node is a member that no longer votes for that: the
 /// vote has expired, or the node was admitted again.
-pub(crate) fn forget_old_wish_to_leave(service: &ApiState) {
+pub(crate) fn forget_old_wish_to_leave(handle: &NodeHandle) {
     let stays = |node: &Node| {
         let own_drop = Decision::Drop { member: node.address() };
-        let now = service.context.clock.now();
+        let now = handle.now();
         let own_votes = node.ballots(now).remove(&node.public_key()).unwrap_or_default();
         node.sealed_state().registered(&node.address()).is_some()
             && !own_votes.iter().any(|it| it.decision == own_drop)
     };
-    let has_asked = service.settings.saved().has_asked_to_leave;
-    if has_asked && service.context.engine.borrow().node().is_ok_and(stays) {
-        note_wish_to_leave(service, false);
+    let has_asked = handle.settings.saved().has_asked_to_leave;
+    if has_asked && handle.engine().node().is_ok_and(stays) {
+        note_wish_to_leave(handle, false);
     }
 }
 
-fn note_wish_to_leave(service: &ApiState, has_asked: bool) {
+fn note_wish_to_leave(handle: &NodeHandle, has_asked: bool) {
     let own_name = |node: &Node| node.sealed_state().name_of(&node.address());
-    let name = service.context.engine.borrow().node().ok().and_then(own_name);
+    let name = handle.engine().node().ok().and_then(own_name);
     // The note only chooses the words of reports, so the vote counts without it.
-    let _ = service.settings.change(&service.context, |it| {
+    let _ = handle.settings.change(&handle.context, |it| {
         (it.has_asked_to_leave, it.name_before_leaving) = (has_asked, name.filter(|_| has_asked));
     });
 }

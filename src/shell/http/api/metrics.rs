@@ -46,7 +46,7 @@ pub(crate) struct MillisAsSeconds(i128);
 /// Renders all metrics. Values that are not known are left out.
 pub(crate) fn render(request: &ApiRequest<'_>) -> ApiResult {
     let service = request.service;
-    let (engine, now) = (service.context.engine.borrow(), service.context.clock.now());
+    let (engine, now) = (service.handle.engine(), service.handle.now());
     let ((verdict, facts), mut metrics) = (engine.judge(now), MetricsWriter::default());
     let name =
         facts.as_ref().and_then(|it| it.status.name).map(|it| it.to_string()).unwrap_or_default();
@@ -71,18 +71,18 @@ pub(crate) fn render(request: &ApiRequest<'_>) -> ApiResult {
     for write in service.apps.iter().filter_map(|app| app.write_metrics) {
         write(request, &mut metrics);
     }
-    let spaces = super::spaces::list(service).spaces;
+    let spaces = super::spaces::list(request.handle).spaces;
     let running = spaces.iter().map(|it| {
         (label("topic", &it.topic), u8::from(it.phase == hypernode_runner::Phase::Running))
     });
     metrics.write_family("space_running", "Whether a key space runs, and has caught up.", running);
     let sizes = spaces.iter().map(|it| (label("topic", &it.topic), it.bytes));
     metrics.write_family("space_bytes", "Size of a key space's state.", sizes);
-    let archive = service.data_dir.as_deref().and_then(ArchiveState::read);
+    let archive = service.handle.data_dir.as_deref().and_then(ArchiveState::read);
     let pushed = archive.map(|it| it.last_success.unwrap_or(0));
     let help = "When a push last left a whole archive; 0 if none has.";
     metrics.write_optional("archive_last_success_timestamp_seconds", help, pushed);
-    let tasks = service.tasks.reports();
+    let tasks = service.handle.tasks.reports();
     let up = tasks.iter().map(|it| (label("task", &it.name), u8::from(it.down.is_none())));
     metrics.write_family("task_up", "Whether a task beside the core works.", up);
     let restarts = tasks.iter().map(|it| (label("task", &it.name), it.restarts));
@@ -287,7 +287,7 @@ impl MetricsWriter {
 
     fn write_process(&mut self, service: &ApiState) {
         let (now, disk) =
-            (service.context.clock.now(), service.history.borrow().database_and_free_bytes());
+            (service.handle.now(), service.history.borrow().database_and_free_bytes());
         let (received, sent) = byte_count::total_received_and_sent();
         self.write_value("received_bytes_total", "Bytes from other nodes.", received);
         self.write_value("sent_bytes_total", "Bytes to other nodes.", sent);

@@ -19,6 +19,7 @@ use smol::future::FutureExt;
 
 use super::answer::{ApiResult, ask_core, ok};
 use super::change_state::{ChangeProgress, ChangeState};
+use super::node_handle::NodeHandle;
 use super::request::ApiRequest;
 use super::{ApiError, ApiState, members};
 use crate::documents::{Invitation, find_member};
@@ -124,7 +125,7 @@ pub(super) async fn begin(request: &ApiRequest<'_>) -> ApiResult {
 
 async fn open_backup(service: &ApiState, order: Value) -> Result<(Value, Value), ApiError> {
     let open = service.change.files()?.backup_opener();
-    service.compute(move || open(&order)).await
+    service.handle.compute(move || open(&order)).await
 }
 
 /// A token can be stolen, and these changes cannot be revoked with it. So they need the password,
@@ -184,7 +185,7 @@ async fn check_recovery(request: &ApiRequest<'_>, gone: &[String]) -> Result<(),
 
 /// Does the work of all changes, and returns when the node is to restart. `monitors` reads those
 /// that a new node takes over.
-pub(crate) async fn work(service: &ApiState, monitors: impl AsyncFn(&ApiState) -> OwnMonitors) {
+pub(crate) async fn work(service: &ApiState, monitors: impl AsyncFn(&NodeHandle) -> OwnMonitors) {
     let change = &service.change;
     // A wish from before the start may be waiting.
     let mut is_busy = change.files().is_ok();
@@ -205,13 +206,13 @@ pub(crate) async fn work(service: &ApiState, monitors: impl AsyncFn(&ApiState) -
     }
     Timer::after(POLL_INTERVAL).await;
     change.is_restart_due.set(true);
-    service.request_tick();
+    service.handle.request_tick();
 }
 
 /// Takes the next step of the change, and returns the time until the one after it.
 async fn step(
     service: &ApiState,
-    monitors: &impl AsyncFn(&ApiState) -> OwnMonitors,
+    monitors: &impl AsyncFn(&NodeHandle) -> OwnMonitors,
 ) -> Option<Duration> {
     let change = &service.change;
     let gone = change.gone.borrow().clone();
@@ -243,14 +244,14 @@ async fn step(
 
 async fn start_over(
     service: &ApiState,
-    monitors: &impl AsyncFn(&ApiState) -> OwnMonitors,
+    monitors: &impl AsyncFn(&NodeHandle) -> OwnMonitors,
 ) -> StepResult {
     let change = &service.change;
     let progress = change.files()?.make_node()?;
     if progress.as_ref().is_none_or(|it| it.state != ChangeState::Restarting) {
         return Ok(progress);
     }
-    let monitors = match monitors(service).await {
+    let monitors = match monitors(&service.handle).await {
         _ if change.has_new_order() => return Ok(None),
         Err(error) if !change.may_skip_monitors.get() => {
             let message = format!("your monitors cannot be taken along yet: {}", error.message);
@@ -268,7 +269,7 @@ async fn start_over(
 }
 
 async fn go_on_without(service: &ApiState, gone: &[String]) -> StepResult {
-    let listing = members::recovery_checkpoint(&service.context, gone).await?;
+    let listing = members::recovery_checkpoint(&service.handle.context, gone).await?;
     let Some(listing) = listing.filter(|_| !service.change.has_new_order()) else {
         return Ok(None);
     };
@@ -286,16 +287,16 @@ fn disk_error(error: impl std::fmt::Display) -> ApiError {
 /// A checkpoint takes the votes of those who are gone, and leaves them members. This votes to drop
 /// them. Returns false if that has to be tried again, since a ballot holds only a few decisions.
 async fn vote_to_drop_gone_members(service: &ApiState) -> bool {
-    let Some(dir) = &service.data_dir else { return true };
+    let Some(dir) = &service.handle.data_dir else { return true };
     let path = dir.join(MEMBERS_TO_DROP_FILE);
     for who in json_file::read::<Vec<String>>(&path).unwrap_or_default() {
-        let found = match service.context.engine.borrow().node() {
+        let found = match service.handle.engine().node() {
             Ok(node) => find_member(node.sealed_state().members(), &who).map(|it| it.address),
             Err(_) => return false,
         };
         let Some(member) = found else { continue };
         let vote = Request::Vote { decision: Decision::Drop { member }, is_for: true };
-        if !matches!(ask_core(&service.context, vote).await, Ok(Acknowledged(Ok(())))) {
+        if !matches!(ask_core(&service.handle.context, vote).await, Ok(Acknowledged(Ok(())))) {
             return false;
         }
     }

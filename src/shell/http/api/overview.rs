@@ -100,7 +100,7 @@ pub(crate) fn serve_overview(request: &ApiRequest<'_>) -> ApiResult {
     let mut known = known.unwrap_or_else(|| OverviewDocument::without_database(network, now));
     let (version, verdict) = (env!("CARGO_PKG_VERSION"), visible_health(verdict, access));
     let verdict = ExplainedVerdict::new(verdict, network.source == Source::Ledger);
-    let mut tasks = request.service.tasks.reports();
+    let mut tasks = request.handle.tasks.reports();
     tasks.retain(|it| it.describe().is_some());
     for cause in
         tasks.iter_mut().filter_map(|it| it.down.as_mut()).filter(|_| access == Access::None)
@@ -109,7 +109,7 @@ pub(crate) fn serve_overview(request: &ApiRequest<'_>) -> ApiResult {
         "`hypernode status` says why".clone_into(cause);
     }
     let leaving = facts.as_ref().and_then(Leaving::of);
-    let former_name = request.service.settings.saved().name_before_leaving;
+    let former_name = request.handle.settings.saved().name_before_leaving;
     if let Some(name) = former_name.filter(|_| leaving != Some(Leaving::Asked)) {
         known.name = name.to_string();
     }
@@ -128,7 +128,7 @@ pub(crate) fn serve_daily_uptime(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 pub(crate) fn serve_status(request: &ApiRequest<'_>) -> ApiResult {
-    let spaces = spaces::list(request.service).spaces;
+    let spaces = spaces::list(request.handle).spaces;
     let (engine, now, access) = (request.engine(), request.now(), request.client.access);
     let ((verdict, facts), refused) = (engine.judge(now), request.context.refused.counts());
     let mut document = StatusDocument {
@@ -140,7 +140,7 @@ pub(crate) fn serve_status(request: &ApiRequest<'_>) -> ApiResult {
         bytes_written: process::bytes_written(),
         process_ms: now.mono.0,
         spaces,
-        tasks: request.service.tasks.reports(),
+        tasks: request.handle.tasks.reports(),
         ..StatusDocument::of_core(verdict, None)
     };
     if let (Some(Facts { mut status, holder, admission, .. }), Ok(node)) = (facts, engine.node()) {
@@ -165,7 +165,7 @@ fn away_and_followed(request: &ApiRequest<'_>, node: &Node) -> Vec<AwayDocument>
     let unknown = OutageView::new(node, &request.engine().line).connectivity(request.now()).unknown;
     away.retain(|it| !unknown.contains(&it.member));
     if request.engine().network().source == Source::Ledger {
-        let followed = request.service.settings.in_force().follow.clone();
+        let followed = request.handle.settings.in_force().follow.clone();
         let named = || node.sealed_state().members().filter(|it| it.name.is_some());
         away.retain(|away| match find_member(named(), &away.member) {
             Some(it) => is_followed(&followed, it.name, &it.address.to_string()),

@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 
 use super::access::AuthorizedClient;
 use super::service::ApiState;
-use super::{ApiContext, ApiError};
+use super::{ApiContext, ApiError, NodeHandle};
 use crate::shell::disk::text_encoding;
 use crate::shell::engine::Engine;
 
@@ -19,7 +19,8 @@ const QUOTED_OPTION_CHARS_MAX: usize = 40;
 
 /// A request that has passed the access checks, with what its handler needs to answer it.
 pub(crate) struct ApiRequest<'a> {
-    pub service: &'a ApiState,
+    pub(super) service: &'a ApiState,
+    pub handle: &'a NodeHandle,
     pub context: &'a ApiContext,
     pub connection: &'a Connection,
     pub client: AuthorizedClient,
@@ -43,6 +44,21 @@ impl ApiRequest<'_> {
 
     pub(crate) fn now(&self) -> Now {
         self.context.clock.now()
+    }
+
+    /// The state of an application, for its own handlers.
+    pub(crate) fn app<T: 'static>(&self) -> &T {
+        self.service.app()
+    }
+
+    /// Checks the page's password, for a request for which a token is not enough.
+    pub(crate) async fn check_password(&self, password: &str) -> Result<(), ApiError> {
+        self.service.login()?.check_password(self.client.visitor, password).await.map(drop)
+    }
+
+    /// Lets this request wait for long. Fails if too many do so already.
+    pub(crate) fn mark_long_lived(&self) -> Result<(), ApiError> {
+        self.service.mark_long_lived(self.connection)
     }
 
     /// Parses the body as JSON, which may be UTF-16 or have a byte order mark. `code` is the error

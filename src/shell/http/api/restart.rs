@@ -32,7 +32,7 @@ pub(crate) async fn draft_or_submit(request: &ApiRequest<'_>) -> ApiResult {
     }
     let restart = outcome.map_err(refusal_error)?;
     if is_submitted {
-        request.context.engine.borrow_mut().tell(Input::Restart(Box::new(restart.clone())));
+        request.handle.engine_mut().tell(Input::Restart(Box::new(restart.clone())));
         // The core gets the restart before this request, so it is on disk when the answer comes.
         ask_core(request.context, Request::Heartbeat).await?;
     }

@@ -3,56 +3,42 @@
 use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
-use std::sync::Arc;
-use std::time::Duration;
 
-use hypernode_core::internal::report::health::Reason;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Height, Monotonic};
 use hypernode_core::types::point::SealRef;
 use hypernode_http::server::Connection;
 use hypernode_http::signal::Signal;
-use smol::Timer;
-use smol::lock::{Mutex, Semaphore};
+use smol::lock::Semaphore;
 
 use super::change_state::NodeChange;
 use super::error::ApiError;
 use super::history::StatusHistory;
 use super::login::Login;
-use super::{ApiContext, AppRoutes};
+use super::{ApiContext, AppRoutes, NodeHandle};
 use crate::documents::SharesDocument;
-use crate::settings::Settings;
 use crate::settings::value::HttpPortConfig;
 use crate::shell::disk::tokens::TokenFile;
 use crate::shell::disk::update_status;
-use crate::shell::health::{self, KeySpaces};
-use crate::shell::host::tasks::JobSupervisor;
-use crate::shell::host::ticker::Ticker;
-use crate::shell::host::worker::run_in_turn;
+use crate::shell::health;
 use block_cache::BlockCache;
-use owner_settings::OwnerSettings;
 use sealed_answers::SealedAnswers;
 use traffic::RecentTraffic;
 
 pub(crate) mod block_cache;
-mod own_address;
-mod owner_settings;
 pub(super) mod sealed_answers;
 mod traffic;
-mod watched_owners;
 
 /// The most long-lived connections, such as streams and writers that wait for a seal.
 pub(crate) const LONG_LIVED_CONNECTIONS_MAX: usize = 256;
 /// The most long bodies with records that are read at the same time. Further writers wait.
 pub(crate) const CONCURRENT_LONG_BODIES_MAX: usize = 4;
-/// Once clients have caused this much work, their work pauses for as long as it took.
-const WORK_SLICE_MS: u64 = 4;
 /// No client gets a health report whose problems were looked for longer ago than this.
 const HEALTH_AGE_MS_MAX: u64 = 2_000;
 
-/// The state that all connections of the API share.
+/// What the HTTP server keeps beside the node. Applications see only the [`NodeHandle`].
 pub(crate) struct ApiState {
-    pub context: ApiContext,
+    pub handle: Rc<NodeHandle>,
     pub port: RefCell<Option<Rc<HttpPortConfig>>>,
     pub history: RefCell<StatusHistory>,
     pub traffic: RefCell<RecentTraffic>,
@@ -62,17 +48,9 @@ pub(crate) struct ApiState {
     pub shares: RefCell<Option<((SealRef, u64), SharesDocument)>>,
     pub change: NodeChange,
     pub long_body_permits: Semaphore,
-    pub data_dir: Option<PathBuf>,
-    pub key_spaces: RefCell<KeySpaces>,
-    /// Why the members would lose each other after a new address.
-    pub address_warning: RefCell<Option<Reason>>,
     pub apps: Vec<AppRoutes>,
-    pub tasks: JobSupervisor,
-    pub ticker: Ticker,
-    pub settings: OwnerSettings,
     /// Where the updater leaves its status.
     pub updater_dir: PathBuf,
-    compute_turn: Arc<Mutex<()>>,
     tokens: Option<TokenFile>,
     login: Option<Login>,
     /// Each long-lived connection holds a clone, so the reference count gives their number. It
@@ -83,40 +61,28 @@ pub(crate) struct ApiState {
     seal_signal: Signal,
     /// When the problems in the health reports were last looked for.
     health_checked_at: Cell<Monotonic>,
-    /// Milliseconds of work since the last pause.
-    work_since_pause_ms: Mutex<u64>,
 }
 
 impl ApiState {
     /// The state for an engine that was opened without a configuration.
     pub(crate) fn new(context: ApiContext, data_dir: Option<&Path>) -> ApiState {
         let settings = context.engine.borrow().settings_without_configuration();
-        ApiState::configured(context, data_dir, settings)
+        ApiState::with_apps(NodeHandle::new(context, data_dir, settings), Vec::new())
     }
 
-    pub(crate) fn configured(
-        context: ApiContext,
-        data_dir: Option<&Path>,
-        settings: Settings,
-    ) -> ApiState {
+    pub(crate) fn with_apps(handle: NodeHandle, apps: Vec<AppRoutes>) -> ApiState {
+        let (context, data_dir) = (&handle.context, handle.data_dir.as_deref());
         ApiState {
             port: RefCell::default(),
-            history: RefCell::new(StatusHistory::new(&context, data_dir)),
+            history: RefCell::new(StatusHistory::new(context, data_dir)),
             traffic: RefCell::default(),
             blocks: RefCell::default(),
             sealed_answers: RefCell::default(),
             shares: RefCell::default(),
             change: NodeChange::new(),
             long_body_permits: Semaphore::new(CONCURRENT_LONG_BODIES_MAX),
-            data_dir: data_dir.map(Path::to_owned),
-            key_spaces: RefCell::default(),
-            address_warning: RefCell::default(),
-            apps: Vec::new(),
-            tasks: JobSupervisor::default(),
-            ticker: Ticker::new(),
-            settings: OwnerSettings::load(&context, data_dir, settings),
+            apps,
             updater_dir: update_status::DIRECTORY.into(),
-            compute_turn: Arc::default(),
             tokens: data_dir.map(TokenFile::in_dir),
             login: data_dir.map(|dir| Login::new(dir, Rc::clone(&context.clock))),
             long_lived_connections: Rc::new(()),
@@ -124,8 +90,7 @@ impl ApiState {
             last_round_seal_index: Cell::default(),
             seal_signal: Signal::default(),
             health_checked_at: Cell::default(),
-            work_since_pause_ms: Mutex::new(0),
-            context,
+            handle: Rc::new(handle),
         }
     }
 
@@ -133,49 +98,21 @@ impl ApiState {
     /// the node.
     pub(crate) fn after_input(&self, now: Monotonic) {
         let newest = |node: &Node| (node.sealed_height(), node.newest_seal().index);
-        let (sealed, round_seal) = self.context.engine.borrow().node().ok().map(newest).unzip();
+        let (sealed, round_seal) = self.handle.engine().node().ok().map(newest).unzip();
         if sealed.is_some_and(|sealed| self.sealed_height.replace(sealed) != sealed) {
             self.sealed_answers.take();
             self.seal_signal.notify_all();
         }
         if round_seal.is_some_and(|index| self.last_round_seal_index.replace(index) != index) {
-            self.history.borrow_mut().record_seal_delay(&self.context);
+            self.history.borrow_mut().record_seal_delay(&self.handle.context);
         }
-        self.history.borrow_mut().tick(&self.context, now);
+        self.history.borrow_mut().tick(&self.handle.context, now);
         self.login.iter().for_each(|login| login.tick(now));
     }
 
     /// A future that completes at the first seal after this call.
     pub(crate) fn next_seal(&self) -> impl Future<Output = ()> + use<> {
         self.seal_signal.next()
-    }
-
-    /// Has the core and the tasks see within a second what was changed outside the driver.
-    pub(crate) fn request_tick(&self) {
-        self.ticker.request(self.context.clock.now().mono);
-    }
-
-    /// Does a piece of work for a client. Clients take turns and get half of the time at most, so
-    /// that no number of them delays a vote.
-    pub(crate) async fn throttle<T>(&self, work: impl FnOnce() -> T) -> T {
-        let mut worked_ms = self.work_since_pause_ms.lock().await;
-        if *worked_ms >= WORK_SLICE_MS {
-            Timer::after(Duration::from_millis(*worked_ms)).await;
-            *worked_ms = 0;
-        }
-        let begun = self.context.clock.now().mono;
-        let result = work();
-        // Work of under a millisecond counts as 0 or 1, which is right on average.
-        *worked_ms += self.context.clock.now().mono.since(begun);
-        result
-    }
-
-    /// Does work that needs nothing of the node on another thread, for one client at a time.
-    pub(crate) async fn compute<T: Send + 'static>(
-        &self,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> T {
-        run_in_turn(&self.compute_turn, work).await
     }
 
     /// Counts a connection as long-lived until it closes. Fails if there are too many of those.
@@ -196,10 +133,15 @@ impl ApiState {
 
     /// Updates the problems that health reports name beside those of the core.
     pub(super) fn refresh_health_problems(&self) {
-        let (mut engine, now) = (self.context.engine.borrow_mut(), self.context.clock.now());
-        let mut problems = self.key_spaces.borrow_mut().find_problems(&engine, &self.tasks, now);
-        problems.extend(health::find_storage_problems(&engine, self.data_dir.as_deref(), now));
-        problems.extend(self.address_warning.borrow().clone());
+        let (mut engine, now) = (self.handle.engine_mut(), self.handle.now());
+        let mut problems =
+            self.handle.key_spaces.borrow_mut().find_problems(&engine, &self.handle.tasks, now);
+        problems.extend(health::find_storage_problems(
+            &engine,
+            self.handle.data_dir.as_deref(),
+            now,
+        ));
+        problems.extend(self.handle.address_warning.borrow().clone());
         engine.board.problems = problems;
         self.health_checked_at.set(now.mono);
     }

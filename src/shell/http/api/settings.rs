@@ -51,7 +51,7 @@ struct QrDocument {
 }
 
 pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
-    let (settings, access) = (&request.service.settings, request.client.access);
+    let (settings, access) = (&request.handle.settings, request.client.access);
     let mut visible = Settings::clone(&settings.in_force());
     let note = |it: Contact| why_unusable(&it).or_else(|| why_not_public(&it).map(str::to_owned));
     let [contact_note, second_contact_note] = visible.contacts().map(|it| it.and_then(note));
@@ -72,7 +72,7 @@ pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
 /// Checks all values before it saves any.
 pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
     let (values, settings): (PageValues, _) =
-        (request.parse_json_body("bad_settings")?, &request.service.settings);
+        (request.parse_json_body("bad_settings")?, &request.handle.settings);
     let (mut saved, mut concerns_watchers) = (settings.saved().clone(), false);
     for (name, value) in &values {
         let key = SettingKey::on_page().find(|key| key.name() == name).ok_or_else(|| {
@@ -89,7 +89,7 @@ pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
     }
     settings.change(request.context, |it| *it = saved)?;
     if concerns_watchers {
-        request.context.engine.borrow_mut().inform_watchers();
+        request.handle.engine_mut().inform_watchers();
         // The core learns the contact before its next input. This request changes nothing else.
         ask_core(request.context, Request::Watch(Box::default())).await?;
     }
@@ -98,7 +98,7 @@ pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Returns settings with the new value, if the page may set it.
 fn check(request: &ApiRequest<'_>, key: SettingKey, value: &Value) -> Result<Settings, ApiError> {
-    let (mut settings, name) = (request.service.settings.configured.clone(), key.name());
+    let (mut settings, name) = (request.handle.settings.configured.clone(), key.name());
     let text = key.text_of(value).ok_or_else(|| {
         let form = if key.row().form == Form::List { "a list of texts" } else { "a text" };
         ApiError::bad_request("bad_settings", format!("`{name}` must be {form}"))
@@ -134,7 +134,7 @@ pub(crate) async fn encode_qr_code(request: &ApiRequest<'_>) -> ApiResult {
         return Err(ApiError::bad_request("bad_text", message));
     }
     let encode = move || QrCode::encode_text(&text, QrCodeEcc::Low).expect("it holds 2,953 bytes");
-    let code = request.service.compute(encode).await;
+    let code = request.handle.compute(encode).await;
     let row = |y| (0..code.size()).map(|x| if code.get_module(x, y) { '1' } else { '0' }).collect();
     ok(
         "hypernode.qr/1",

@@ -16,17 +16,18 @@ use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::hex;
 use hypernode_core::types::message::space::SnapshotPart;
-use hypernode_core::types::name::title;
 use hypernode_core::types::network::Source;
 use hypernode_runner::{Outlook, Phase, Quota, Report};
 use serde_json::json;
 
 use super::access::Access;
 use super::answer::{ApiResult, ask_core, ok};
+use super::node_handle::NodeHandle;
 use super::request::ApiRequest;
-use super::service::ApiState;
 use super::{ApiContext, ApiError, writing};
-use crate::documents::{ADVICE_TO_WRITE, RootDocument, SpaceDocument, SpacesDocument};
+use crate::documents::{
+    ADVICE_TO_WRITE, RootDocument, SpaceDocument, SpacesDocument, display_name,
+};
 use crate::shell::disk::snapshot_file;
 use crate::shell::health::REPORT_TIMEOUT_MS;
 
@@ -94,7 +95,7 @@ pub(crate) fn receive_key_space_report(request: &ApiRequest<'_>) -> ApiResult {
         return Err(ApiError::bad_request("bad_report", TOPIC_FORM));
     }
     let (topic, now) = (report.topic.clone(), request.now());
-    request.service.key_spaces.borrow_mut().insert(report, now.mono);
+    request.handle.key_spaces.borrow_mut().insert(report, now.mono);
     // Each report is checked, since a program can restart between two periodic checks.
     request.service.refresh_health_problems();
     let engine = request.engine();
@@ -127,10 +128,10 @@ fn to_runner_snapshot(snapshot: Snapshot) -> hypernode_runner::Snapshot {
 pub(crate) fn serve_key_spaces(request: &ApiRequest<'_>) -> ApiResult {
     let height = request.query.number("height").map(Height);
     let is_owner = request.client.access == Access::Owner;
-    let data_dir = request.service.data_dir.as_ref().filter(|_| is_owner);
+    let data_dir = request.handle.data_dir.as_ref().filter(|_| is_owner);
     let data_dir = data_dir.and_then(|it| it.canonicalize().ok());
     let (spaces, data_dir) =
-        (list(request.service).spaces, data_dir.as_deref().and_then(Path::to_str));
+        (list(request.handle).spaces, data_dir.as_deref().and_then(Path::to_str));
     let engine = request.engine();
     let node = engine.node().ok();
     let final_height = node.map(Node::sealed_height);
@@ -157,9 +158,9 @@ pub(crate) fn serve_key_spaces(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 /// The key spaces that have reported since the node has started.
-pub(crate) fn list(service: &ApiState) -> SpacesDocument {
-    let engine = service.context.engine.borrow();
-    let now = service.context.clock.now().mono;
+pub(crate) fn list(handle: &NodeHandle) -> SpacesDocument {
+    let engine = handle.engine();
+    let now = handle.now().mono;
     let document = |(report, at): &(Report, Monotonic)| {
         let Report { topic, mut phase, mut reason, height, bytes, agreement, recovered_at } =
             report.clone();
@@ -197,14 +198,14 @@ pub(crate) fn list(service: &ApiState) -> SpacesDocument {
             calls_gone_below,
         }
     };
-    let reports = &service.key_spaces.borrow().reports;
+    let reports = &handle.key_spaces.borrow().reports;
     let recent = reports.values().filter(|it| now.since(it.1) < REPORT_EXPIRY_MS);
     SpacesDocument { spaces: recent.map(document).collect() }
 }
 
 fn member_names(names: Names<'_>, keys: Vec<String>) -> Vec<String> {
-    let members = keys.iter().filter_map(|key| key.parse().ok()).map(|key| names.of(&key));
-    let mut called: Vec<String> = members.map(|(address, name)| title(name, &address)).collect();
+    let members = keys.iter().filter_map(|key| key.parse().ok());
+    let mut called: Vec<String> = members.map(|key| display_name(names, &key)).collect();
     called.compact_sort();
     called
 }
@@ -213,7 +214,7 @@ fn member_names(names: Names<'_>, keys: Vec<String>) -> Vec<String> {
 /// file must exist.
 pub(crate) async fn announce_snapshot(request: &ApiRequest<'_>) -> ApiResult {
     let held: Snapshot = request.parse_json_body("bad_snapshot")?;
-    let data_dir = request.service.data_dir.as_ref();
+    let data_dir = request.handle.data_dir.as_ref();
     let length =
         data_dir.and_then(|dir| snapshot_file::snapshot_size(dir, &held.topic, held.height));
     if length != Some(held.bytes) {
@@ -229,7 +230,7 @@ pub(crate) async fn announce_snapshot(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Fetches a part of a snapshot from another member.
 pub(crate) async fn fetch_snapshot_part(request: &ApiRequest<'_>) -> ApiResult {
-    request.service.mark_long_lived(request.connection)?;
+    request.mark_long_lived()?;
     let number = |name: &str| request.query.number(name).unwrap_or(0);
     let topic = request.query.text("topic")?.filter(|it| snapshot::is_topic_of_calls(it));
     let topic = topic.ok_or_else(|| ApiError::bad_query(TOPIC_FORM))?;

@@ -58,13 +58,13 @@ pub(crate) async fn stamp(request: &ApiRequest<'_>) -> ApiResult {
         let timestamp = Some(proof.header.header.timestamp);
         Ok(StampingDocument { sealed: true, timestamp, proof: Some(proof.to_text()) })
     };
-    ok("hypernode.stamping/1", request.service.throttle(describe).await?)
+    ok("hypernode.stamping/1", request.handle.throttle(describe).await?)
 }
 
 pub(crate) async fn verify(request: &ApiRequest<'_>) -> ApiResult {
     let order = request.parse_json_body("bad_proof")?;
     let network = request.engine().network().clone();
-    ok("hypernode.verified/1", request.service.compute(move || check(&order, &network)).await?)
+    ok("hypernode.verified/1", request.handle.compute(move || check(&order, &network)).await?)
 }
 
 fn check(order: &VerifyOrder, network: &Network) -> Result<Verified, ApiError> {

@@ -79,7 +79,7 @@ impl RecordStream {
     /// Begins after the event `last_id`, or where the query says, or with the next seal.
     pub(crate) fn open(request: &ApiRequest<'_>, last_id: Option<&[u8]>) -> Result<Self, ApiError> {
         let &ApiRequest { service, client, ref query, .. } = request;
-        let engine = service.context.engine.borrow();
+        let engine = service.handle.engine();
         let node = engine.node()?;
         let filter = records::filter_from_query(node, engine.network(), query)?;
         let last_id =
@@ -142,10 +142,10 @@ impl RecordStream {
         if let Some(opening) = self.pending_first_event.take() {
             return Some(opening.into_bytes());
         }
-        let quiet_since = service.context.clock.now().mono;
+        let quiet_since = service.handle.now().mono;
         loop {
             let seal = service.next_seal();
-            let (piece, is_at_end) = service.throttle(|| self.read_chunk(service)).await?;
+            let (piece, is_at_end) = service.handle.throttle(|| self.read_chunk(service)).await?;
             if !piece.is_empty() {
                 return Some(piece);
             }
@@ -162,7 +162,7 @@ impl RecordStream {
                 false
             };
             if silence.or(news).await {
-                let quiet_ms = service.context.clock.now().mono.since(quiet_since);
+                let quiet_ms = service.handle.now().mono.since(quiet_since);
                 let left = KEEP_ALIVE_INTERVAL.saturating_sub(Duration::from_millis(quiet_ms));
                 if left.is_zero() {
                     self.keep_alive.set_after(KEEP_ALIVE_INTERVAL);
@@ -180,7 +180,7 @@ impl RecordStream {
         if !self.client.token.is_none_or(may_read) {
             return None;
         }
-        let engine = service.context.engine.borrow();
+        let engine = service.handle.engine();
         let node = engine.node().ok()?;
         self.reject_outdated_runner(node).ok()?;
         if let (Some(sent), Some(height)) =

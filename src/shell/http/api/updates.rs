@@ -41,10 +41,10 @@ struct AutomaticUpdates {
 }
 
 pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
-    let allowed = request.service.settings.saved().allowed_update.clone();
+    let allowed = request.handle.settings.saved().allowed_update.clone();
     let allowed = allowed.filter(|it| it != VERSION);
     let status = read_status(request)?;
-    let automatic = request.service.settings.saved().automatic_updates.unwrap_or(true);
+    let automatic = request.handle.settings.saved().automatic_updates.unwrap_or(true);
     let publishers = Publishers::of_this_machine();
     ok(
         "hypernode.update/1",
@@ -54,10 +54,7 @@ pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
 
 pub(crate) fn switch(request: &ApiRequest<'_>) -> ApiResult {
     let AutomaticUpdates { automatic } = request.parse_json_body("bad_update")?;
-    request
-        .service
-        .settings
-        .change(request.context, |it| it.automatic_updates = Some(automatic))?;
+    request.handle.settings.change(request.context, |it| it.automatic_updates = Some(automatic))?;
     show(request)
 }
 
@@ -68,7 +65,7 @@ pub(crate) fn allow(request: &ApiRequest<'_>) -> ApiResult {
         let message = "this version does not wait for your consent";
         return Err(ApiError::conflict("not_waiting", message, "look again which one does"));
     }
-    request.service.settings.change(request.context, |it| it.allowed_update = allow)?;
+    request.handle.settings.change(request.context, |it| it.allowed_update = allow)?;
     show(request)
 }
 

@@ -224,14 +224,16 @@ impl AcceptedRecords {
         wait_ms: u64,
     ) -> ApiResult {
         let sealed = async {
-            while !self.check_sealed(&service.context)? {
+            while !self.check_sealed(&service.handle.context)? {
                 service.next_seal().await;
             }
             Ok::<_, ApiError>(())
         };
         match timeout(Duration::from_millis(wait_ms), sealed).await.transpose()? {
-            Some(()) => service.throttle(|| self.answer_sealed(service)).await,
-            None => self.answer(&service.context).map(|(_, json)| (StatusCode::ACCEPTED, json)),
+            Some(()) => service.handle.throttle(|| self.answer_sealed(service)).await,
+            None => {
+                self.answer(&service.handle.context).map(|(_, json)| (StatusCode::ACCEPTED, json))
+            }
         }
     }
 
@@ -243,7 +245,7 @@ impl AcceptedRecords {
                 WrittenDocument { numbers: self.record_numbers, sealed: true },
             );
         }
-        let engine = service.context.engine.borrow();
+        let engine = service.handle.engine();
         let (node, waiting) = (engine.node()?, service.long_lived_count());
         // If a read fails, what was read ahead is not put back.
         let mut answers = service.sealed_answers.take();
@@ -251,7 +253,7 @@ impl AcceptedRecords {
         service.sealed_answers.replace(answers);
         match record {
             Some(record) => ok("hypernode.record/1", record),
-            None => self.answer(&service.context),
+            None => self.answer(&service.handle.context),
         }
     }
 

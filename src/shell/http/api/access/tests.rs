@@ -10,10 +10,10 @@ use smol::net::unix::UnixStream;
 use tempfile::TempDir;
 
 use super::*;
+use crate::documents::Token;
 use crate::settings::saved::SavedSettings;
 use crate::shell::apps::Apps;
 use crate::shell::disk::settings::SettingsFile;
-use crate::shell::disk::tokens::Token;
 use crate::shell::engine::tests::parts;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::api::login::{Login, LoginFile};
@@ -239,7 +239,7 @@ fn saved_contact_counts_from_the_start_unless_the_configuration_has_one() {
             SavedSettings { contact: contact("http://nas.lan/anna"), ..SavedSettings::default() };
         SettingsFile::in_dir(dir.path()).write(&saved).unwrap();
         let board = Board::start(dir, configured.clone());
-        let ApiContext { engine, clock, .. } = &board.service.context;
+        let ApiContext { engine, clock, .. } = &board.service.handle.context;
         engine.borrow_mut().handle(clock.now(), hypernode_core::contract::event::Event::Wake);
         let in_core = engine.borrow().node().unwrap().watchers().contact().cloned();
         assert_eq!(in_core, configured.clone().or(saved.contact));

@@ -13,23 +13,23 @@ use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::endpoint::{Endpoint, is_public};
 use hypernode_core::types::host_port::HostPort;
 
-use super::ApiState;
+use super::NodeHandle;
 use crate::shell::host::container::is_bridge_ip;
 use crate::shell::outbound::stun;
 
 /// After a start, the router has answered or timed out within this time.
 const FIRST_ADDRESS_WAIT_MS: u64 = 5_000;
 
-impl ApiState {
+impl NodeHandle {
     /// Asks a STUN server for our address. The caller must have the owner's consent.
     pub(crate) async fn look_up_outer_ip(&self) -> Option<IpAddr> {
-        if self.context.engine.borrow().listen().ip.is_loopback() {
+        if self.engine().listen().ip.is_loopback() {
             return None;
         }
         stun::find_own_ip(&self.settings.configured.stun_servers).await
     }
 
-    /// Like [`ApiState::look_up_outer_ip`], but only if the owner has turned the mailbox on.
+    /// Like [`NodeHandle::look_up_outer_ip`], but only if the owner has turned the mailbox on.
     pub(crate) async fn look_up_outer_ip_if_allowed(&self) -> Option<IpAddr> {
         self.settings.in_force().mailbox_server()?;
         self.look_up_outer_ip().await
@@ -37,9 +37,7 @@ impl ApiState {
 
     /// Waits for a node that has just started, and learns its address only with the router's answer.
     pub(crate) async fn wait_for_first_address(&self) {
-        while self.context.clock.now().mono.0 < FIRST_ADDRESS_WAIT_MS
-            && self.hosts_with(None).is_empty()
-        {
+        while self.now().mono.0 < FIRST_ADDRESS_WAIT_MS && self.hosts_with(None).is_empty() {
             self.request_tick();
             self.ticker.next().await;
         }
@@ -47,10 +45,10 @@ impl ApiState {
 
     /// The hosts at which others should try this node, the most promising first.
     pub(crate) fn hosts_with(&self, outer_ip: Option<IpAddr>) -> Vec<HostPort> {
-        let engine = self.context.engine.borrow();
+        let engine = self.engine();
         let Ok(node) = engine.node() else { return Vec::new() };
         let mut hosts = node.own_hosts();
-        let mapped = NodeStatus::of(node, self.context.clock.now()).ports.iter().find_map(|it| {
+        let mapped = NodeStatus::of(node, self.now()).ports.iter().find_map(|it| {
             let Mapping::Granted(outer) = it.mapping else { return None };
             (outer.ip.is_ipv4() && is_public(outer.ip)).then_some(outer)
         });
