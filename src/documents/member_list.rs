@@ -61,7 +61,7 @@ pub(crate) struct MemberList {
     others: Vec<HostPort>,
     pub requests: Vec<RequestDocument>,
     pub decisions: Vec<DecisionDocument>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "super::status::if_understood")]
     pub admissions: Vec<AdmissionProgress>,
     /// The warning that a drop of this node would have.
     leave_warning: Option<String>,

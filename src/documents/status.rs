@@ -91,7 +91,7 @@ impl StatusDocument {
 
 /// Leaves out a part that has a value of a newer version. The updater must still be able to read
 /// the health of the version that it has just installed.
-fn if_understood<'de, D: Deserializer<'de>, T: DeserializeOwned + Default>(
+pub(super) fn if_understood<'de, D: Deserializer<'de>, T: DeserializeOwned + Default>(
     part: D,
 ) -> Result<T, D::Error> {
     let json = serde_json::Value::deserialize(part)?.to_string();

@@ -65,13 +65,13 @@ impl SavedSettings {
             *value = old[key].clone();
         }
         let merged = serde_json::from_slice(merged.to_string().as_bytes()).unwrap_or(chosen);
-        SavedSettings { name_before_leaving: None, ..merged }
+        SavedSettings { name_before_leaving: None, others: self.others.clone(), ..merged }
     }
 }
 
 impl Settings {
-    /// The settings in force, if these are the configured ones. The configuration wins. A saved
-    /// value that is invalid here, such as an unknown time zone, counts as none.
+    /// Fills in the saved values wherever the configuration, `self`, has none. A saved value that is
+    /// invalid on this machine, such as an unknown time zone, is ignored.
     pub(crate) fn with_saved(&self, saved: &SavedSettings) -> Settings {
         let (mut settings, values) = (self.clone(), json!(saved));
         for key in SettingKey::on_page().chain([SettingKey::Mailbox]) {
@@ -106,6 +106,7 @@ mod tests {
         let in_force = configured.with_saved(&saved);
         assert_eq!((&in_force.contact, &in_force.time_zone), (&configured.contact, &None));
         assert_eq!(in_force.follow, ["anna", "ben"]);
+        assert_eq!(saved.for_new_network(SavedSettings::default()).others, saved.others);
         saved.copy(SettingKey::Contact, &in_force);
         assert_eq!((saved.contact, &saved.others["newer"]), (configured.contact, &json!(1)));
     }

@@ -1,10 +1,17 @@
 //! The table of all settings. Files, the environment, `config show`, SIGHUP, `/v1/settings` and
 //! backups all take them from here.
 //!
-//! To add a setting, write its entry here, and explain it in `config/hypernode.toml`. A running
-//! node reads it with `OwnerSettings::in_force`. With `on_page`, the API shows, checks and saves
-//! it, so that the page needs only a field in one of the cards of `src/page/settings.js`. Then run
-//! `BLESS=1 cargo test -- reference shapes`, which writes the generated files.
+//! An entry is `Key => field: Type = parser, row;`, and `row.rs` says what a row can hold. To add a
+//! setting:
+//!
+//! 1. Write its entry here, and a short parser at the end of this file. A running node reads the
+//!    field from `OwnerSettings::in_force`.
+//! 2. Explain it in `config/hypernode.toml`.
+//! 3. If the page may change it, give its row `on_page`. The API then shows, checks and saves it.
+//!    Add a field to a form of the page, as `src/page/alerts.js` has one for `time_zone`.
+//!
+//! `BLESS=1 cargo test -- reference shapes` and `BLESS=1 tests/system/run test_examples.py` then
+//! write the generated files.
 
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -29,28 +36,28 @@ use crate::units::time_zone;
 
 settings! {
     /// `main`, `test`, or the path of a network file.
-    Network => network_source: String = text(|it| Ok(it.to_owned())),
+    Network => network_source: String = from_text(|it| Ok(it.to_owned())),
         key("network", Path).default("main").reloads();
     Secret => key: PathBuf = path,
         key("key", Path).default(KEY_FILE);
-    Listen => listen: Endpoint = text(value::parse_listen),
+    Listen => listen: Endpoint = from_text(value::parse_listen),
         key("listen", Text).default("[::]:6969").aliases(&["port", "bind", "address", "ip", "host"]);
     /// Where other nodes listen, for a node that knows nobody yet.
-    Peers => peers: Vec<HostPort> = text(value::parse_peers),
+    Peers => peers: Vec<HostPort> = from_text(value::parse_peers),
         key("peers", List).aliases(&["seeds", "bootstrap"]);
     /// Where other members should dial this node. `/v1/reconnect` can set a name.
     Public => public: Option<HostPort> = optional(HostPort::typed),
         key("public", Text);
-    PortMapping => port_mapping: bool = text(parse_bool),
+    PortMapping => port_mapping: bool = from_text(parse_bool),
         key("port_mapping", Switch).default("on").aliases(&["upnp"]);
-    LocalDiscovery => local_discovery: bool = text(parse_bool),
+    LocalDiscovery => local_discovery: bool = from_text(parse_bool),
         key("local_discovery", Switch).default("on");
     Contact => contact: Option<Contact> = optional(parse_contact_leniently),
         key("contact", Text)
             .aliases(&["mail", "email", "notify", "alerts"])
-            .on_page("Where alerts go.", |it| texts(&it.contact));
+            .on_page("Where alerts go.", |it| to_strings(&it.contact));
     /// Whether the owner pays for traffic.
-    Line => is_metered: bool = text(value::parse_is_metered),
+    Line => is_metered: bool = from_text(value::parse_is_metered),
         key("line", Text).default("unmetered");
     DataDir => data_dir: PathBuf = path,
         key("data_dir", Path).default(DATA_DIR);
@@ -61,34 +68,34 @@ settings! {
     /// The PoW ledger to read. A node needs none to follow, forge and vote.
     Ledger => ledger: Option<PathBuf> = optional_path,
         key("ledger", Path);
-    Memory => memory: MemoryClass = text(value::parse_memory_class),
+    Memory => memory: MemoryClass = from_text(value::parse_memory_class),
         key("memory", Text).default(AUTO).aliases(&["ram"]);
-    MapSize => map_bytes: Option<u64> = text(value::parse_map_size),
+    MapSize => map_bytes: Option<u64> = from_text(value::parse_map_size),
         key("map_size", Text).default(AUTO);
-    Log => log: LogLevels = text(value::parse_log_levels),
+    Log => log: LogLevels = from_text(value::parse_log_levels),
         key("log", Text).default("info").reloads();
     /// The id of a process, usually a devnet's. The node exits when that process does.
-    LivesWith => lives_with: Option<u32> = text(value::parse_parent_pid),
+    LivesWith => lives_with: Option<u32> = from_text(value::parse_parent_pid),
         key("lives_with", Text);
-    Http => http: Option<HttpPortConfig> = text(value::parse_http_port),
+    Http => http: Option<HttpPortConfig> = from_text(value::parse_http_port),
         key("http", Switch).default("off").aliases(&["web", "page", "metrics", "http_port"]);
-    HttpNames => http_names: Vec<String> = text(value::parse_host_names),
+    HttpNames => http_names: Vec<String> = from_text(value::parse_host_names),
         key("http_names", List);
     /// For how long blocks without records are kept.
-    Keep => keep: Keep = text(value::parse_block_retention),
+    Keep => keep: Keep = from_text(value::parse_block_retention),
         key("keep", Text).default(AUTO).aliases(&["prune", "pruning", "retention", "archive"]);
-    Etcd => etcd_listen: Option<Endpoint> = text(value::parse_etcd_listen),
+    Etcd => etcd_listen: Option<Endpoint> = from_text(value::parse_etcd_listen),
         key("etcd", Switch).default("off");
-    ProbeForOthers => probes_for_others: bool = text(parse_bool),
+    ProbeForOthers => probes_for_others: bool = from_text(parse_bool),
         key("probe_for_others", Switch).default("on");
     /// The port on loopback that counts while `http` is not set. It has a key of its own, because
     /// scripts append `http` to the file that `network new` and `join` write.
-    LocalPage => local_page: Option<HttpPortConfig> = text(value::parse_local_page),
+    LocalPage => local_page: Option<HttpPortConfig> = from_text(value::parse_local_page),
         key("local_page", Switch);
-    CompactAfter => compact_after: CompactAfter = text(value::parse_compact_after),
+    CompactAfter => compact_after: CompactAfter = from_text(value::parse_compact_after),
         key("compact_after", Text).default(AUTO);
     /// The readers that replace those of the network file, if any.
-    Readers => readers: Vec<LedgerReader> = text(LedgerReader::parse_list),
+    Readers => readers: Vec<LedgerReader> = from_text(LedgerReader::parse_list),
         key("readers", List).default("");
     /// `/v1/masternode` can set this and `reward`.
     Owner => owner: Option<String> = pow_address,
@@ -97,32 +104,32 @@ settings! {
         key("reward", Text);
     SecondContact => second_contact: Option<Contact> = optional(parse_contact_leniently),
         key("second_contact", Text)
-            .on_page("Gets a copy of every alert.", |it| texts(&it.second_contact));
-    TimeZone => time_zone: Option<String> = text(time_zone::parse_name),
+            .on_page("Gets a copy of every alert.", |it| to_strings(&it.second_contact));
+    TimeZone => time_zone: Option<String> = from_text(time_zone::parse_name),
         key("time_zone", Text).on_page(
             "The zone in which alerts give times, such as `Europe/Berlin`.",
-            |it| texts(&it.time_zone),
+            |it| to_strings(&it.time_zone),
         );
-    Follow => follow: Vec<String> = text(parse_followed),
+    Follow => follow: Vec<String> = from_text(parse_followed),
         key("follow", List).on_page(
             "All members of a public network about which the owner gets alerts, by name or address.",
-            |it| texts(&it.follow),
+            |it| to_strings(&it.follow),
         );
     /// `None` until the owner has chosen, which counts as off. `/v1/reconnect` can set it.
     Mailbox => mailbox: Option<MailboxChoice> = optional(MailboxChoice::parse),
         key("mailbox", Switch);
-    Stun => stun_servers: Vec<HostPort> = text(parse_stun_servers),
+    Stun => stun_servers: Vec<HostPort> = from_text(parse_stun_servers),
         key("stun", List).default("stun.cloudflare.com:3478, stun.nextcloud.com:3478");
     /// Whether clients on loopback need a token like all others.
-    RequireToken => requires_token: bool = text(parse_bool),
+    RequireToken => requires_token: bool = from_text(parse_bool),
         key("require_token", Switch).default("off");
 }
 
-fn text<T>(parse: fn(&str) -> Result<T, String>) -> impl Fn(&Given) -> Result<T, String> {
+fn from_text<T>(parse: fn(&str) -> Result<T, String>) -> impl Fn(&Given) -> Result<T, String> {
     move |given| parse(given.text)
 }
 
-/// Takes an empty text for none.
+/// For a setting in which an empty text means `None`.
 fn optional<T>(
     parse: fn(&str) -> Result<T, String>,
 ) -> impl Fn(&Given) -> Result<Option<T>, String> {
@@ -141,6 +148,6 @@ fn pow_address(given: &Given) -> Result<Option<String>, String> {
     parse_pow_address(given.text, given.forms)
 }
 
-fn texts(values: impl IntoIterator<Item = impl ToString>) -> Vec<String> {
+fn to_strings(values: impl IntoIterator<Item = impl ToString>) -> Vec<String> {
     values.into_iter().map(|it| it.to_string()).collect()
 }

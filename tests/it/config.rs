@@ -136,24 +136,12 @@ fn example_configuration_equals_file_in_repository_and_is_valid() {
     fs::write(&config, EXAMPLE).unwrap();
     assert!(good(&["config", "check", "--config", &config]).ends_with(": valid\n"));
     // The example must also be valid with its commented lines enabled.
-    let whole = [
-        "contact",
-        "follow",
-        "http_names",
-        "ledger",
-        "lives_with",
-        "local_page",
-        "mailbox",
-        "owner",
-        "peers",
-        "public",
-        "readers",
-        "reward",
-        "second_contact",
-        "time_zone",
-    ]
-    .iter()
-    .fold(EXAMPLE.to_owned(), |text, key| text.replace(&format!("# {key} ="), &format!("{key} =")));
+    let shown = json(&good(&["config", "show", "--config", &config, "--json"]));
+    let unset = shown["settings"].as_array().unwrap().iter().filter(|row| row["source"] != "file");
+    let whole =
+        unset.map(|row| row["key"].as_str().unwrap()).fold(EXAMPLE.to_owned(), |text, key| {
+            text.replace(&format!("# {key} ="), &format!("{key} ="))
+        });
     // Only UTC is known without tzdata.
     fs::write(&config, whole.replace("Europe/Berlin", "UTC")).unwrap();
     good(&["config", "check", "--config", &config]);

@@ -1,4 +1,5 @@
 //! The table of all health reasons. The page, `hypernode watch` and the manual take them from here.
+//! A *hint* is a reason that leaves the node healthy.
 //!
 //! To add a reason, write its row and its `check` in this file, and run `BLESS=1 cargo test --lib
 //! reference`. A new fact goes into `facts.rs` and `node/facts.rs`. A row has no check if `judge`
@@ -19,7 +20,7 @@ use crate::types::endpoint::is_public;
 use crate::types::peer_record::PortState;
 use kind::AlertKind::{Clock, DecisionOpen, Disk, SealLate, Update};
 use kind::Attention::{Cause, Joining, Progress, Rejected, Silent, Task};
-use kind::{degraded, row, starting, task, tip, warning};
+use kind::{degraded, row, starting, suggestion, task, warning};
 
 mod kind;
 
@@ -235,7 +236,7 @@ const REASONS: &[ReasonKind] = &[
     warning("registration_differs", "The rewards go to another address")
         .when("the registered owner or reward address is not the one that you have given")
         .alerts_at_once(),
-    tip("registration_moved", "This board has another IP than it has registered")
+    suggestion("registration_moved", "This board has another IP than it has registered")
         .when("the registered IP is no longer the node's. It earns all the same")
         .alerts(),
     warning("ledger_stale", "The coin's ledger is out of date")
@@ -316,7 +317,7 @@ const REASONS: &[ReasonKind] = &[
         .alerts()
         .local()
         .check(upgrade_hint),
-    tip("voters_leaving", "A member that leaves is still needed")
+    suggestion("voters_leaving", "A member that leaves is still needed")
         .when("seals still need the vote of a node that is no longer registered")
         .alerts_friends()
         .check(leaving_voters_hint),
@@ -369,7 +370,7 @@ const REASONS: &[ReasonKind] = &[
         )
         .shown_as(Rejected),
     // Ports and addresses
-    tip("port_closed", "Your router lets no friend in")
+    suggestion("port_closed", "Your router lets no friend in")
         .when(
             "other members tried to connect, and [could not](../operate/connectivity.md#the-port)",
         )
@@ -390,10 +391,10 @@ const REASONS: &[ReasonKind] = &[
              mailbox](../operate/connectivity.md#when-an-address-changes)",
         )
         .link("Choose how they find each other", "#/settings/reconnect"),
-    tip("mailbox_off", "The network depends on one internet address")
+    suggestion("mailbox_off", "The network depends on one internet address")
         .when("like `bare_address`, but the owner has turned the mailbox off")
         .link("Choose how they find each other", "#/settings/reconnect"),
-    tip("one_port", "Too few homes have an open port")
+    suggestion("one_port", "Too few homes have an open port")
         .when(
             "at most one of three or more connected friends has [an open \
              port](../operate/connectivity.md#the-port)",
@@ -409,7 +410,7 @@ const REASONS: &[ReasonKind] = &[
              reached through that one",
         )
         .shown_as(Cause),
-    tip("address_disputed", "The members see this board at different addresses")
+    suggestion("address_disputed", "The members see this board at different addresses")
         .when("members disagree on our address. If that lasts, set `public`")
         .advice("That is normal for a minute after your address has changed.")
         .port_check(disputed_address_hint),
@@ -475,10 +476,10 @@ const REASONS: &[ReasonKind] = &[
         .advice("Older records are still being fetched. This ends by itself.")
         .shown_as(Progress)
         .check(fetching_records_hint),
-    tip("fetching_blocks", "Old blocks are on their way")
+    suggestion("fetching_blocks", "Old blocks are on their way")
         .when("the node lacks old blocks, and is to keep all")
         .check(fetching_blocks_hint),
-    tip("pruning_waits", "Old blocks are kept for a member")
+    suggestion("pruning_waits", "Old blocks are kept for a member")
         .when(
             "a member that has not updated yet still needs [old \
              blocks](../operate/storage.md#pruning)",

@@ -16,6 +16,7 @@ impl Allowance {
         self.full_at_ms.saturating_sub(now_ms)
     }
 
+    /// Whether all that was spent has come back.
     pub fn is_full(self, now_ms: u64) -> bool {
         self.full_at_ms <= now_ms
     }
@@ -25,6 +26,7 @@ impl Allowance {
         self.full_at_ms.saturating_sub((burst - 1) * cost_ms)
     }
 
+    /// Spends, whether or not there is enough left.
     pub fn spend(&mut self, now_ms: u64, cost_ms: u64) {
         self.full_at_ms = self.full_at_ms.max(now_ms).saturating_add(cost_ms);
     }
@@ -38,6 +40,7 @@ impl Allowance {
         fits
     }
 
+    /// Gives back what was spent.
     pub fn refund(&mut self, cost_ms: u64) {
         self.full_at_ms = self.full_at_ms.saturating_sub(cost_ms);
     }

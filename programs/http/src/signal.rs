@@ -11,6 +11,7 @@ use smol::channel::{self, Receiver, Sender};
 pub struct Signal(RefCell<Option<(Sender<()>, Receiver<()>)>>);
 
 impl Signal {
+    /// Wakes all who wait at this moment.
     pub fn notify_all(&self) {
         self.0.take();
     }
@@ -34,11 +35,13 @@ impl Default for WakeSignal {
 }
 
 impl WakeSignal {
+    /// Ends the present wait, or else the next one.
     pub fn raise(&self) {
         // If the channel is full, the signal is raised already.
         let _ = self.0.try_send(());
     }
 
+    /// Waits until the signal is raised, and lowers it.
     pub async fn wait(&self) {
         self.1.recv().await.expect("the signal holds its own sender");
     }

@@ -7,7 +7,7 @@
 //! borrows the store mutably, every reader borrows it.
 //!
 //! [`Store::append`] is the cheap way to write. It puts a batch into the journal
-//! (`store/journal.rs`), and keeps its changes in memory, where reads find them. Every commit of
+//! (`lmdb/journal.rs`), and keeps its changes in memory, where reads find them. Every commit of
 //! LMDB takes all of these changes in, so batches reach the disk in their order on either way.
 //!
 //! Reads go through a memory map: a disk that fails under a read ends the process (SIGBUS), and

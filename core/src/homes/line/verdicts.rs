@@ -54,7 +54,7 @@ pub struct Verdicts {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct MemberVerdicts {
+pub(super) struct MemberVerdicts {
     key: PublicKey,
     /// What the member says about itself. All of these have ended.
     reported: Vec<LineVerdict>,

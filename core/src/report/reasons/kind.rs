@@ -263,14 +263,17 @@ pub(super) const fn starting(code: &'static str, title: &'static str) -> ReasonK
     row(Health::Starting, code, title)
 }
 
+/// A hint that replaces "All is well" on the page.
 pub(super) const fn warning(code: &'static str, title: &'static str) -> ReasonKind {
     task(code, title).shown_as(Attention::Warning)
 }
 
+/// A hint that the page lists among the owner's tasks.
 pub(super) const fn task(code: &'static str, title: &'static str) -> ReasonKind {
     row(Health::Healthy, code, title)
 }
 
-pub(super) const fn tip(code: &'static str, title: &'static str) -> ReasonKind {
+/// A hint that the owner may ignore.
+pub(super) const fn suggestion(code: &'static str, title: &'static str) -> ReasonKind {
     task(code, title).shown_as(Attention::Tip)
 }

@@ -84,7 +84,10 @@ pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
         })?;
         if !value.is_null() {
             saved.copy(key, &check(request, key, value)?);
-            concerns_watchers |= key != SettingKey::Follow;
+            concerns_watchers |= matches!(
+                key,
+                SettingKey::Contact | SettingKey::SecondContact | SettingKey::TimeZone
+            );
         }
     }
     settings.change(request.context, |it| *it = saved)?;
