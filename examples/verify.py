@@ -140,7 +140,15 @@ class Reader:
     def founders(self):
         """The voters on the first seal: they stand at the end of the definition of a network."""
         self.text()  # name
-        [self.number() for _ in range(6)]  # origin, slot, slots, seal slots, first round, source of the registry
+        [self.number() for _ in range(5)]  # origin, slot, slots, seal slots, first round
+        form = self.number()
+        need(form <= 4, "the network is newer than this script")
+        if form == 4:
+            self.number()  # source of the registry
+        if form >= 3:
+            [self.number() for _ in range(2)]  # forms of addresses, collateral
+        if form == 4:
+            self.list(lambda: (self.number(), self.number()))  # later parameters
         self.byte()  # prefix of addresses
         [self.number() for _ in range(3)]  # clock, fewest messages, fewest senders
         self.list(self.number)  # kinds of tests

@@ -15,6 +15,13 @@ pub mod homes {
     pub use crate::homes::*;
 }
 
+pub mod network {
+    pub use crate::types::network::file::{
+        begins_with_todays_rules, later_parameters_at_genesis, with_todays_rules,
+    };
+    pub use crate::types::network::trusted::key_comments;
+}
+
 pub mod registry {
     pub use crate::registry::*;
 }

@@ -5,6 +5,7 @@ use std::fmt::Write;
 use std::net::Ipv4Addr;
 use std::rc::Rc;
 
+use hypernode_core::internal::network::with_todays_rules;
 use hypernode_core::rules::plan::{Plan, Plans};
 use hypernode_core::rules::sealed::Anchor;
 use hypernode_core::rules::validity::Rules;
@@ -53,8 +54,10 @@ pub(crate) struct NetworkSpec {
     pub record_bytes: u32,
     /// Whether the members are registered on a PoW ledger, with two confirmations.
     pub ledger: bool,
-    /// The profile of settings that the founders' nodes vote for automatically.
+    /// The profile with whose settings the network begins.
     pub profile: Option<Profile>,
+    /// Whether the founders have to vote for the profile first, as with a file of the older form.
+    pub votes_for_profile: bool,
     /// Whether the network file has the endpoint of each founder, or only that of the first.
     pub lists_all_endpoints: bool,
 }
@@ -78,6 +81,7 @@ impl NetworkSpec {
             record_bytes: 1_000,
             ledger: false,
             profile: None,
+            votes_for_profile: false,
             lists_all_endpoints: true,
         }
     }
@@ -202,7 +206,11 @@ record_bytes = {record_bytes}
             writeln!(text, "endpoint = \"{endpoint}\"").expect("a string takes all");
         }
     }
-    Network::parse(&text).expect("the text above is a network")
+    let network = Network::parse(&text).expect("the text above is a network");
+    match spec.profile.filter(|_| !spec.votes_for_profile) {
+        Some(profile) => with_todays_rules(&network, profile).expect("profiles fit all networks"),
+        None => network,
+    }
 }
 
 #[cfg(test)]

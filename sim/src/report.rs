@@ -8,6 +8,7 @@ use std::rc::Rc;
 use hypernode_core::types::clock::{Round, Timestamp};
 use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::hash::Hash;
+use hypernode_core::types::network::Profile;
 use hypernode_core::types::rng::Rng;
 
 use super::checks::{ByzantineVotes, Violation};
@@ -239,6 +240,11 @@ pub fn run_plan(options: &Options, plan: Vec<Fault>) -> Report {
     let rounds = u64::from(options.rounds);
     let healed = rounds - options.fault_free_final_rounds();
     let switch = RulesSwitch::draw(healed, rounds, &mut options.rng().fork("switch"));
+    // A third of these networks need no upgrade, so that faults hit today's rules from genesis on.
+    let mut form = options.rng().fork("form");
+    if switch.is_some() && form.one_in(3) {
+        spec.profile = Some([Profile::Ledger, Profile::Devnet][form.index(2)]);
+    }
     let mut rng = options.rng();
     let participants = Rc::new(Participants::new(&spec, &mut rng.fork("cast")));
     let start = Timestamp(participants.network.clock.origin.0 - WARM_UP_MS);

@@ -92,6 +92,7 @@ pub fn run_retries(options: &Options) -> RetriesReport {
         tests_per_slot: 1,
         record_bytes: 1 << 16,
         profile: PROFILE_CHOICES[rng.index(PROFILE_CHOICES.len())],
+        votes_for_profile: options.rng().fork("form").one_in(3),
         ..NetworkSpec::new(options.nodes as usize)
     };
     let mut world = start_hosts(&spec, 0..spec.nodes, &mut rng);

@@ -6,10 +6,7 @@
 use crate::rules::beacon::COMMITMENT_ROUNDS;
 use crate::rules::sealed::SealedState;
 use crate::types::clock::Round;
-use crate::types::network::{BEAT_ROUNDS, Network};
-
-/// The longest time from one beat to the next.
-const IDLE_FORGING_PAUSE_MS_MAX: u64 = 6 * 3_600_000;
+use crate::types::network::{BEAT_ROUNDS, IDLE_FORGING_PAUSE_MS_MAX, Network};
 
 /// The schedule of beats: the rounds in which a network forges even when it is idle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -31,13 +31,12 @@ use crate::types::compact::CompactSort;
 use crate::types::decision::Decision;
 use crate::types::key::PublicKey;
 use crate::types::network::{
-    LATER_PARAMETERS_MAX, Network, Parameter, Parameters, RuleSet, Setting, Source,
+    LATER_PARAMETERS_MAX, Network, Parameter, Parameters, RULES_2_RECORD_BYTES_MAX, RuleSet,
+    Setting, Source,
 };
 
 /// How long a vote counts.
 const VOTE_LIFETIME_MS: u64 = 7 * DAY_MS;
-/// The highest `record_bytes` under rules 2.
-const RULES_2_RECORD_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 /// The votes of a member for decisions that are still open.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -253,7 +252,7 @@ impl Decided {
     pub fn range(&self, parameter: Parameter, network: &Network) -> RangeInclusive<u64> {
         let rules = RuleSet::from_settings(&self.later_parameters);
         match parameter == Parameter::RecordBytes && rules.has_program_records() {
-            true => 0..=RULES_2_RECORD_BYTES_MAX,
+            true => 0..=u64::from(RULES_2_RECORD_BYTES_MAX),
             false => parameter.range(&self.parameters, &network.constants, self.registry.len()),
         }
     }

@@ -37,6 +37,7 @@ use crate::types::hash::{BlockHash, Hash, hash};
 use crate::types::key::PublicKey;
 use crate::types::merkle::GrowingTree;
 use crate::types::name::Name;
+use crate::types::network::file::later_parameters_at_genesis;
 use crate::types::network::{LATER_PARAMETERS_MAX, Network, PRIVATE, Parameters, Setting, Source};
 use crate::types::point::SealRef;
 use crate::types::tx::Statement;
@@ -441,7 +442,7 @@ pub(crate) fn genesis_state(network: &Network) -> SealedState {
         leaving: Vec::new(),
         voids: Vec::new(),
         parameters: network.parameters,
-        later_parameters: Vec::new(),
+        later_parameters: later_parameters_at_genesis(network),
         heard: founders
             .iter()
             .map(|(address, founder)| Heard {

@@ -16,20 +16,24 @@ use super::name::Name;
 use super::pow::AddressForms;
 
 mod bounds;
-mod file;
+pub(crate) mod file;
+mod genesis_rules;
 mod listed;
 mod parameter;
 mod profile;
 mod register_command;
 mod rule_set;
-mod trusted;
+pub(crate) mod trusted;
 
 pub use file::{NetworkError, is_name};
+pub(crate) use genesis_rules::IDLE_FORGING_PAUSE_MS_MAX;
 pub use listed::Listed;
 pub use parameter::{
     BEAT_ROUNDS, LATER_PARAMETERS_MAX, PACE_MS, PRIVATE, Parameter, SWITCH_PARAMETER_ID, Setting,
 };
-pub(crate) use parameter::{RECORD_QUOTA_CEILING, SWITCH_HEIGHT_PARAMETER_ID};
+pub(crate) use parameter::{
+    RECORD_QUOTA_CEILING, RULES_2_RECORD_BYTES_MAX, SWITCH_HEIGHT_PARAMETER_ID,
+};
 pub use profile::Profile;
 pub(crate) use rule_set::RuleSet;
 pub use trusted::LedgerReader;
@@ -63,8 +67,11 @@ pub struct Network {
     /// How many parameters this program knows: those with lower numbers. It is not part of the
     /// file. A test sets another number to play an older or a newer version.
     pub parameters_known: u16,
-    /// The settings of rules 2 for which the founders vote. They are not part of the network's id.
+    /// What the network is made for, which is not part of its id. If its file is of the older form,
+    /// the founders vote for the settings of this profile.
     pub profile: Option<Profile>,
+    /// `None` if the file is of the older form.
+    genesis_rules: Option<genesis_rules::GenesisRules>,
     readers: Vec<LedgerReader>,
     restart_keys: Vec<PublicKey>,
     register_command: Option<String>,

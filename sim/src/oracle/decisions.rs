@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hypernode_core::internal::network::later_parameters_at_genesis;
 use hypernode_core::rules::decisions::{Ballot, Choice};
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::address::Address;
@@ -37,6 +38,13 @@ impl GovernedState {
         ];
         let parameter_values = (0..).zip(parameter_values.map(u64::from)).collect_tree();
         GovernedState { registry: registry.to_vec(), voids: BTreeSet::new(), parameter_values }
+    }
+
+    pub(crate) fn at_genesis(registry: &[Registered], network: &Network) -> GovernedState {
+        let mut decided = GovernedState::at_start(registry, &network.parameters);
+        let later = later_parameters_at_genesis(network).into_iter();
+        decided.parameter_values.extend(later.map(|it| (it.parameter, it.value)));
+        decided
     }
 
     /// The registry without those who are voided.

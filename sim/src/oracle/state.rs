@@ -76,7 +76,7 @@ pub(crate) fn state_after(
                 round,
             )
         }
-        None => (GovernedState::at_start(registry, &network.parameters), Vec::new()),
+        None => (GovernedState::at_genesis(registry, network), Vec::new()),
     };
     let (parameters, later_parameters) = decided.parameters();
     let registered = decided.unvoided_members();

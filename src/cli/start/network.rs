@@ -277,7 +277,7 @@ fn print(network: &Definition, out: &mut Output) -> Result<(), Failure> {
     out.line(format_args!("round        {slots} + {seal_slots} slots of {slot}: {round}"))?;
     out.line(format_args!("first round  {}", network.first_round))?;
     if let Some(profile) = network.profile {
-        out.line(format_args!("rules 2      for {}", profile.name()))?;
+        out.line(format_args!("kind         {}", profile.name()))?;
     }
     let source = match network.source {
         Source::Members => "the founders, and whom the members admit",

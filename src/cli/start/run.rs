@@ -6,6 +6,7 @@ use std::process::Command;
 use std::rc::Rc;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_core::internal::network::key_comments;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::endpoint::Endpoint;
 use log::LevelFilter;
@@ -13,7 +14,7 @@ use log::LevelFilter;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::{self, Layers};
-use crate::base::input::parent;
+use crate::base::input::{network_file, parent};
 use crate::base::text::output::{escape_path, start_log};
 use crate::cli::global_options::GlobalOptions;
 use crate::services::change::install;
@@ -67,6 +68,7 @@ impl Run {
         let settings = load_settings(&layers)?;
         start_log(settings.log.general)?;
         settings.log.apply();
+        warn_of_notes(&layers);
         let again = self.restart_command(layers.file.as_deref());
         let built = env!("HYPERNODE_BUILT").parse().expect("build.rs writes a number");
         let launch = Launch {
@@ -152,6 +154,14 @@ impl Run {
             let later = started.changes_needing_restart(&fresh);
             Ok(Fresh { network: Rc::unwrap_or_clone(fresh.network), log: fresh.log.general, later })
         })
+    }
+}
+
+/// The writer of the network file may believe that such a comment names a reader or a restart key.
+fn warn_of_notes(layers: &Layers) {
+    let text = layers.network_file().and_then(|file| network_file::read(&file).ok());
+    for (line, _) in key_comments(&text.unwrap_or_default()).filter(|(_, has_key)| !has_key) {
+        log::warn!("line {line} of the network file has no key, so it counts as a note");
     }
 }
 

@@ -1,7 +1,6 @@
 //! The bounds of the parameters in a network file, and how a value out of its bounds is reported.
 
 use super::Parameters;
-use super::parameter::RECORD_QUOTA_CEILING;
 
 /// The largest `voting_rounds`. With it an absent member would lose its vote after more than a year
 /// on the main network.
@@ -15,7 +14,7 @@ pub(crate) fn out_of_bounds_error(key: &'static str, why: impl Into<String>) -> 
 }
 
 /// Checks the parameters that a network begins with, or that a listed checkpoint brings.
-pub(crate) fn check_parameters(parameters: &Parameters) -> BoundsResult {
+pub(crate) fn check_parameters(parameters: &Parameters, record_bytes_max: u32) -> BoundsResult {
     if !(1..=1000).contains(&parameters.messages_max) {
         return out_of_bounds_error("parameters.messages_max", "expected 1 to 1000");
     }
@@ -34,10 +33,10 @@ pub(crate) fn check_parameters(parameters: &Parameters) -> BoundsResult {
     if !(1..=64).contains(&parameters.dial_count) {
         return out_of_bounds_error("parameters.dial_count", "expected 1 to 64");
     }
-    if parameters.record_bytes > RECORD_QUOTA_CEILING {
+    if parameters.record_bytes > record_bytes_max {
         return out_of_bounds_error(
             "parameters.record_bytes",
-            format!("at most {RECORD_QUOTA_CEILING} are possible"),
+            format!("at most {record_bytes_max} are possible"),
         );
     }
     Ok(())

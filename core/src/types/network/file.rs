@@ -9,10 +9,12 @@ use toml::Value;
 use toml::value::{Date, Datetime, Offset};
 
 use super::bounds::{BoundsResult, check_parameters, out_of_bounds_error};
+use super::genesis_rules::GenesisRules;
 use super::listed::{self, LISTED_CHECKPOINTS_MAX, Listed};
 use super::{
     Constants, DEFAULT_COLLATERAL, Founder, LEDGER_DEPTH_PLUS_STEP_MAX, LedgerRules, Network,
-    Parameters, Profile, SLOTS_MAX, SWITCH_HEIGHT_PARAMETER_ID, Source,
+    Parameter, Parameters, Profile, RECORD_QUOTA_CEILING, RULES_2_RECORD_BYTES_MAX, SLOTS_MAX,
+    SWITCH_HEIGHT_PARAMETER_ID, Setting, Source,
 };
 use crate::types::checkpoint::REGISTRY_MAX;
 use crate::types::clock::{Clock, Round, Timestamp};
@@ -51,6 +53,25 @@ struct NetworkFile {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(deserialize_with = "deserialize_peers")]
     peers: Vec<HostPort>,
+    /// The name of the profile. The older form has this and the next three keys as comments.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    kind: Option<String>,
+    #[serde(
+        default,
+        skip_serializing_if = "Vec::is_empty",
+        deserialize_with = "deserialize_words"
+    )]
+    readers: Vec<String>,
+    #[serde(
+        default,
+        skip_serializing_if = "Vec::is_empty",
+        deserialize_with = "deserialize_words"
+    )]
+    restart_keys: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    register_with: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    rules: Option<GenesisRules>,
     #[serde(default)]
     constants: Constants,
     #[serde(default)]
@@ -114,7 +135,9 @@ impl Network {
         let file: NetworkFile = toml::from_str(text).map_err(|error| syntax_error(text, &error))?;
         let profile =
             Profile::from_file_text(text).map_err(|why| value_error(None, ("Rules 2 for", why)))?;
-        let mut network = Network { profile, ..validate(file)? };
+        let mut network = validate(file)?;
+        // The comments count in both forms, since scripts append them to a new file.
+        network.profile = network.profile.or(profile);
         network.read_trusted_keys(text)?;
         network.read_register_command(text);
         Ok(network)
@@ -123,6 +146,9 @@ impl Network {
     /// The text that `parse` reads back as this network.
     pub fn to_toml(&self) -> String {
         let text = toml::to_string(&to_file(self)).expect("a network is plain data");
+        if self.genesis_rules.is_some() {
+            return text;
+        }
         self.profile.map(Profile::line).unwrap_or_default()
             + &self.trusted_key_lines()
             + &self.register_command_line()
@@ -145,6 +171,7 @@ impl Network {
             .map_err(|error| NetworkError::Syntax { line: None, why: error.to_string() })?;
         let founder =
             |(public_key, name, weight)| Founder { public_key, name, weight, endpoint: None };
+        let rules = definition.source.genesis_rules()?;
         let (source, addresses, collateral) = definition.source.to_file_values();
         validate(NetworkFile {
             name: definition.name,
@@ -158,7 +185,12 @@ impl Network {
             parameters: definition.parameters,
             ledger: definition.ledger.map(|rules| LedgerTable::new(rules, addresses, collateral)),
             founders: definition.founders.into_iter().map(founder).collect(),
+            rules,
             peers: Vec::new(),
+            kind: None,
+            readers: Vec::new(),
+            restart_keys: Vec::new(),
+            register_with: None,
             checkpoint: Vec::new(),
         })
     }
@@ -167,6 +199,12 @@ impl Network {
     pub fn definition(&self) -> Vec<u8> {
         let says_all = self.address_forms == AddressForms::All && !has_implied_address_forms(self);
         let source = match (self.source, says_all) {
+            (source, _) if self.genesis_rules.is_some() => DefinedSource::WithRules {
+                source,
+                has_all_addresses: says_all,
+                coins: self.collateral,
+                later_parameters: later_parameters_at_genesis(self),
+            },
             (Source::Members, _) => DefinedSource::Members,
             (Source::Ledger, _) if self.collateral != DEFAULT_COLLATERAL => {
                 DefinedSource::LedgerWithCollateral {
@@ -181,10 +219,38 @@ impl Network {
     }
 }
 
+/// The later parameters with which a network begins. There are none if its file is of the older
+/// form.
+pub fn later_parameters_at_genesis(network: &Network) -> Vec<Setting> {
+    network.genesis_rules.map_or(Vec::new(), GenesisRules::settings)
+}
+
+/// Whether a network needs no upgrade, because its file has the table `[rules]`.
+pub fn begins_with_todays_rules(network: &Network) -> bool {
+    network.genesis_rules.is_some()
+}
+
+/// A network like this one that begins with the settings of a profile. It has another id.
+pub fn with_todays_rules(network: &Network, profile: Profile) -> Result<Network, NetworkError> {
+    let mut settings = profile.settings_to_vote_for();
+    settings.push(profile.beat_rounds_setting(&network.clock));
+    let mut network = network.clone();
+    for Setting { parameter, value } in &settings {
+        if let (Some(known), Ok(value)) = (Parameter::of(*parameter), u32::try_from(*value)) {
+            network.parameters.set(known, value);
+        }
+    }
+    settings.retain(|it| it.parameter != super::PRIVATE || network.source == Source::Members);
+    network.genesis_rules = Some(GenesisRules::from_settings(&settings));
+    network.profile = Some(profile);
+    validate(to_file(&network))
+}
+
 /// Whether a network accepts `Bis1` addresses although its definition does not say so.
 fn has_implied_address_forms(network: &Network) -> bool {
     network.source == Source::Ledger
         && network.collateral == DEFAULT_COLLATERAL
+        && network.genesis_rules.is_none()
         && network.founders.is_empty()
         && implies_all_addresses(hash(
             "network",
@@ -211,7 +277,17 @@ fn encode_definition(network: &Network, source: DefinedSource) -> Vec<u8> {
 }
 
 fn to_file(network: &Network) -> NetworkFile {
+    let with_keys = Some(network).filter(|it| it.genesis_rules.is_some());
     NetworkFile {
+        rules: network.genesis_rules,
+        kind: with_keys.and_then(|it| Some(it.profile?.name().to_owned())),
+        readers: with_keys.iter().flat_map(|it| &it.readers).map(ToString::to_string).collect(),
+        restart_keys: with_keys
+            .iter()
+            .flat_map(|it| &it.restart_keys)
+            .map(ToString::to_string)
+            .collect(),
+        register_with: with_keys.and_then(|it| it.register_command.clone()),
         name: network.name.clone(),
         origin: network.clock.origin.0 / 1000,
         slot_seconds: network.clock.slot_ms / 1000,
@@ -233,7 +309,9 @@ fn to_file(network: &Network) -> NetworkFile {
 /// Checks every value of a file against its bounds, and builds the network.
 fn validate(file: NetworkFile) -> Result<Network, NetworkError> {
     check_definition_bounds(&file).map_err(|bound| value_error(None, bound))?;
-    check_parameters(&file.parameters).map_err(|bound| value_error(None, bound))?;
+    check_form(&file).map_err(|bound| value_error(None, bound))?;
+    let quota_max = file.rules.map_or(RECORD_QUOTA_CEILING, |_| RULES_2_RECORD_BYTES_MAX);
+    check_parameters(&file.parameters, quota_max).map_err(|bound| value_error(None, bound))?;
     check_constants(&file.constants, &file.parameters).map_err(|bound| value_error(None, bound))?;
     check_ledger(&file).map_err(|bound| value_error(None, bound))?;
     check_founders(&file.founders)?;
@@ -248,6 +326,10 @@ fn validate(file: NetworkFile) -> Result<Network, NetworkError> {
         slots: file.slots,
         seal_slots: file.seal_slots,
     };
+    if let Some(rules) = file.rules {
+        rules.check(&clock, file.source).map_err(|bound| value_error(None, bound))?;
+    }
+    let profile = file.kind.as_deref().map(Profile::from_name).transpose();
     let mut network = Network {
         id: Default::default(),
         name: file.name,
@@ -263,11 +345,16 @@ fn validate(file: NetworkFile) -> Result<Network, NetworkError> {
         peers: file.peers,
         checkpoints: file.checkpoint.into_iter().map(Listed::from).collect(),
         parameters_known: SWITCH_HEIGHT_PARAMETER_ID + 1,
-        profile: None,
+        profile: profile.map_err(|why| value_error(None, ("kind", why)))?,
+        genesis_rules: file.rules,
         readers: Vec::new(),
         restart_keys: Vec::new(),
         register_command: None,
     };
+    network.parse_trusted_keys(&file.readers, &file.restart_keys)?;
+    if let Some(command) = &file.register_with {
+        network.set_register_command(command)?;
+    }
     if has_implied_address_forms(&network) {
         network.address_forms = AddressForms::All;
     }
@@ -289,6 +376,26 @@ fn value_error(item: Option<usize>, (key, why): (&'static str, String)) -> Netwo
 pub fn is_name(name: &str) -> bool {
     let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
     is_plain && (1..=NETWORK_NAME_BYTES_MAX).contains(&name.len())
+}
+
+/// A file of the older form must stay readable for the members that have not updated.
+fn check_form(file: &NetworkFile) -> BoundsResult {
+    let keys = [
+        (file.kind.is_some(), "kind", "# Rules 2 for: KIND"),
+        (!file.readers.is_empty(), "readers", "# Ledger reader: PUBLIC-KEY@HOST"),
+        (!file.restart_keys.is_empty(), "restart_keys", "# Restart key: PUBLIC-KEY"),
+        (file.register_with.is_some(), "register_with", "# Register with: COMMAND"),
+    ];
+    match keys.into_iter().find(|(is_given, ..)| *is_given && file.rules.is_none()) {
+        Some((_, key, comment)) => out_of_bounds_error(
+            key,
+            format!(
+                "only for a file with a table [rules]. Add that to a new network. One that runs \
+                 already would get another id, so write `{comment}` there"
+            ),
+        ),
+        None => Ok(()),
+    }
 }
 
 fn check_definition_bounds(file: &NetworkFile) -> BoundsResult {
@@ -433,14 +540,23 @@ pub(crate) struct LedgerTable {
     pub collateral: Option<u64>,
 }
 
-/// A network's `Source`, `AddressForms` and collateral as one value, so that older definitions
-/// keep their encoding.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+/// A network's `Source`, `AddressForms`, collateral and later parameters as one value, so that
+/// older definitions keep their encoding.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum DefinedSource {
     Members,
     Ledger,
     LedgerWithAllAddresses,
-    LedgerWithCollateral { has_all_addresses: bool, coins: u64 },
+    LedgerWithCollateral {
+        has_all_addresses: bool,
+        coins: u64,
+    },
+    WithRules {
+        source: Source,
+        has_all_addresses: bool,
+        coins: u64,
+        later_parameters: Vec<Setting>,
+    },
 }
 
 impl LedgerTable {
@@ -462,18 +578,30 @@ impl LedgerTable {
 
 impl DefinedSource {
     /// Splits this into the values of the keys `source`, `addresses` and `collateral`.
-    fn to_file_values(self) -> (Source, AddressForms, u64) {
-        match self {
+    fn to_file_values(&self) -> (Source, AddressForms, u64) {
+        let forms = |has_all| if has_all { AddressForms::All } else { AddressForms::Hex };
+        match *self {
             DefinedSource::Members => (Source::Members, AddressForms::Hex, DEFAULT_COLLATERAL),
             DefinedSource::Ledger => (Source::Ledger, AddressForms::Hex, DEFAULT_COLLATERAL),
             DefinedSource::LedgerWithAllAddresses => {
                 (Source::Ledger, AddressForms::All, DEFAULT_COLLATERAL)
             }
             DefinedSource::LedgerWithCollateral { has_all_addresses, coins } => {
-                let forms = if has_all_addresses { AddressForms::All } else { AddressForms::Hex };
-                (Source::Ledger, forms, coins)
+                (Source::Ledger, forms(has_all_addresses), coins)
+            }
+            DefinedSource::WithRules { source, has_all_addresses, coins, .. } => {
+                (source, forms(has_all_addresses), coins)
             }
         }
+    }
+
+    fn genesis_rules(&self) -> Result<Option<GenesisRules>, NetworkError> {
+        let DefinedSource::WithRules { later_parameters, .. } = self else { return Ok(None) };
+        let rules = GenesisRules::from_settings(later_parameters);
+        if rules.settings() != *later_parameters {
+            return Err(value_error(None, ("rules", "they need a newer version".to_owned())));
+        }
+        Ok(Some(rules))
     }
 }
 
@@ -515,13 +643,21 @@ fn deserialize_collateral<'de, D: Deserializer<'de>>(
 fn deserialize_peers<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Vec<HostPort>, D::Error> {
+    let texts = deserialize_words(deserializer)
+        .map_err(|_| Error::custom("peers: expected hosts in quotes"))?;
+    HostPort::typed_list(&texts.join(",")).map_err(|why| Error::custom(format!("peers: {why}")))
+}
+
+/// Reads a list of texts, or one text with commas between them.
+fn deserialize_words<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
     let value = Value::deserialize(deserializer)?;
     let texts: Option<Vec<&str>> = match &value {
         Value::Array(list) => list.iter().map(Value::as_str).collect(),
         one => one.as_str().map(|text| vec![text]),
     };
-    let texts = texts.ok_or_else(|| Error::custom("peers: expected hosts in quotes"))?;
-    HostPort::typed_list(&texts.join(",")).map_err(|why| Error::custom(format!("peers: {why}")))
+    let texts = texts.ok_or_else(|| Error::custom("expected a list of texts in quotes"))?;
+    let words = texts.iter().flat_map(|text| text.split(',')).map(str::trim);
+    Ok(words.filter(|word| !word.is_empty()).map(str::to_owned).collect())
 }
 
 fn unix_seconds(moment: Datetime) -> Option<i64> {
@@ -542,148 +678,4 @@ fn days_since_1970(Date { year, month, day }: Date) -> i64 {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::types::checkpoint::{Voter, voters_digest};
-
-    /// The main network's file with one text replaced.
-    fn edited(from: &str, to: &str) -> Result<Network, NetworkError> {
-        let text = Network::main().to_toml();
-        assert!(text.contains(from), "{from} is in the file");
-        Network::parse(&text.replacen(from, to, 1))
-    }
-
-    fn check(from: &str, to: &str, expected: &str) {
-        let error = edited(from, to).expect_err("it is wrong");
-        assert!(error.to_string().contains(expected), "{from} -> {to}: {error}");
-    }
-
-    #[test]
-    fn compiled_in_files_are_valid_and_round_trip() {
-        for network in [Network::main(), Network::test()] {
-            assert_eq!(Network::parse(&network.to_toml()), Ok(network));
-        }
-    }
-
-    #[test]
-    fn value_out_of_bounds_is_refused_with_its_key() {
-        check("name = \"main\"", "name = \"ma in\"", "name: ");
-        check("slot_seconds = 180", "slot_seconds = 0", "slot_seconds: ");
-        check("slots = 19", "slots = 257", "slots: ");
-        check("messages_max = 1000", "messages_max = 1001", "parameters.messages_max: ");
-        check("voting_rounds = 168", "voting_rounds = 2", "parameters.voting_rounds: ");
-        check("step = 60", "step = 0", "ledger.step: ");
-        check("depth = 30", "depth = 4037", "ledger.depth: ");
-        check("cf2562", "CF2562", "ledger.controller: ");
-        check("source = \"ledger\"", "source = \"members\"", "ledger: ");
-    }
-
-    #[test]
-    fn syntax_error_is_reported_with_its_line() {
-        let first = edited("name = \"main\"", "nam = \"main\"").expect_err("an unknown key");
-        assert!(matches!(first, NetworkError::Syntax { line: Some(1), .. }), "{first}");
-        assert!(first.to_string().contains("unknown field `nam`"), "{first}");
-        check("slot_seconds = 180", "slot_seconds = -1", "line 3: ");
-    }
-
-    #[test]
-    fn listed_checkpoints_are_bounded_and_no_part_of_the_identity() {
-        let voter = Voter { public_key: crate::types::key::PublicKey([5; 32]), weight: 1 };
-        let digest = voters_digest(&[voter]);
-        let listed = |index: u64, voters: Hash, electorate: &str| {
-            let some = "11".repeat(32);
-            format!(
-                "\n[[checkpoint]]\nindex = {index}\nround = {index}\nheight = {index}\nblock = \"{some}\"\n\
-                 history = \"{some}\"\nstate = \"{some}\"\nregistry = \"{some}\"\n\
-                 signers = \"{some}\"\nvoters = \"{voters}\"\n{electorate}"
-            )
-        };
-        let brought = format!(
-            "[[checkpoint.electorate]]\npublic_key = \"{}\"\nweight = 1\n",
-            voter.public_key
-        );
-        let base = Network::main().to_toml();
-        let text = |parts: &[String]| base.clone() + &parts.concat();
-        let good = Network::parse(&text(&[listed(1, digest, ""), listed(7, digest, &brought)]));
-        let good = good.expect("both are fine");
-        assert_eq!(good.id(), Network::main().id());
-        assert_eq!(good.checkpoints[1].voters, Some(vec![voter]));
-        assert_eq!(good.checkpoints[0].voters, None);
-        let appended =
-            base.clone() + &good.checkpoints.iter().map(Listed::to_toml).collect::<String>();
-        assert_eq!(Network::parse(&appended), Ok(good.clone()), "as an operator adds them");
-        assert_eq!(Network::parse(&good.to_toml()), Ok(good));
-        let error =
-            |parts: &[String]| Network::parse(&text(parts)).expect_err("it is wrong").to_string();
-        let twice = error(&[listed(7, digest, ""), listed(7, digest, "")]);
-        assert!(twice.starts_with("checkpoint.index, number 2: "), "{twice}");
-        let other = error(&[listed(7, Hash([1; 32]), &brought)]);
-        assert!(other.starts_with("checkpoint.voters, number 1: "), "{other}");
-    }
-
-    #[test]
-    fn definition_has_all_but_endpoints_and_checkpoints() {
-        let main = Network::main();
-        let other = edited("messages_max = 1000", "messages_max = 999").expect("it is valid");
-        assert_ne!(other.id(), main.id());
-
-        let founder = |endpoint: &str| {
-            let key = "00".repeat(32);
-            let text = main.to_toml().replacen("founders = []\n", "", 1);
-            Network::parse(&format!("{text}[[founders]]\npublic_key = \"{key}\"\n{endpoint}"))
-        };
-        let here = founder("endpoint = \"192.0.2.1:6969\"\n").expect("it is valid");
-        let nowhere = founder("").expect("it is valid");
-        assert_eq!(here.id(), nowhere.id());
-        assert_eq!(Network::from_definition(&here.definition()), Ok(nowhere));
-        assert!(Network::from_definition(&here.definition()[1..]).is_err());
-    }
-
-    #[test]
-    fn collateral_changes_the_id_unless_it_is_the_default() {
-        assert_eq!(edited("depth", "collateral = 10_000\ndepth"), Ok(Network::main()));
-        let mut ids = BTreeSet::from([Network::main().id()]);
-        for keys in ["collateral = 7", "collateral = '8'", "collateral = 7\naddresses = 'all'"] {
-            let network = edited("addresses = \"all\"", keys).expect("it is valid");
-            assert!(ids.insert(network.id()), "{keys}");
-            assert_eq!(Network::from_definition(&network.definition()).as_ref(), Ok(&network));
-            assert_eq!(Network::parse(&network.to_toml()), Ok(network));
-        }
-        for wrong in ["0", "-1", "1.000", "30_000_000_001"] {
-            check("depth", &format!("collateral = {wrong}\ndepth"), "collateral: expected");
-        }
-    }
-
-    #[test]
-    fn founder_listed_twice_is_refused() {
-        let key = "00".repeat(32);
-        let founder = |port: u16| {
-            format!("[[founders]]\npublic_key = \"{key}\"\nendpoint = \"127.0.0.1:{port}\"\n")
-        };
-        let text = Network::main().to_toml() + &founder(1) + &founder(2);
-        let text = text.replacen("founders = []\n", "", 1);
-        let error = Network::parse(&text).expect_err("the key is there twice").to_string();
-        assert!(error.starts_with("founders.public_key, number 2: "), "{error}");
-    }
-
-    #[test]
-    fn networks_with_one_id_have_one_rule_for_addresses() {
-        let key = "addresses = \"all\"\n";
-        for network in [Network::main(), Network::test()] {
-            let with = network.to_toml();
-            assert!(with.contains(key) && implies_all_addresses(network.id()));
-            assert_eq!(Network::parse(&with.replace(key, "")), Ok(network.clone()));
-            assert_eq!(Network::from_definition(&network.definition()), Ok(network));
-
-            let with = with.replace("depth = 30", "depth = 31");
-            let [new, old] = [with.clone(), with.replace(key, "")]
-                .map(|text| Network::parse(&text).expect("it is valid"));
-            assert_eq!(new.address_forms(), AddressForms::All);
-            assert_eq!(old.address_forms(), AddressForms::Hex);
-            assert_ne!(new.id(), old.id());
-            for network in [new, old] {
-                assert_eq!(Network::from_definition(&network.definition()), Ok(network));
-            }
-        }
-    }
-}
+mod tests;

@@ -128,7 +128,7 @@ pub(crate) fn check_entry(
         if entry.electorate.is_empty() {
             return out_of_bounds_error("checkpoint.parameters", "they need an electorate");
         }
-        check_parameters(parameters)?;
+        check_parameters(parameters, super::RECORD_QUOTA_CEILING)?;
     }
     if entry.electorate.is_empty() {
         return Ok(());

@@ -36,6 +36,9 @@ const DIAL_COUNT_FLOOR: u32 = 3;
 /// the blocks of a usual round.
 pub(crate) const RECORD_QUOTA_CEILING: u32 = 1024 * 1024;
 
+/// The highest `record_bytes` under rules 2.
+pub(crate) const RULES_2_RECORD_BYTES_MAX: u32 = 64 * 1024 * 1024;
+
 /// Names one field of [`Parameters`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Parameter {

@@ -1,10 +1,10 @@
-//! What a network is made for, and so which values its members vote for when it goes over to rules
-//! 2 (`docs/protocol/22-switch.md`).
+//! What a network is made for, and so with which values it begins. A network of the older form
+//! votes for them when it goes over to rules 2 (`docs/protocol/22-switch.md`).
 
 use super::{BEAT_ROUNDS, PACE_MS, PRIVATE, Parameter, Setting};
 use crate::types::clock::Clock;
 
-/// Begins the line of a network file that names the profile. It is a comment, since release 0.1.0
+/// Begins the line that names the profile in the older form. It is a comment, since release 0.1.0
 /// refuses unknown keys, and checks proofs with this file.
 const PROFILE_LINE_PREFIX: &str = "# Rules 2 for:";
 /// The time from one beat to the next on an idle network of friends or programs.
@@ -45,10 +45,13 @@ impl Profile {
         let plain = |line: &str| line.to_ascii_lowercase().replace(char::is_whitespace, "");
         let start = plain(PROFILE_LINE_PREFIX);
         let name = text.lines().find_map(|line| Some(plain(line).strip_prefix(&start)?.to_owned()));
-        let Some(name) = name else { return Ok(None) };
+        name.as_deref().map(Profile::from_name).transpose()
+    }
+
+    pub(super) fn from_name(name: &str) -> Result<Profile, String> {
         let all = [Profile::Friends, Profile::Programs, Profile::Devnet, Profile::Ledger];
-        let found = all.into_iter().find(|profile| profile.name() == name);
-        found.map(Some).ok_or_else(|| format!("{name:?} is neither friends nor programs"))
+        let found = all.into_iter().find(|profile| profile.name().eq_ignore_ascii_case(name));
+        found.ok_or_else(|| format!("{name:?} is neither friends nor programs nor ledger"))
     }
 
     /// The `beat_rounds` setting of this profile. Deciding on it turns rules 2 on.

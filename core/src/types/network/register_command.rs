@@ -1,9 +1,9 @@
 //! The command with which holders register, on a coin whose wallet cannot send an operation and
 //! data as Bismuth's does. A node only shows it to its owner, and never runs it.
 //!
-//! Like the keys in `trusted.rs`, it is a comment in the network file, and no part of the id.
+//! Like the keys in `trusted.rs`, it is no part of the id, and a comment in the older form.
 
-use super::trusted::parse_comments;
+use super::trusted::labelled_comments;
 use super::{Network, NetworkError};
 
 const LABEL: &str = "Register with";
@@ -21,7 +21,11 @@ impl Network {
         if !is_plain(command.trim()) {
             let why =
                 format!("expected 1 to {COMMAND_BYTES_MAX} ASCII characters, without # or \"");
-            return Err(NetworkError::Value { key: LABEL, item: None, why });
+            return Err(NetworkError::Value {
+                key: self.key_or_label("register_with", LABEL),
+                item: None,
+                why,
+            });
         }
         self.register_command = Some(command.trim().to_owned());
         Ok(())
@@ -30,8 +34,8 @@ impl Network {
     /// Takes the command from the text of a network file. A line that cannot be one stays an
     /// ordinary comment, since older files may have such words.
     pub(super) fn read_register_command(&mut self, text: &str) {
-        let found = parse_comments(text, LABEL, |value| Ok(value.trim().to_owned()));
-        self.register_command = found.into_iter().flatten().find(|command| is_plain(command));
+        let found = labelled_comments(text, LABEL).map(|(_, it)| it.trim()).find(|it| is_plain(it));
+        self.register_command = self.register_command.take().or(found.map(str::to_owned));
     }
 
     /// The line that `read_register_command` reads.

@@ -2,8 +2,8 @@
 //! ledger who is registered (`docs/protocol.md` §25), and restart keys, which can name new voters
 //! when too many are gone (§2).
 //!
-//! Both are outside the definition, so a running network can add them and keep its id. They are
-//! written as comments, because releases up to 0.3.0 refuse a file with an unknown key.
+//! Both are outside the definition, so a running network can add them and keep its id. A file of
+//! the older form has them as comments, because releases up to 0.3.0 refuse an unknown key.
 
 use std::fmt;
 use std::str::FromStr;
@@ -76,22 +76,43 @@ impl Network {
     /// Replaces the readers. The network keeps its id.
     pub fn set_readers(&mut self, readers: Vec<LedgerReader>) -> Result<(), NetworkError> {
         let keys: Vec<PublicKey> = readers.iter().map(|reader| reader.key).collect();
-        self.check_trusted_keys(READER_LABEL, &keys, READERS_MAX)?;
+        self.check_trusted_keys(self.key_or_label("readers", READER_LABEL), &keys, READERS_MAX)?;
         self.readers = readers;
         Ok(())
     }
 
     /// Replaces the restart keys. The network keeps its id.
     pub fn set_restart_keys(&mut self, keys: Vec<PublicKey>) -> Result<(), NetworkError> {
-        self.check_trusted_keys(RESTART_KEY_LABEL, &keys, RESTART_KEYS_MAX)?;
+        self.check_trusted_keys(
+            self.key_or_label("restart_keys", RESTART_KEY_LABEL),
+            &keys,
+            RESTART_KEYS_MAX,
+        )?;
         self.restart_keys = keys;
         Ok(())
     }
 
-    /// Takes the readers and restart keys from the text of a network file.
+    /// Takes the values of the keys `readers` and `restart_keys`.
+    pub(super) fn parse_trusted_keys(
+        &mut self,
+        readers: &[String],
+        restart_keys: &[String],
+    ) -> Result<(), NetworkError> {
+        self.set_readers(parse_items("readers", readers, str::parse)?)?;
+        self.set_restart_keys(parse_items("restart_keys", restart_keys, parse_key)?)
+    }
+
+    /// What an error calls a value in this network's file.
+    pub(super) fn key_or_label(&self, key: &'static str, label: &'static str) -> &'static str {
+        if self.genesis_rules.is_some() { key } else { label }
+    }
+
+    /// Adds the readers and restart keys from the comments of a network file.
     pub(super) fn read_trusted_keys(&mut self, text: &str) -> Result<(), NetworkError> {
-        self.set_readers(parse_comments(text, READER_LABEL, str::parse)?)?;
-        self.set_restart_keys(parse_comments(text, RESTART_KEY_LABEL, parse_key)?)
+        let readers = parse_comments(text, READER_LABEL, str::parse)?;
+        self.set_readers([self.readers.clone(), readers].concat())?;
+        let keys = parse_comments(text, RESTART_KEY_LABEL, parse_key)?;
+        self.set_restart_keys([self.restart_keys.clone(), keys].concat())
     }
 
     /// The lines that `read_trusted_keys` reads.
@@ -126,27 +147,61 @@ fn check_list(keys: &[PublicKey], max: usize) -> Result<(), (Option<usize>, Stri
     }
 }
 
-/// Parses the value of each line `# LABEL: VALUE`. Case and spaces in the label do not matter, and
-/// another comment may follow the value.
-pub(super) fn parse_comments<T>(
-    text: &str,
+/// The numbers of the lines that begin like a reader or a restart key, each with whether it has one.
+/// A line without anything like a key is somebody's note.
+pub fn key_comments(text: &str) -> impl Iterator<Item = (usize, bool)> {
+    let comments =
+        labelled_comments(text, READER_LABEL).chain(labelled_comments(text, RESTART_KEY_LABEL));
+    comments.map(|(line, value)| (line, resembles_key(value)))
+}
+
+/// The number and the value of each line `# LABEL: VALUE`. Case and spaces in the label do not
+/// matter, and another comment may follow the value.
+pub(super) fn labelled_comments<'a>(
+    text: &'a str,
     label: &str,
-    parse: fn(&str) -> Result<T, String>,
-) -> Result<Vec<T>, NetworkError> {
+) -> impl Iterator<Item = (usize, &'a str)> + use<'a> {
     let plain = |words: &str| words.to_ascii_lowercase().replace([' ', '\t', '-', '_'], "");
     let wanted = format!("#{}", plain(label));
-    let mut values = Vec::new();
-    for (at, line) in text.trim_start_matches('\u{feff}').lines().enumerate() {
-        let Some((_, rest)) = line.split_once(':').filter(|(start, _)| plain(start) == wanted)
-        else {
-            continue;
-        };
+    (1..).zip(text.trim_start_matches('\u{feff}').lines()).filter_map(move |(number, line)| {
+        let (_, rest) = line.split_once(':').filter(|(start, _)| plain(start) == wanted)?;
         let value = rest.split_once('#').map_or(rest, |(value, _)| value);
-        let error =
-            |why| NetworkError::Syntax { line: Some(at + 1), why: format!("{label}: {why}") };
-        values.push(parse(value.trim().trim_matches('"')).map_err(error)?);
-    }
-    Ok(values)
+        Some((number, value.trim().trim_matches('"')))
+    })
+}
+
+/// Whether a text has a key that may be mistyped, cut short, written in groups, or an address. That
+/// must be an error, or two restart keys could silently become one.
+fn resembles_key(text: &str) -> bool {
+    let words = || text.split(|it: char| !it.is_ascii_alphanumeric());
+    let hex_words = || words().filter(|word| word.bytes().all(|it| it.is_ascii_hexdigit()));
+    // Eight digits alone may be a date.
+    let is_short_key = |word: &str| word.len() >= 8 && word.bytes().any(|it| !it.is_ascii_digit());
+    words().any(|word| word.len() >= 24 && word.bytes().any(|it| it.is_ascii_digit()))
+        || hex_words().any(is_short_key)
+        || hex_words().map(str::len).sum::<usize>() >= 32
+}
+
+type Parser<T> = fn(&str) -> Result<T, String>;
+
+fn parse_comments<T>(text: &str, label: &str, parse: Parser<T>) -> Result<Vec<T>, NetworkError> {
+    let error =
+        |line, why| NetworkError::Syntax { line: Some(line), why: format!("{label}: {why}") };
+    let values = labelled_comments(text, label).filter(|(_, value)| resembles_key(value));
+    values.map(|(line, value)| parse(value).map_err(|why| error(line, why))).collect()
+}
+
+fn parse_items<T>(
+    key: &'static str,
+    texts: &[String],
+    parse: Parser<T>,
+) -> Result<Vec<T>, NetworkError> {
+    let error = |item, why| NetworkError::Value { key, item: Some(item), why };
+    texts
+        .iter()
+        .enumerate()
+        .map(|(item, text)| parse(text).map_err(|why| error(item, why)))
+        .collect()
 }
 
 fn parse_key(text: &str) -> Result<PublicKey, String> {
@@ -176,10 +231,21 @@ mod tests {
     }
 
     #[test]
+    fn labelled_comment_without_anything_like_a_key_is_a_note() {
+        let notes =
+            "# Ledger reader: the box in the cellar\n# Restart key: anna@example.org, 20261224\n";
+        assert_eq!(with_lines(notes), Ok(Network::main()));
+        assert_eq!(Vec::from_iter(key_comments(notes)), [(1, false), (2, false)]);
+    }
+
+    #[test]
     fn mistaken_line_is_refused_although_it_is_a_comment() {
         for (lines, start) in [
             ("\n# Ledger reader: KEY\n", "line 2: Ledger reader: expected PUBLIC-KEY@HOST"),
-            ("# Restart key: 12\n", "line 1: Restart key: \"12\" is no public key"),
+            ("# Restart key: 12ab34cd\n", "line 1: Restart key: \"12ab34cd\" is no public key"),
+            ("# Restart key: 1OKEY\n", "line 1: Restart key: "),
+            ("# Restart key: 12ab 34cd 12ab 34cd 12ab 34cd 12ab 34cd\n", "line 1: Restart key: "),
+            ("# Restart key: t8vB5h6Cf3oZPxt8vB5h6Cf3oZPxt8vB5h\n", "line 1: Restart key: "),
             ("# Restart key: KEY\n# Restart key: KEY\n", "Restart key, number 2: "),
         ] {
             let error = with_lines(lines).expect_err("it is wrong");

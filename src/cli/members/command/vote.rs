@@ -84,6 +84,12 @@ impl VoteClient<'_> {
             )
             .action("restart it with this program"));
         }
+        if !self.json && self.members()?.later_parameters.get("switch_height") == Some(&0) {
+            out.line(
+                "This network has had the newest rules from its start. There is nothing to do.",
+            )?;
+            return Ok(Exit::Done);
+        }
         self.cast(vec![WantedDecision::Upgrade { force }], is_for, out)
     }
 

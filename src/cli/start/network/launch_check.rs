@@ -1,6 +1,7 @@
 //! Finds what would go wrong at the launch of a network with a PoW ledger, as far as its file
 //! tells. What the ledger tells is in `ledger_check.rs`.
 
+use hypernode_core::internal::network::begins_with_todays_rules;
 use hypernode_core::types::endpoint::is_public;
 use hypernode_core::types::name::title;
 use hypernode_core::types::network::{Founder, Network, Source};
@@ -144,7 +145,7 @@ fn check_endpoints(network: &Network) -> Vec<Risk> {
 }
 
 fn check_readers(network: &Network) -> Vec<Risk> {
-    const KEY: &str = "Ledger reader";
+    let label = if begins_with_todays_rules(network) { "readers" } else { "Ledger reader" };
     let readers = network.readers();
     let too_few = match readers.len() {
         0 => Some((
@@ -161,9 +162,15 @@ fn check_readers(network: &Network) -> Vec<Risk> {
         )),
         _ => None,
     };
-    let action =
-        "name three nodes with a ledger, each in a line `# Ledger reader: PUBLIC-KEY@HOST`";
-    let mut risks = Vec::from_iter(too_few.map(|(code, why)| Risk::new(code, KEY, why, action)));
+    let action = match begins_with_todays_rules(network) {
+        true => {
+            "name three nodes with a ledger in `readers = [\"PUBLIC-KEY@HOST\", …]`, above the tables"
+        }
+        false => {
+            "name three nodes with a ledger, each in a line `# Ledger reader: PUBLIC-KEY@HOST`"
+        }
+    };
+    let mut risks = Vec::from_iter(too_few.map(|(code, why)| Risk::new(code, label, why, action)));
     for (item, reader) in readers.iter().enumerate() {
         let host = &reader.host;
         let is_misnamed = network.founders.iter().any(|it| {
@@ -173,12 +180,12 @@ fn check_readers(network: &Network) -> Vec<Risk> {
             let message = format!("the file names two keys for the node at {host}");
             let action =
                 "give each reader its own host, and the key that `hypernode key show` prints there";
-            risks.push(Risk::new("reader_key", KEY, message, action));
+            risks.push(Risk::new("reader_key", label, message, action));
         } else if host.is_private() {
             let message = format!("the boards of strangers cannot reach {host}");
             risks.push(Risk::new(
                 "reader_private",
-                KEY,
+                label,
                 message,
                 "name its public address or host name",
             ));
@@ -188,7 +195,7 @@ fn check_readers(network: &Network) -> Vec<Risk> {
 }
 
 fn check_restart_keys(network: &Network) -> Vec<Risk> {
-    const KEY: &str = "Restart key";
+    let label = if begins_with_todays_rules(network) { "restart_keys" } else { "Restart key" };
     let too_few = match network.restart_keys().len() {
         0 => Some((
             "no_restart_keys",
@@ -204,8 +211,15 @@ fn check_restart_keys(network: &Network) -> Vec<Risk> {
         )),
         _ => None,
     };
-    let action = "let three people run `hypernode key new FILE`, and name each key in a line `# Restart key: PUBLIC-KEY`";
-    let mut risks = Vec::from_iter(too_few.map(|(code, why)| Risk::new(code, KEY, why, action)));
+    let action = match begins_with_todays_rules(network) {
+        true => {
+            "let three people run `hypernode key new FILE`, and name their keys in `restart_keys = [\"PUBLIC-KEY\", …]`, above the tables"
+        }
+        false => {
+            "let three people run `hypernode key new FILE`, and name each key in a line `# Restart key: PUBLIC-KEY`"
+        }
+    };
+    let mut risks = Vec::from_iter(too_few.map(|(code, why)| Risk::new(code, label, why, action)));
     for key in network.restart_keys() {
         if network.founders.iter().any(|founder| founder.public_key == *key)
             || network.readers().iter().any(|reader| reader.key == *key)
@@ -213,7 +227,7 @@ fn check_restart_keys(network: &Network) -> Vec<Risk> {
             let message =
                 format!("{key} is a node's key, so it is lost or stolen with that server");
             let action = "make a separate key with `hypernode key new FILE`, and keep it offline";
-            risks.push(Risk::new("restart_key_online", KEY, message, action));
+            risks.push(Risk::new("restart_key_online", label, message, action));
         }
     }
     risks

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_core::internal::network::with_todays_rules;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::host_port::HostPort;
@@ -238,7 +239,9 @@ impl New {
             network.name
         ))?;
         out.line(match self.profile {
-            Some(_) => format!("A round takes {round}. From the fourth on, writes are final at once. Only members can read."),
+            Some(_) => format!(
+                "A round takes {round}. Writes are final at once, and only members can read."
+            ),
             None => format!("A round takes {round}; at its end it is sealed."),
         })?;
         out.line(format_args!("Your key is {}.", node.key.display()))?;
@@ -282,13 +285,15 @@ impl New {
             false => ("members", String::new()),
         };
         let text = format!(
-            "{}name = {}\norigin = {origin}\nslot_seconds = {slot_seconds}\nslots = {slots}\nseal_slots = 1\n\
+            "name = {}\norigin = {origin}\nslot_seconds = {slot_seconds}\nslots = {slots}\nseal_slots = 1\n\
              source = \"{source}\"\n[constants]\nclock = \"{clock}\"\nprefix = {}\n{tables}{founders}",
-            self.profile.map(Profile::line).unwrap_or_default(),
             toml::Value::String(self.name.clone()),
             self.prefix.unwrap_or(Constants::default().prefix),
         );
         let mut network = Network::parse(&text).map_err(|error| invalid_network(&error))?;
+        if let Some(profile) = self.profile {
+            network = with_todays_rules(&network, profile).map_err(|it| invalid_network(&it))?;
+        }
         if self.is_public() {
             self.complete_public(&mut network)?;
         }

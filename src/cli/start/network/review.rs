@@ -3,6 +3,7 @@
 use std::fmt;
 use std::path::Path;
 
+use hypernode_core::internal::network::{begins_with_todays_rules, key_comments};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::{
@@ -22,6 +23,7 @@ use crate::units::date;
 const PLAUSIBLE_ORIGIN_MS_MIN: u64 = 1_000_000_000_000;
 /// Slots shorter than this leave a board little time to forge, send and check.
 const ADVISED_SLOT_MS_MIN: u64 = 2_000;
+const MOVE_KEY: &str = "move the key into `readers` or `restart_keys`";
 
 /// An error or a warning about a network file.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
@@ -70,7 +72,8 @@ impl fmt::Display for Finding {
 pub(crate) fn find_errors_and_warnings(text: &str) -> (Vec<Finding>, Vec<Finding>) {
     match network_file::parse(text) {
         Ok(network) => {
-            (Vec::new(), ignored_keys(&network, text).chain(warnings(&network, text)).collect())
+            let comments = ignored_keys(&network, text).chain(doubtful_comments(&network, text));
+            (Vec::new(), comments.chain(warnings(&network, text)).collect())
         }
         Err(NetworkError::Syntax { line, why }) => {
             (vec![Finding { line, message: why, ..Finding::default() }], Vec::new())
@@ -81,8 +84,8 @@ pub(crate) fn find_errors_and_warnings(text: &str) -> (Vec<Finding>, Vec<Finding
     }
 }
 
-/// Warns of comments with a key that the network does not use. Readers and restart keys are written
-/// as comments, so one with a mistyped label is no error.
+/// Warns of comments with a key that the network does not use. Readers and restart keys may be
+/// comments, so one with a mistyped label is no error.
 fn ignored_keys(network: &Network, text: &str) -> impl Iterator<Item = Finding> {
     let is_ignored = |word: &str| {
         word.to_ascii_lowercase().parse::<PublicKey>().is_ok_and(|key| {
@@ -98,11 +101,33 @@ fn ignored_keys(network: &Network, text: &str) -> impl Iterator<Item = Finding> 
             && line.trim_start().starts_with('#')
             && line.split([' ', ':', '@', '"']).any(is_ignored)
     };
-    text.lines().enumerate().filter(is_suspect).map(|(at, _)| Finding {
+    let action = match begins_with_todays_rules(network) {
+        true => MOVE_KEY,
+        false => "begin it with \"# Ledger reader:\" or \"# Restart key:\"",
+    };
+    text.lines().enumerate().filter(is_suspect).map(move |(at, _)| Finding {
         line: Some(at + 1),
         message: "the key in this comment has no effect".to_owned(),
-        action: Some("begin it with \"# Ledger reader:\" or \"# Restart key:\"".to_owned()),
+        action: Some(action.to_owned()),
         ..Finding::default()
+    })
+}
+
+/// Warns of notes that look as if they named a key, and of keys that a TOML tool would drop.
+fn doubtful_comments(network: &Network, text: &str) -> impl Iterator<Item = Finding> {
+    key_comments(text).filter_map(|(line, has_key)| {
+        let (message, action) = match has_key {
+            false => (
+                "this comment has no key, so it counts as a note",
+                "if it is one, begin it with other words",
+            ),
+            true if begins_with_todays_rules(network) => {
+                ("a tool that rewrites the file may drop this comment with its key", MOVE_KEY)
+            }
+            true => return None,
+        };
+        let (message, action) = (message.to_owned(), Some(action.to_owned()));
+        Some(Finding { line: Some(line), message, action, ..Finding::default() })
     })
 }
 

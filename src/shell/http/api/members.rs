@@ -4,6 +4,7 @@
 use hypernode_core::contract::event::{Answer, Request};
 use hypernode_core::internal::Acknowledged;
 use hypernode_core::internal::OutageView;
+use hypernode_core::internal::network::begins_with_todays_rules;
 use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::node::{Node, SwitchStatus};
 use hypernode_core::rules::quorum::is_two_thirds;
@@ -117,6 +118,10 @@ pub(crate) async fn vote(request: &ApiRequest<'_>) -> ApiResult {
         let (engine, is_for) = (request.engine(), order.is_for);
         let node = engine.node()?;
         let vote = match order.decision {
+            // Scripts make a network and then upgrade it.
+            WantedDecision::Upgrade { .. } if begins_with_todays_rules(engine.network()) => {
+                return list(request);
+            }
             WantedDecision::Upgrade { force } => {
                 let status = NodeStatus::of(node, request.now());
                 if status.rules.is_none() {
