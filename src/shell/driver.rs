@@ -253,8 +253,7 @@ impl Driver {
             refused: tcp.refused(),
             submissions: sender,
         };
-        let mut handle = NodeHandle::new(view, Some(&settings.data_dir), settings.clone());
-        handle.tasks = tasks.clone();
+        let handle = NodeHandle::new(view, Some(&settings.data_dir), settings.clone(), &tasks);
         let apps = Apps::new();
         let service = ApiState::with_apps(handle, apps.routes());
         let api = Api::start_with(executor, socket, &settings.api_socket, Rc::new(service));

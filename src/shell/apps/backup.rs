@@ -176,7 +176,7 @@ async fn provide_cold_key(
         let record = WriteOrder { topic: TOPIC.to_owned(), content, number: None, key: None };
         // Only the first cold key counts, so it is saved before it is named.
         let is_named = last.write(dir).is_ok()
-            && writing::submit(request.context, vec![record], false).await.is_ok();
+            && writing::submit(request.context(), vec![record], false).await.is_ok();
         last.cold_key.take_if(|_| is_first && !is_named);
     }
     Ok(last.cold_key)

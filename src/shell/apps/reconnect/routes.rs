@@ -75,7 +75,7 @@ async fn change(request: &ApiRequest<'_>) -> ApiResult {
         // The task judges the new settings at its next tick.
         request.handle.address_warning.take();
     }
-    request.handle.settings.change(request.context, |settings| {
+    request.handle.settings.change(request.context(), |settings| {
         if let Some(mailbox) = mailbox {
             settings.mailbox = Some(mailbox.as_str().to_owned());
         }

@@ -46,7 +46,7 @@ pub(crate) async fn submit_message(request: &ApiRequest<'_>) -> ApiResult {
         hex::decode(text).map_err(|error| ApiError::bad_request("bad_hex", error.to_string()))?;
     let tx = Tx::from_bytes(&bytes)
         .map_err(|error| ApiError::bad_request("bad_tx", error.to_string()))?;
-    match ask_core(request.context, Request::Submit(Box::new(tx))).await? {
+    match ask_core(request.context(), Request::Submit(Box::new(tx))).await? {
         Answer::Submitted(Ok(id)) => ok("hypernode.tx/1", TxIdDocument { id }),
         Answer::Submitted(Err(why)) => Err(ApiError::refused_message(why)),
         _ => Err(no_storage_error()),

@@ -142,12 +142,12 @@ impl HttpExchange<'_> {
 
     /// Finds the route of a request, checks access, and runs the handler.
     async fn dispatch(&self, request: Request<Incoming>) -> Result<Reply, ApiError> {
-        let HttpExchange { service, connection, .. } = *self;
+        let HttpExchange { service, handle, connection, .. } = *self;
         let (head, incoming) = request.into_parts();
         let (needed, route) = route::find(&service.apps, &head.method, head.uri.path());
         let client = self.listener.authorize(service, &head, needed)?;
         let route = route?;
-        service.refresh_stale_health_problems(service.handle.now().mono);
+        service.refresh_stale_health_problems(handle.now().mono);
         let header = |name: &str| head.headers.get(name).map(HeaderValue::as_bytes);
         let request = |body: Bytes| -> Result<ApiRequest<'_>, ApiError> {
             if !body.is_empty() {
@@ -159,17 +159,7 @@ impl HttpExchange<'_> {
                 &route.text_query_options,
             )?;
             let path_parameter = head.uri.path().rsplit('/').next().unwrap_or("");
-            let (handle, context) = (self.handle, &self.handle.context);
-            Ok(ApiRequest {
-                service,
-                handle,
-                context,
-                connection,
-                client,
-                path_parameter,
-                query,
-                body,
-            })
+            Ok(ApiRequest { service, handle, connection, client, path_parameter, query, body })
         };
         let is_post = head.method == Method::POST;
         let short_request = async |body| {
@@ -177,15 +167,15 @@ impl HttpExchange<'_> {
         };
         // hyper leaves the body out of the answer to a HEAD.
         let (status, body) = match route.handler {
-            Handler::Sync(handle) if is_post => handle(&short_request(incoming).await?)?,
-            Handler::Sync(handle) => self.throttle(|| handle(&request(Bytes::new())?)).await?,
-            Handler::Async(handle) => handle(&short_request(incoming).await?).await?,
-            Handler::LongBody(handle) => {
+            Handler::Sync(handler) if is_post => handler(&short_request(incoming).await?)?,
+            Handler::Sync(handler) => self.throttle(|| handler(&request(Bytes::new())?)).await?,
+            Handler::Async(handler) => handler(&short_request(incoming).await?).await?,
+            Handler::LongBody(handler) => {
                 if needed >= Access::Write {
                     self.close_after(SLOW_WORK_TIMEOUT_MS);
                 }
                 let _permit = acquire_long_body_permit(&incoming, &service.long_body_permits).await;
-                handle(&request(read_body(incoming, LONG_BODY_BYTES_MAX).await?)?).await?
+                handler(&request(read_body(incoming, LONG_BODY_BYTES_MAX).await?)?).await?
             }
             Handler::WriteRecords => {
                 self.write_records(incoming, request, header("idempotency-key")).await?
@@ -199,8 +189,8 @@ impl HttpExchange<'_> {
                 service.mark_long_lived(connection)?;
                 return Ok(Reply::Stream(Box::new(records)));
             }
-            Handler::Raw(handle) => {
-                let (status, media_type, answer) = handle(self, &head, incoming).await?;
+            Handler::Raw(handler) => {
+                let (status, media_type, answer) = handler(self, &head, incoming).await?;
                 // A read can wait for changes, and its token may have been revoked meanwhile.
                 if needed == Access::Read {
                     self.listener.authorize(service, &head, needed)?;
@@ -214,7 +204,7 @@ impl HttpExchange<'_> {
             }
         };
         if !head.method.is_safe() {
-            service.handle.request_tick();
+            handle.request_tick();
         }
         Ok(Reply::Whole(status, route.media_type, body.into()))
     }
@@ -237,11 +227,11 @@ impl HttpExchange<'_> {
         request: impl Fn(Bytes) -> Result<ApiRequest<'r>, ApiError>,
         key: Option<&[u8]>,
     ) -> ApiResult {
-        let HttpExchange { service, connection, .. } = *self;
+        let HttpExchange { service, handle, connection, .. } = *self;
         connection.is_request_queued.set(true);
         let queued = async {
             // The requests that have the permits may be waiting for the quota.
-            if let Some(wait_ms) = writing::quota_wait_ms(&service.handle.context, key) {
+            if let Some(wait_ms) = writing::quota_wait_ms(&handle.context, key) {
                 self.keep_open_for(wait_ms).unwrap_or_default();
             }
             smol::future::pending().await
@@ -252,9 +242,9 @@ impl HttpExchange<'_> {
         self.close_after(CONNECTION_TIMEOUT_MS);
         let request = request(read_body(incoming, LONG_BODY_BYTES_MAX).await?)?;
         if !writing::should_wait_for_seal(&request.query)? {
-            return self.write_within_quota(&request, key).await?.answer(&service.handle.context);
+            return self.write_within_quota(&request, key).await?.answer(&handle.context);
         }
-        let wait_ms = writing::seal_wait_ms(&service.handle.context);
+        let wait_ms = writing::seal_wait_ms(&handle.context);
         self.keep_open_for(wait_ms)?;
         let accepted = self.write_within_quota(&request, key).await?;
         self.close_after(wait_ms + CONNECTION_TIMEOUT_MS);
@@ -277,7 +267,7 @@ impl HttpExchange<'_> {
             let pause_ms = 1_000 * refusal.retry_after.unwrap_or(0).max(1);
             waited_ms += pause_ms;
             let is_too_long =
-                writing::quota_wait_ms(request.context, key).is_none_or(|most| waited_ms > most);
+                writing::quota_wait_ms(request.context(), key).is_none_or(|most| waited_ms > most);
             if is_too_long || self.keep_open_for(pause_ms).is_err() {
                 return Err(refusal);
             }

@@ -102,7 +102,7 @@ pub(crate) fn serve_join_line(request: &ApiRequest<'_>) -> ApiResult {
 pub(crate) fn sign_for_key(request: &ApiRequest<'_>) -> ApiResult {
     let bad = |_| ApiError::bad_request("bad_key", "a public key is 32 bytes in hex");
     let key = request.path_parameter.parse().map_err(bad)?;
-    ok("hypernode.invitation/1", sign(request.context, &key)?)
+    ok("hypernode.invitation/1", sign(request.context(), &key)?)
 }
 
 /// Makes or revokes invitations, or declines a request to join.
@@ -110,15 +110,15 @@ pub(crate) async fn change_invitations(request: &ApiRequest<'_>) -> ApiResult {
     let change = request.parse_json_body("bad_invitation")?;
     if let InvitationChange::Make { key } = change {
         let document = sign_with_present_address(request, &key).await?;
-        submit_order(request.context, remember_order(key, &document)).await?;
+        submit_order(request.context(), remember_order(key, &document)).await?;
         return ok("hypernode.invitation/1", document);
     }
     if let InvitationChange::Line { address } = &change {
         return create_full_invitation(request, address.as_deref().unwrap_or_default().trim())
             .await;
     }
-    let (wanted, ended) = plan_revocation(request.context, &change)?;
-    submit_order(request.context, wanted).await?;
+    let (wanted, ended) = plan_revocation(request.context(), &change)?;
+    submit_order(request.context(), wanted).await?;
     ok("hypernode.revoked/1", ended)
 }
 
@@ -131,7 +131,7 @@ fn remember_order(key: PublicKey, document: &InvitationDocument) -> InvitationOr
 /// Makes a one-time key and answers with the complete invitation, for clients that cannot make a
 /// key.
 async fn create_full_invitation(request: &ApiRequest<'_>, address: &str) -> ApiResult {
-    let context = request.context;
+    let context = request.context();
     let address = (!address.is_empty()).then(|| HostPort::typed(address)).transpose();
     let address = address.map_err(|why| ApiError::bad_request("bad_invitation", why))?;
     let secret = random::bytes()?;
@@ -152,7 +152,7 @@ async fn sign_with_present_address(
     request: &ApiRequest<'_>,
     key: &PublicKey,
 ) -> Result<InvitationDocument, ApiError> {
-    let document = sign(request.context, key)?;
+    let document = sign(request.context(), key)?;
     let outer_ip = request.handle.look_up_outer_ip_if_allowed().await;
     request.handle.wait_for_first_address().await;
     Ok(InvitationDocument { own: request.handle.hosts_with(outer_ip), ..document })

@@ -41,9 +41,9 @@ pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
     intended.owner = owner.map_or(Ok(intended.owner), |typed| parse("bad_owner", typed))?;
     intended.reward = reward.map_or(Ok(intended.reward), |typed| parse("bad_reward", typed))?;
     intended.ip = ip.map_or(Ok(intended.ip), |typed| parse_ip(typed.trim()))?;
-    settings.change(request.context, |it| it.registration = intended)?;
+    settings.change(request.context(), |it| it.registration = intended)?;
     // The core learns the change before its next input. This request changes nothing else.
-    ask_core(request.context, Request::Watch(Box::default())).await?;
+    ask_core(request.context(), Request::Watch(Box::default())).await?;
     show(request)
 }
 

@@ -93,11 +93,11 @@ pub(crate) fn serve_absent_members(request: &ApiRequest<'_>) -> ApiResult {
 pub(crate) async fn poll_outage_alerts(request: &ApiRequest<'_>) -> ApiResult {
     let mut order: WatchOrder = request.parse_json_body("bad_watch")?;
     if let Some(report) = order.sending.take() {
-        ask_core(request.context, Request::Sending(Box::new(report))).await?;
+        ask_core(request.context(), Request::Sending(Box::new(report))).await?;
     }
     let can_tell = order.can_tell;
     let Answer::Watched(notices) =
-        ask_core(request.context, Request::Watch(Box::new(order.call()))).await?
+        ask_core(request.context(), Request::Watch(Box::new(order.call()))).await?
     else {
         return Err(no_storage_error());
     };
@@ -138,7 +138,7 @@ pub(crate) async fn vote(request: &ApiRequest<'_>) -> ApiResult {
     };
     let own_drop = Decision::Drop { member: request.engine().node()?.address() };
     let is_own_drop = matches!(vote, Request::Vote { decision, .. } if decision == own_drop);
-    match ask_core(request.context, vote).await? {
+    match ask_core(request.context(), vote).await? {
         Acknowledged(Ok(())) => {
             if is_own_drop {
                 note_wish_to_leave(request.handle, order.is_for);
@@ -195,7 +195,7 @@ fn check_upgrade(
 /// network file lists it.
 pub(crate) async fn build_recovery_checkpoint(request: &ApiRequest<'_>) -> ApiResult {
     let RecoveryOrder { gone } = request.parse_json_body("bad_recovery")?;
-    let listing = recovery_checkpoint(request.context, &gone).await?.ok_or_else(|| {
+    let listing = recovery_checkpoint(request.context(), &gone).await?.ok_or_else(|| {
         let message = "this node does not have a whole round of blocks after the last seal yet";
         let action = "ask again in a round; `hypernode status` says whether it forges";
         ApiError::unavailable("not_ready", message, action)

@@ -180,7 +180,7 @@ async fn check_recovery(request: &ApiRequest<'_>, gone: &[String]) -> Result<(),
             "wait for its maintainers",
         ));
     }
-    members::recovery_checkpoint(request.context, gone).await.map(drop)
+    members::recovery_checkpoint(request.context(), gone).await.map(drop)
 }
 
 /// Does the work of all changes, and returns when the node is to restart. `monitors` reads those

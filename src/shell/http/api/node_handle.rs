@@ -42,12 +42,17 @@ pub(crate) struct NodeHandle {
 }
 
 impl NodeHandle {
-    pub(crate) fn new(context: ApiContext, data_dir: Option<&Path>, settings: Settings) -> Self {
+    pub(crate) fn new(
+        context: ApiContext,
+        data_dir: Option<&Path>,
+        settings: Settings,
+        tasks: &JobSupervisor,
+    ) -> Self {
         NodeHandle {
             data_dir: data_dir.map(Path::to_owned),
             key_spaces: RefCell::default(),
             address_warning: RefCell::default(),
-            tasks: JobSupervisor::default(),
+            tasks: tasks.clone(),
             ticker: Ticker::new(),
             settings: OwnerSettings::load(&context, data_dir, settings),
             compute_turn: Arc::default(),

@@ -130,7 +130,7 @@ pub(crate) fn serve_daily_uptime(request: &ApiRequest<'_>) -> ApiResult {
 pub(crate) fn serve_status(request: &ApiRequest<'_>) -> ApiResult {
     let spaces = spaces::list(request.handle).spaces;
     let (engine, now, access) = (request.engine(), request.now(), request.client.access);
-    let ((verdict, facts), refused) = (engine.judge(now), request.context.refused.counts());
+    let ((verdict, facts), refused) = (engine.judge(now), request.context().refused.counts());
     let mut document = StatusDocument {
         refused_connections: refused
             .iter()
@@ -186,7 +186,7 @@ pub(crate) fn serve_peers(request: &ApiRequest<'_>) -> ApiResult {
     let node = engine.node()?;
     let now = request.now();
     let mut ended = node.ended(now);
-    ended.extend(request.context.refused.ended(engine.network()));
+    ended.extend(request.context().refused.ended(engine.network()));
     ended.compact_sort_by_key(|end| end.ended_ms);
     let (peers, banned) = (node.peers(now), node.banned(now));
     let document = PeersDocument { peers, ended, banned, unreached: node.unreached() };

@@ -82,7 +82,7 @@ pub(crate) fn filter_from_query(
 pub(crate) fn serve_own_record(request: &ApiRequest<'_>) -> ApiResult {
     let bad = || ApiError::bad_request("bad_number", "the number of a record is a whole number");
     let number = parse_number(request.path_parameter).ok_or_else(bad)?;
-    ok("hypernode.record/1", own_record(request.context, number)?)
+    ok("hypernode.record/1", own_record(request.context(), number)?)
 }
 
 pub(crate) fn own_record(context: &ApiContext, number: u64) -> Result<RecordDocument, ApiError> {

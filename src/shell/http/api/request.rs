@@ -21,7 +21,6 @@ const QUOTED_OPTION_CHARS_MAX: usize = 40;
 pub(crate) struct ApiRequest<'a> {
     pub(super) service: &'a ApiState,
     pub handle: &'a NodeHandle,
-    pub context: &'a ApiContext,
     pub connection: &'a Connection,
     pub client: AuthorizedClient,
     /// The last segment of the path, such as the height in `/v1/blocks/{height}`.
@@ -38,12 +37,16 @@ pub(crate) struct Query<'a> {
 }
 
 impl ApiRequest<'_> {
+    pub(crate) fn context(&self) -> &ApiContext {
+        &self.handle.context
+    }
+
     pub(crate) fn engine(&self) -> Ref<'_, Engine> {
-        self.context.engine.borrow()
+        self.handle.engine()
     }
 
     pub(crate) fn now(&self) -> Now {
-        self.context.clock.now()
+        self.handle.now()
     }
 
     /// The state of an application, for its own handlers.

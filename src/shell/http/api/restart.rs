@@ -28,13 +28,13 @@ pub(crate) async fn draft_or_submit(request: &ApiRequest<'_>) -> ApiResult {
     };
     if outcome == Err(RestartRefusal::NoBlock) {
         // Too few peers may be left for the jurors to forge.
-        ask_core(request.context, Request::ForgeAlone).await?;
+        ask_core(request.context(), Request::ForgeAlone).await?;
     }
     let restart = outcome.map_err(refusal_error)?;
     if is_submitted {
         request.handle.engine_mut().tell(Input::Restart(Box::new(restart.clone())));
         // The core gets the restart before this request, so it is on disk when the answer comes.
-        ask_core(request.context, Request::Heartbeat).await?;
+        ask_core(request.context(), Request::Heartbeat).await?;
     }
     ok("hypernode.restart/1", RestartDocument { restart, network })
 }

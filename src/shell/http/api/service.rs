@@ -21,6 +21,8 @@ use crate::settings::value::HttpPortConfig;
 use crate::shell::disk::tokens::TokenFile;
 use crate::shell::disk::update_status;
 use crate::shell::health;
+use crate::shell::host::signal::Signal;
+use crate::shell::host::tasks::JobSupervisor;
 use block_cache::BlockCache;
 use sealed_answers::SealedAnswers;
 use traffic::RecentTraffic;
@@ -67,7 +69,8 @@ impl ApiState {
     /// The state for an engine that was opened without a configuration.
     pub(crate) fn new(context: ApiContext, data_dir: Option<&Path>) -> ApiState {
         let settings = context.engine.borrow().settings_without_configuration();
-        ApiState::with_apps(NodeHandle::new(context, data_dir, settings), Vec::new())
+        let handle = NodeHandle::new(context, data_dir, settings, &JobSupervisor::default());
+        ApiState::with_apps(handle, Vec::new())
     }
 
     pub(crate) fn with_apps(handle: NodeHandle, apps: Vec<AppRoutes>) -> ApiState {

@@ -87,11 +87,11 @@ pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
             concerns_watchers |= key != SettingKey::Follow;
         }
     }
-    settings.change(request.context, |it| *it = saved)?;
+    settings.change(request.context(), |it| *it = saved)?;
     if concerns_watchers {
         request.handle.engine_mut().inform_watchers();
         // The core learns the contact before its next input. This request changes nothing else.
-        ask_core(request.context, Request::Watch(Box::default())).await?;
+        ask_core(request.context(), Request::Watch(Box::default())).await?;
     }
     show(request)
 }

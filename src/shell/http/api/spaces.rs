@@ -45,8 +45,8 @@ const TOPIC_FORM: &str = "the topic of a key space is PROGRAM:NAME";
 pub(crate) async fn serve_fresh_read_height(request: &ApiRequest<'_>) -> ApiResult {
     request.connection.is_request_queued.set(true);
     // A program that could read but not write would look healthy.
-    require_rules_2(request.context)?;
-    let Answer::Fresh(Some(height)) = ask_core(request.context, Request::Fresh).await? else {
+    require_rules_2(request.context())?;
+    let Answer::Fresh(Some(height)) = ask_core(request.context(), Request::Fresh).await? else {
         let engine = request.engine();
         return Err(no_quorum_error(engine.node()?.fresh_read_failure(request.now())));
     };
@@ -225,7 +225,7 @@ pub(crate) async fn announce_snapshot(request: &ApiRequest<'_>) -> ApiResult {
     let content = held.to_text();
     let key = Some(hash("snapshot held", &[content.as_bytes()]));
     let order = WriteOrder { topic: snapshot::TOPIC.to_owned(), content, number: None, key };
-    writing::submit(request.context, vec![order], true).await?.answer(request.context)
+    writing::submit(request.context(), vec![order], true).await?.answer(request.context())
 }
 
 /// Fetches a part of a snapshot from another member.
@@ -243,7 +243,7 @@ pub(crate) async fn fetch_snapshot_part(request: &ApiRequest<'_>) -> ApiResult {
         part: Box::new(part),
         source: number("source").try_into().unwrap_or(0),
     };
-    let Answer::SnapshotPart(Some(bytes)) = ask_core(request.context, fetch).await? else {
+    let Answer::SnapshotPart(Some(bytes)) = ask_core(request.context(), fetch).await? else {
         return Err(ApiError::unavailable(
             "no_snapshot",
             "the member that was asked does not send it",

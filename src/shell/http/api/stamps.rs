@@ -45,9 +45,9 @@ pub(crate) async fn stamp(request: &ApiRequest<'_>) -> ApiResult {
     let NewRecord { topic, content, number } = NewRecord::stamp(digest);
     let key = Some(writing::idempotency_key(content.as_bytes()));
     let order = WriteOrder { topic, content, number, key };
-    let number = writing::submit(request.context, vec![order], false).await?.first_number();
+    let number = writing::submit(request.context(), vec![order], false).await?.first_number();
     let describe = || -> Result<StampingDocument, ApiError> {
-        let record = records::own_record(request.context, number)?;
+        let record = records::own_record(request.context(), number)?;
         let (true, Some(height), Some(id)) = (record.sealed, record.height, record.id) else {
             return Ok(StampingDocument::default());
         };

@@ -54,7 +54,10 @@ pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
 
 pub(crate) fn switch(request: &ApiRequest<'_>) -> ApiResult {
     let AutomaticUpdates { automatic } = request.parse_json_body("bad_update")?;
-    request.handle.settings.change(request.context, |it| it.automatic_updates = Some(automatic))?;
+    request
+        .handle
+        .settings
+        .change(request.context(), |it| it.automatic_updates = Some(automatic))?;
     show(request)
 }
 
@@ -65,7 +68,7 @@ pub(crate) fn allow(request: &ApiRequest<'_>) -> ApiResult {
         let message = "this version does not wait for your consent";
         return Err(ApiError::conflict("not_waiting", message, "look again which one does"));
     }
-    request.handle.settings.change(request.context, |it| it.allowed_update = allow)?;
+    request.handle.settings.change(request.context(), |it| it.allowed_update = allow)?;
     show(request)
 }
 

@@ -80,7 +80,8 @@ pub(crate) async fn write(
     request: &ApiRequest<'_>,
     key: Option<&[u8]>,
 ) -> Result<AcceptedRecords, ApiError> {
-    let ApiRequest { context, client, body, .. } = request;
+    let ApiRequest { client, body, .. } = request;
+    let context = request.context();
     // Skipping other bytes finds the bracket in UTF-16, too, and behind a byte order mark.
     let is_list = body.iter().find(|byte| byte.is_ascii_graphic()) == Some(&b'[');
     let list = match is_list {
