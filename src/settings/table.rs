@@ -4,11 +4,12 @@
 //! An entry is `Key => field: Type = parser, row;`, and `row.rs` says what a row can hold. To add a
 //! setting:
 //!
-//! 1. Write its entry here, and a short parser at the end of this file. A running node reads the
+//! 1. Write its entry at the end of the table, and a short parser below. A running node reads the
 //!    field from `OwnerSettings::in_force`.
-//! 2. Explain it in `config/hypernode.toml`.
+//! 2. Explain it in `config/hypernode.toml`, with a valid line. Comment that out if it has no
+//!    default.
 //! 3. If the page may change it, give its row `on_page`. The API then shows, checks and saves it.
-//!    Add a field to a form of the page, as `src/page/alerts.js` has one for `time_zone`.
+//!    Give the page a component for it, like `TimeZone` in `src/page/alerts.js`.
 //!
 //! `BLESS=1 cargo test -- reference shapes` and `BLESS=1 tests/system/run test_examples.py` then
 //! write the generated files.
@@ -88,7 +89,7 @@ settings! {
         key("etcd", Switch).default("off");
     ProbeForOthers => probes_for_others: bool = from_text(parse_bool),
         key("probe_for_others", Switch).default("on");
-    /// The port on loopback that counts while `http` is not set. It has a key of its own, because
+    /// The port on loopback that is used while `http` is not set. It has a key of its own, because
     /// scripts append `http` to the file that `network new` and `join` write.
     LocalPage => local_page: Option<HttpPortConfig> = from_text(value::parse_local_page),
         key("local_page", Switch);
