@@ -5,6 +5,7 @@
 mod commands;
 mod ledger;
 mod members;
+mod new_form;
 mod records;
 mod seals;
 mod simulated;

@@ -12,6 +12,9 @@ import pytest
 from lib.waiting import wait
 
 FOUNDERS = ("one", "two", "three")
+# One item of the lists `readers` and `restart_keys`.
+READER = r'"\w{64}@[^"]*",? ?'
+RESTART_KEY = r'"\w{64}"(, |(?=\]))'
 
 
 class Launch:
@@ -101,9 +104,9 @@ def test_check_passes_the_defaults_and_names_each_mistake(launch):
         ((READER, "", 1), "two_readers"),
         ((READER, "", 2), "one_reader"),
         ((READER, ""), "no_readers"),
-        (("# Restart key.*", "", 1), "two_restart_keys"),
-        (("# Restart key.*", "", 2), "one_restart_key"),
-        (("# Restart key.*", ""), "no_restart_keys"),
+        ((RESTART_KEY, "", 1), "two_restart_keys"),
+        ((RESTART_KEY, "", 2), "one_restart_key"),
+        ((RESTART_KEY, ""), "no_restart_keys"),
         ((launch.keys["a"], launch.keys["two"]), "restart_key_online"),
         (("first_height = 1", "first_height = 773801"), "first_height_ahead founder_unregistered"),
         (("origin = .*", "origin = 1534716000"), "origin_passed"),
@@ -113,14 +116,15 @@ def test_check_passes_the_defaults_and_names_each_mistake(launch):
         (("step = 10", "step = 2000"), "changes_slow founder_late"),
     ]:
         assert launch.check(*edit) == set(codes.split()), edit
-    assert launch.check("# Ledger reader", "# Ledger raeder", 1) == {"two_readers", None}
+    for comment in (f"Ledger raeder: {'ab' * 32}", f"Restart key: {'ab' * 32}", "Ledger reader: in the cellar"):
+        assert launch.check("^", f"# {comment}\n") == {None}, comment
     launch.write_ledger("mine", "--at", int(time.time()) + 7200)
     assert "ledger_ahead" in launch.check()
 
 
 def test_new_coin_has_the_ledger_profile_which_is_not_part_of_its_id(launch):
     launch.found("203.0.113")
-    line, text = "# Rules 2 for: ledger\n", launch.file.read_text()
+    line, text = 'kind = "ledger"\n', launch.file.read_text()
     assert line in text
     show = ("network", "show", "--network", launch.file)
     network_id = launch.ask(*show)["id"]

@@ -195,7 +195,7 @@ def test_power_cuts_alert_only_owners_and_followers(network, open_phone):
 def test_release_0_3_0_works_beside_new_nodes(network):
     program = os.environ.get("HYPERNODE_0_3_0") or released_program("0.3.0")
     with Stage(network) as stage:
-        stage.launch(boards=6)
+        stage.launch(boards=6, for_old_releases=True)
         old = [stage.add_old_node(f"old{number}", program, has_ledger=number == 1) for number in (1, 2)]
         for board in old:
             stage.register(board)

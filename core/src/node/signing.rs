@@ -503,7 +503,10 @@ impl Signing {
             .restore
             .as_mut()
             .is_some_and(|it| it.restrict_listening(ctx, replica, &mut inputs));
-        let beats = match hears_all {
+        // No founder is idle before the first seal. If all of them start late, they would
+        // otherwise all wait for the next beat.
+        let is_unsealed = replica.chain().sealed().seal.index == 0;
+        let beats = match hears_all || is_unsealed {
             true => Beats::ALWAYS,
             false => Beats::of(replica.sealed_state(), &replica.network),
         };

@@ -90,7 +90,9 @@ pub(super) fn check_sign_state(status: &NodeStatus) -> Option<Reason> {
                 words(rounds.saturating_mul(status.round_ms))
             )
         }
-        None if status.beats.is_some_and(|beats| beats.beat_rounds > 1) => {
+        None if status.seal.index > 0
+            && status.beats.is_some_and(|beats| beats.beat_rounds > 1) =>
+        {
             "through the next beat, once it has peers and the newest seal".to_owned()
         }
         None => "for two rounds, once it has peers and the newest seal".to_owned(),

@@ -112,14 +112,14 @@ class Stage:
 
     # What happens
 
-    def launch(self, boards=9):
+    def launch(self, boards=9, for_old_releases=False):
         """From nothing to three servers and so many boards, all registered and with a vote."""
-        self.found()
+        self.found(for_old_releases)
         for board in [self.add_holder(f"board{number + 1}", is_open=number % 3 == 0) for number in range(boards)]:
             self.register(board)
         self.settle("after the launch", rounds=12)
 
-    def found(self):
+    def found(self, for_old_releases=False):
         """The coin's maintainer makes the network, and registers and starts the three servers."""
         first, *others = self.servers
         ledgers = {it: self.coin.ledger(it.name) for it in self.servers}
@@ -131,7 +131,11 @@ class Stage:
         # The default round takes an hour. The machine of a test may have no time server.
         slot_seconds = self.network.round_seconds // (SHORT_SLOTS + 1)
         words += ["--slot", f"{slot_seconds}s", "--slots", str(SHORT_SLOTS), "--start", "25s", "--clock", "local"]
-        made = self._set_up(first, *words, *self.coin.options, "--ledger", ledgers[first], "--no-start")
+        words += [*self.coin.options, "--ledger", ledgers[first], "--no-start"]
+        if for_old_releases:
+            made = first.make_older_network(*words, "--contact", Ntfy.contact(first.name))
+        else:
+            made = self._set_up(first, *words)
         self.file.write_text((first.directory / "network.toml").read_text())
         self.origin = tomllib.loads(self.file.read_text())["origin"]
         self.line = first.ask("network", "line", self.file)["line"]

@@ -58,7 +58,7 @@ class Village(Faults):
         everybody, friends = list(self.boards.values()), [self.boards[name] for name in FRIENDS]
         self.founder.forward_port()
         founded = time.time()
-        self.founder.found()
+        self.founder.found(for_old_releases=bool(self.truth.old))
         for board in friends:
             self._ask_to_join(board)
         self.founder.admit(*friends)
