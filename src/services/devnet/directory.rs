@@ -13,7 +13,7 @@ use crate::shell::disk::directory::{Lock, LockError};
 use crate::shell::http::api::SOCKET_PATH_MAX;
 
 /// The file that marks a directory as created by a devnet.
-const MARKER_FILE: &str = ".hypernode-devnet";
+pub(crate) const MARKER_FILE: &str = ".hypernode-devnet";
 /// The exact contents that the marker file must have.
 const MARKER_TEXT: &str =
     "Made by `hypernode devnet`, which may remove everything in this directory.\n";
