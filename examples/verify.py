@@ -292,7 +292,7 @@ def check(content, text, network, listed):
         sealed_by = f"{len(signers)} of {len(voters)} members"
     need(place == (height - 1, last["height"]) and history == last.get("history"), "the block is not below the seal")
     date = datetime.fromtimestamp(time // 1000, timezone.utc)
-    return f"existed on {date.day} {date:%B %Y at %H:%M} UTC, written by {name}, sealed by {sealed_by}", last
+    return f"existed on {date:%Y-%m-%d %H:%M:%S}Z, written by {name}, sealed by {sealed_by}", last
 
 
 def main():

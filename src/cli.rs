@@ -13,14 +13,18 @@ use argh::{ArgsInfo, EarlyExit, FromArgs};
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::home;
 use crate::base::text::output::{Output, print_stderr};
+use crate::units::date;
 use command_line::CommandLine;
+use fallback::Fallback;
 use global_options::GlobalOptions;
 use maintain::migrate;
+use tools::suggest::suggest;
 
 pub use crate::base::exit::Exit;
 
 mod chain;
 mod command_line;
+mod fallback;
 mod global_options;
 mod health;
 pub mod input;
@@ -105,13 +109,26 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
         print_stderr("hypernode: arguments are text in UTF-8");
         return Exit::Usage;
     };
-    let arguments = expand_home(arguments);
+    let arguments = join_printed_times(expand_home(arguments));
     let mut words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     // People expect these options to work, although `version` is a command here.
     if let Some(first @ &mut ("--version" | "-V")) = words.first_mut() {
         *first = "version";
     }
-    let line = CommandLine::read(Arguments::get_args_info(), &words);
+    let mut out = Output::stdout();
+    if matches!(
+        words[..],
+        ["help" | "--help" | "-h", "--all" | "-a" | "all", ..] | ["--all", "--help"]
+    ) {
+        let printed = out.line(tools::help::full_text()).and_then(|()| out.flush());
+        return printed.map_or_else(|it| report_failure(&it, false, &mut out), |()| Exit::Done);
+    }
+    let mut line = CommandLine::read(Arguments::get_args_info(), &words);
+    let fallback = Fallback::choose(&line);
+    if fallback == Some(Fallback::Devnet) {
+        words = [&["--config", fallback::DEVNET_NODE], &words[..]].concat();
+        line = CommandLine::read(Arguments::get_args_info(), &words);
+    }
     let parse = |words: &[&str]| Arguments::from_args(&["hypernode"], words);
     // The words are reordered only if argh does not accept them as typed.
     let parsed = parse(&words).or_else(|early| match early.status {
@@ -119,11 +136,15 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
         Ok(()) | Err(()) => parse(&line.words_in_argh_order()),
     });
     let parsed = parsed.and_then(|it| Ok((it.command, GlobalOptions::parse(&line.global)?)));
-    let mut out = Output::stdout();
     let (json, outcome) = match parsed {
         Ok((command, global)) => {
             let json = line.wants_json || matches!(command, Command::Follow(_));
-            (json, migrate::refuse_old_files(&line).and_then(|()| command.run(&global, &mut out)))
+            if let Some(fallback) = fallback {
+                print_stderr(fallback.notice());
+            }
+            let outcome =
+                migrate::refuse_old_files(&line).and_then(|()| command.run(&global, &mut out));
+            (json, outcome.map_err(|failure| suggest_for_unknown_member(failure, &line)))
         }
         Err(early) => (line.wants_json, help_or_usage_error(&early, &line, &mut out)),
     };
@@ -156,6 +177,26 @@ fn expand_home(mut arguments: Vec<String>) -> Vec<String> {
     arguments
 }
 
+/// Joins the two words of a printed time that was pasted after an option without quotes.
+fn join_printed_times(arguments: Vec<String>) -> Vec<String> {
+    let options = ["--at", "--from", "--last", "--mute", "--since", "--start", "--to", "--until"];
+    let mut joined: Vec<String> = Vec::new();
+    for word in arguments {
+        let may_be_time = word.contains(':') && !joined.iter().any(|it| it == "--");
+        match &mut joined[..] {
+            [.., option, day]
+                if may_be_time
+                    && options.contains(&option.as_str())
+                    && date::parse_unix_range(&format!("{day} {word}")).is_some() =>
+            {
+                *day = format!("{day} {word}")
+            }
+            _ => joined.push(word),
+        }
+    }
+    joined
+}
+
 /// Prints the help, or reports a usage error, when argh has not returned a command.
 fn help_or_usage_error(
     early: &EarlyExit,
@@ -165,7 +206,7 @@ fn help_or_usage_error(
     let (text, command) = (early.output.trim_end(), line.command_words());
     if early.status.is_ok() {
         let text = match command.is_empty() {
-            true => tools::help::text(),
+            true => tools::help::SHORT_TEXT.to_owned(),
             false => global_options::add_to_help(&command, text),
         };
         return out.line(text).map(|()| Exit::Done);
@@ -181,11 +222,29 @@ fn help_or_usage_error(
         Some(_) => format!("see `hypernode {} --help`", command.join(" ")),
         None => "see `hypernode --help`".to_owned(),
     };
+    let unknown = text.strip_prefix("Unrecognized argument: ");
+    let help = unknown.and_then(|word| suggest_for_unknown_word(word, line)).unwrap_or(help);
     let message = match command.is_empty() && line.last_argument().is_none() {
         true => "expected a command".to_owned(),
         false => reword_usage_error(text),
     };
     Err(Failure::new(Exit::Usage, "usage", message).action(help))
+}
+
+fn suggest_for_unknown_word(word: &str, line: &CommandLine<'_>) -> Option<String> {
+    let (command, first) = line.locate(word);
+    // In `members admitt ben`, argh takes the typo for a name and complains about the next word.
+    let first = first.filter(|_| command == ["members"] && !word.starts_with('-'));
+    suggest(&command, first.unwrap_or(word))
+}
+
+/// `members` takes a mistyped subcommand for a name, so only the node's answer reveals the typo.
+fn suggest_for_unknown_member(failure: Failure, line: &CommandLine<'_>) -> Failure {
+    let is_unknown = failure.has_code("no_member") && line.command_words() == ["members"];
+    match line.last_argument().filter(|_| is_unknown).and_then(|it| suggest(&["members"], it)) {
+        Some(advice) => failure.action(advice),
+        None => failure,
+    }
 }
 
 /// Shortens an error message of argh, and puts it into the style of our own.

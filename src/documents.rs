@@ -82,6 +82,7 @@ pub(crate) use round::{RoundWithOutcomes, SlotOutcome, SlotWithOutcome};
 pub use round::{SlotDocument, SlotState};
 pub use seal::{SealDocument, VoterDocument};
 pub use search::{AccountDocument, FoundDocument, SentDocument};
+pub(crate) use search::{scan_message_ids, tip_height};
 pub(crate) use space::{ADVICE_TO_WRITE, RootDocument, SpaceDocument, SpacesDocument};
 pub(crate) use stamp::Verified;
 pub(crate) use status::{StatusDocument, TaskReport};

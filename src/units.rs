@@ -1,8 +1,11 @@
-//! Numbers, sizes, durations, dates and time zones, as people write and read them.
+//! Numbers, sizes, durations, dates, time zones and shortened hashes, as people write and read
+//! them.
 //!
 //! May import: nothing else of the program.
 
 pub(crate) mod date;
 pub(crate) mod duration;
+pub(crate) mod moment;
 pub(crate) mod number;
+pub(crate) mod short_form;
 pub(crate) mod time_zone;

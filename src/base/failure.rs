@@ -11,6 +11,7 @@ use serde::Serialize;
 
 use super::exit::Exit;
 use crate::shell::driver::RunError;
+use crate::units::short_form::Ambiguous;
 
 /// The error with which a command or a service ends.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -133,6 +134,12 @@ impl Failure {
             error: &'a Failure,
         }
         serde_json::to_string(&Answer { error: self }).expect("a failure is plain data")
+    }
+}
+
+impl From<Ambiguous> for Failure {
+    fn from(error: Ambiguous) -> Failure {
+        Failure::new(Exit::Usage, Ambiguous::CODE, error.0).action(Ambiguous::ADVICE)
     }
 }
 

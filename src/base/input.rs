@@ -14,6 +14,7 @@ pub(crate) mod join_target;
 pub(crate) mod network_file;
 pub(crate) mod parent;
 pub(crate) mod peer_client;
+pub(crate) mod period;
 pub(crate) mod secret;
 pub(crate) mod sign_state;
 pub(crate) mod toml_text;

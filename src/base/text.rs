@@ -9,5 +9,6 @@ pub(crate) mod progress;
 pub(crate) mod repeat;
 pub(crate) mod rules;
 pub(crate) mod seal;
+pub(crate) mod spelling;
 pub(crate) mod style;
 pub(crate) mod table;

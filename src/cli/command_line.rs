@@ -128,6 +128,20 @@ impl<'a> CommandLine<'a> {
         self.options().any(|(name, _)| *name == option)
     }
 
+    /// Whether any option is given besides the global ones.
+    pub(crate) fn has_own_options(&self) -> bool {
+        self.levels.iter().any(|level| !level.options.is_empty())
+    }
+
+    /// The command to which `word` was given, and the first of that command's arguments.
+    pub(crate) fn locate(&self, word: &str) -> (Vec<&'a str>, Option<&'a str>) {
+        let at = self.levels.iter().position(|level| level.other_words.contains(&word));
+        let at = at.unwrap_or(self.levels.len() - 1);
+        let mut arguments = self.levels[at].other_words.iter().copied();
+        let first = arguments.find(|it| *it != "help" && !it.starts_with('-'));
+        (self.command_words()[..at].to_vec(), first)
+    }
+
     /// The value that is given for an option.
     pub(crate) fn value(&self, option: &str) -> Option<&'a str> {
         self.options().find(|(name, _)| *name == option).and_then(|(_, value)| *value)

@@ -9,21 +9,28 @@
 use std::path::{Path, PathBuf};
 
 use argh::{CommandInfo, FlagInfo, FlagInfoKind, Optionality};
+use hypernode_core::types::network::Network;
 
 use crate::base::failure::Failure;
 use crate::base::input::api::ApiClient;
+use crate::base::input::config::Layers;
+use crate::base::input::network_file;
+use crate::base::text::output::print_stderr;
+use crate::settings::SettingKey;
 
 pub(crate) const ALL: &[Flag] = &[CONFIG, API, JSON];
+
+pub(crate) const USING_MAIN: &str = "using the unlaunched network main";
 
 const CONFIG: Flag = config("configuration of the node");
 const API: Flag = api("socket of the node or http://HOST:PORT, instead");
 const JSON: Flag = json("print one JSON object");
 const RUN_CONFIG: Flag =
     config("configuration; otherwise the installed one, or hypernode.toml in this directory");
-const PING_CONFIG: Flag =
+const NETWORK_CONFIG: Flag =
     config("configuration that names the network; without it that of the installed node, or main");
 const KEY_CONFIG: Flag =
-    config("configuration that names the key file; ignored when FILE is given");
+    config("configuration that names the network, and the key file unless FILE is given");
 const KV_API: Flag = api("socket of the node, or http://HOST:PORT of a node or gateway, instead");
 
 type Flag = FlagInfo<'static>;
@@ -59,6 +66,33 @@ impl GlobalOptions {
     pub(crate) fn client(&self) -> Result<ApiClient, Failure> {
         ApiClient::from_options(self.api.as_deref(), self.config())
     }
+
+    /// The network that `--network` has named, or else that of the node, or else `main`.
+    pub(crate) fn network(&self, named: Option<&str>) -> Result<Network, Failure> {
+        named.map_or_else(|| configured_network(&Layers::read(self.config())?), network_file::load)
+    }
+
+    /// The file of the node's network.
+    pub(crate) fn network_file(&self) -> Result<PathBuf, Failure> {
+        Layers::read(self.config())?.network_file().ok_or_else(|| {
+            Failure::usage("no network file is given")
+                .action("name it, or name a node that has one with --config")
+        })
+    }
+}
+
+/// The network of a configuration, or `main` if it names none.
+pub(crate) fn configured_network(layers: &Layers) -> Result<Network, Failure> {
+    match layers.raw.get(SettingKey::Network) {
+        Some(_) => layers.network(),
+        None => Ok(fall_back_to_main()),
+    }
+}
+
+/// The last default. It is hardly ever what the user means, so this says that it is used.
+pub(crate) fn fall_back_to_main() -> Network {
+    print_stderr(format_args!("{USING_MAIN}; name yours with --network or --config"));
+    Network::main()
 }
 
 /// The global options that a command takes. They also hold for the commands below it.
@@ -92,11 +126,15 @@ pub(crate) fn taken_by(command: &[&str]) -> &'static [Flag] {
         ["archive", "check"] => const { &[config("configuration of a node of its network"), JSON] },
         ["db", "export"] => const { &[CONFIG, json("print one JSON object; needs a file")] },
         ["halt", "clear"] => const { &[CONFIG, json("print one JSON object: what was cleared")] },
-        ["check"] | ["archive" | "db", _] | ["key", "cold"] => &[CONFIG, JSON],
+        ["check"] | ["registry", "explain" | "list"] | ["archive" | "db", _] | ["key", "cold"] => {
+            &[CONFIG, JSON]
+        }
         ["key", "export"] => &[KEY_CONFIG],
         ["key", _] => &[KEY_CONFIG, JSON],
         ["kv", "serve"] => &[CONFIG],
-        ["ping"] => &[PING_CONFIG, JSON],
+        ["clock" | "ping" | "verify"] | ["network", "check" | "line" | "show"] => {
+            &[NETWORK_CONFIG, JSON]
+        }
         ["run"] => &[RUN_CONFIG],
 
         // These need no node.
@@ -104,11 +142,10 @@ pub(crate) fn taken_by(command: &[&str]) -> &'static [Flag] {
             const { &[json("print the summary as one JSON object; the blocks go to standard error")] }
         }
         ["registry", "colors"] => {
-            const { &[json("print them under the key `colors` of a JSON object with a schema")] }
+            const { &[CONFIG, json("print them under the key `colors` of a JSON object with a schema")] }
         }
-        ["registry", "feed"] => const { &[json("print one JSON object a line")] },
-        ["clock" | "init" | "join" | "replay" | "sim" | "verify" | "version"]
-        | ["network" | "pow-ledger" | "registry", _] => &[JSON],
+        ["registry", "feed"] => const { &[CONFIG, json("print one JSON object a line")] },
+        ["init" | "join" | "replay" | "sim" | "version"] | ["network" | "pow-ledger", _] => &[JSON],
         _ => &[],
     }
 }

@@ -10,5 +10,6 @@ pub(super) mod pow_ledger;
 #[cfg(test)]
 mod reference;
 pub(super) mod sim;
+pub(crate) mod suggest;
 pub(super) mod tree;
 pub(super) mod version;

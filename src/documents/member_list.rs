@@ -31,6 +31,7 @@ use super::outages::fraction;
 use super::presence::uptime_fraction;
 use super::vote::WantedDecision;
 use crate::settings::followed::is_followed;
+use crate::units::short_form::ShortForm;
 
 /// The time that the figures cover.
 const PERIOD_MS: u64 = 30 * DAY_MS;
@@ -252,6 +253,8 @@ impl ListedMember {
             .map(|it| it.to_lowercase())
             .chain(name.map(|it| it.to_string()))
             .chain(ips.iter().map(IpAddr::to_string));
-        texts.any(|text| text.contains(search))
+        let short = ShortForm::parse(search);
+        texts
+            .any(|text| text.contains(search) || short.as_ref().is_some_and(|it| it.matches(&text)))
     }
 }

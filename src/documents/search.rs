@@ -232,3 +232,33 @@ pub(super) fn scan_chain(
     let next = Some(to.next()).filter(|_| to < tip);
     Searched { from, to, next, pruned_below }
 }
+
+/// The height of the best chain's newest block.
+pub(crate) fn tip_height(db: &dyn Reader) -> Height {
+    tip(db)
+}
+
+/// Visits the messages of as many blocks as one request may scan: upwards from `from`, or else
+/// downwards from the tip. Returns the lowest and the highest height that it has covered.
+pub(crate) fn scan_message_ids(
+    db: &dyn Reader,
+    from: Option<Height>,
+    visit: &mut dyn FnMut(TxId, Height),
+) -> (Height, Height) {
+    let mut visit_block = |point: Point, list: Vec<Tx>| {
+        list.iter().for_each(|tx| visit(tx.id(), point.height));
+        true
+    };
+    if from.is_some() {
+        let searched = scan_chain(db, from, visit_block);
+        return (searched.from, searched.to);
+    }
+    let (mut lowest, mut budget) = (tip(db).next(), ScanBudget::new(true));
+    while lowest > Height(0) && budget.has_remaining() {
+        lowest = Height(lowest.0 - 1);
+        if let Some((point, list)) = budget.read_and_count_block(db, lowest) {
+            visit_block(point, list);
+        }
+    }
+    (lowest, tip(db))
+}

@@ -103,6 +103,19 @@ pub(crate) fn find_member<'a>(
     among.find(|hn| is_called(hn.name, &hn.address.to_string(), who))
 }
 
+impl WantedDecision {
+    /// The name or address of the present member whom the decision is about.
+    pub(crate) fn member_mut(&mut self) -> Option<&mut String> {
+        match self {
+            Self::Drop { member }
+            | Self::Rename { member, .. }
+            | Self::Void { member }
+            | Self::Unvoid { member } => Some(member),
+            Self::Admit { .. } | Self::Parameter { .. } | Self::Upgrade { .. } => None,
+        }
+    }
+}
+
 impl VoteOrder {
     /// Resolves the names in the request, and checks that the decision can be voted for.
     pub fn decision(&self, state: &SealedState, network: &Network) -> Result<Decision, VoteError> {

@@ -66,9 +66,31 @@ fn clock_command_agrees_with_golden_times() {
 }
 
 #[test]
+fn printed_time_is_accepted_without_quotes() {
+    let clock = |at: &[&str]| good(&[&["clock", "--network", "main", "--at"], at].concat());
+    assert_eq!(clock(&["2026-12-01", "18:00:07Z"]), clock(&["1796148007"]));
+}
+
+#[test]
+fn network_is_that_of_the_node_here_or_of_a_devnet_or_main() {
+    let dir = tempfile::tempdir().unwrap();
+    let clock = || {
+        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_hypernode"));
+        let output = command.arg("clock").current_dir(&dir).output().unwrap();
+        String::from_utf8([output.stderr, output.stdout].concat()).unwrap()
+    };
+    assert!(clock().starts_with("using the unlaunched network main; "), "{}", clock());
+    fs::create_dir_all(dir.path().join("devnet/node-1")).unwrap();
+    fs::write(dir.path().join("devnet/node-1/hypernode.toml"), "network = 'test'").unwrap();
+    assert!(clock().starts_with("asking devnet/node-1; ") && clock().contains("\ntest: round"));
+    fs::write(dir.path().join("hypernode.toml"), "network = 'main'").unwrap();
+    assert!(clock().starts_with("main: round"), "{}", clock());
+}
+
+#[test]
 fn time_before_origin_has_no_round() {
     let arguments = ["clock", "--network", "main", "--at", "1534715999"];
-    assert!(bad(1, &arguments).contains("starts at 1534716000"));
+    assert!(bad(1, &arguments).contains("starts at 2018-08-19 22:00:00Z"));
     let error = bad_json(1, &[&arguments[..], &["--json"]].concat());
     assert_eq!(error["code"], "before_origin");
 }
@@ -78,7 +100,6 @@ fn usage_errors_end_with_2_and_help_with_0() {
     for arguments in [
         &[][..],
         &["verison"],
-        &["clock"],
         &["clock", "--network"],
         &["clock", "--network", "main", "--json=5"],
         &["clock", "--network", "main", "--at", "+5"],
@@ -94,7 +115,7 @@ fn usage_errors_end_with_2_and_help_with_0() {
     ] {
         bad(2, arguments);
     }
-    for arguments in [&["clock", "--json"], &["--json", "block"]] {
+    for arguments in [&["tx", "--json"], &["--json", "block"]] {
         assert_eq!(bad_json(2, arguments)["code"], "usage");
     }
     for (arguments, line) in [
@@ -102,14 +123,14 @@ fn usage_errors_end_with_2_and_help_with_0() {
             &["devnet", "--nodes", "x"][..],
             r#"--nodes: "x" is not a whole number; see `hypernode devnet --help`"#,
         ),
-        (&["block", "x"], r#"height: "x" is not a whole number; see `hypernode block --help`"#),
+        (&["block", "x"], r#"height: "x" is no number and no hash; see `hypernode block --help`"#),
         (&["seal", "-1"], "unrecognized argument: -1; see `hypernode seal --help`"),
-        (&["seal", "x"], r#"index: "x" is not a whole number; see `hypernode seal --help`"#),
+        (&["seal", "x"], r#"index: "x" is no number and no hash; see `hypernode seal --help`"#),
         (
             &["key"],
             "expected a command: new, show, export, import, cold; see `hypernode key --help`",
         ),
-        (&["verison"], "unrecognized argument: verison; see `hypernode --help`"),
+        (&["verison"], "unrecognized argument: verison; did you mean `hypernode version`?"),
     ] {
         assert_eq!(bad(2, arguments).trim_end(), format!("hypernode: {line}"));
     }

@@ -52,7 +52,7 @@ fn bash_completes_commands_options_and_files() {
 
 #[test]
 fn completions_of_each_shell_have_every_command() {
-    let help = good(&["--help"]);
+    let help = good(&["help", "--all"]);
     let rows = help.lines().skip_while(|line| !line.starts_with("Get started"));
     let commands: Vec<&str> = rows.map(|row| row[13..26].trim()).collect();
     assert!(commands.len() > 20 && commands.contains(&"completions"), "{commands:?}");

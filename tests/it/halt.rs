@@ -93,7 +93,7 @@ fn halt_evidence_of_stopped_node_is_shown_and_can_be_cleared() {
     for byte in ["05", "06"] {
         assert!(shown.contains(&format!("block {}", byte.repeat(32))), "{shown}");
     }
-    assert!(shown.contains("1700000000 (unix seconds), "), "{shown}");
+    assert!(shown.contains("2023-11-14 22:13:20Z, "), "{shown}");
     let advice = shown.lines().last().unwrap();
     assert!(advice.ends_with("docs/operating.md#halt") && !advice.contains("clear"), "{advice}");
     let json: Value = serde_json::from_str(&good(dir.path(), &["show", "--json"])).unwrap();

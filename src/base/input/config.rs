@@ -231,9 +231,13 @@ fn choose_file(named: Option<&Path>, installed: &Path, here: &Path) -> Option<Pa
 /// Whether a configuration in the working directory is safe to use unasked. It says where commands
 /// write, so one that another user has left in a place like `/tmp` is ignored.
 fn is_trusted(file: &Path, user: u32) -> bool {
-    let is_open_to_all = fs::metadata(folder_of(file)).is_ok_and(|it| it.mode() & 0o002 != 0);
-    let owner = fs::symlink_metadata(file).map(|it| it.uid());
-    file.is_file() && (!is_open_to_all || owner.is_ok_and(|owner| owner == user))
+    file.is_file() && is_trusted_entry(file, user)
+}
+
+/// Whether a file or folder belongs to `user`, or lies where not everybody can write.
+pub(crate) fn is_trusted_entry(path: &Path, user: u32) -> bool {
+    let is_open_to_all = fs::metadata(folder_of(path)).is_ok_and(|it| it.mode() & 0o002 != 0);
+    !is_open_to_all || fs::symlink_metadata(path).is_ok_and(|it| it.uid() == user)
 }
 
 #[cfg(test)]

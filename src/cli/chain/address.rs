@@ -12,15 +12,13 @@ use serde::Serialize;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::ApiClient;
-use crate::base::input::network_file;
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::AccountDocument;
 use crate::units::number::parse_unsigned;
 
-/// Show what a node's chain says of an address; or, with --network, print the address of a public
-/// key or check one.
+/// Show what a node's chain says of an address, print the address of a public key, or check one.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "address")]
 pub(crate) struct Address {
@@ -32,12 +30,11 @@ pub(crate) struct Address {
     #[argh(option)]
     pub network: Option<String>,
 
-    /// with --network: an address to check
+    /// an address to check
     #[argh(option)]
     pub check: Option<String>,
 
-    /// address or name of a member; with --network a public key in hex: 32 bytes, or 64 of the
-    /// Python network
+    /// address or name of a member, or a public key in hex: 32 bytes, or 64 of the Python network
     #[argh(positional)]
     pub subject: Option<String>,
 }
@@ -49,10 +46,20 @@ struct AddressReport {
 }
 
 impl Address {
-    /// Asks a node about an address. With `--network`, derives or validates an address offline.
+    /// Asks a node about an address. Deriving or validating one needs only the network.
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let Some(network) = &self.network else { return self.query_node(global, out) };
-        let network = network_file::load(network)?;
+        let is_key = |it: &str| matches!(it.len(), 64 | 128) && hex::decode(it).is_ok();
+        if self.network.is_none()
+            && self.check.is_none()
+            && !self.subject.as_deref().is_some_and(is_key)
+        {
+            return self.query_node(global, out);
+        }
+        if self.network.is_none() && global.api.is_some() {
+            return Err(Failure::usage("a public key or --check needs a network, not --api")
+                .action("name it with --network or --config"));
+        }
+        let network = global.network(self.network.as_deref())?;
         let (address, verdict) = match (&self.subject, &self.check) {
             (Some(key), None) => (address_of_key(key, &network)?, None),
             (None, Some(text)) => (validate_address(text, &network)?, Some("valid")),
@@ -66,16 +73,15 @@ impl Address {
     }
 
     fn query_node(&self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let (Some(address), None) = (&self.subject, &self.check) else {
-            let message = "expected an address, or --network with a public key or --check";
-            return Err(Failure::usage(message));
+        let Some(address) = &self.subject else {
+            return Err(Failure::usage("expected a name, an address, a public key or --check"));
         };
-        let is_key = matches!(address.len(), 64 | 128) && hex::decode(address).is_ok();
-        if is_key {
-            let message = "this is a public key, not an address";
-            return Err(Failure::usage(message).action("add --network to print its address"));
-        }
-        if !address.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
+        let address = &address.trim().replace('…', "...");
+        if !address
+            .replace("...", "")
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+        {
             return Err(Failure::new(Exit::Usage, "character", "this is neither name nor address")
                 .action("an address has letters and digits only"));
         }

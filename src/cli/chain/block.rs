@@ -9,15 +9,17 @@ use crate::base::text::output::Output;
 use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::{BlockDocument, BlocksDocument, HeaderDocument, HeadersDocument};
+use crate::units::date::format_to_second;
 use crate::units::number::{parse_positive, parse_unsigned};
+use crate::units::short_form::parse_number_or_hash;
 
 /// Show a block of the best chain.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "block")]
 pub(crate) struct Block {
-    /// height of the block; genesis has 0
-    #[argh(positional, from_str_fn(parse_unsigned))]
-    pub height: u64,
+    /// height of the block, or its hash or the start of that; genesis has height 0
+    #[argh(positional, from_str_fn(parse_number_or_hash))]
+    pub height: String,
 }
 
 /// List blocks of the best chain with what they hold, the newest by default.
@@ -148,7 +150,7 @@ fn print_header(header: &HeaderDocument, out: &mut Output) -> Result<(), Failure
     put("previous", header.previous.map(|hash| hash.to_string()))?;
     put("round", header.round.map(|round| round.to_string()))?;
     put("slot", header.slot.map(|slot| slot.to_string()))?;
-    put("timestamp", header.timestamp.map(|time| format!("{} ms", time.0)))?;
+    put("timestamp", header.timestamp.map(format_to_second))?;
     put("forger", forger(header))?;
     put("messages root", header.messages_root.map(|root| root.to_string()))
 }

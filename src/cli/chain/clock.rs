@@ -6,23 +6,23 @@ use serde::Serialize;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::network_file;
+use crate::base::input::period;
 use crate::base::text::output::Output;
 use crate::cli::global_options::GlobalOptions;
 use crate::shell::host::clock::SystemClock;
+use crate::units::date::format_to_second;
 use crate::units::duration::words;
-use crate::units::number::parse_seconds_as_ms;
 
 /// Print the round and slot of a network, now or at another time.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "clock")]
 pub(crate) struct Clock {
-    /// main, test, or the path of a network file
+    /// main, test, or the path of a network file; otherwise the node's
     #[argh(option)]
-    pub network: String,
+    pub network: Option<String>,
 
-    /// unix time in seconds, instead of now
-    #[argh(option, from_str_fn(parse_seconds_as_ms))]
+    /// instead of now: a day or time in UTC, Unix seconds, 6h for six hours ago, or "in 6h"
+    #[argh(option, from_str_fn(period::parse_time_or_seconds))]
     pub at: Option<u64>,
 }
 
@@ -40,12 +40,12 @@ struct ClockReport {
 impl Clock {
     /// Prints round and slot. Fails for a time before the network's origin.
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let network = network_file::load(&self.network)?;
+        let network = global.network(self.network.as_deref())?;
         let clock = network.clock;
         let time = self.at.map_or_else(|| SystemClock::start().now().wall, Timestamp);
         let (round, slot) = clock.at(time).ok_or_else(|| {
             let wait = words(clock.origin.since(time));
-            let origin = clock.origin.0 / 1000;
+            let origin = format_to_second(clock.origin);
             let message =
                 format!("network {} starts at {origin}, {wait} after this time", network.name);
             Failure::new(Exit::Failed, "before_origin", message)

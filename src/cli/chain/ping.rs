@@ -15,8 +15,6 @@ use smol::Timer;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::config::Layers;
-use crate::base::input::network_file;
 use crate::base::input::peer_client::{PeerClient, with_peer};
 use crate::base::text::output::Output;
 use crate::cli::global_options::GlobalOptions;
@@ -82,8 +80,7 @@ impl Ping {
                 let message = "--network and --config exclude each other";
                 return Err(Failure::usage(message));
             }
-            (Some(network), None) => network_file::load(network)?,
-            (None, config) => Layers::read(config.as_deref())?.network()?,
+            (named, _) => global.network(named.as_deref())?,
         };
         let host = self.node.parse::<HostPort>().map_err(|error| {
             Failure::new(Exit::Usage, "endpoint", format!("{} is no HOST:PORT", self.node))

@@ -12,16 +12,16 @@ use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::{SealDocument, VoterDocument};
 use crate::units::date;
-use crate::units::number::parse_unsigned;
+use crate::units::short_form::parse_number_or_hash;
 
 /// Show a seal, the newest round seal by default: its block, who signed it, who votes on the next
 /// one.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "seal")]
 pub(crate) struct Seal {
-    /// number of the seal; genesis has 0
-    #[argh(positional, from_str_fn(parse_unsigned))]
-    pub index: Option<u64>,
+    /// number of the seal, or its id or the start of that; genesis has number 0
+    #[argh(positional, from_str_fn(parse_number_or_hash))]
+    pub index: Option<String>,
 }
 
 impl Seal {
@@ -45,7 +45,7 @@ impl Seal {
             (false, _) => put("state", &seal.state_digest.to_string())?,
             (true, None) => put("quick", "it makes the block final, and changes no state")?,
             (true, Some(time)) => {
-                put("quick", &format!("the voters vouch for {}", date::format_in_words(time)))?
+                put("quick", &format!("the voters vouch for {}", date::format_to_second(time)))?
             }
         }
         put("decided", &describe_decision(&seal))?;

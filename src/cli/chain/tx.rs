@@ -17,6 +17,7 @@ use crate::documents::{FoundDocument, SentDocument};
 use crate::shell::engine::trace::{Stage, TraceStep};
 use crate::units::date::format_to_millisecond;
 use crate::units::number::parse_unsigned;
+use crate::units::short_form::ShortForm;
 
 /// How many blocks the search goes back at a time.
 const SEARCH_STEP_BLOCKS: u64 = 4_096;
@@ -34,9 +35,9 @@ pub(crate) struct Tx {
     #[argh(switch)]
     pub trace: bool,
 
-    /// id of the message, in hex
-    #[argh(positional)]
-    pub id: Hash,
+    /// id of the message in hex, or its start
+    #[argh(positional, from_str_fn(parse_id))]
+    pub id: String,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -46,11 +47,14 @@ struct Traced {
 }
 
 impl Tx {
-    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(mut self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         if self.trace && self.from.is_some() {
             return Err(Failure::usage("--trace searches no blocks, so it takes no --from"));
         }
         let api = global.client()?;
+        if self.id.parse::<Hash>().is_err() {
+            self.id = self.search(&api, self.from.map(Height), Height(0))?.id.to_string();
+        }
         if self.trace {
             return self.print_trace(global, &api, out);
         }
@@ -141,6 +145,11 @@ impl Tx {
             }
         }
     }
+}
+
+fn parse_id(text: &str) -> Result<String, String> {
+    let id = ShortForm::parse_hex(text).map(|it| it.to_string());
+    id.ok_or_else(|| format!("{text:?} is no id: expected 4 to 64 hex digits"))
 }
 
 /// Prints a message's fields, one on each line.

@@ -48,7 +48,7 @@ pub(crate) fn describe(status: &NodeStatus) -> Vec<Finding> {
         let text = "nobody would tell you about troubles of this node: it sends no messages";
         findings.push(Finding::note(SUBJECT, text).with_action(START_WATCH_COMMAND));
     }
-    if let Some(until) = alerts.muted_until.map(date::format_in_words) {
+    if let Some(until) = alerts.muted_until.map(date::format_to_second) {
         let muted = Finding::note(SUBJECT, format!("nobody writes to you until {until}"));
         findings.push(muted.with_action("`hypernode watch --mute 0s` ends that"));
     }

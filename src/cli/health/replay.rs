@@ -2,7 +2,6 @@
 
 use std::io::ErrorKind;
 use std::path::PathBuf;
-use std::time::UNIX_EPOCH;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::internal::report::judge::judge;
@@ -13,6 +12,7 @@ use serde_json::json;
 use super::status::{Lines, add_status};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::period;
 use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::base::text::progress::Progress;
 use crate::cli::global_options::GlobalOptions;
@@ -30,8 +30,8 @@ pub(crate) struct Replay {
     #[argh(option, from_str_fn(parse_positive))]
     pub until_event: Option<u64>,
 
-    /// stop at this time in UTC, as the log writes it or in Unix milliseconds
-    #[argh(option, from_str_fn(time))]
+    /// stop at this time in UTC, as the log writes it or in Unix milliseconds, or 6h ago
+    #[argh(option, from_str_fn(period::parse_time))]
     pub until: Option<Timestamp>,
 
     /// the directory that `run --record` was given, or one file of it
@@ -141,13 +141,4 @@ fn unreadable(ReplayError(path, error): &ReplayError, events: u64) -> Failure {
     Failure::new(exit, "recording", format!("cannot replay {}", escape_path(path)))
         .with_cause(error)
         .action(action)
-}
-
-fn time(text: &str) -> Result<Timestamp, String> {
-    let time = humantime::parse_rfc3339_weak(text.trim()).ok();
-    let ms = time.and_then(|it| it.duration_since(UNIX_EPOCH).ok()?.as_millis().try_into().ok());
-    // Only 13 digits count as Unix milliseconds. A shorter number may be a year, or seconds.
-    ms.or(text.parse().ok().filter(|_| text.len() == 13))
-        .map(Timestamp)
-        .ok_or_else(|| format!("{text:?} is not a time in UTC such as 2026-12-17T14:02:09.250Z"))
 }

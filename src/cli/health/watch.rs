@@ -1,7 +1,6 @@
 //! `watch`: starts `services::watch`, or asks the node to mute or test alerts.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Timestamp;
@@ -13,13 +12,14 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::{self, ApiClient};
 use crate::base::input::config::Layers;
 use crate::base::input::parent;
+use crate::base::input::period::{Deadline, parse_deadline};
 use crate::base::text::output::{Output, print_stderr};
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::{WatchDocument, WatchOrder};
 use crate::services::alerts::sender::{self, Sender};
 use crate::services::watch::{POLL_INTERVAL, WatchService, now};
 use crate::shell::host::clock::sleep;
-use crate::units::{date, duration};
+use crate::units::date;
 
 /// The latest Unix time until which alerts can be muted: the end of the year 9999.
 const MUTE_UNTIL_UNIX_MAX: u64 = 253_402_300_799;
@@ -62,9 +62,9 @@ pub(crate) struct Watch {
     #[argh(switch)]
     pub test: bool,
 
-    /// nobody writes to you for this time, such as 4h; 0s ends it
+    /// nobody writes to you for this time, such as 4h, or until a day or time in UTC; 0s ends it
     #[argh(option, from_str_fn(parse_mute_time))]
-    pub mute: Option<Duration>,
+    pub mute: Option<Deadline>,
 
     /// set where your alerts go; "" for nowhere
     #[argh(option)]
@@ -170,21 +170,22 @@ impl Watch {
     }
 }
 
-fn parse_mute_time(text: &str) -> Result<Duration, String> {
-    duration::parse(text).map_err(|why| format!("{why}; --mute 0s turns alerts on again"))
+fn parse_mute_time(text: &str) -> Result<Deadline, String> {
+    parse_deadline(text).map_err(|why| format!("{why}; --mute 0s turns alerts on again"))
 }
 
 /// Mutes messages to the owner of this node for a time.
-fn mute(api: &ApiClient, time: Duration, json: bool, out: &mut Output) -> CommandResult {
-    let until = Timestamp::from_secs(now().saturating_add(time.as_secs()).min(MUTE_UNTIL_UNIX_MAX));
+fn mute(api: &ApiClient, time: Deadline, json: bool, out: &mut Output) -> CommandResult {
+    let seconds = time.at.map_or(now().saturating_add(time.delay.as_secs()), |at| at.0 / 1000);
+    let until = Timestamp::from_secs(seconds.min(MUTE_UNTIL_UNIX_MAX));
     let order = WatchOrder { mute_until: Some(until), ..WatchOrder::default() };
     let text = api.post("/v1/watch", &order)?;
     if json {
         out.line(text)?;
-    } else if time.is_zero() {
+    } else if time.delay.is_zero() {
         out.line("You are told again.")?;
     } else {
-        let until = date::format_in_words(until);
+        let until = date::format_to_second(until);
         out.line(format_args!("Nobody writes to you until {until}. Your friends still hear it when your board is away. --mute 0s ends it sooner."))?;
     }
     Ok(Exit::Done)

@@ -17,6 +17,7 @@ use crate::settings::Settings;
 use crate::shell::disk::lmdb::{ReadOnlyStore, Store, StoreError, StoreReader};
 use crate::shell::driver::RunError;
 use crate::shell::host::clock::SystemClock;
+use crate::units::date::format_to_second;
 use crate::units::duration::words;
 
 /// Show why a node has halted, or let it go on.
@@ -112,7 +113,7 @@ impl Clear {
 fn print(evidence: &Evidence, out: &mut Output) -> Result<(), Failure> {
     out.line(format_args!("halted: {} ({})", evidence.message, evidence.code))?;
     let ago = words(SystemClock::start().now().wall.since(evidence.at));
-    out.line(format_args!("{:<12} {} (unix seconds), {ago} ago", "at", evidence.at.0 / 1000))?;
+    out.line(format_args!("{:<12} {}, {ago} ago", "at", format_to_second(evidence.at)))?;
     let checkpoint = |name: &str, of: &Checkpoint| {
         let Checkpoint { index, round, height, block, state, .. } = of;
         let place = format!("seal {index}, round {round}, height {height}");

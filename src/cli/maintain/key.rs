@@ -15,6 +15,7 @@ use crate::base::input::config::Layers;
 use crate::base::input::{file, network_file, secret};
 use crate::base::text::output::{Output, print_stderr};
 use crate::cli::global_options::GlobalOptions;
+use crate::settings::SettingKey;
 
 mod cold;
 
@@ -98,11 +99,14 @@ struct NetworkAddress {
 
 impl Key {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let key_path = |file: Option<PathBuf>| match file {
-            Some(file) => Ok(file),
-            None => Layers::read(global.config()).map(|it| it.key()),
+        let (mut layers, mut named) = (None, None);
+        let mut key_path = |file: Option<PathBuf>| match file {
+            Some(file) => {
+                layers = global.config().and_then(|it| Layers::read(Some(it)).ok());
+                Ok(file)
+            }
+            None => Layers::read(global.config()).map(|it| layers.insert(it).key()),
         };
-        let mut networks = vec![Network::main(), Network::test()];
         let (command, file, key) = match self.action {
             Action::New(New { file }) => {
                 let file = key_path(file)?;
@@ -112,9 +116,7 @@ impl Key {
             }
             Action::Show(Show { network, file }) => {
                 let file = key_path(file)?;
-                if let Some(network) = network {
-                    networks = vec![network_file::load(&network)?];
-                }
+                named = network.as_deref().map(network_file::load).transpose()?;
                 let key = secret::read(&file)?;
                 ("key.show", file, key)
             }
@@ -141,6 +143,7 @@ impl Key {
                 ("key.import", file, key)
             }
         };
+        let networks = named.map_or_else(|| default_networks(layers, global.json), |it| vec![it]);
         let public_key = key.public();
         let on =
             |it: Network| NetworkAddress { address: it.address_of(&public_key), network: it.name };
@@ -157,4 +160,18 @@ impl Key {
         }
         Ok(Exit::Done)
     }
+}
+
+/// The networks for which a key's address is shown: the node's own, or else the built-in ones. JSON
+/// always has those too, because scripts pick them by name.
+fn default_networks(layers: Option<Layers>, json: bool) -> Vec<Network> {
+    let mut networks = vec![Network::main(), Network::test()];
+    // A founder makes the key before the network file exists.
+    let own = layers.filter(|it| it.raw.get(SettingKey::Network).is_some());
+    match own.and_then(|it| it.network().ok()) {
+        Some(own) if !json => return vec![own],
+        Some(own) if networks.iter().all(|it| it.id() != own.id()) => networks.insert(0, own),
+        Some(_) | None => {}
+    }
+    networks
 }

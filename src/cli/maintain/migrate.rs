@@ -81,17 +81,18 @@ pub(crate) fn refuse_old_files(line: &CommandLine<'_>) -> Result<(), Failure> {
 
 /// An old file or directory that the command line names, and the configuration that belongs to it.
 fn find_old_format_path(line: &CommandLine<'_>) -> Option<(PathBuf, Option<PathBuf>)> {
+    let command = line.command_words();
     let path = |option: &str| line.value(option).map(PathBuf::from);
     if let Some(dir) = path("--data-dir") {
         return chain::is_old(&dir).then_some((dir, None));
     }
-    let is_checked = line.command_words() == ["network", "check"];
+    let is_checked = matches!(command[..], ["network", "check" | "line"]);
     let checked = line.last_argument().filter(|_| is_checked).map(PathBuf::from);
     if let Some(file) = path("--network").or(checked) {
         let is_built_in = ["main", "test"].map(Path::new).contains(&file.as_path());
         return (!is_built_in && network::is_old(&file)).then_some((file, None));
     }
-    if line.command_words() == ["devnet"] && line.has("--keep") {
+    if command == ["devnet"] && line.has("--keep") {
         let dir = path("--dir").unwrap_or_else(|| "devnet".into());
         let configs = (1..).map(|number| dir.join(format!("node-{number}")).join(CONFIG_FILE_NAME));
         return configs
@@ -105,10 +106,14 @@ fn find_old_format_path(line: &CommandLine<'_>) -> Option<(PathBuf, Option<PathB
         return is_its_own.then(|| find_old_file(&layers)).flatten();
     }
     // With a file of its own, `key` reads no configuration.
-    if line.command_words().first() == Some(&"key") && line.last_argument().is_some() {
+    if command.first() == Some(&"key") && line.last_argument().is_some() {
         return None;
     }
     let config = path("--config");
+    // With a ledger of its own, `registry` works without the installed node.
+    if command.first() == Some(&"registry") && line.has("--ledger") && config.is_none() {
+        return None;
+    }
     // What comes through a pipe can be read only once.
     let is_plain = config.as_ref().is_none_or(|path| path.is_file() || path.is_dir());
     (line.declares("--config") && is_plain)

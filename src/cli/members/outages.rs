@@ -9,14 +9,15 @@ use hypernode_core::types::name::title;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::period;
 use crate::base::text::csv;
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::{OutageDocument, OutagesDocument, UnattributedOutageDocument};
 use crate::shell::host::clock::SystemClock;
-use crate::units::date::{self, format_to_second};
-use crate::units::duration::{self, words};
+use crate::units::date::format_to_second;
+use crate::units::duration::words;
 
 const CSV_HEAD: &str = "name,address,from,to,seconds,cause,from_known,to_known,confirmed";
 
@@ -93,10 +94,7 @@ pub(super) fn percent(part: f32) -> String {
 }
 
 fn parse_since(text: &str) -> Result<Since, String> {
-    let time = date::parse_unix_range(text).map(|(start, _)| Since::UnixTime(start));
-    time.or_else(|| duration::parse(text).ok().map(|ago| Since::Ago(ago.as_secs()))).ok_or_else(
-        || format!("{text:?} is no day such as 2026-12-01, and no duration such as 6h or 7d"),
-    )
+    period::parse_time(text).map(|at| Since::UnixTime(at.0 / 1000))
 }
 
 fn report(answer: &OutagesDocument, columns: usize) -> String {
@@ -245,8 +243,7 @@ anna     62.9 %  10 min 29 s  6 min 11 s        -";
     #[test]
     fn since_is_a_day_or_a_duration() {
         assert_eq!(parse_since("1970-01-02"), Ok(Since::UnixTime(86_400)));
-        assert_eq!(parse_since("7d"), Ok(Since::Ago(7 * 86_400)));
-        assert!(parse_since("yesterday").is_err() && parse_since("7").is_err());
+        assert!(parse_since("7d").is_ok() && parse_since("7").is_err());
     }
 
     #[test]

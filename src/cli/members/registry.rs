@@ -8,7 +8,7 @@ use hypernode_core::contract::ledger_news::LedgerFault;
 use hypernode_core::rules::registry::Registry as Read;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::Registered;
-use hypernode_core::types::network::Network;
+use hypernode_core::types::network::{Network, Source};
 use serde::Serialize;
 
 use crate::base::exit::Exit;
@@ -16,7 +16,10 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::Layers;
 use crate::base::input::network_file;
 use crate::base::text::output::Output;
-use crate::cli::global_options::GlobalOptions;
+use crate::cli::global_options::{GlobalOptions, configured_network, fall_back_to_main};
+use crate::services::devnet::directory::MARKER_FILE;
+use crate::services::devnet::ledger::LEDGER_FILE;
+use crate::settings::SettingKey;
 use colors::Colors;
 use explain::Explain;
 use feed::Feed;
@@ -85,24 +88,45 @@ impl RegisteredRow {
     }
 }
 
-/// The ledger to read, and the network whose rules count. A ledger from the node's configuration
-/// comes with that node's network.
+/// The ledger to read, and the network whose rules count. Both are the node's by default.
 fn ledger_and_network(
+    global: &GlobalOptions,
     ledger: Option<&Path>,
     network: Option<&str>,
 ) -> Result<(PathBuf, Network), Failure> {
     let named = network.map(network_file::load).transpose()?;
     if let Some(path) = ledger {
-        return Ok((path.to_owned(), named.unwrap_or_else(Network::main)));
+        let network = named.map_or_else(|| default_network(global, &|_| true), Ok)?;
+        return Ok((path.to_owned(), network));
     }
-    let layers = Layers::read(None)?;
-    let path = layers.ledger().ok_or_else(|| {
+    let layers = Layers::read(global.config())?;
+    let path = layers.ledger().or_else(|| devnet_ledger(&layers)).ok_or_else(|| {
         Failure::usage("no ledger is given").action(
             "name its file with --ledger FILE; `hypernode status` explains the registration of \
              a node without one",
         )
     })?;
-    Ok((path, named.map_or_else(|| layers.network(), Ok)?))
+    Ok((path, named.map_or_else(|| configured_network(&layers), Ok)?))
+}
+
+/// The ledger of a devnet lies beside its network file, also if this node does not read it.
+fn devnet_ledger(layers: &Layers) -> Option<PathBuf> {
+    let file = layers.network_file()?.with_file_name(LEDGER_FILE);
+    (file.with_file_name(MARKER_FILE).is_file() && file.is_file()).then_some(file)
+}
+
+/// The network of the node that `--config` names. Without that option, the network of the node that
+/// is found counts only if it has a ledger and `fits`. Otherwise it is `main`.
+fn default_network(
+    global: &GlobalOptions,
+    fits: &dyn Fn(&Network) -> bool,
+) -> Result<Network, Failure> {
+    if global.config.is_some() {
+        return global.network(None);
+    }
+    let layers = Layers::read(None).ok().filter(|it| it.raw.get(SettingKey::Network).is_some());
+    let found = layers.and_then(|it| it.network().ok());
+    Ok(found.filter(|it| it.source == Source::Ledger && fits(it)).unwrap_or_else(fall_back_to_main))
 }
 
 /// The failure of a command that needs a ledger it cannot read.

@@ -14,12 +14,12 @@ use serde::{Serialize, Serializer};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::ApiClient;
-use crate::base::text::output::{Output, escape_path, print_stderr};
+use crate::base::input::period;
+use crate::base::text::output::{Output, escape_path, print_stderr, shorten_address};
 use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::{FigureDocument, FiguresDocument, PeriodDocument};
 use crate::shell::host::clock::SystemClock;
-use crate::units::date;
 use crate::units::number::{format_count, parse_unsigned};
 use payout::PayoutDirectory;
 
@@ -33,17 +33,17 @@ const DAY_SECONDS: u64 = 86_400;
 
 const PRUNED_WARNING: &str = "this time is pruned, so whole days are counted: a node that keeps all blocks may get other amounts";
 
-/// Share a sum among the members: by weight, and by the rounds in which each was there. All nodes
-/// compute the same amounts.
+/// Show what each member has earned, or share a sum: by weight, and by the rounds in which each was
+/// there. All nodes compute the same amounts.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "rewards")]
 pub(crate) struct Rewards {
-    /// first round that counts, or first day in UTC, as in 2026-12-01; today by default, and with
-    /// --payout the first round that is not paid
+    /// first round that counts, a day or time in UTC as in 2026-12-01, or 7d for a week ago; today
+    /// by default, and with --payout the first round that is not paid
     #[argh(option, from_str_fn(parse_bound))]
     pub from: Option<PeriodBound>,
 
-    /// last round that counts, or last day; the newest sealed round by default
+    /// last round that counts, or a day, time or duration; the newest sealed round by default
     #[argh(option, from_str_fn(parse_bound))]
     pub to: Option<PeriodBound>,
 
@@ -103,7 +103,10 @@ impl Rewards {
             self.fetch_period(&api, payouts.as_ref().and_then(PayoutDirectory::next_round))?;
         let FiguresDocument { from, to, rounds, .. } = period.figures;
         period.by_days.then(|| print_stderr(PRUNED_WARNING));
-        let is_quiet = api.status().is_ok_and(|it| it.beats.is_some_and(|it| it.beat_rounds > 1));
+        let status = api.status().ok();
+        let is_quiet = status
+            .as_ref()
+            .is_some_and(|it| it.beats.as_ref().is_some_and(|it| it.beat_rounds > 1));
         if from > to || is_quiet && rounds == 0 {
             return Err(empty_period_failure(from > to, is_quiet));
         }
@@ -122,8 +125,11 @@ impl Rewards {
                 "{}{} shared for {period} ({counted} with blocks)\n\n{}",
                 answer.amount,
                 if self.amount.is_none() { " percent" } else { "" },
-                render_table(&answer.rewards)
+                render_table(&answer.rewards, out.columns(), self.amount.is_none())
             ))?;
+            if let Some(own) = status.filter(|_| self.amount.is_none()) {
+                out.line(format_args!("\n{}", describe_own_share(&answer.rewards, &own.address)))?;
+            }
             if let Some(file) = &answer.file {
                 let (csv, json) = (escape_path(file), escape_path(&file.with_extension("json")));
                 out.line(format_args!("\nWrote {csv}. Pay it with the coin's wallet."))?;
@@ -224,13 +230,41 @@ fn print_csv(rewards: &[Reward], out: &mut Output) -> Result<(), Failure> {
     Ok(())
 }
 
-fn render_table(rewards: &[Reward]) -> String {
-    let mut table = Table::new(&["member", ">rounds", ">amount", "to"]);
-    for Reward { name, address, reward_address, rounds, amount } in rewards {
-        let to = reward_address.clone().unwrap_or_else(|| "-".to_owned());
-        table.add_row(vec![title(*name, address), rounds.to_string(), format_amount(*amount), to]);
+/// A table that is wider than `columns` gets short addresses, but only if it shows percentages:
+/// whoever pays amounts needs the whole addresses.
+fn render_table(rewards: &[Reward], columns: usize, is_percent: bool) -> String {
+    let render = |show: fn(&str) -> String| {
+        let mut table = Table::new(&["member", ">rounds", ">amount", "to"]);
+        for Reward { name, address, reward_address, rounds, amount } in rewards {
+            let to = reward_address.as_deref().map_or_else(|| "-".to_owned(), show);
+            table.add_row(vec![
+                title(*name, &show(address)),
+                rounds.to_string(),
+                format_amount(*amount),
+                to,
+            ]);
+        }
+        table.render()
+    };
+    let whole = render(str::to_owned);
+    let is_too_wide = whole.lines().any(|line| line.len() > columns);
+    if is_percent && is_too_wide { render(shorten_address) } else { whole }
+}
+
+/// This node's part in percent, which is hard to find in a table of hundreds.
+fn describe_own_share(rewards: &[Reward], address: &str) -> String {
+    // A member that has changed its reward address has several rows.
+    let own = || rewards.iter().filter(|it| it.address == address);
+    match own().map(|it| it.rounds).sum() {
+        0 => "This node earned nothing in these rounds: see `hypernode status`.".to_owned(),
+        rounds => format!(
+            "This node earned {} percent, in {}.",
+            format_amount(own().map(|it| it.amount).sum())
+                .trim_end_matches('0')
+                .trim_end_matches('.'),
+            format_count(rounds, "round")
+        ),
     }
-    table.render()
 }
 
 /// Why a period has no figures: it has no seal of its own, or the network is quiet and the period
@@ -272,12 +306,8 @@ fn parse_bound(text: &str) -> Result<PeriodBound, String> {
     if let Ok(round) = parse_unsigned(text) {
         return Ok(PeriodBound::Round(round));
     }
-    let (since, until) = date::parse_unix_range(text).ok_or_else(|| {
-        format!(
-            "{text:?} is no round, and no date in UTC such as 2026-12-01 or \"2026-12-01 18:00\""
-        )
-    })?;
-    Ok(PeriodBound::Time(since, until))
+    let (since, until) = period::parse_range(text).map_err(|why| format!("{why}, nor a round"))?;
+    Ok(PeriodBound::Time(since.0 / 1000, until.0 / 1000))
 }
 
 /// Splits a sum in these proportions so that the parts add up to it exactly. What is left over

@@ -78,7 +78,7 @@ impl Stamp {
             let (timestamp, height) = (header.timestamp.0, header.height);
             out.json("stamp", &Stamped { proof: &path, timestamp, height })?;
         } else {
-            let (path, date) = (escape_path(&path), date::format_in_words(header.timestamp));
+            let (path, date) = (escape_path(&path), date::format_to_second(header.timestamp));
             let seal = proof.seals.last().map(|seal| seal.certificate.checkpoint.index);
             let tied = seal.map(|index| format!(", and is tied to seal {index}"));
             let tied = tied.filter(|_| self.renew.is_some()).unwrap_or_default();

@@ -11,7 +11,6 @@ use hypernode_core::types::name::title;
 use super::stamp;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::network_file;
 use crate::base::text::output::{Output, escape_path};
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::Verified;
@@ -22,9 +21,10 @@ use crate::units::date;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "verify")]
 pub(crate) struct Verify {
-    /// main, test, or the path of a network file, from somebody whom you trust
+    /// main, test, or the path of a network file, from somebody whom you trust; otherwise the
+    /// node's
     #[argh(option)]
-    pub network: String,
+    pub network: Option<String>,
 
     /// the file
     #[argh(positional)]
@@ -37,7 +37,7 @@ pub(crate) struct Verify {
 
 impl Verify {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let network = network_file::load(&self.network)?;
+        let network = global.network(self.network.as_deref())?;
         let path = self.proof.clone().unwrap_or_else(|| stamp::default_proof_path(&self.file));
         let proof = stamp::read(&path).map_err(|failure| match stamp::read(&self.file) {
             Ok(_) => failure.action("name the file first, and then its proof"),
@@ -72,11 +72,11 @@ impl Verify {
             None => "a seal that the network file lists".to_owned(),
             Some((signed, voters)) => format!("{signed} of {voters} members"),
         };
-        let (date, writer) = (date::format_in_words(proven.at), title(proven.name, &address));
+        let (date, writer) = (date::format_to_second(proven.at), title(proven.name, &address));
         let file = escape_path(&self.file);
         out.line(format_args!("{file} existed on {date}, written by {writer}, sealed by {seal}"))?;
         if let Some(time) = proven.seal.vouched_time() {
-            let (date, slot) = (date::format_in_words(time), words(network.clock.slot_ms));
+            let (date, slot) = (date::format_to_second(time), words(network.clock.slot_ms));
             out.line(format_args!("By their own clocks, the members vouch that it existed on {date}, give or take {slot}."))?;
         }
         let (index, id) = (proven.seal.index, proven.seal.id());

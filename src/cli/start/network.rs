@@ -1,6 +1,6 @@
 //! `network`: creates or shows a network, checks its file, or computes a checkpoint for it.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::key::PublicKey;
@@ -18,6 +18,7 @@ use crate::base::text::output::Output;
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::ListingDocument;
 use crate::shell::host::clock::SystemClock;
+use crate::units::date::format_to_second;
 use crate::units::duration::words;
 use crate::units::number::parse_unsigned;
 use launch_check::Risk;
@@ -58,9 +59,9 @@ pub(crate) enum Action {
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "show")]
 pub(crate) struct Show {
-    /// main, test, or the path of a network file
+    /// main, test, or the path of a network file; otherwise the node's
     #[argh(option)]
-    pub network: String,
+    pub network: Option<String>,
 }
 
 /// Check a network file: errors, and what is allowed but hardly meant, each with its line. For the
@@ -76,9 +77,9 @@ pub(crate) struct Check {
     #[argh(switch)]
     pub strict: bool,
 
-    /// the network file
+    /// the network file; otherwise the node's
     #[argh(positional)]
-    pub file: PathBuf,
+    pub file: Option<PathBuf>,
 }
 
 /// Print a checkpoint for the network file, with new voters: the way out when more than a third of
@@ -165,7 +166,7 @@ impl Network {
 
 impl Show {
     fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let network = network_file::load(&self.network)?;
+        let network = global.network(self.network.as_deref())?;
         if global.json {
             out.json("network.show", &report(&network))?;
         } else {
@@ -177,12 +178,15 @@ impl Show {
 
 impl Check {
     fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let text = network_file::read(&self.file)?;
+        let file = self.file.clone().map_or_else(|| global.network_file(), Ok)?;
+        let text = network_file::read(&file)?;
         let (errors, mut warnings) = review::find_errors_and_warnings(&text);
         let network = Definition::parse(&text).ok();
         if let Some(network) = &network {
             warnings.extend(
-                self.check_ledger(network)?.into_iter().map(|it| Finding::from_risk(&text, it)),
+                self.check_ledger(network, &file)?
+                    .into_iter()
+                    .map(|it| Finding::from_risk(&text, it)),
             );
         }
         let notes = network.as_ref().map(launch_check::notes).unwrap_or_default();
@@ -193,15 +197,12 @@ impl Check {
         };
         if global.json {
             let (valid, id) = (errors.is_empty(), network.map(|it| it.id().to_string()));
-            out.json(
-                "network.check",
-                &Verdict { file: self.file, valid, id, errors, warnings, notes },
-            )?;
+            out.json("network.check", &Verdict { file, valid, id, errors, warnings, notes })?;
             return Ok(exit);
         }
-        let (name, style) = (self.file.display(), out.style());
-        errors.iter().try_for_each(|it| it.print(&self.file, style.bad("error"), out))?;
-        warnings.iter().try_for_each(|it| it.print(&self.file, style.warn("warning"), out))?;
+        let (name, style) = (file.display(), out.style());
+        errors.iter().try_for_each(|it| it.print(&file, style.bad("error"), out))?;
+        warnings.iter().try_for_each(|it| it.print(&file, style.warn("warning"), out))?;
         notes.iter().try_for_each(|note| out.line(format_args!("{name}: note: {note}")))?;
         if let Some(network) = network {
             let (founders, id) = (network.founders.len(), network.id());
@@ -213,14 +214,14 @@ impl Check {
         Ok(exit)
     }
 
-    fn check_ledger(&self, network: &Definition) -> Result<Vec<Risk>, Failure> {
+    fn check_ledger(&self, network: &Definition, file: &Path) -> Result<Vec<Risk>, Failure> {
         match &self.ledger {
             Some(_) if network.source != Source::Ledger => {
                 Err(Failure::usage("this network has no PoW ledger").action("leave out --ledger"))
             }
             Some(path) => {
                 let now = SystemClock::start().now().wall;
-                Ok(ledger_check::find_risks(network, &self.file, path, now))
+                Ok(ledger_check::find_risks(network, file, path, now))
             }
             None if launch_check::applies_to(network) => {
                 let message = "not checked: unless the founders are registered there, the first four who register take over";
@@ -272,7 +273,7 @@ fn print(network: &Definition, out: &mut Output) -> Result<(), Failure> {
     let (slot, round) = (words(clock.slot_ms), words(clock.round_ms()));
     out.line(format_args!("name         {}", network.name))?;
     out.line(format_args!("id           {}", network.id()))?;
-    out.line(format_args!("origin       {} (unix seconds)", clock.origin.0 / 1000))?;
+    out.line(format_args!("origin       {}", format_to_second(clock.origin)))?;
     let (slots, seal_slots) = (clock.slots, clock.seal_slots);
     out.line(format_args!("round        {slots} + {seal_slots} slots of {slot}: {round}"))?;
     out.line(format_args!("first round  {}", network.first_round))?;

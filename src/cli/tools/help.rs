@@ -1,4 +1,5 @@
-//! The commands in their groups: what `--help`, the man page and the reference list, in this order.
+//! The commands in their groups: what `help --all`, the man page and the reference list, in this
+//! order. `--help` shows only those that a holder needs.
 
 use std::fmt::Write;
 
@@ -28,7 +29,7 @@ pub(crate) const GROUPS: [CommandGroup; 7] = [
             ("status", "show how the node is"),
             ("page", "print a link and a QR code for the page"),
             ("check", "check key, disk, clock, port and more"),
-            ("duties", "show the node's slots: next, forged, missed"),
+            ("duties", "show the node's turns: next, missed and why"),
             ("peers", "list the node's connections"),
             ("reconnect", "find the members again after a new address"),
             ("monitor", "get an alert when a site or a job fails"),
@@ -41,8 +42,8 @@ pub(crate) const GROUPS: [CommandGroup; 7] = [
         commands: &[
             ("members", "list the members, or vote to change them"),
             ("outages", "list when members were out, and why"),
-            ("rewards", "share a sum among the members"),
-            ("registry", "show who is registered in a PoW ledger"),
+            ("rewards", "show what each member earned, or share a sum"),
+            ("registry", "register, or show who is registered"),
         ],
     },
     CommandGroup {
@@ -112,11 +113,35 @@ pub(crate) fn overview() -> String {
     text
 }
 
-/// What `hypernode --help` prints.
-pub(crate) fn text() -> String {
+/// What `hypernode --help` prints. With the next prompt it fits a terminal of 80 by 24.
+pub(crate) const SHORT_TEXT: &str = "\
+Usage: hypernode <command> [<args>] [--config FILE | --api SOCKET] [--json]
+A masternode for small boards.
+
+Every day  status    is my node well, am I registered, when is my next turn?
+           duties    my turns: which come next, which did I miss, and why?
+           rewards   what did I earn today? For a week, add --from 7d
+           peers     who are my peers, and do we have the same chain?
+           round     who forges in this round?
+           members   who else is in the network?
+           page      print a link to all this, for a browser or a phone
+Set up     devnet    try it out on this machine: hypernode devnet --coin
+           join      make a node from a coin's join line, or an invitation
+           run       run the node
+           check     check key, disk, clock and port
+           update    get newer versions of this program
+
+To register: join, run the node, and name the address that holds your coins:
+    hypernode registry register --owner ADDRESS
+It prints what to send from your wallet. Then `status` shows how far you are.
+
+`hypernode help --all` lists all commands, and `<command> --help` explains one.";
+
+/// What `hypernode help --all` prints.
+pub(crate) fn full_text() -> String {
     format!(
         "Usage: hypernode <command> [<args>] [--config FILE | --api SOCKET] [--json]\n\
-         A masternode for small boards. Try `hypernode devnet`, or `<command> --help`.\n\
+         A masternode for small boards. `hypernode <command> --help` explains a command.\n\
          {}",
         overview().trim_end()
     )
@@ -138,9 +163,17 @@ mod tests {
     }
 
     #[test]
-    fn help_fits_sixty_lines_and_its_rows_fit_a_man_page() {
-        assert!(text().lines().count() <= 60, "{}", text());
-        assert!(text().lines().all(|line| line.len() <= 80));
+    fn short_help_fits_a_terminal_and_has_a_dozen_commands() {
+        assert!(SHORT_TEXT.lines().count() <= 22 && SHORT_TEXT.lines().all(|it| it.len() < 80));
+        let all = tree::entries()[0].subcommand_names();
+        let names = SHORT_TEXT.lines().filter_map(|line| line.get(11..21));
+        assert_eq!(names.filter(|name| all.contains(&name.trim())).count(), 12);
+    }
+
+    #[test]
+    fn full_help_fits_sixty_lines_and_its_rows_fit_a_man_page() {
+        assert!(full_text().lines().count() <= 60, "{}", full_text());
+        assert!(full_text().lines().all(|line| line.len() <= 80));
         assert!(overview().lines().all(|line| line.len() <= 72));
     }
 }

@@ -74,7 +74,7 @@ fn main_page(entries: &[CommandEntry]) -> String {
     );
     page.paragraph(
         "`--config`, `--api` and `--json` may stand anywhere. Without `--config` a command reads the installed \
-         configuration, or else `hypernode.toml` in the present directory.",
+         configuration, or else `hypernode.toml` in the present directory. Most commands then try a devnet there.",
     );
     page.section("COMMANDS");
     page.verbatim(&help::overview());

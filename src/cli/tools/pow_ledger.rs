@@ -10,13 +10,14 @@ use hypernode_core::types::pow::{OrderKind, units_of_decimal};
 use serde::Serialize;
 
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::period;
 use crate::base::text::output::Output;
 use crate::cli::global_options::GlobalOptions;
 use crate::services::devnet::ledger::{FEE, ledger_failure, registry_transaction};
 use crate::shell::disk::ledger::{DummyError, DummyLedger, Sent};
 use crate::shell::host::clock::SystemClock;
 use crate::units::duration;
-use crate::units::number::{format_count, parse_positive, parse_seconds_as_ms};
+use crate::units::number::{format_count, parse_positive};
 
 /// The most blocks that one command may mine.
 const POW_BLOCKS_PER_COMMAND_MAX: u64 = 100_000;
@@ -45,8 +46,8 @@ pub(crate) enum Action {
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "new")]
 pub(crate) struct New {
-    /// unix time of its block; now otherwise
-    #[argh(option, from_str_fn(parse_seconds_as_ms))]
+    /// time of its block: a day or time in UTC, Unix seconds, or 7d for a week ago; now otherwise
+    #[argh(option, from_str_fn(period::parse_time_or_seconds))]
     pub at: Option<u64>,
 
     /// the file to make
@@ -62,8 +63,8 @@ pub(crate) struct Mine {
     #[argh(option, from_str_fn(parse_positive), default = "1")]
     pub blocks: u64,
 
-    /// unix time of the first; now otherwise
-    #[argh(option, from_str_fn(parse_seconds_as_ms))]
+    /// time of the first: a day or time in UTC, Unix seconds, or 7d for a week ago; now otherwise
+    #[argh(option, from_str_fn(period::parse_time_or_seconds))]
     pub at: Option<u64>,
 
     /// time between two of them, such as 1s or 1m; none otherwise

@@ -47,6 +47,7 @@ mod figures;
 mod history;
 mod invitations;
 pub(crate) mod login;
+pub(crate) mod lookup;
 mod masternode;
 mod members;
 pub(crate) mod metrics;

@@ -87,3 +87,29 @@ fn commands_about_one_chain_agree_with_each_other() {
     let key = status["public_key"].as_str().expect("a key");
     assert_eq!(fails(net, &format!("address {key}")).1, 2);
 }
+
+#[test]
+fn commands_accept_the_short_forms_that_screens_print() {
+    let net = &mut Mesh::story(2, BY_MEMBERS);
+    net.pass(3);
+    let blocks = net.ask(ANNA, &["blocks", "1"]);
+    let block = list(&blocks, "blocks").iter().find(|it| !list(it, "messages").is_empty()).unwrap();
+    let (seal, address) = (net.ask(ANNA, &["seal"]), &block["forger_address"]);
+    for (command, pointer, whole) in [
+        ("block", "/hash", &block["hash"]),
+        ("tx", "/found/id", &block["messages"][0]["id"]),
+        ("seal", "/id", &seal["id"]),
+        ("address", "/address", address),
+        ("members", "/address", address),
+        ("outages", "/members/0/address", address),
+    ] {
+        let text = whole.as_str().unwrap();
+        for short in [&text[..8], &format!("{}…{}", &text[..6], &text[text.len() - 4..])] {
+            assert_eq!(net.ask(ANNA, &[command, short]).pointer(pointer), Some(whole), "{command}");
+        }
+    }
+    let address = address.as_str().unwrap();
+    assert_eq!(fails(net, &format!("members drop {}", &address[..7])).0, "ambiguous");
+    let voted = net.on(ANNA, &["members", "rename", &address[..8], "carla"]);
+    assert!(voted.status.success() && String::from_utf8_lossy(&voted.stderr).contains(address));
+}

@@ -13,6 +13,7 @@ use super::fault::{Fault, Source};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::{file, toml_text};
+use crate::base::text::spelling::edit_distance;
 use crate::settings::SettingKey;
 use crate::settings::row::Form;
 
@@ -211,21 +212,6 @@ fn most_similar_name<'a>(text: &str, names: &[&'a str]) -> &'a str {
     nearest.copied().unwrap_or_default()
 }
 
-fn edit_distance(left: &str, right: &str) -> usize {
-    let right: Vec<char> = right.chars().collect();
-    let mut row: Vec<usize> = (0..=right.len()).collect();
-    for (i, a) in left.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, b) in right.iter().enumerate() {
-            let replaced = diagonal + usize::from(a != *b);
-            diagonal = row[j + 1];
-            row[j + 1] = replaced.min(row[j] + 1).min(row[j + 1] + 1);
-        }
-    }
-    row[right.len()]
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -237,8 +223,6 @@ mod tests {
         assert_eq!(most_similar_name("datadir", &names), "data_dir");
         assert_eq!(most_similar_name("socket", &names), "api_socket");
         assert_eq!(most_similar_name("key_file", &names), "key");
-        assert_eq!(edit_distance("kitten", "sitting"), 3);
-        assert_eq!(edit_distance("", "abc"), 3);
     }
 
     #[test]

@@ -11,7 +11,7 @@ use hypernode_monitors::notation::format_statuses;
 use hypernode_monitors::probe::Problem;
 
 use crate::base::text::output::shell_quote;
-use crate::units::date::format_in_words;
+use crate::units::date::format_to_second;
 use crate::units::number::format_count;
 
 /// The most monitors that `status` names as down.
@@ -53,7 +53,7 @@ pub(super) fn state_sentence(monitor: &MonitorDocument) -> String {
             format!("{name} is up{}.", after_colon(Some(&times)))
         }
         MonitorState::Down => {
-            let since = monitor.summary.down_since.map(format_in_words);
+            let since = monitor.summary.down_since.map(format_to_second);
             let since = since.map(|time| format!(" since {time}")).unwrap_or_default();
             let seen = match &agreeing.map(|home| &*home.member).collect::<Vec<_>>()[..] {
                 [] => String::new(),
@@ -77,8 +77,9 @@ pub(super) fn details(monitor: &MonitorDocument) -> String {
         let cron = definition.timing.cron.as_ref();
         let when = cron.map_or(format!("reports every {every}"), |line| format!("runs at {line}"));
         lines.push(("job", format!("{when}, and may be {timeout} late")));
-        lines.push(("last report", monitor.last_report.map_or("none".to_owned(), format_in_words)));
-        lines.extend(monitor.deadline.map(|at| ("late from", format_in_words(at))));
+        lines
+            .push(("last report", monitor.last_report.map_or("none".to_owned(), format_to_second)));
+        lines.extend(monitor.deadline.map(|at| ("late from", format_to_second(at))));
     } else {
         let only = if definition.is_owner_only() { ", only by its owner's board" } else { "" };
         lines.push(("target", monitor.target.clone()));
@@ -260,7 +261,7 @@ mod tests {
         );
         assert_eq!(
             headline(&cloud("down", [None, None, Some(58)]), Timestamp(0)),
-            "cloud is down since 1 January 1970 at 00:00 UTC: it refuses the connection. Seen \
+            "cloud is down since 1970-01-01 00:00:00Z: it refuses the connection. Seen \
              from anna and ben."
         );
     }

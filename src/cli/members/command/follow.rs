@@ -1,7 +1,7 @@
 //! `members follow`: chooses the members of a public network about which the owner gets alerts.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::types::name::is_called;
+use hypernode_core::types::name::{Name, is_called};
 use serde::{Deserialize, Serialize};
 
 use crate::base::exit::Exit;
@@ -10,6 +10,7 @@ use crate::base::input::api::{self, ApiClient};
 use crate::base::text::output::{Output, print_stderr};
 use crate::documents::MemberList;
 use crate::settings::followed::parse_followed;
+use crate::units::short_form::{Purpose, expand_address};
 
 /// Get alerts when these members of a public network are away or back. Without a member, it lists
 /// those that you follow.
@@ -33,14 +34,25 @@ struct FollowSetting {
 
 impl Follow {
     pub(super) fn run(self, api: &ApiClient, json: bool, out: &mut Output) -> CommandResult {
-        let named = parse_followed(&self.members.join(",")).map_err(|why| {
+        let all: MemberList = api.fetch_json("/v1/members?figures=0")?;
+        let mut setting: FollowSetting = api.fetch_json("/v1/settings")?;
+        let expand = |who| {
+            let members = all.iter().map(|it| (it.name, it.address.clone()));
+            let followed = setting.follow.iter().filter(|it| Name::parse(it).is_err());
+            expand_address(
+                who,
+                &mut members.chain(followed.map(|it| (None, it.clone()))),
+                Purpose::Show,
+            )
+        };
+        let words = self.members.iter().flat_map(|it| it.split([',', ';', ' ']));
+        let words = words.map(expand).collect::<Result<Vec<_>, _>>()?;
+        let named = parse_followed(&words.join(",")).map_err(|why| {
             Failure::usage(why).action("`hypernode members --search TEXT` finds its address")
         })?;
         if self.no && named.is_empty() {
             return Err(Failure::usage("name the members that you no longer want to follow"));
         }
-        let all: MemberList = api.fetch_json("/v1/members?figures=0")?;
-        let mut setting: FollowSetting = api.fetch_json("/v1/settings")?;
         let address_of = |who: &str| {
             all.iter().find(|it| is_called(it.name, &it.address, who)).map(|it| it.address.clone())
         };

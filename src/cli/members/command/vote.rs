@@ -27,6 +27,7 @@ use crate::documents::{
     WantedDecision,
 };
 use crate::shell::host::clock::SystemClock;
+use crate::units::short_form::{Purpose, expand_address};
 
 /// The node that votes, and how its answer is printed.
 pub(crate) struct VoteClient<'a> {
@@ -96,6 +97,8 @@ impl VoteClient<'_> {
     /// Ends a request to join, as far as this node can.
     pub(crate) fn decline(&self, who: &str, out: &mut Output) -> CommandResult {
         let mut requests = self.members()?.requests;
+        let mut known = requests.iter().map(|it| (Some(it.name), it.public_key.to_string()));
+        let who = &expand_address(who, &mut known, Purpose::Vote)?;
         requests.retain(|it| {
             is_called(Some(it.name), &it.public_key.to_string(), &who.to_ascii_lowercase())
         });
@@ -127,7 +130,15 @@ impl VoteClient<'_> {
         out: &mut Output,
     ) -> CommandResult {
         let (before, mut text, mut keys) = (self.members()?, String::new(), Vec::new());
-        for decision in decisions {
+        for mut decision in decisions {
+            if let Some(who) = decision.member_mut() {
+                let mut known = before.members.iter().map(|it| (it.name, it.address.clone()));
+                let whole = expand_address(who, &mut known, Purpose::Vote)?;
+                if whole != *who {
+                    print_stderr(format_args!("{} is {whole}", who.trim()));
+                }
+                *who = whole;
+            }
             if let Some(warning) =
                 quorum_risk_warning(&decision, &before).filter(|_| is_for && !self.json)
             {

@@ -13,6 +13,7 @@ use crate::base::input::api::ApiClient;
 use crate::base::text::output::Output;
 use crate::cli::members::outages::{self, Since};
 use crate::documents::{FigureDocument, FiguresDocument, OutagesDocument};
+use crate::units::short_form::{Purpose, expand_address};
 
 const DAYS_SHOWN: u64 = 30;
 const A_MONTH_AGO: Since = Since::Ago(DAYS_SHOWN * DAY_MS / 1000);
@@ -143,6 +144,8 @@ pub(crate) fn print(api: &ApiClient, who: &str, json: bool, out: &mut Output) ->
         return Err(Failure::new(Exit::Later, "no_seal", "no round is sealed yet")
             .action("wait until the first one is: `hypernode status` says when"));
     };
+    let mut known = month.members.iter().map(|it| (it.name, it.address.clone()));
+    let who = &expand_address(who, &mut known, Purpose::Show)?;
     let is_meant = |member: &&FigureDocument| is_called(member.name, &member.address, who);
     let Some(member) = month.members.iter().find(is_meant) else {
         let message = format!("no member has the name or address {who}");

@@ -31,8 +31,7 @@ pub(crate) struct Colors {
     #[argh(option)]
     pub ledger: Option<PathBuf>,
 
-    /// main, test, or the path of a network file; otherwise main, or without --ledger that of the
-    /// configuration
+    /// main, test, or the path of a network file; otherwise that of the configuration, or main
     #[argh(option)]
     pub network: Option<String>,
 
@@ -54,7 +53,8 @@ impl Colors {
     /// Outputs the lists once, or on every change with `--follow`.
     #[allow(clippy::disallowed_methods, reason = "the command does nothing else")]
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let (path, network) = ledger_and_network(self.ledger.as_deref(), self.network.as_deref())?;
+        let (path, network) =
+            ledger_and_network(global, self.ledger.as_deref(), self.network.as_deref())?;
         let controller = network.ledger.controller;
         let mut file = LedgerFile::new(&path);
         let mut stamp = file.change_stamp();

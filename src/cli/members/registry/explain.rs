@@ -32,8 +32,7 @@ pub(crate) struct Explain {
     #[argh(option)]
     pub ledger: Option<PathBuf>,
 
-    /// main, test, or the path of a network file; otherwise main, or without --ledger that of the
-    /// configuration
+    /// main, test, or the path of a network file; otherwise that of the configuration, or main
     #[argh(option)]
     pub network: Option<String>,
 
@@ -79,8 +78,9 @@ struct Dropped {
 impl Explain {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let extent = ReplayExtent::from_args(self.height, self.round)?;
-        let (path, network) = ledger_and_network(self.ledger.as_deref(), self.network.as_deref())?;
-        let replay = fetch_or_replay(&path, &network, extent, Wanted::AllRows)?;
+        let (path, network) =
+            ledger_and_network(global, self.ledger.as_deref(), self.network.as_deref())?;
+        let replay = fetch_or_replay(global, &path, &network, extent, Wanted::AllRows)?;
         if let (Some(round), true) = (self.round, replay.registry_may_change) {
             print_stderr(format_args!(
                 "the ledger ends before round {round} is settled: blocks to come may change this"

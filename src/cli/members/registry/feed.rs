@@ -33,8 +33,7 @@ pub(crate) struct Feed {
     #[argh(option)]
     pub ledger: Option<PathBuf>,
 
-    /// main, test, or the path of a network file; otherwise main, or without --ledger that of the
-    /// configuration
+    /// main, test, or the path of a network file; otherwise that of the configuration, or main
     #[argh(option)]
     pub network: Option<String>,
 
@@ -69,7 +68,8 @@ struct Printer {
 
 impl Feed {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let (path, network) = ledger_and_network(self.ledger.as_deref(), self.network.as_deref())?;
+        let (path, network) =
+            ledger_and_network(global, self.ledger.as_deref(), self.network.as_deref())?;
         let mut file = LedgerFile::new(&path);
         let mut follower = LedgerFollower::new(Rc::new(network));
         let mut printer =

@@ -27,8 +27,7 @@ pub(crate) struct List {
     #[argh(option)]
     pub ledger: Option<PathBuf>,
 
-    /// main, test, or the path of a network file; otherwise main, or without --ledger that of the
-    /// configuration
+    /// main, test, or the path of a network file; otherwise that of the configuration, or main
     #[argh(option)]
     pub network: Option<String>,
 
@@ -59,13 +58,14 @@ struct RegistryReport {
 
 impl List {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let (path, network) = ledger_and_network(self.ledger.as_deref(), self.network.as_deref())?;
+        let (path, network) =
+            ledger_and_network(global, self.ledger.as_deref(), self.network.as_deref())?;
         let round = match (self.height, self.round) {
             (None, None) => Some(present_round(&network)?),
             (_, round) => round,
         };
         let extent = ReplayExtent::from_args(self.height, round)?;
-        let replay = fetch_or_replay(&path, &network, extent, Wanted::Registry)?;
+        let replay = fetch_or_replay(global, &path, &network, extent, Wanted::Registry)?;
         let registered = sealable(replay.registry.by_owner());
         let is_wanted = |ip: String| self.ip.as_ref().is_none_or(|wanted| *wanted == ip);
         let mut registry: Vec<RegisteredRow> = registered

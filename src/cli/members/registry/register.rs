@@ -8,16 +8,16 @@ use hypernode_core::rules::registration::{Registration, Verdict};
 use hypernode_core::rules::registry::{Scope, WEIGHT_MAX};
 use hypernode_core::types::address::Address;
 use hypernode_core::types::endpoint::is_public;
-use hypernode_core::types::network::{Network, Source};
+use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::{COIN, Order, OrderKind, coins};
 use hypernode_core::types::text::plain;
 use serde::Serialize;
 
+use super::default_network;
 use super::replay::{ReplayExtent, newest_block, stale_warning};
 use super::running_node::{Wanted, fetch_or_replay, prepare_registration};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::config::Layers;
 use crate::base::input::network_file;
 use crate::base::text::output::Output;
 use crate::cli::global_options::GlobalOptions;
@@ -161,7 +161,7 @@ impl Register {
                 (report.code, report.message) = (verdict.code(), message)
             }
             (Ok(registration), Some(path)) => {
-                report.judge(&registration, path, &network, extent)?
+                report.judge(global, &registration, path, &network, extent)?
             }
             (Ok(_), None) => {}
         }
@@ -173,14 +173,7 @@ impl Register {
         if let Some(named) = &self.network {
             return network_file::load(named);
         }
-        let configured = Layers::read(global.config()).and_then(|it| it.network());
-        if global.config.is_some() {
-            return configured;
-        }
-        let fits = |it: &Network| {
-            it.source == Source::Ledger && Address::parse(address, it.prefix()).is_ok()
-        };
-        Ok(configured.ok().filter(fits).unwrap_or_else(Network::main))
+        default_network(global, &|it| Address::parse(address, it.prefix()).is_ok())
     }
 
     /// Validates the registration as far as is possible without a ledger.
@@ -220,12 +213,14 @@ impl RegisterReport {
     /// Adds what a ledger would make of a well-formed registration.
     fn judge(
         &mut self,
+        global: &GlobalOptions,
         registration: &Registration,
         path: &Path,
         network: &Network,
         extent: ReplayExtent,
     ) -> Result<(), Failure> {
-        let replay = fetch_or_replay(path, network, extent, Wanted::BalanceOf(&self.sender))?;
+        let replay =
+            fetch_or_replay(global, path, network, extent, Wanted::BalanceOf(&self.sender))?;
         let (balance, fee) =
             (replay.registry.balance(&registration.owner), registration_fee(&self.data));
         let judged = replay.registry.judge_after_fee(registration, fee);

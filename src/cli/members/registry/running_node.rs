@@ -35,27 +35,30 @@ pub(super) enum Wanted<'a> {
 
 /// Asks the node that follows a ledger, or else reads the whole file.
 pub(super) fn fetch_or_replay(
+    global: &GlobalOptions,
     path: &Path,
     network: &Network,
     extent: ReplayExtent,
     wanted: Wanted<'_>,
 ) -> Result<Replay, Failure> {
-    fetch_replay(path, network, extent, wanted).map_or_else(|| replay(path, network, extent), Ok)
+    fetch_replay(global, path, network, extent, wanted)
+        .map_or_else(|| replay(path, network, extent), Ok)
 }
 
 /// Takes a replay from the node of the configuration. `None` unless that node runs, follows this
 /// file for this network, and still has all that is wanted.
 fn fetch_replay(
+    global: &GlobalOptions,
     path: &Path,
     network: &Network,
     extent: ReplayExtent,
     wanted: Wanted<'_>,
 ) -> Option<Replay> {
-    let configured = Layers::read(None).ok()?.ledger()?;
+    let configured = Layers::read(global.config()).ok()?.ledger()?;
     if fs::canonicalize(configured).ok()? != fs::canonicalize(path).ok()? {
         return None;
     }
-    let api = ApiClient::from_options(None, None).ok()?;
+    let api = global.client().ok()?;
     wait_until_read(&api, path)?;
     let mut options = Vec::from_iter(match extent {
         ReplayExtent::Everything => None,

@@ -154,7 +154,7 @@ fn check_progress(network: &Network, ledger: &Ledger, now: Timestamp) -> Vec<Ris
         risks.push(Risk::new("first_height_ahead", "ledger.first_height", message, action));
     }
     if now >= launch_time(network) {
-        let began = date::format_in_words(launch_time(network));
+        let began = date::format_to_second(launch_time(network));
         let message = format!(
             "the first round began on {began}, and founders that start late must listen before they sign"
         );

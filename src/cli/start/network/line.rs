@@ -6,7 +6,6 @@ use hypernode_core::types::host_port::HostPort;
 use crate::base::exit::Exit;
 use crate::base::failure::CommandResult;
 use crate::base::input::join_target::line_failure;
-use crate::base::input::network_file;
 use crate::base::text::output::{Output, print_stderr};
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::join_line::JoinLineDocument;
@@ -15,14 +14,14 @@ use crate::documents::join_line::JoinLineDocument;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "line")]
 pub(crate) struct Line {
-    /// the network file
+    /// the network file; otherwise the node's
     #[argh(positional)]
-    pub file: String,
+    pub file: Option<String>,
 }
 
 impl Line {
     pub(super) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let network = network_file::load(&self.file)?;
+        let network = global.network(self.file.as_deref())?;
         print(&JoinLineDocument::new(&network).map_err(line_failure)?, global.json, out)
     }
 }

@@ -28,6 +28,7 @@ use super::worker_link::POLL_MS;
 use super::{MonitorsApp, file_routes, placement};
 use crate::documents::find_member;
 use crate::shell::http::api::Access::{self, Owner, Read, Write};
+use crate::shell::http::api::lookup;
 use crate::shell::http::api::metrics::{MetricsWriter, label, seconds};
 use crate::shell::http::api::route::Handler::{Async, LongBody, Raw, Sync};
 use crate::shell::http::api::route::{get, post};
@@ -89,7 +90,7 @@ fn list_public(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Answers with the monitor whose name is in the path: ours, or else the only one of that name.
 fn show(request: &ApiRequest<'_>) -> ApiResult {
-    let name = percent_encoding::percent_decode_str(request.path_parameter).decode_utf8_lossy();
+    let name = request.decoded_parameter();
     let (name, is_of_owner) = (fold_name(&clean_name(&name)), owner_filter(request)?);
     let is_wanted =
         |owner: &PublicKey, it: &Definition| is_of_owner(owner, it) && fold_name(&it.name) == name;
@@ -247,7 +248,7 @@ fn describe(
 fn owner_filter(
     request: &ApiRequest<'_>,
 ) -> Result<impl Fn(&PublicKey, &Definition) -> bool, ApiError> {
-    let who = request.query.text("member")?;
+    let who = lookup::member_option(request)?;
     let is_member =
         |who: &String, node: &Node| find_member(node.sealed_state().registry.iter(), who).is_some();
     if who.as_ref().is_some_and(|who| request.engine().node().is_ok_and(|it| !is_member(who, it))) {

@@ -9,15 +9,15 @@ use hypernode_core::node::Node;
 use hypernode_core::rules::proof::Proof;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::{Height, Round};
-use hypernode_core::types::hash::{Hash, TxId};
+use hypernode_core::types::hash::TxId;
 use hypernode_core::types::hex;
 use hypernode_core::types::network::Parameter;
 use hypernode_core::types::tx::Tx;
 use serde::Serialize;
 
 use super::answer::{ApiResult, ask_core, no_storage_error, ok};
-use super::request::{ApiRequest, parse_number};
-use super::{ApiError, figures, past};
+use super::request::ApiRequest;
+use super::{ApiError, figures, lookup, past};
 use crate::documents::{
     AccountDocument, BlockDocument, BlocksDocument, FoundDocument, HeaderDocument, HeadersDocument,
     ListingDocument, MempoolDocument, ProofDocument, RecentDocument, RoundWithOutcomes,
@@ -25,6 +25,7 @@ use crate::documents::{
 };
 use crate::shell::engine::Engine;
 use crate::shell::engine::trace::TraceStep;
+use crate::units::short_form::Purpose;
 
 /// The most headers in one answer. They take about 300 KiB.
 const HEADERS_PER_ANSWER_MAX: u64 = 512;
@@ -58,7 +59,8 @@ pub(crate) fn serve_inclusion_proof(request: &ApiRequest<'_>) -> ApiResult {
     let height = request.query.number("height").map(Height);
     let height = height
         .ok_or_else(|| ApiError::bad_query("say in which block the message is: ?height=H"))?;
-    let id = parse_message_id(request.path_parameter)?;
+    let (id, _) =
+        lookup::find_message(&request.engine(), &request.decoded_parameter(), Some(height))?;
     let proof = prove(&request.engine(), height, &id, request.query.number("first") > Some(0))?;
     ok("hypernode.proof/1", ProofDocument { proof: proof.to_text() })
 }
@@ -94,8 +96,7 @@ pub(crate) fn serve_mempool(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 pub(crate) fn serve_block(request: &ApiRequest<'_>) -> ApiResult {
-    let bad = || ApiError::bad_request("bad_height", "a height is a whole number");
-    let height = Height(parse_number(request.path_parameter).ok_or_else(bad)?);
+    let height = lookup::find_block(&request.engine(), &request.decoded_parameter())?;
     let engine = request.engine();
     past::require_unpruned_blocks(&engine, height.0..height.0.saturating_add(1))?;
     match engine.read(|db| BlockDocument::at(db, engine.names(), height))? {
@@ -137,7 +138,7 @@ pub(crate) fn serve_account(request: &ApiRequest<'_>) -> ApiResult {
     let from = request.query.number("from").map(Height);
     let engine = request.engine();
     let (node, network) = (engine.node()?, engine.network());
-    let address = request.path_parameter;
+    let address = &lookup::expand_member(node, &request.decoded_parameter(), Purpose::Show)?;
     let member = find_member(node.sealed_state().members(), address).map(|hn| Ok(hn.address));
     let address =
         member.unwrap_or_else(|| Address::parse(address, network.prefix())).map_err(|error| {
@@ -165,7 +166,7 @@ pub(crate) fn serve_message(request: &ApiRequest<'_>) -> ApiResult {
         trace: Vec<TraceStep>,
     }
     let from = request.query.number("from").map(Height);
-    let id = parse_message_id(request.path_parameter)?;
+    let (id, from) = lookup::find_message(&request.engine(), &request.decoded_parameter(), from)?;
     let engine = request.engine();
     let node = engine.node()?;
     let waiting = node.waiting(&id).cloned();
@@ -175,11 +176,10 @@ pub(crate) fn serve_message(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 pub(crate) fn serve_seal(request: &ApiRequest<'_>) -> ApiResult {
-    let bad = || ApiError::bad_request("bad_index", "a seal has a whole number, or is the latest");
-    let name = request.path_parameter;
+    let name = &*request.decoded_parameter();
     let wanted = match name {
         "latest" => None,
-        index => Some(parse_number(index).ok_or_else(bad)?),
+        index => Some(lookup::find_seal(&request.engine(), index)?),
     };
     let engine = request.engine();
     let found = engine.read(|db| {
@@ -265,9 +265,4 @@ fn requested_heights(request: &ApiRequest<'_>, max: u64) -> Result<Range<u64>, A
     };
     let heights = start..start.saturating_add(count);
     past::require_unpruned_blocks(&engine, heights.clone()).map(|()| heights)
-}
-
-fn parse_message_id(text: &str) -> Result<TxId, ApiError> {
-    let bad = |_| ApiError::bad_request("bad_id", "the id of a message is 32 bytes in hex");
-    hex::decode_array(text).map(|bytes| TxId(Hash(bytes))).map_err(bad)
 }

@@ -13,6 +13,7 @@ use crate::documents::{NewRecord, VoteError};
 use crate::shell::disk::lmdb::StoreError;
 use crate::shell::disk::tokens::TokenError;
 use crate::shell::engine::Failure;
+use crate::units::short_form::Ambiguous;
 
 /// Why the API has refused a request, or failed to carry it out.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -272,5 +273,11 @@ impl From<TokenError> for ApiError {
 impl From<getrandom::Error> for ApiError {
     fn from(error: getrandom::Error) -> ApiError {
         ApiError::storage_failed(error.to_string(), "try again")
+    }
+}
+
+impl From<Ambiguous> for ApiError {
+    fn from(error: Ambiguous) -> ApiError {
+        ApiError::bad_request(Ambiguous::CODE, error.0).with_advice(Ambiguous::ADVICE)
     }
 }

@@ -1,7 +1,5 @@
 //! The part of the API that says how well members do their work.
 
-use std::time::{Duration, UNIX_EPOCH};
-
 use hyper::StatusCode;
 use hypernode_core::contract::pruned::Floor;
 use hypernode_core::rules::registry::Registry;
@@ -12,6 +10,7 @@ use super::ApiError;
 use super::answer::{ApiResult, ok};
 use super::request::ApiRequest;
 use crate::documents::{FiguresDocument, PeriodDocument};
+use crate::units::date::format_to_second;
 
 /// Answers with the members' figures for a range of rounds, by default all sealed rounds.
 pub(crate) fn serve_member_statistics(request: &ApiRequest<'_>) -> ApiResult {
@@ -51,12 +50,8 @@ pub(crate) fn serve_member_statistics(request: &ApiRequest<'_>) -> ApiResult {
             return ApiError::new(StatusCode::GONE, "pruned", message, action);
         }
         if request.query.has_number("until") && to > last {
-            let end =
-                UNIX_EPOCH + Duration::from_millis(network.clock.start_of(last.next(), Slot(0)).0);
-            let message = format!(
-                "only the time before {} is sealed",
-                humantime::format_rfc3339_seconds(end)
-            );
+            let end = network.clock.start_of(last.next(), Slot(0));
+            let message = format!("only the time before {} is sealed", format_to_second(end));
             return ApiError::not_found(message).with_advice("end the period earlier");
         }
         ApiError::not_found(format!(

@@ -16,6 +16,7 @@ use hypernode_core::types::name::title;
 use hypernode_core::types::network::{Listed, Network};
 
 use super::answer::{ApiResult, ask_core, no_storage_error, ok};
+use super::lookup;
 use super::node_handle::NodeHandle;
 use super::request::ApiRequest;
 use super::{ApiContext, ApiError};
@@ -24,6 +25,7 @@ use crate::documents::{
     RecoveryOrder, VoteError, VoteOrder, WantedDecision, WatchAnswer, WatchDocument, WatchOrder,
     WithReachability, find_member,
 };
+use crate::units::short_form::Purpose;
 
 /// The members, and what they are deciding.
 pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
@@ -67,7 +69,7 @@ pub(crate) fn outages(request: &ApiRequest<'_>) -> ApiResult {
                 .with_advice("see who there is with `hypernode members`")
         })
     };
-    let wanted = request.query.text("member")?.map(find).transpose()?;
+    let wanted = lookup::member_option(request)?.map(find).transpose()?;
     let members = state.members().filter(|it| wanted.is_none_or(|one| one.address == it.address));
     let view = OutageView::new(node, &engine.line);
     ok("hypernode.outages/1", OutagesDocument::new(&view, members, state, (since, now)))
@@ -113,10 +115,13 @@ pub(crate) async fn poll_outage_alerts(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Votes for a decision, or takes the vote back.
 pub(crate) async fn vote(request: &ApiRequest<'_>) -> ApiResult {
-    let order: VoteOrder = request.parse_json_body("bad_vote")?;
+    let mut order: VoteOrder = request.parse_json_body("bad_vote")?;
     let vote = {
         let (engine, is_for) = (request.engine(), order.is_for);
         let node = engine.node()?;
+        if let Some(who) = order.decision.member_mut() {
+            *who = lookup::expand_member(node, who, Purpose::Vote)?;
+        }
         let vote = match order.decision {
             // Scripts make a network and then upgrade it.
             WantedDecision::Upgrade { .. } if begins_with_todays_rules(engine.network()) => {
@@ -237,6 +242,7 @@ pub(super) async fn recovery_checkpoint(
 /// connected.
 fn resolve_lost_members(node: &Node, names: &[String], now: Now) -> Result<Vec<Address>, ApiError> {
     let find = |who: &String| {
+        let who = &lookup::expand_member(node, who, Purpose::Vote)?;
         let member = find_member(node.sealed_state().members(), who);
         let address =
             member.ok_or_else(|| ApiError::bad_vote(&VoteError::NoMember(who.clone())))?.address;

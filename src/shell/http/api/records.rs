@@ -9,9 +9,11 @@ use hypernode_core::types::network::Network;
 use hypernode_core::types::record::is_topic_of_rules_2;
 
 use super::answer::{ApiResult, ok};
+use super::lookup;
 use super::request::{ApiRequest, Query, parse_number};
 use super::{ApiContext, ApiError, past};
 use crate::documents::{PageRequest, RecordDocument, RecordSearch, find_member};
+use crate::units::short_form::Purpose;
 
 /// The most records that a query can ask for.
 const RECORDS_PER_QUERY_MAX: u64 = 1_000;
@@ -65,13 +67,14 @@ pub(crate) fn filter_from_query(
         return Err(ApiError::bad_query("a topic has up to 32 letters, digits and . - _ / : only"));
     }
     let address_of = |who: String| {
+        let who = lookup::expand_member(node, &who, Purpose::Show)?;
         let member = find_member(node.sealed_state().members(), &who).map(|hn| hn.address);
         let of_key = || who.parse().ok().map(|key| network.address_of(&key));
         let address =
             member.or_else(of_key).or_else(|| Address::parse(&who, network.prefix()).ok());
         address.ok_or_else(|| {
             ApiError::bad_query("the sender is no member's name, no address and no public key")
-                .with_advice("for a former member, give its address")
+                .with_advice("for a former member, give its whole address")
         })
     };
     let sender = query.text("sender")?.map(address_of).transpose()?;

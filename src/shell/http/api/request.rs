@@ -1,5 +1,6 @@
 //! A request as the handler of a route gets it, with its query checked against the route's options.
 
+use std::borrow::Cow;
 use std::cell::Ref;
 use std::collections::BTreeMap;
 
@@ -47,6 +48,11 @@ impl ApiRequest<'_> {
 
     pub(crate) fn now(&self) -> Now {
         self.handle.now()
+    }
+
+    /// The last segment of the path, with its `%` escapes decoded.
+    pub(crate) fn decoded_parameter(&self) -> Cow<'_, str> {
+        percent_encoding::percent_decode_str(self.path_parameter).decode_utf8_lossy()
     }
 
     /// The state of an application, for its own handlers.

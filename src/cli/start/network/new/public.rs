@@ -101,7 +101,7 @@ impl New {
         out: &mut Output,
     ) -> Result<(), Failure> {
         let (start, round) =
-            (date::format_in_words(network.clock.origin), words(network.clock.round_ms()));
+            (date::format_to_second(network.clock.origin), words(network.clock.round_ms()));
         out.line(format_args!(
             "Network {} begins on {start}. A round takes {round}.",
             network.name

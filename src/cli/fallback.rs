@@ -1,0 +1,129 @@
+//! What a command uses when no node is named, installed or in the working directory: a devnet
+//! there, or else the network `main`. Both are guesses, so the command says which it has taken.
+//!
+//! May import: `command_line`, `global_options`.
+
+use std::fs;
+use std::path::Path;
+
+use super::command_line::CommandLine;
+use super::global_options::USING_MAIN;
+use crate::base::input::config::{CONFIG_FILE_NAME, Layers, is_trusted_entry};
+use crate::settings::SettingKey;
+
+/// The node of a devnet that commands ask.
+pub(crate) const DEVNET_NODE: &str = "devnet/node-1";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Fallback {
+    Devnet,
+    /// For commands that take the network only from a configuration. Those with `--network` say
+    /// themselves when they use `main`.
+    Main,
+}
+
+impl Fallback {
+    pub(crate) fn choose(line: &CommandLine<'_>) -> Option<Fallback> {
+        let naming = ["--config", "--api", "--network", "--data-dir"];
+        if !line.declares("--config") || naming.iter().any(|it| line.has(it)) {
+            return None;
+        }
+        let user = rustix::process::geteuid().as_raw();
+        let fallback = match line.command_words()[..] {
+            _ if may_ask_devnet(line) && has_trusted_devnet(Path::new("."), user) => Self::Devnet,
+            ["run" | "check"] | ["archive" | "db" | "sign-state", _] => Self::Main,
+            _ => return None,
+        };
+        let layers = Layers::read(None).ok().filter(|it| it.file.is_none())?;
+        let is_set = |key| layers.raw.get(key).is_some();
+        // A node needs no file: it may run by the environment, or by the defaults.
+        let has_node =
+            [SettingKey::ApiSocket, SettingKey::DataDir, SettingKey::Secret, SettingKey::Ledger]
+                .into_iter()
+                .any(is_set)
+                || layers.api_socket().is_ok_and(|it| it.try_exists().unwrap_or(true));
+        (!is_set(SettingKey::Network) && (fallback == Self::Main || !has_node)).then_some(fallback)
+    }
+
+    pub(crate) fn notice(self) -> String {
+        match self {
+            Self::Devnet => format!("asking {DEVNET_NODE}; name another node with --config"),
+            Self::Main => format!("{USING_MAIN}; name your node with --config"),
+        }
+    }
+}
+
+/// Whether a command only shows or adds something. One that runs a node, votes, pays, deletes or
+/// replaces must be told its node. So must any command that is not listed here.
+fn may_ask_devnet(line: &CommandLine<'_>) -> bool {
+    match line.command_words()[..] {
+        ["status" | "duties" | "peers" | "check" | "members" | "outages" | "monitor"]
+        | ["round" | "seal" | "block" | "blocks" | "headers" | "heights" | "tx" | "mempool"]
+        | ["address" | "follow" | "clock" | "ping" | "read" | "write" | "verify"]
+        | ["kv", "get" | "list" | "watch" | "put"]
+        | ["monitor", "add" | "export" | "list" | "show"]
+        | ["config" | "halt" | "network" | "sign-state", "show"]
+        | ["config", "check"]
+        | ["db", "stat"]
+        | ["members", "follow"]
+        | ["token", "list"] => true,
+        ["key", "show"] | ["network", "check" | "line"] => line.last_argument().is_none(),
+        ["invite" | "page"] => !line.has_own_options(),
+        ["rewards"] => !line.has("--payout"),
+        ["stamp"] => !line.has("--renew"),
+        ["registry", _] => {
+            !line.has("--address")
+                && !line.has("--out")
+                && line.value("--ledger").is_none_or(is_in_devnet)
+        }
+        _ => false,
+    }
+}
+
+fn is_in_devnet(file: &str) -> bool {
+    let paths = fs::canonicalize(file).ok().zip(fs::canonicalize("devnet").ok());
+    paths.is_some_and(|(file, devnet)| file.starts_with(devnet))
+}
+
+/// Whether `dir` has a devnet that no stranger can have left there.
+fn has_trusted_devnet(dir: &Path, user: u32) -> bool {
+    let file = dir.join(DEVNET_NODE).join(CONFIG_FILE_NAME);
+    let mut entries = file.ancestors().take_while(|it| *it != dir);
+    file.is_file() && entries.all(|it| is_trusted_entry(it, user))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::{MetadataExt, PermissionsExt};
+
+    use argh::ArgsInfo;
+
+    use super::*;
+    use crate::cli::Arguments;
+
+    #[test]
+    fn only_harmless_commands_may_ask_a_devnet() {
+        let may = |line: &str| {
+            let words = Vec::from_iter(line.split(' '));
+            may_ask_devnet(&CommandLine::read(Arguments::get_args_info(), &words))
+        };
+        for line in ["status --json", "members anna", "registry list", "key show", "page"] {
+            assert!(may(line), "{line}");
+        }
+        let others = "run,init,db import,key new,halt clear,members gone anna,members leave,\
+            kv delete a,invite --revoke,rewards --payout a,key show a,registry list --ledger /";
+        others.split(',').for_each(|line| assert!(!may(line), "{line}"));
+    }
+
+    #[test]
+    fn devnet_of_another_user_does_not_count_where_anybody_can_write() {
+        let dir = tempfile::tempdir().unwrap();
+        let (dir, node) = (dir.path(), dir.path().join(DEVNET_NODE));
+        let owner = fs::metadata(dir).unwrap().uid();
+        fs::create_dir_all(&node).unwrap();
+        assert!(!has_trusted_devnet(dir, owner));
+        fs::write(node.join(CONFIG_FILE_NAME), "").unwrap();
+        fs::set_permissions(dir, fs::Permissions::from_mode(0o1777)).unwrap();
+        assert!(has_trusted_devnet(dir, owner) && !has_trusted_devnet(dir, owner + 1));
+    }
+}

@@ -1,0 +1,174 @@
+//! Finds the member, block, seal or message that a request names, also by a short form.
+//!
+//! The database has no index of hashes, and the core waits while a request reads. So a search by
+//! hash covers only a bounded part of the chain, and its error says which.
+
+use std::collections::BTreeSet;
+
+use hypernode_core::contract::tables::{self, Reader};
+use hypernode_core::node::Node;
+use hypernode_core::types::block::genesis;
+use hypernode_core::types::clock::Height;
+use hypernode_core::types::hash::{Hash, TxId};
+use hypernode_core::types::hex;
+
+use super::ApiError;
+use super::request::{ApiRequest, parse_number};
+use crate::documents::{SealDocument, scan_message_ids, tip_height};
+use crate::shell::engine::Engine;
+use crate::units::short_form::{self, PRINTED_CHARS, Purpose, ShortForm};
+
+/// Things that have both a number and a hash.
+struct Series {
+    noun: &'static str,
+    /// How many of the newest are searched for a hash.
+    searched_max: u64,
+    /// The code and the message for a text that is neither number nor hash.
+    malformed: (&'static str, &'static str),
+    advice: &'static str,
+}
+
+const BLOCKS: Series = Series {
+    noun: "block",
+    searched_max: 16_384,
+    malformed: ("bad_height", "a block is named by its height or its hash"),
+    advice: "name an older block by its height; a block that was lost is not in the chain",
+};
+
+/// A seal is read with all its signatures, so fewer are searched.
+const SEALS: Series = Series {
+    noun: "seal",
+    searched_max: 512,
+    malformed: ("bad_index", "a seal is named by its number or its id, or is the latest"),
+    advice: "name an older seal by its number",
+};
+
+/// Expands the short address of a member or of this node. Any other text comes back unchanged.
+pub(crate) fn expand_member(node: &Node, who: &str, purpose: Purpose) -> Result<String, ApiError> {
+    let members = node.sealed_state().members().map(|it| (it.name, it.address));
+    let mut known =
+        members.chain([(None, node.address())]).map(|(name, it)| (name, it.to_string()));
+    Ok(short_form::expand_address(who, &mut known, purpose)?)
+}
+
+/// The request's option `member`, with a short address expanded.
+pub(crate) fn member_option(request: &ApiRequest<'_>) -> Result<Option<String>, ApiError> {
+    match (request.query.text("member")?, request.engine().node()) {
+        (Some(who), Ok(node)) => expand_member(node, &who, Purpose::Show).map(Some),
+        (who, _) => Ok(who),
+    }
+}
+
+/// The height of the block that `text` names by its height or its hash.
+pub(super) fn find_block(engine: &Engine, text: &str) -> Result<Height, ApiError> {
+    let found = engine.read(|db| {
+        BLOCKS.find(text, tip_height(db).0, &|height| match height {
+            0 => Some(genesis(engine.network()).hash.0),
+            _ => tables::main_hash(db, Height(height)).map(|it| it.0),
+        })
+    });
+    found?.map(Height)
+}
+
+/// The index of the seal that `text` names by its index or its id.
+pub(super) fn find_seal(engine: &Engine, text: &str) -> Result<u64, ApiError> {
+    let id_at = |db: &dyn Reader, index| match index {
+        0 => SealDocument::at(db, engine.names(), 0).map(|it| it.id),
+        _ => tables::seal(db, index).map(|it| it.checkpoint().id()),
+    };
+    engine.read(|db| SEALS.find(text, SealDocument::newest(db), &|index| id_at(db, index)))?
+}
+
+/// The id of the message that `text` names, and the height from which a search finds it. A short
+/// id is looked for in the mempool, and in the blocks from `from` on or else the newest.
+pub(super) fn find_message(
+    engine: &Engine,
+    text: &str,
+    from: Option<Height>,
+) -> Result<(TxId, Option<Height>), ApiError> {
+    if let Ok(bytes) = hex::decode_array(text) {
+        return Ok((TxId(Hash(bytes)), from));
+    }
+    let bad = || ApiError::bad_request("bad_id", "the id of a message has 4 to 64 hex digits");
+    let short = ShortForm::parse_hex(text).ok_or_else(bad)?;
+    let (mut candidates, mut found) = (BTreeSet::new(), None);
+    let mut visit = |id: TxId, height| {
+        if short.matches_hash(&id.0) {
+            candidates.insert(id.to_string());
+            found = Some((id, height));
+        }
+    };
+    engine.node()?.mempool(usize::MAX).iter().for_each(|it| visit(it.id, from));
+    let (first, last) =
+        engine.read(|db| scan_message_ids(db, from, &mut |id, height| visit(id, Some(height))))?;
+    short.require_unique(&candidates)?;
+    found.ok_or_else(|| {
+        let message =
+            format!("no block from {first} to {last} holds message {short}, nor the mempool");
+        ApiError::not_found(message)
+            .with_advice("give the whole id, or the height of its block: hypernode tx ID --from H")
+    })
+}
+
+impl Series {
+    fn find(
+        &self,
+        text: &str,
+        newest: u64,
+        hash_at: &dyn Fn(u64) -> Option<Hash>,
+    ) -> Result<u64, ApiError> {
+        let malformed = || ApiError::bad_request(self.malformed.0, self.malformed.1);
+        // One short hash in 43 has only digits. Such a text is tried as a hash if it begins with a
+        // zero or lies far beyond the chain, where no client waits for the next number.
+        let number = parse_number(text);
+        let is_plain =
+            |it: &u64| text.len() < PRINTED_CHARS || !text.starts_with('0') && it / 2 <= newest;
+        if let Some(number) = number.filter(is_plain) {
+            return Ok(number);
+        }
+        let short = ShortForm::parse_hex(text).ok_or_else(malformed)?;
+        let (oldest, noun) = (newest.saturating_sub(self.searched_max - 1), self.noun);
+        let (mut candidates, mut found) = (BTreeSet::new(), number);
+        for at in oldest..=newest {
+            if let Some(hash) = hash_at(at).filter(|it| short.matches_hash(it)) {
+                candidates.insert(format!("{hash} ({noun} {at})"));
+                found = Some(at);
+            }
+        }
+        short.require_unique(&candidates)?;
+        found.ok_or_else(|| match text.bytes().all(|it| it.is_ascii_digit()) {
+            true => malformed(),
+            false => {
+                let message = format!("this node has no {noun} {short} from {oldest} to {newest}");
+                ApiError::not_found(message).with_advice(self.advice)
+            }
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn find(text: &str, newest: u64) -> Result<u64, &'static str> {
+        let hash_at = |at| {
+            let start = ["12345678", "00000003", "abcd0001", "abcd0002"];
+            format!("{:f<64}", start.get(usize::try_from(at).ok()?)?).parse().ok()
+        };
+        SEALS.find(text, newest, &hash_at).map_err(|it| it.code)
+    }
+
+    #[test]
+    fn digits_are_a_hash_only_where_they_make_no_sense_as_a_number() {
+        assert_eq!(["12345678", "00000003", "1234…"].map(|it| find(it, 3)), [Ok(0), Ok(1), Ok(0)]);
+        assert_eq!(["1234", "00000002"].map(|it| find(it, 3)), [Ok(1234), Ok(2)]);
+        assert_eq!(find("12345678", 12_345_677), Ok(12_345_678));
+    }
+
+    #[test]
+    fn hash_must_be_unique_and_among_the_newest() {
+        assert_eq!(find("abcd", 3), Err("ambiguous"));
+        assert_eq!(find("ABCD0001…ff", 513), Ok(2));
+        assert_eq!(find("abcd0001", 514), Err("not_found"));
+    }
+}
