@@ -21,6 +21,7 @@ use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::{self, ApiClient};
 use crate::base::input::config::Layers;
+use crate::base::input::period;
 use crate::base::text::output::{Output, shorten_address};
 use crate::base::text::repeat::print_every_second;
 use crate::base::text::rules;
@@ -29,7 +30,7 @@ use crate::base::text::style::Style;
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::StatusDocument;
 use crate::units::date;
-use crate::units::duration::{self, format_precise, words};
+use crate::units::duration::{format_precise, words};
 use crate::units::number::format_count;
 
 pub(crate) mod beside;
@@ -61,8 +62,9 @@ pub(crate) struct Status {
     #[argh(switch)]
     pub history: bool,
 
-    /// with --history: so far back, such as 7d; a year at most. Beyond three days a row is a day
-    #[argh(option, from_str_fn(duration::parse))]
+    /// with --history: so far back, such as 7d, or since a day or time in UTC; a year at most.
+    /// Beyond three days a row is a day
+    #[argh(option, from_str_fn(period::parse_lookback))]
     pub last: Option<Duration>,
 }
 
