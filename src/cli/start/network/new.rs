@@ -22,6 +22,7 @@ use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::PORT;
 use crate::base::input::host_name::{self, parse_name};
+use crate::base::input::period::{Deadline, parse_deadline};
 use crate::base::text::output::{Output, print_stderr, shell_quote};
 use crate::cli::global_options::GlobalOptions;
 use crate::cli::start::{hints, launch, mailbox_question};
@@ -66,9 +67,9 @@ pub(crate) struct New {
     pub slots: Option<u64>,
 
     /// when the first round begins, 10s from now, 3s for programs, and otherwise 2m with further
-    /// founders; 24h for a coin
-    #[argh(option, from_str_fn(duration::parse))]
-    pub start: Option<Duration>,
+    /// founders; 24h for a coin. It may also be a day or time in UTC
+    #[argh(option, from_str_fn(parse_deadline))]
+    pub start: Option<Deadline>,
     /// synchronised (default), or local: also sign on a clock that no time server sets
     #[argh(option, from_str_fn(parse_clock_source))]
     pub clock: Option<ClockSource>,
@@ -217,7 +218,7 @@ impl New {
             _ if self.members.is_empty() => 10,
             _ => 120,
         };
-        self.start.unwrap_or(Duration::from_secs(seconds))
+        self.start.map_or(Duration::from_secs(seconds), |it| it.delay)
     }
 
     /// The value of `--public`. Its port defaults to the one on which the node listens.
@@ -278,7 +279,8 @@ impl New {
             Some(ClockSource::Synchronised) | None => "synchronised",
             Some(ClockSource::Local) => "local",
         };
-        let origin = (SystemClock::start().now().wall.0 + ms(self.start_delay())).div_ceil(1000);
+        let delayed = SystemClock::start().now().wall.0 + ms(self.start_delay());
+        let origin = self.start.and_then(|it| it.at).map_or(delayed, |at| at.0).div_ceil(1000);
         let (slot_seconds, slots) = self.round_shape();
         let (source, tables) = match self.is_public() {
             true => ("ledger", self.public_tables()),

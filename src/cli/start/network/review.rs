@@ -150,7 +150,7 @@ fn warnings(network: &Network, text: &str) -> Vec<Finding> {
         warn("name", None, "no founders: nobody can forge the first block".to_owned());
     }
     if (1..PLAUSIBLE_ORIGIN_MS_MIN).contains(&network.clock.origin.0) {
-        let read = date::format_in_words(network.clock.origin);
+        let read = date::format_to_second(network.clock.origin);
         warn(
             "origin",
             None,
