@@ -144,6 +144,7 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
             }
             let outcome =
                 migrate::refuse_old_files(&line).and_then(|()| command.run(&global, &mut out));
+            let outcome = outcome.map_err(|failure| fallback::point_to_devnet(failure, &line));
             (json, outcome.map_err(|failure| suggest_for_unknown_member(failure, &line)))
         }
         Err(early) => (line.wants_json, help_or_usage_error(&early, &line, &mut out)),

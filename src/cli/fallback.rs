@@ -8,6 +8,7 @@ use std::path::Path;
 
 use super::command_line::CommandLine;
 use super::global_options::USING_MAIN;
+use crate::base::failure::Failure;
 use crate::base::input::config::{CONFIG_FILE_NAME, Layers, is_trusted_entry};
 use crate::settings::SettingKey;
 
@@ -51,6 +52,16 @@ impl Fallback {
             Self::Main => format!("{USING_MAIN}; name your node with --config"),
         }
     }
+}
+
+/// Says how to name the devnet, if a command has found no running node and has not asked that one.
+pub(crate) fn point_to_devnet(failure: Failure, line: &CommandLine<'_>) -> Failure {
+    let is_unnamed = failure.is_not_running() && !line.has("--config") && !line.has("--api");
+    if is_unnamed && has_trusted_devnet(Path::new("."), rustix::process::geteuid().as_raw()) {
+        return failure
+            .action(format!("start it, or name the devnet here: --config {DEVNET_NODE}"));
+    }
+    failure
 }
 
 /// Whether a command only shows or adds something. One that runs a node, votes, pays, deletes or

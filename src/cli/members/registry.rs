@@ -34,7 +34,7 @@ mod register;
 mod replay;
 mod running_node;
 
-/// Show what a PoW ledger says of members: who is registered, and why not.
+/// Register a node, or show what a PoW ledger says: who is registered, and why not.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "registry")]
 pub(crate) struct Registry {

@@ -44,7 +44,10 @@ const GUESSES: &[(&str, &str)] = &[
         "balance earnings earned income payout payouts wallet",
         "`hypernode rewards` shows what you earned; your coins are in the coin's wallet",
     ),
-    ("info health state stats sync registered masternode node whoami", "try `hypernode status`"),
+    (
+        "info health show stat state stats sync registered masternode node whoami",
+        "try `hypernode status`",
+    ),
     ("turn turns next slots schedule missed duty", "try `hypernode duties`"),
     ("connections neighbours neighbors", "try `hypernode peers`"),
     ("list ls nodes masternodes validators vote", "try `hypernode members`"),

@@ -85,7 +85,7 @@ fn commands_about_one_chain_agree_with_each_other() {
     assert_eq!(fails(net, "address B123").1, 2);
     assert_eq!(fails(net, "address a/../b"), ("character".to_owned(), 2));
     let key = status["public_key"].as_str().expect("a key");
-    assert_eq!(fails(net, &format!("address {key}")).1, 2);
+    assert_eq!(ask(net, &format!("address {key}"), "address")["address"], own.as_str());
 }
 
 #[test]
