@@ -89,6 +89,8 @@ struct KeyReport {
     file: PathBuf,
     public_key: PublicKey,
     addresses: Vec<NetworkAddress>,
+    /// The address on the node's network. Null without a configuration, and with `--network`.
+    own: Option<NetworkAddress>,
 }
 
 #[derive(Serialize)]
@@ -143,35 +145,26 @@ impl Key {
                 ("key.import", file, key)
             }
         };
-        let networks = named.map_or_else(|| default_networks(layers, global.json), |it| vec![it]);
+        // A founder makes the key before the network file exists, so a missing one is no error.
+        let layers = layers.filter(|it| it.raw.get(SettingKey::Network).is_some());
+        let own = layers.filter(|_| named.is_none()).and_then(|it| it.network().ok());
+        let networks = named.map_or_else(|| vec![Network::main(), Network::test()], |it| vec![it]);
         let public_key = key.public();
         let on =
             |it: Network| NetworkAddress { address: it.address_of(&public_key), network: it.name };
-        let report =
-            KeyReport { file, public_key, addresses: networks.into_iter().map(on).collect() };
+        let addresses = networks.into_iter().map(on).collect();
+        let report = KeyReport { file, public_key, addresses, own: own.map(on) };
         if global.json {
             out.json(command, &report)?;
             return Ok(Exit::Done);
         }
         out.line(format_args!("key file    {}", report.file.display()))?;
         out.line(format_args!("public key  {}", report.public_key))?;
-        for NetworkAddress { network, address } in &report.addresses {
+        for NetworkAddress { network, address } in
+            report.own.map_or(report.addresses, |it| vec![it])
+        {
             out.line(format_args!("address     {address} ({network})"))?;
         }
         Ok(Exit::Done)
     }
-}
-
-/// The networks for which a key's address is shown: the node's own, or else the built-in ones. JSON
-/// always has those too, because scripts pick them by name.
-fn default_networks(layers: Option<Layers>, json: bool) -> Vec<Network> {
-    let mut networks = vec![Network::main(), Network::test()];
-    // A founder makes the key before the network file exists.
-    let own = layers.filter(|it| it.raw.get(SettingKey::Network).is_some());
-    match own.and_then(|it| it.network().ok()) {
-        Some(own) if !json => return vec![own],
-        Some(own) if networks.iter().all(|it| it.id() != own.id()) => networks.insert(0, own),
-        Some(_) | None => {}
-    }
-    networks
 }
