@@ -15,6 +15,7 @@ use crate::base::input::config::Layers;
 use crate::base::input::{file, network_file, secret};
 use crate::base::text::output::{Output, print_stderr};
 use crate::cli::global_options::GlobalOptions;
+use crate::settings::SettingKey;
 
 mod cold;
 
@@ -88,6 +89,8 @@ struct KeyReport {
     file: PathBuf,
     public_key: PublicKey,
     addresses: Vec<NetworkAddress>,
+    /// The address on the node's network. Null without a configuration, and with `--network`.
+    own: Option<NetworkAddress>,
 }
 
 #[derive(Serialize)]
@@ -98,11 +101,14 @@ struct NetworkAddress {
 
 impl Key {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let key_path = |file: Option<PathBuf>| match file {
-            Some(file) => Ok(file),
-            None => Layers::read(global.config()).map(|it| it.key()),
+        let (mut layers, mut named) = (None, None);
+        let mut key_path = |file: Option<PathBuf>| match file {
+            Some(file) => {
+                layers = global.config().and_then(|it| Layers::read(Some(it)).ok());
+                Ok(file)
+            }
+            None => Layers::read(global.config()).map(|it| layers.insert(it).key()),
         };
-        let mut networks = vec![Network::main(), Network::test()];
         let (command, file, key) = match self.action {
             Action::New(New { file }) => {
                 let file = key_path(file)?;
@@ -112,9 +118,7 @@ impl Key {
             }
             Action::Show(Show { network, file }) => {
                 let file = key_path(file)?;
-                if let Some(network) = network {
-                    networks = vec![network_file::load(&network)?];
-                }
+                named = network.as_deref().map(network_file::load).transpose()?;
                 let key = secret::read(&file)?;
                 ("key.show", file, key)
             }
@@ -141,18 +145,24 @@ impl Key {
                 ("key.import", file, key)
             }
         };
+        // A founder makes the key before the network file exists, so a missing one is no error.
+        let layers = layers.filter(|it| it.raw.get(SettingKey::Network).is_some());
+        let own = layers.filter(|_| named.is_none()).and_then(|it| it.network().ok());
+        let networks = named.map_or_else(|| vec![Network::main(), Network::test()], |it| vec![it]);
         let public_key = key.public();
         let on =
             |it: Network| NetworkAddress { address: it.address_of(&public_key), network: it.name };
-        let report =
-            KeyReport { file, public_key, addresses: networks.into_iter().map(on).collect() };
+        let addresses = networks.into_iter().map(on).collect();
+        let report = KeyReport { file, public_key, addresses, own: own.map(on) };
         if global.json {
             out.json(command, &report)?;
             return Ok(Exit::Done);
         }
         out.line(format_args!("key file    {}", report.file.display()))?;
         out.line(format_args!("public key  {}", report.public_key))?;
-        for NetworkAddress { network, address } in &report.addresses {
+        for NetworkAddress { network, address } in
+            report.own.map_or(report.addresses, |it| vec![it])
+        {
             out.line(format_args!("address     {address} ({network})"))?;
         }
         Ok(Exit::Done)
