@@ -17,7 +17,7 @@ use super::pow::AddressForms;
 
 mod bounds;
 pub(crate) mod file;
-mod genesis_rules;
+pub(crate) mod genesis_rules;
 mod listed;
 mod parameter;
 mod profile;

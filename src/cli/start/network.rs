@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_core::internal::network::{GenesisRules, genesis_rules};
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::{
     Constants, Founder, LedgerReader, LedgerRules, Listed, Network as Definition, Parameter,
@@ -115,6 +116,8 @@ struct NetworkReport<'a> {
     constants: &'a Constants,
     /// The parameters at genesis. Votes may have changed them since.
     parameters: Parameters,
+    /// Null if the file is of the older form.
+    rules: Option<GenesisRules>,
     /// Null where the members decide who belongs to the network.
     ledger: Option<&'a LedgerRules>,
     /// Which addresses of the ledger can register; null without one.
@@ -247,6 +250,7 @@ fn report(network: &Definition) -> NetworkReport<'_> {
         checkpoints: network.checkpoints.iter().map(checkpoint_row).collect(),
         constants: &network.constants,
         parameters: network.parameters,
+        rules: genesis_rules(network),
         ledger: (network.source == Source::Ledger).then_some(&network.ledger),
         ledger_addresses: (network.source == Source::Ledger).then(|| network.address_forms()),
         collateral: (network.source == Source::Ledger).then(|| network.collateral()),
@@ -314,7 +318,8 @@ fn print(network: &Definition, out: &mut Output) -> Result<(), Failure> {
         ("constants", toml::to_string(&network.constants)),
         ("parameters", toml::to_string(&network.parameters)),
     ];
-    for (name, table) in tables {
+    let rules = genesis_rules(network).map(|rules| ("rules", toml::to_string(&rules)));
+    for (name, table) in rules.into_iter().chain(tables) {
         out.line(format_args!("\n[{name}]"))?;
         out.text(table.expect("they are plain data"))?;
     }

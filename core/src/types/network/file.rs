@@ -225,6 +225,11 @@ pub fn later_parameters_at_genesis(network: &Network) -> Vec<Setting> {
     network.genesis_rules.map_or(Vec::new(), GenesisRules::settings)
 }
 
+/// The table `[rules]` of a network's file, if it has one.
+pub fn genesis_rules(network: &Network) -> Option<GenesisRules> {
+    network.genesis_rules
+}
+
 /// Whether a network needs no upgrade, because its file has the table `[rules]`.
 pub fn begins_with_todays_rules(network: &Network) -> bool {
     network.genesis_rules.is_some()

@@ -18,7 +18,7 @@ pub(crate) const IDLE_FORGING_PAUSE_MS_MAX: u64 = 6 * 3_600_000;
 /// The values with which the later parameters begin.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct GenesisRules {
+pub struct GenesisRules {
     beat_rounds: u64,
     pace_ms: u64,
     private: bool,
