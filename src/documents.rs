@@ -46,6 +46,7 @@ mod space;
 mod stamp;
 mod status;
 mod tokens;
+mod turns;
 mod vote;
 mod watch;
 
@@ -86,6 +87,7 @@ pub(crate) use space::{ADVICE_TO_WRITE, RootDocument, SpaceDocument, SpacesDocum
 pub(crate) use stamp::Verified;
 pub(crate) use status::{StatusDocument, TaskReport};
 pub(crate) use tokens::{NewToken, Token, TokenOrder, TokensDocument};
+pub(crate) use turns::TurnsDocument;
 pub(crate) use vote::find_member;
 pub use vote::{VoteError, VoteOrder, WantedDecision};
 pub use watch::{AwayDocument, NoticeDocument, SentNotice, WatchDocument, WatchOrder};

@@ -9,6 +9,7 @@
 
 pub use crate::contract::event::Answer::Voted as Acknowledged;
 pub use crate::node::outage_view::OutageView;
+pub use crate::node::turns::TurnView;
 pub use crate::types::allowance::Allowance;
 
 pub mod homes {

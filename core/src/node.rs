@@ -16,6 +16,7 @@
 //! | `Records` | what clients write, and fresh reads |
 //! | `Members` | the PoW ledger and its readers, our ballot, cold keys, upgrades |
 //! | `Joining` | invitations and requests to join |
+//! | `TurnLog` | what the sealed chain says about our turns |
 //!
 //! One input goes through [`Node::step`] like this:
 //!
@@ -57,6 +58,7 @@ mod storage;
 pub mod supervisor;
 #[cfg(test)]
 mod tests;
+pub(crate) mod turns;
 pub mod whereabouts;
 
 use crate::contract::event::step::{Input, Output};
@@ -80,6 +82,7 @@ use replica::Replica;
 use reserve::Reserve;
 use signing::Signing;
 use storage::Storage;
+use turns::TurnLog;
 
 pub use crate::homes::line::MemberLink;
 pub use members::SwitchStatus;
@@ -106,6 +109,7 @@ pub struct Node {
     records: Records,
     members: Members,
     joining: Joining,
+    turns: TurnLog,
     restarts: Restarts,
     /// Requests of peers that wait for their turn to be answered.
     requests: RequestQueue,
@@ -133,6 +137,7 @@ impl Node {
             records: Records::open(&replica, setup.signed.vote, db),
             members: Members::open(&replica, &recent, db),
             joining: Joining::open(db),
+            turns: TurnLog::new(&replica, now.wall),
             restarts,
             replica,
             requests: RequestQueue::default(),
@@ -154,6 +159,7 @@ impl Node {
         debug_assert!(self.next_wake <= self.quiet_until);
         let (db, out, budget) = (Overlay::new(db), Outbox::default(), SignatureBudget::default());
         let mut ctx = EventContext { now, db, out, budget };
+        self.turns.begin_event(now.wall, &self.replica);
         let is_clock_steady = self.signing.check_clock(&mut ctx, &self.replica);
         if !is_clock_steady {
             // Our address record may have waited for a clock that we can trust.
@@ -182,6 +188,7 @@ impl Node {
             self.quiet_until = self.due(now);
             self.schedule_wake(now.mono);
         }
+        self.turns.judge_sealed_rounds(&mut ctx, &self.replica);
         old_peers::filter_for_old_peers(&mut ctx, &self.replica.peers, self.replica.chain());
         ctx.out.take_outputs(ctx.db.into_batch())
     }

@@ -18,3 +18,4 @@ mod restoring;
 pub mod signing;
 pub mod standing;
 pub mod status;
+pub mod turns;

@@ -45,6 +45,7 @@ groups:
         # few slots in an hour. There the share of six hours counts: a fifth or more.
         expr: >-
           round(increase(hypernode_slots_missed_total[1h])) >= 3
+          or round(increase(hypernode_slots_lost_total[1h])) >= 3 and on (instance) hypernode_is_voter
           or round(increase(hypernode_slots_missed_total[6h])) >= 3
           and 4 * increase(hypernode_slots_missed_total[6h]) >= increase(hypernode_slots_forged_total[6h])
         labels: {severity: warning}

@@ -11,3 +11,4 @@ pub(crate) mod rules;
 pub(crate) mod seal;
 pub(crate) mod style;
 pub(crate) mod table;
+pub(crate) mod wrap;

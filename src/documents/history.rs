@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 /// The node's measurements over time, `hypernode.history/1`. The oldest row comes first.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct HistoryDocument {
-    /// A row for each hour in which the node ran, including the current hour.
+    /// A row for each hour in which the node ran or had a turn, including the current hour.
     pub hours: Vec<HistoryRow>,
     /// A row for each ten seconds of the last hour, since the node started.
     pub recent: Vec<HistoryRow>,
@@ -34,8 +34,9 @@ pub(crate) struct HistoryRow {
     pub seals: u64,
     /// The mean delay of the period's seals.
     pub seal_delay_ms: Option<u64>,
-    /// The number of our own slots in which we forged a block.
+    /// The number of our own slots whose block is sealed.
     pub forged: u64,
+    /// The number of our own slots that were missed, or whose block was lost.
     pub missed: u64,
 }
 
@@ -60,7 +61,8 @@ impl HistoryRow {
                 .checked_div(seals),
             forged: self.forged + next.forged,
             missed: self.missed + next.missed,
-            ..*next
+            // An hour in which the node was off has no sizes.
+            ..if next.seconds == 0 && next.database_bytes == 0 { *self } else { *next }
         };
     }
 }

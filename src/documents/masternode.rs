@@ -7,6 +7,7 @@ use hypernode_core::contract::event::step::IntendedRegistration;
 use hypernode_core::contract::tables::Reader;
 use hypernode_core::internal::registry::ledger::LedgerExtract;
 use hypernode_core::internal::report::holder::HolderStatus;
+use hypernode_core::internal::report::turns::TurnOutcome;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{DAY_MS, Round, Timestamp};
 use hypernode_core::types::compact::CollectTree;
@@ -14,7 +15,10 @@ use hypernode_core::types::hash::Hash;
 use hypernode_core::types::network::Network;
 use serde::{Deserialize, Serialize};
 
-use super::{FigureDocument, PeriodDocument};
+use super::{FigureDocument, PeriodDocument, TurnsDocument};
+use crate::units::number::format_count;
+
+const NOTHING_MISSED: &str = "It missed nothing.";
 
 /// `hypernode.masternode/1`.
 #[derive(Debug, Serialize, Deserialize)]
@@ -65,6 +69,10 @@ pub(crate) struct PeriodShare {
     pub missed_rounds: u64,
     pub blocks: u64,
     pub missed_slots: u64,
+    /// The listed turns since `from` that were lost or missed. Unlike `missed_slots`, this includes
+    /// rounds that have no block or no seal.
+    #[serde(default)]
+    pub failed_turns: u64,
     pub message: String,
 }
 
@@ -74,6 +82,26 @@ pub(crate) struct LedgerDocument {
     pub network_id: Hash,
     #[serde(flatten)]
     pub extract: LedgerExtract,
+}
+
+impl MasternodeDocument {
+    /// Adds what the sealed chain says about the node's last turns.
+    pub(crate) fn add_turns(&mut self, turns: &TurnsDocument, now: Timestamp) {
+        let turn = &mut self.status.turn;
+        let last_block = turns.recent.iter().rfind(|it| it.outcome == TurnOutcome::Forged);
+        turn.last_block_at = last_block.map(|it| it.starts_at);
+        turn.message.extend(turns.describe_last_failure(now).map(|it| format!(" {it}")));
+        for period in self.shares.today.iter_mut().chain(&mut self.shares.week) {
+            let failed =
+                turns.recent.iter().filter(|it| it.has_failed() && it.round >= period.from);
+            period.failed_turns = failed.count() as u64;
+            if period.failed_turns > 0 {
+                let text =
+                    format!("It missed or lost {}.", format_count(period.failed_turns, "turn"));
+                period.message = period.message.replace(NOTHING_MISSED, &text);
+            }
+        }
+    }
 }
 
 impl SharesDocument {
@@ -123,7 +151,7 @@ impl PeriodShare {
         let earned = format!("{percent} % of the rewards ({shares} of {all_shares} shares).");
         let message = match missed_rounds + missed_slots {
             _ if all_rounds == 0 => "No shares, since it was not active.".to_owned(),
-            0 => format!("{earned} It missed nothing."),
+            0 => format!("{earned} {NOTHING_MISSED}"),
             _ => format!(
                 "{earned} It missed {missed_rounds} of {all_rounds} rounds, and {missed_slots} of \
                  {all_slots} turns."
@@ -139,6 +167,7 @@ impl PeriodShare {
             missed_rounds,
             blocks,
             missed_slots,
+            failed_turns: 0,
             message,
         })
     }

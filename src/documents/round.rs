@@ -1,14 +1,18 @@
-//! A round as JSON: whose slots it has, and what became of them on the best chain. Only this file
-//! judges whether a slot without a block was idle or missed; `round`, `duties` and the page show
-//! what it finds.
+//! A round as JSON: whose slots it has, and what became of them on the best chain. This file judges
+//! whether a slot without a block was idle or missed. For the node's own turns it asks `TurnView`.
 
 use std::ops::Range;
+use std::rc::Rc;
 
 use hypernode_core::contract::note::{MissReason, miss_name};
 use hypernode_core::contract::tables::{self, DutyRecord, MainRecord, Reader, StoredHeader, Table};
+use hypernode_core::internal::TurnView;
+use hypernode_core::internal::homes::line::HomeLine;
+use hypernode_core::internal::report::turns::PastTurn;
 use hypernode_core::node::Node;
 use hypernode_core::rules::plan::Plan;
 use hypernode_core::rules::sealed::Anchor;
+use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::{Height, Round, Slot, Timestamp};
 use hypernode_core::types::hash::BlockHash;
 use hypernode_core::types::name::Name;
@@ -90,6 +94,9 @@ pub(crate) struct SlotWithOutcome {
     /// How many blocks the slot has beside its juror's first one.
     #[serde(default)]
     pub further_blocks: u32,
+    /// What the sealed chain says, if this node made a block in the slot or had to.
+    #[serde(default)]
+    pub turn: Option<PastTurn>,
 }
 
 /// What became of a slot.
@@ -121,6 +128,9 @@ struct SlotContext<'a> {
     now: Timestamp,
     round: Round,
     slot_schedule: Option<&'a Plan>,
+    turns: &'a TurnView<'a>,
+    /// The juror of all missed forging slots, if the draw is gone and the figures name only one.
+    absentee: Option<Address>,
     is_heartbeat_round: Option<bool>,
     blocks: &'a [ChainBlock],
 }
@@ -133,12 +143,29 @@ impl RoundWithOutcomes {
         now: Timestamp,
         round: Round,
     ) -> RoundWithOutcomes {
-        let clock = &network.clock;
+        RoundWithOutcomes::with_causes(
+            db,
+            (&TurnView { node, line: &HomeLine::default() }, network),
+            now,
+            round,
+        )
+    }
+
+    /// Like `describe`, with the outages that explain the node's own failed turns.
+    pub(crate) fn with_causes(
+        db: &dyn Reader,
+        (turns, network): (&TurnView<'_>, &Network),
+        now: Timestamp,
+        round: Round,
+    ) -> RoundWithOutcomes {
+        let (node, clock, draw) = (turns.node, &network.clock, turns.sealed_draw(round));
         let first = first_height_in_round(db, round);
         let before = first.0.checked_sub(1).and_then(|height| chain_block(db, Height(height)));
         let seal = before.as_ref().map(|it| it.stored.header.header.seal);
         let seal = seal.unwrap_or_else(|| Anchor::genesis(network).seal);
-        let plan = node.plan(&seal, round);
+        let plan = node
+            .plan(&seal, round)
+            .or_else(|| Some(Rc::new(Plan { round, jurors: draw?.0.to_vec(), tests: Vec::new() })));
         let heights = (first.0..).map(Height);
         let blocks = heights.map_while(|height| chain_block(db, height));
         let blocks: Vec<ChainBlock> =
@@ -150,7 +177,8 @@ impl RoundWithOutcomes {
             let weight = before.as_ref().map(|it| it.stored.weight);
             Some(block.stored.weight > weight.or((first == Height(1)).then_some(0))?)
         };
-        let is_heartbeat_round = node.is_beat(&seal, round).or_else(by_weight);
+        let is_heartbeat_round =
+            node.is_beat(&seal, round).or(draw.map(|it| it.1)).or_else(by_weight);
         let context = SlotContext {
             db,
             node,
@@ -158,6 +186,8 @@ impl RoundWithOutcomes {
             now,
             round,
             slot_schedule: plan.as_deref(),
+            turns,
+            absentee: plan.is_none().then(|| only_absentee(db, round)).flatten(),
             is_heartbeat_round,
             blocks: &blocks,
         };
@@ -232,13 +262,16 @@ impl SlotContext<'_> {
         let duty = duty.and_then(|bytes| tables::parse(&bytes));
         // If the draw is pruned, our duty record still shows that the slot was ours.
         let ours = (plan.is_none() && duty.is_some()).then(|| node.address());
-        let juror = plan.and_then(|plan| plan.juror(slot)).copied().or(forger).or(ours);
+        let absentee = self.absentee.filter(|_| clock.is_forging(slot));
+        let juror =
+            plan.and_then(|plan| plan.juror(slot)).copied().or(forger).or(absentee).or(ours);
         let own = juror == Some(node.address());
-        let duty = duty.filter(|_| own);
+        // A node that was cut off may have forged in a slot that the network gave to another.
+        let duty = duty.filter(|it| own || matches!(it, DutyRecord::Forged(_)));
         let (state, outcome) = match block {
             Some(_) => (SlotState::Forged, SlotOutcome::Forged),
             None if clock.end_of(round, slot) <= now => {
-                (SlotState::Missed, self.outcome_without_block(slot, duty.is_some()))
+                (SlotState::Missed, self.outcome_without_block(slot, own && duty.is_some()))
             }
             None if clock.start_of(round, slot) <= now => (SlotState::Now, SlotOutcome::Now),
             None => (SlotState::ToCome, SlotOutcome::ToCome),
@@ -272,6 +305,9 @@ impl SlotContext<'_> {
         SlotWithOutcome {
             facts,
             outcome: Some(outcome),
+            turn: duty
+                .or(why.map(DutyRecord::Missed))
+                .map(|it| self.turns.judge(db, (round, slot), &it)),
             further_blocks: saturating_u32(blocks().count() - usize::from(block.is_some())),
         }
     }
@@ -288,6 +324,16 @@ impl SlotContext<'_> {
             None => SlotOutcome::Unknown,
         }
     }
+}
+
+/// The member that has missed slots in a round, if the figures of the seals show exactly one.
+fn only_absentee(db: &dyn Reader, round: Round) -> Option<Address> {
+    let at = |round| Some(tables::figures_from(db, round).filter(|it| it.0 == round)?.1);
+    let (before, after) = (at(round.previous())?, at(round)?);
+    // The figures say nothing of a member that has left with this seal.
+    let is_whole = before.members.iter().all(|it| after.of(&it.address).is_some());
+    let mut absent = after.since(&before).members.into_iter().filter(|it| it.slots > it.blocks);
+    absent.next().filter(|_| is_whole && absent.next().is_none()).map(|it| it.address)
 }
 
 fn saturating_u32(number: usize) -> u32 {

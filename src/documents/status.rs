@@ -9,7 +9,7 @@ use hypernode_core::node::SwitchStatus;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::{AwayDocument, MasternodeDocument, SpaceDocument};
+use super::{AwayDocument, MasternodeDocument, SpaceDocument, TurnsDocument};
 
 /// The status of the node. While its storage has failed, only the required keys are there.
 #[derive(Debug, Serialize, Deserialize)]
@@ -45,6 +45,9 @@ pub(crate) struct StatusDocument {
     pub tasks: Vec<TaskReport>,
     #[serde(default)]
     pub away: Vec<AwayDocument>,
+    /// What became of the node's turns. Null from versions that do not report it.
+    #[serde(default, deserialize_with = "if_understood")]
+    pub turns: Option<TurnsDocument>,
 }
 
 /// The status of a supervised job.
@@ -85,6 +88,7 @@ impl StatusDocument {
             spaces: Vec::new(),
             tasks: Vec::new(),
             away: Vec::new(),
+            turns: None,
         }
     }
 }

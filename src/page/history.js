@@ -66,10 +66,7 @@ const PLOTS = [
   { id: "disk", title: "Disk", format: bytes, base: 1024, lines: { free: newest("disk_free_bytes") } },
 ];
 
-/**
- * The rows of each step.
- * @param {Row[]} rows @param {number} step
- */
+/** The rows of each step. @param {Row[]} rows @param {number} step */
 function grouped(rows, step) {
   /** @type {Row[][]} */
   const groups = [];
@@ -121,7 +118,8 @@ export function History({ overview }) {
   const rows = (isRecent ? answer?.recent : answer?.hours) ?? [];
   // Many points of ten seconds make a restless line.
   const step = isRecent && rows.length > 90 ? 60_000 : range.step;
-  const groups = grouped(rows, step);
+  const ran = rows.filter((it) => it.seconds);
+  const groups = grouped(ran, step);
   return html`
     <div class="switch ranges" role="group" aria-label="Time that the plots show">
       ${RANGES.map((it) => html`<button aria-pressed=${it === range} onClick=${() => setRange(it)}>${it.name}</button>`)}
@@ -129,7 +127,7 @@ export function History({ overview }) {
     <${Problem} error=${error} />
     ${answer && rows.length === 0 && html`<p class="card soft">The board has no figures for this time yet.</p>`}
     ${
-      rows.length > 0 &&
+      ran.length > 0 &&
       html`<div class="plots">
         ${PLOTS.map(({ lines, ...plot }) => {
           const samples = groups.map((group) => ({

@@ -91,11 +91,9 @@ function Badge({ state: [tone, text] }) {
 /** @param {{id: string, title: string, shares: Shares | null}} props */
 function Period({ id, title, shares }) {
   if (!shares) return html`<div id=${id}><dt>${title}</dt><dd class="soft">Not known yet.</dd></div>`;
-  const { percent, rounds, blocks, missed_rounds, missed_slots } = shares;
-  const missed = [
-    missed_rounds > 0 && count(missed_rounds, "round"),
-    missed_slots > 0 && count(missed_slots, "turn"),
-  ].filter(Boolean);
+  const { percent, rounds, blocks, missed_rounds } = shares;
+  const turns = shares.missed_slots || shares.failed_turns;
+  const missed = [missed_rounds && count(missed_rounds, "round"), turns && count(turns, "turn")].filter(Boolean);
   return html`<div id=${id}>
     <dt>${title}</dt>
     <dd class="figure">${number(Number(percent.toPrecision(3)))} %</dd>

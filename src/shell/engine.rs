@@ -16,12 +16,12 @@ use hypernode_core::contract::event::{Effect, Request, RequestId, StopReason};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::note::Note;
 use hypernode_core::contract::tables::Reader;
-use hypernode_core::internal::OutageView;
 use hypernode_core::internal::homes::line::HomeLine;
 use hypernode_core::internal::report::facts::{BoardFacts, Facts};
 use hypernode_core::internal::report::health::{Reason, Verdict};
 use hypernode_core::internal::report::judge::judge;
 use hypernode_core::internal::report::status::NodeStatus;
+use hypernode_core::internal::{OutageView, TurnView};
 use hypernode_core::node::supervisor::Supervisor;
 use hypernode_core::node::{Node, OpenError, Setup};
 use hypernode_core::retention::policy::Keep;
@@ -44,11 +44,13 @@ use super::disk::sign_state_mirror;
 use super::host::crash;
 use super::telemetry::log_throttle::LogThrottle;
 use super::telemetry::logging;
+use crate::documents::TurnsDocument;
 use crate::settings::Settings;
 use disk_monitor::DiskMonitor;
 use inputs::InputQueue;
 use recording::{Recorder, RecordingReader};
 use trace::MessageTrace;
+use turns::TurnTally;
 
 mod addresses;
 mod disk_monitor;
@@ -56,6 +58,7 @@ mod growth;
 mod inputs;
 pub(crate) mod recording;
 pub(crate) mod trace;
+mod turns;
 
 pub use crate::compat::engine::{Outward, Step};
 pub use crate::documents::RecentBlock;
@@ -103,6 +106,7 @@ pub struct Engine {
     pub(crate) board: BoardFacts,
     /// The verdicts about lines and power. They outlast a core that is reopened.
     pub(crate) line: HomeLine,
+    pub(crate) tally: TurnTally,
 }
 
 /// Why the core does not run.
@@ -172,6 +176,7 @@ impl Engine {
             trace: MessageTrace::default(),
             board: BoardFacts::default(),
             line: HomeLine::default(),
+            tally: TurnTally::default(),
         })
     }
 
@@ -307,7 +312,11 @@ impl Engine {
             self.fail(now, &error, error.action());
             return StepOutcome::core_failed();
         }
-        self.perform_outputs(now, effects)
+        let outcome = self.perform_outputs(now, effects);
+        if let Ok(node) = self.supervisor.node() {
+            self.tally.count(node, now.wall);
+        }
+        outcome
     }
 
     /// Where the owner wants to get alerts.
@@ -436,6 +445,12 @@ impl Engine {
         (judge(&facts), Some(facts))
     }
 
+    /// What became of the node's turns. `None` if the database cannot be read.
+    pub(crate) fn turns(&self, now: Timestamp) -> Option<TurnsDocument> {
+        let view = TurnView { node: self.node().ok()?, line: &self.line };
+        Some(TurnsDocument::new(self.tally.sealed, self.read(|db| view.recent(db, now)).ok()?))
+    }
+
     fn complete_status(&self, status: NodeStatus, now: Now) -> NodeStatus {
         let disk = self.disk_monitor.status(now, status.round_ms);
         // The core's counter restarts when it is reopened. Ours covers the life of the process.
@@ -510,6 +525,7 @@ impl Engine {
 
     fn install_core(&mut self, node: Node) {
         self.supervisor.run(node);
+        self.tally.on_core_reopened();
         self.inputs.start_over(self.last_record.number());
         self.disk_monitor.reset_reported();
     }

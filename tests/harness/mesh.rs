@@ -192,6 +192,11 @@ impl Mesh {
         self.links.unplug(node);
     }
 
+    /// Drops all that this node sends from now on. Its connections stay open.
+    pub fn silence(&mut self, node: Option<usize>) {
+        self.links.silenced = node;
+    }
+
     /// Stops all nodes, and hands their directories over.
     pub fn into_folder(mut self) -> Folder {
         for node in self.running() {

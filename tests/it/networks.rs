@@ -9,3 +9,4 @@ mod records;
 mod seals;
 mod simulated;
 mod standing;
+mod turns;

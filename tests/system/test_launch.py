@@ -169,7 +169,7 @@ def test_status_before_the_start_says_when_the_network_begins(launch: Launch) ->
     launch.network.spawn_here("one", launch.network.program, "run", "--config", launch.file.parent)
     wait("the node's status", 60, lambda: launch.status().get("clock", {}).get("distrust") == "before_origin")
     text = launch.run("status", "--config", "one").stdout
-    assert "begins on 1 January 2100" in text and "not trusted" not in text, text
+    assert "begins on 2100-01-01" in text and "not trusted" not in text, text
 
 
 def restart_by_file(launch):

@@ -31,6 +31,7 @@ mod body_check;
 mod conflicts;
 mod declined;
 mod demand;
+mod draws;
 mod early;
 mod finality;
 mod load;
@@ -45,7 +46,7 @@ mod tests;
 mod tree;
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 
 use crate::contract::tables::{self, Overlay, Reader};
@@ -142,6 +143,8 @@ pub struct Chain {
     /// Which seals are certified and adopted.
     seals: NewestSeals,
     finality: Finality,
+    /// The jurors of the newest sealed rounds, oldest first.
+    draws: VecDeque<draws::SealedDraw>,
     /// Builds the state of the next seal, and keeps its progress between calls of `state_with`.
     cached_builder: RefCell<CachedStateBuilder>,
     last_body_check: RefCell<Option<Rc<body_check::BodyCheck>>>,

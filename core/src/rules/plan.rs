@@ -54,8 +54,7 @@ pub struct Test {
 impl Plan {
     /// Draws the plan of a round from the state of its anchor.
     pub fn new(network: &Network, state: &SealedState, round: Round) -> Plan {
-        let seal_slots = state.min_block_interval_ms().map_or(0, |_| network.clock.seal_slots);
-        let jurors = draw_jurors(state, round, (network.clock.slots + seal_slots) as usize);
+        let jurors = jurors_of(network, state, round);
         // Tests are reported in the next round, so draw them only if that is sure to have blocks.
         let has_tests = Beats::of(state, network).has(round.next());
         let tests = (0..network.clock.slots)
@@ -95,6 +94,12 @@ impl Plan {
             _ => None,
         }
     }
+}
+
+/// The jurors of a round's plan, without the cost of drawing its tests.
+pub(crate) fn jurors_of(network: &Network, state: &SealedState, round: Round) -> Vec<Address> {
+    let seal_slots = state.min_block_interval_ms().map_or(0, |_| network.clock.seal_slots);
+    draw_jurors(state, round, (network.clock.slots + seal_slots) as usize)
 }
 
 /// Draws a juror for each slot: the owners of the tickets with the lowest hashes, in the order of

@@ -11,23 +11,7 @@ const NAMES_BYTES_MAX: usize = 150;
 /// the time between beats, if the network is quiet.
 pub(crate) fn describe(rules: &RulesStatus, beats_ms: Option<u64>) -> String {
     let Some(upgrade) = &rules.upgrade else {
-        let parts = [
-            rules.pace_ms.map(|_| "records are sealed at once".to_owned()),
-            beats_ms.map(|ms| format!("when idle, blocks come every {}", words(ms))),
-            Some(
-                if rules.private {
-                    "only members can read"
-                } else {
-                    "anybody who connects can read"
-                }
-                .to_owned(),
-            ),
-        ];
-        return format!(
-            "{}: {}",
-            rules.version,
-            parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
-        );
+        return format!("{}: {}", rules.version, describe_effects(rules, beats_ms));
     };
     let voted = if upgrade.voted { "; this node votes for rules 2" } else { "" };
     match (upgrade.waits_for_count, upgrade.voted) {
@@ -40,6 +24,19 @@ pub(crate) fn describe(rules: &RulesStatus, beats_ms: Option<u64>) -> String {
             names_or_count(upgrade.waited_for(), upgrade.waits_for_count)
         ),
     }
+}
+
+/// Says how soon records are sealed, and who can read them.
+pub(crate) fn describe_effects(rules: &RulesStatus, beats_ms: Option<u64>) -> String {
+    let parts = [
+        rules.pace_ms.map(|_| "records are sealed at once".to_owned()),
+        beats_ms.map(|ms| format!("when idle, blocks come every {}", words(ms))),
+        Some(
+            if rules.private { "only members can read" } else { "anybody who connects can read" }
+                .to_owned(),
+        ),
+    ];
+    parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
 }
 
 /// Describes what the switch to the rules of version 0.3 waits for. `None` after the switch.

@@ -2,6 +2,7 @@
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::internal::report::reasons;
+use hypernode_core::internal::report::turns::TurnOutcome;
 use hypernode_core::types::clock::Timestamp;
 
 use crate::base::exit::Exit;
@@ -9,10 +10,12 @@ use crate::base::failure::CommandResult;
 use crate::base::input::api::ApiClient;
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
+use crate::base::text::wrap::wrap;
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::{
     ADVICE_TO_WRITE, RoundWithOutcomes, SlotDocument, SlotOutcome, SlotWithOutcome, StatusDocument,
 };
+use crate::units::date::format_to_second;
 use crate::units::duration::words;
 use crate::units::number::{format_count, parse_unsigned};
 
@@ -46,13 +49,21 @@ impl Round {
             Some(why) => Some(why.to_owned()),
             None => document.is_idle().then(|| why_no_quorum(&api)).flatten(),
         };
-        out.line(match why_no_seal {
+        let head = match why_no_seal {
             Some(why) => headline_without_quorum(&document, now, &why),
             None => headline(&document, now),
-        })?;
-        out.line("")?;
+        };
+        out.line(wrap(&head, out.columns()))?;
+        out.line(format_args!(
+            "from {} to {}\n",
+            format_to_second(document.starts_at),
+            format_to_second(document.ends_at)
+        ))?;
         let text = slots_table(&document, out);
         out.line(text)?;
+        for turn in document.all_slots().filter_map(describe_own_failure) {
+            out.line(wrap(&turn, out.columns()))?;
+        }
         if document.all_slots().any(|slot| slot.outcome() == SlotOutcome::Unknown) {
             out.line(
                 "\nunknown: there is no block, and this node did not see whether one was needed",
@@ -118,10 +129,12 @@ fn describe_result(document: &RoundWithOutcomes) -> String {
 }
 
 fn slots_table(document: &RoundWithOutcomes, out: &Output) -> String {
+    let no_juror = if document.drawn_from.is_some() { "-" } else { "not kept" };
     let mut table = Table::new(&[">slot", "juror", "", ">height", "block", ">messages", ""]);
     for slot in document.all_slots() {
         let SlotDocument { juror, juror_name, height, hash, messages, .. } = &slot.facts;
         let outcome = match slot.outcome() {
+            SlotOutcome::Missed if slot.facts.own && is_lost(slot) => "lost",
             SlotOutcome::Forged => "forged",
             SlotOutcome::Missed => "missed",
             SlotOutcome::Idle => "idle",
@@ -133,7 +146,7 @@ fn slots_table(document: &RoundWithOutcomes, out: &Output) -> String {
             slot.facts.slot.to_string(),
             juror
                 .as_ref()
-                .map_or_else(|| "-".to_owned(), |address| out.member(*juror_name, address)),
+                .map_or_else(|| no_juror.to_owned(), |address| out.member(*juror_name, address)),
             outcome.to_owned(),
             height.map(|height| height.to_string()).unwrap_or_default(),
             hash.map(|hash| hash.0.short()).unwrap_or_default(),
@@ -141,12 +154,26 @@ fn slots_table(document: &RoundWithOutcomes, out: &Output) -> String {
             slot_notes(slot),
         ]);
     }
-    table.render()
+    table.render_to_width(out.columns())
+}
+
+fn is_lost(slot: &SlotWithOutcome) -> bool {
+    slot.turn.is_some_and(|it| it.outcome == TurnOutcome::Lost)
+}
+
+/// When and why this node has missed a slot, or lost its block.
+fn describe_own_failure(slot: &SlotWithOutcome) -> Option<String> {
+    let cause = slot.turn.map_or(slot.facts.why.map(|it| it.to_string()), |it| it.cause())?;
+    let what = if is_lost(slot) { "lost our block of" } else { "missed our" };
+    Some(format!(
+        "{what} slot {} at {}: {cause}",
+        slot.facts.slot,
+        format_to_second(slot.facts.starts_at)
+    ))
 }
 
 fn slot_notes(slot: &SlotWithOutcome) -> String {
-    let SlotDocument { own, why, .. } = slot.facts;
-    let ours = own.then(|| why.map_or_else(|| "ours".to_owned(), |why| format!("ours: {why}")));
+    let ours = slot.facts.own.then(|| "ours".to_owned());
     let further = u64::from(slot.further_blocks);
     let further = (further > 0).then(|| format_count(further, "other block"));
     ours.into_iter().chain(further).collect::<Vec<_>>().join("; ")

@@ -1,4 +1,4 @@
-//! `duties`: the slots of a node: which it will forge, which it forged, which it missed and why.
+//! `duties`: the slots of a node: which it will forge, which it forged, lost or missed, and why.
 
 use std::time::Duration;
 
@@ -8,6 +8,7 @@ use hypernode_core::contract::status::{Duties as Report, Duty};
 use hypernode_core::internal::report::progress::idle_ms_until_next_beat;
 use hypernode_core::internal::report::signing::why_unsigned;
 use hypernode_core::internal::report::status::NodeStatus;
+use hypernode_core::internal::report::turns::{PastTurn, TurnOutcome};
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::compact::CompactSort;
 use serde::Serialize;
@@ -17,9 +18,11 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::ApiClient;
 use crate::base::text::output::Output;
 use crate::base::text::style::Style;
+use crate::base::text::wrap::wrap;
 use crate::cli::global_options::GlobalOptions;
-use crate::documents::{RoundWithOutcomes, SlotOutcome};
+use crate::documents::{RoundWithOutcomes, SlotOutcome, StatusDocument, TurnsDocument};
 use crate::shell::host::clock::sleep;
+use crate::units::date::format_to_second;
 use crate::units::duration::words;
 
 /// The time between two polls with `--wait`.
@@ -28,8 +31,11 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const PAST_ROUNDS_SEARCHED: u64 = 2;
 /// How many slots `--wait` waits at most.
 const WAIT_SLOTS_MAX: u64 = 2;
+/// A terminal shows this many turns of each kind: to come, failed, and others.
+const SHOWN_OF_A_KIND: usize = 5;
+const COLUMNS: usize = 80;
 
-/// Show the slots of a node: which it will forge, which it forged, which it missed and why.
+/// Show the slots of a node: which it will forge, which it forged, lost or missed, and why.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "duties")]
 pub(crate) struct Duties {
@@ -37,11 +43,16 @@ pub(crate) struct Duties {
     /// own or a vote
     #[argh(switch)]
     pub wait: bool,
+
+    /// list all recent turns, as in a pipe, and not only those that fit on a screen
+    #[argh(switch)]
+    pub all: bool,
 }
 
 /// A node's status, with the rounds around the current one.
 struct Schedule {
     status: NodeStatus,
+    turns: Option<TurnsDocument>,
     /// From two rounds ago to the next one; none before the network begins.
     rounds: Vec<RoundWithOutcomes>,
 }
@@ -70,6 +81,8 @@ struct Answer {
     why_unsigned: Option<String>,
     /// While the network is idle: the time to the next beat.
     idle_ms: Option<u64>,
+    /// What the sealed chain says about the past turns. Null from nodes up to 0.4.0.
+    turns: Option<TurnsDocument>,
 }
 
 impl Duties {
@@ -84,25 +97,31 @@ impl Duties {
         let (why_unsigned, idle_ms) =
             (why_unsigned(&schedule.status), idle_ms_until_next_beat(&schedule.status));
         let Report { forged, missed, mut recent, .. } = schedule.status.duties;
-        recent.extend(schedule.rounds.iter().flat_map(missed_while_stopped));
+        let turns = schedule.turns;
+        if turns.is_none() {
+            recent.extend(schedule.rounds.iter().flat_map(missed_while_stopped));
+        }
         recent.compact_sort_by_key(|duty| (duty.round, duty.slot));
         recent.dedup_by_key(|duty| (duty.round, duty.slot));
         let answer =
-            Answer { masternode, will_forge, forged, missed, recent, why_unsigned, idle_ms };
-        out.report(global.json, "duties", &answer, &answer.text(time, out.style()))
+            Answer { masternode, will_forge, forged, missed, recent, why_unsigned, idle_ms, turns };
+        let most = if self.all || !out.is_terminal() { usize::MAX } else { SHOWN_OF_A_KIND };
+        out.report(global.json, "duties", &answer, &answer.text(time, most, out.style()))
     }
 }
 
 impl Schedule {
     fn fetch(api: &ApiClient) -> Result<Schedule, Failure> {
-        let status = api.status()?;
+        let StatusDocument { status, turns, .. } = api.fetch_json("/v1/status")?;
+        // `ApiClient::status` has the error for a node whose storage has failed.
+        let status = status.map_or_else(|| api.status(), Ok)?;
         let around =
             |Round(now): Round| now.saturating_sub(PAST_ROUNDS_SEARCHED)..=now.saturating_add(1);
         let rounds = status.round.into_iter().flat_map(around).map(Round);
         let document = |round: Round| api.fetch_json(&format!("/v1/round?round={round}"));
         let is_here = |it: &Result<_, Failure>| !it.as_ref().is_err_and(|it| it.has_code("pruned"));
         let rounds = rounds.map(document).filter(is_here).collect::<Result<_, _>>()?;
-        Ok(Schedule { status, rounds })
+        Ok(Schedule { status, turns, rounds })
     }
 
     fn is_duty_imminent(&self) -> bool {
@@ -172,8 +191,53 @@ fn missed_while_stopped(document: &RoundWithOutcomes) -> impl Iterator<Item = Du
     })
 }
 
-/// What became of a slot of ours.
-pub(crate) fn duty_line(duty: &Duty, style: Style) -> String {
+/// How many turns had each outcome. Without `turns`, it is what an older node says of itself.
+pub(super) fn describe_counts(duties: &Report, turns: Option<&TurnsDocument>) -> String {
+    let Some(TurnsDocument { counts, pending, .. }) = turns else {
+        return format!("forged {}, missed {}", duties.forged, duties.missed);
+    };
+    let pending = if *pending > 0 { format!(", {pending} not final yet") } else { String::new() };
+    format!("forged {}, lost {}, missed {}{pending}", counts.forged, counts.lost, counts.missed)
+}
+
+/// Lists past turns, the newest first: at `most` so many that have failed, and as many others.
+pub(super) fn list_turns(
+    duties: &Report,
+    turns: Option<&TurnsDocument>,
+    (most, width): (usize, usize),
+    style: Style,
+) -> Vec<String> {
+    let Some(turns) = turns else {
+        return duties.recent.iter().rev().take(most).map(|it| duty_line(it, style)).collect();
+    };
+    let mut seen = [0, 0];
+    let shown = turns.recent.iter().rev().filter(|turn| {
+        let count = &mut seen[usize::from(turn.has_failed())];
+        *count += 1;
+        *count <= most
+    });
+    shown.map(|turn| turn_line(turn, width, style)).collect()
+}
+
+/// When a turn was, and what became of it. A long cause gets a line of its own.
+fn turn_line(turn: &PastTurn, width: usize, style: Style) -> String {
+    let place =
+        format!("round {} slot {}  {}", turn.round, turn.slot, format_to_second(turn.starts_at));
+    let hash = turn.hash.map(|it| it.0.short()).unwrap_or_default();
+    let cause = turn.cause().unwrap_or_default();
+    let (outcome, paint): (_, fn(Style, String) -> String) = match turn.outcome {
+        TurnOutcome::Forged => (format!("forged {hash}"), Style::good),
+        TurnOutcome::Lost => (format!("lost: {cause}"), Style::bad),
+        TurnOutcome::Missed => (format!("missed: {cause}"), Style::bad),
+        TurnOutcome::Pending => (format!("made {hash}, not final yet"), Style::dim),
+        TurnOutcome::Unknown => ("unknown: its round is not kept".to_owned(), Style::dim),
+    };
+    let gap = if place.len() + 2 + outcome.len() > width { "\n  " } else { "  " };
+    format!("{place}{gap}{}", paint(style, outcome))
+}
+
+/// What a node up to 0.4.0 did in one of its slots.
+fn duty_line(duty: &Duty, style: Style) -> String {
     let Duty { round, slot, forged, missed } = duty;
     let outcome = match (forged, missed) {
         (Some(hash), _) => style.good(format_args!("forged {}", hash.0.short())),
@@ -184,17 +248,18 @@ pub(crate) fn duty_line(duty: &Duty, style: Style) -> String {
 }
 
 impl Answer {
-    fn text(&self, now: Timestamp, style: Style) -> String {
+    fn text(&self, now: Timestamp, most: usize, style: Style) -> String {
         let mut lines = Vec::new();
-        for ToCome { round, slot, starts_at, beat } in &self.will_forge {
+        for ToCome { round, slot, starts_at, beat } in self.will_forge.iter().take(most) {
             let when = match starts_at.since(now) {
                 0 => style.bold("now"),
                 ms => format!("in {}", words(ms)),
             };
+            let time = format_to_second(*starts_at);
             lines.push(match beat {
-                true => format!("will forge  round {round} slot {slot}, {when}"),
+                true => format!("will forge  round {round} slot {slot}  {time}, {when}"),
                 false => {
-                    format!("may forge   round {round} slot {slot}, {when}, if a block is needed")
+                    format!("may forge   round {round} slot {slot}  {time}, {when}, if needed")
                 }
             });
         }
@@ -207,12 +272,21 @@ impl Answer {
         lines.extend(
             self.idle_ms.map(|ms| format!("idle        the next beat is in {}", words(ms))),
         );
-        lines.extend(self.why_unsigned.as_ref().map(|why| style.warn(why)));
-        let Answer { forged, missed, recent, .. } = self;
-        let missed = format!("missed {missed}");
-        let missed = if self.missed > 0 { style.warn(missed) } else { missed };
-        lines.push(format!("since start  forged {forged}, {missed}"));
-        lines.extend(recent.iter().rev().map(|duty| duty_line(duty, style)));
+        lines.extend(self.why_unsigned.as_ref().map(|why| style.warn(wrap(why, COLUMNS))));
+        let duties = Report {
+            next: None,
+            forged: self.forged,
+            missed: self.missed,
+            recent: self.recent.clone(),
+        };
+        lines.push(format!("since start  {}", describe_counts(&duties, self.turns.as_ref())));
+        let past = list_turns(&duties, self.turns.as_ref(), (most, COLUMNS), style);
+        let left_out = self.recent.len().saturating_sub(past.len())
+            + self.will_forge.len().saturating_sub(most);
+        lines.extend(past);
+        if left_out > 0 {
+            lines.push(style.dim(format_args!("`hypernode duties --all` lists {left_out} more.")));
+        }
         lines.join("\n")
     }
 }
@@ -246,21 +320,23 @@ mod tests {
             recent: vec![duty(0, Some(0xab), None), duty(2, None, Some(MissReason::Peers))],
             why_unsigned: None,
             idle_ms: None,
+            turns: None,
         };
         let plain = Style::for_terminal(false);
-        let text = answer.text(Timestamp(100), plain);
+        let text = answer.text(Timestamp(100), 9, plain);
         let why = MissReason::Peers;
         let expected = format!(
-            "will forge  round 5 slot 1, now\nwill forge  round 5 slot 3, in 4 s\n\
+            "will forge  round 5 slot 1  1970-01-01 00:00:00Z, now\n\
+             will forge  round 5 slot 3  1970-01-01 00:00:04Z, in 4 s\n\
              since start  forged 1, missed 1\nround 4 slot 2  missed: {why}\n\
              round 4 slot 0  forged {}",
             Hash([0xab; 32]).short()
         );
         assert_eq!(text, expected);
         answer.will_forge.clear();
-        assert!(answer.text(Timestamp(100), plain).starts_with("will forge  nothing in this"));
+        assert!(answer.text(Timestamp(100), 9, plain).starts_with("will forge  nothing in this"));
         answer.masternode = false;
-        assert!(answer.text(Timestamp(100), plain).contains("an observer"));
+        assert!(answer.text(Timestamp(100), 9, plain).contains("an observer"));
     }
 
     #[test]
@@ -282,6 +358,7 @@ mod tests {
             facts: facts(index, own, state),
             outcome: None,
             further_blocks: 0,
+            turn: None,
         };
         let mut round = RoundWithOutcomes {
             beat: Some(true),

@@ -1,11 +1,4 @@
 //! `peers`: the connections of a node, and how others ended.
-//!
-//! The column `owes` counts the requests for announced messages that a peer has not answered yet.
-//! At 10, the node sends it no further request until it answers one. `early` counts blocks that
-//! came more than a slot before their time. If that grows, one of the two clocks is wrong, or the
-//! peer is cheating.
-
-use std::ops::Range;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::contract::status::{BannedPeer, EndedPeer, UnreachedMember};
@@ -16,12 +9,15 @@ use crate::base::exit::Exit;
 use crate::base::failure::CommandResult;
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
+use crate::base::text::wrap::wrap;
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::{PeersDocument, WithReachability};
 use crate::units::duration::words;
 
-/// The columns for tip hash and version, which are left out on a narrow terminal.
-const COLUMNS_HIDDEN_WHEN_NARROW: Range<usize> = 4..6;
+const LEGEND: &str =
+    "out: we dialled; in: it did; ms: round trip; clock: how far its clock is ahead";
+const COUNTERS_LEGEND: &str = "owes: our requests for messages that it has not answered yet\n\
+    early: its blocks that came over a slot too soon, as when a clock is wrong";
 
 /// List the connections of a node, and why others ended.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -36,15 +32,20 @@ impl Peers {
         }
         let WithReachability::<PeersDocument> { document: answer, reach } =
             api.fetch_json("/v1/peers")?;
-        let mut titles = vec![
+        let titles = [
             "peer", "", "who", ">height", "tip", "version", ">ms", ">clock", ">owes", ">early",
             ">since",
         ];
         let narrow = out.is_narrow();
-        if narrow {
-            titles.drain(COLUMNS_HIDDEN_WHEN_NARROW);
-        }
-        let mut table = Table::new(&titles);
+        let has_counters =
+            !narrow || answer.peers.iter().any(|it| it.unanswered > 0 || it.early_blocks > 0);
+        let shown = titles.map(|title| match title {
+            "tip" | "version" => !narrow,
+            ">owes" | ">early" => has_counters,
+            _ => true,
+        });
+        let has_peers = !answer.peers.is_empty();
+        let mut table = Table::new(&only_shown(titles, shown));
         for peer in answer.peers {
             let number = |value: Option<String>| value.unwrap_or_else(|| "-".to_owned());
             let who = match (peer.masternode, peer.address) {
@@ -56,7 +57,7 @@ impl Peers {
                 Some(relayed) => format!("via {}", plain(&relayed.through)),
                 None => if peer.dialled { "out" } else { "in" }.to_owned(),
             };
-            let mut row = vec![
+            let row = [
                 peer.endpoint,
                 way,
                 who,
@@ -69,12 +70,15 @@ impl Peers {
                 peer.early_blocks.to_string(),
                 words(peer.connected_ms),
             ];
-            if narrow {
-                row.drain(COLUMNS_HIDDEN_WHEN_NARROW);
-            }
-            table.add_row(row);
+            table.add_row(only_shown(row, shown));
         }
-        out.line(table.render())?;
+        out.line(table.render_to_width(out.columns()))?;
+        if has_peers {
+            out.line(format_args!("\n{}", out.style().dim(LEGEND)))?;
+            if has_counters {
+                out.line(out.style().dim(COUNTERS_LEGEND))?;
+            }
+        }
         if !answer.unreached.is_empty() {
             out.line(format_args!("\n{}", describe_unreached(&answer.unreached, out)))?;
         }
@@ -88,6 +92,10 @@ impl Peers {
     }
 }
 
+fn only_shown<T, const N: usize>(cells: [T; N], shown: [bool; N]) -> Vec<T> {
+    cells.into_iter().zip(shown).filter_map(|(cell, is_shown)| is_shown.then_some(cell)).collect()
+}
+
 /// Members that the node cannot reach, and why not.
 fn describe_unreached(list: &[UnreachedMember], out: &Output) -> String {
     let mut table = Table::new(&["unreached", "why"]);
@@ -96,7 +104,7 @@ fn describe_unreached(list: &[UnreachedMember], out: &Output) -> String {
             table.add_row(vec![out.member(member.name, &member.address), reason]);
         }
     }
-    table.render()
+    wrap(&table.render_to_width(out.columns()), out.columns())
 }
 
 /// A table of closed connections, with the reason for each.
@@ -113,7 +121,7 @@ fn closed_connections_table(list: &[EndedPeer], out: &Output) -> String {
             end.message.clone(),
         ]);
     }
-    table.render()
+    wrap(&table.render_to_width(out.columns()), out.columns())
 }
 
 /// A table of banned peers, with the reason for each.
@@ -123,5 +131,5 @@ fn banned_peers_table(list: &[BannedPeer], out: &Output) -> String {
         let (endpoint, who) = (peer.endpoint.clone(), out.member(peer.name, &peer.address));
         table.add_row(vec![endpoint, who, words(peer.left_ms), peer.message.clone()]);
     }
-    table.render()
+    wrap(&table.render_to_width(out.columns()), out.columns())
 }

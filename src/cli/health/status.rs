@@ -15,6 +15,7 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::name::title;
 use hypernode_core::types::text::plain;
 
+use super::duties::{describe_counts, list_turns};
 use super::{alerts, monitor};
 use crate::base::check::{Finding, Level};
 use crate::base::exit::Exit;
@@ -26,8 +27,9 @@ use crate::base::text::repeat::print_every_second;
 use crate::base::text::rules;
 use crate::base::text::seal::{describe_late, describe_missing_voters};
 use crate::base::text::style::Style;
+use crate::base::text::wrap::wrap;
 use crate::cli::global_options::GlobalOptions;
-use crate::documents::StatusDocument;
+use crate::documents::{StatusDocument, TurnsDocument};
 use crate::units::date;
 use crate::units::duration::{self, format_precise, words};
 use crate::units::number::format_count;
@@ -37,10 +39,11 @@ mod history;
 pub(crate) mod holder;
 mod ledger;
 pub(crate) mod reach;
+mod screen;
 pub(crate) mod storage;
 
-/// Duties shown; more do not fit on one screen.
-const DUTIES_SHOWN: usize = 6;
+/// How many failed turns are listed, and how many others.
+const DUTIES_SHOWN: usize = 4;
 /// The most missing voters that are listed by name.
 const MISSING_SHOWN: usize = 4;
 /// The most offences that are listed.
@@ -49,13 +52,17 @@ const HOUR_MS: u64 = 3_600_000;
 /// The width of the text after the labels, so that a line has at most 80 columns.
 const TEXT_WIDTH: usize = 70;
 
-/// Show how a node is: chain, seals, slots forged and missed, peers, clock.
+/// Show how a node is: health, standing, next turn, earnings, seal, peers.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "status")]
 pub(crate) struct Status {
     /// look again each second
     #[argh(switch)]
     pub watch: bool,
+
+    /// show everything, as in a pipe, and not only what fits on a screen
+    #[argh(switch)]
+    pub all: bool,
 
     /// show a row for each of the last 24 hours instead: health, CPU, memory, disk, traffic, seals
     #[argh(switch)]
@@ -69,9 +76,17 @@ pub(crate) struct Status {
 /// The text of a status: lines that each begin with a column for a label. What is wrong is shown
 /// right below the health.
 pub(crate) struct Lines {
-    /// The lines under each label, and whether they are shown before the others.
-    paragraphs: Vec<(String, bool)>,
+    paragraphs: Vec<Paragraph>,
     style: Style,
+}
+
+/// The lines under one label.
+struct Paragraph {
+    label: String,
+    text: String,
+    /// Whether it is shown before the others.
+    is_first: bool,
+    is_problem: bool,
 }
 
 impl Lines {
@@ -83,15 +98,20 @@ impl Lines {
     fn put(&mut self, label: &str, text: impl Display) {
         let line = format!("{label:<9} {text}");
         match self.paragraphs.last_mut() {
-            Some((paragraph, _)) if label.is_empty() => paragraph.extend(["\n", &line]),
-            _ => self.paragraphs.push((line, false)),
+            Some(paragraph) if label.is_empty() => paragraph.text.extend(["\n", &line]),
+            _ => self.paragraphs.push(Paragraph {
+                label: label.to_owned(),
+                text: line,
+                is_first: false,
+                is_problem: false,
+            }),
         }
     }
 
     /// Shows the paragraph that was added last among the first ones.
     fn move_up(&mut self) {
-        if let Some((_, is_first)) = self.paragraphs.last_mut() {
-            *is_first = true;
+        if let Some(last) = self.paragraphs.last_mut() {
+            (last.is_first, last.is_problem) = (true, true);
         }
     }
 
@@ -107,8 +127,8 @@ impl Lines {
     }
 
     pub(crate) fn render(&self) -> String {
-        let those = |are_first| self.paragraphs.iter().filter(move |it| it.1 == are_first);
-        those(true).chain(those(false)).map(|it| it.0.as_str()).collect::<Vec<_>>().join("\n")
+        let those = |are_first| self.paragraphs.iter().filter(move |it| it.is_first == are_first);
+        those(true).chain(those(false)).map(|it| it.text.as_str()).collect::<Vec<_>>().join("\n")
     }
 }
 
@@ -122,12 +142,13 @@ impl Status {
             }
             return history::show(&api, self.last, global.json, out);
         }
+        let is_short = out.is_terminal() && !self.all;
         if self.watch {
             return print_every_second(out, global.json, |out| {
-                Ok(render(global, &api, out.style())?.0)
+                Ok(render(global, &api, is_short, out.style())?.0)
             });
         }
-        let (text, exit) = render(global, &api, out.style())?;
+        let (text, exit) = render(global, &api, is_short, out.style())?;
         out.line(text)?;
         Ok(exit)
     }
@@ -136,6 +157,7 @@ impl Status {
 fn render(
     global: &GlobalOptions,
     api: &ApiClient,
+    is_short: bool,
     style: Style,
 ) -> Result<(String, Exit), Failure> {
     let text = api.fetch_text("/v1/status").map_err(|failure| match failure.exit() {
@@ -154,11 +176,11 @@ fn render(
     }
     add_status(&mut lines, &answer);
     if let Some(start) = answer.status.as_ref().and_then(|it| find_future_start(global, it)) {
-        lines.put("network", format!("begins on {}", date::format_in_words(start)));
+        lines.put("network", format!("begins on {}", date::format_to_second(start)));
         lines.move_up();
     }
     beside::add_extra_status(&mut lines, &answer, monitor::summarise_own(api));
-    Ok((lines.render(), exit))
+    Ok((if is_short { screen::render(&answer, &lines) } else { lines.render() }, exit))
 }
 
 /// When the network begins, if it has not begun. The node does not report that, so it is read from
@@ -185,7 +207,7 @@ pub(super) fn add_status(lines: &mut Lines, answer: &StatusDocument) {
     let style = lines.style;
     add_health(lines, &answer.verdict);
     // A holder's registration stays above the health.
-    lines.paragraphs.iter_mut().for_each(|(_, is_first)| *is_first = true);
+    lines.paragraphs.iter_mut().for_each(|it| it.is_first = true);
     let Some(report) = &answer.status else { return };
     lines.put("node", describe_identity(report, style));
     lines.put("now", round_and_slot(report));
@@ -202,14 +224,19 @@ pub(super) fn add_status(lines: &mut Lines, answer: &StatusDocument) {
         lines.put("", format!("quick seal {}, height {}", quick.index, quick.height));
     }
     if let Some(open) = report.seal.open.as_ref().filter(|open| open.late) {
-        lines.put("", style.warn(describe_late(open)));
+        lines.add("late", &describe_late(open), false);
         let voters = open.missing_members().take(MISSING_SHOWN);
         let voters: Vec<String> =
             voters.map(|(name, address)| title(name, &shorten_address(address))).collect();
         describe_missing_voters(open, &voters).iter().for_each(|text| lines.add("", text, false));
     }
     if let Some(rules) = &report.rules {
-        lines.add("rules", &rules::describe(rules, beat_interval_ms(report)), true);
+        let beats_ms = beat_interval_ms(report);
+        // A network that began with today's rules has never had others.
+        match answer.switch.as_ref().is_some_and(|it| it.height.is_some_and(|it| it.0 == 0)) {
+            true => lines.add("records", &rules::describe_effects(rules, beats_ms), true),
+            false => lines.add("rules", &rules::describe(rules, beats_ms), true),
+        }
     }
     let ledger = report.ledger.as_ref().map(|ledger| ledger::lines(ledger, style));
     for (at, line) in ledger.unwrap_or_default().into_iter().enumerate() {
@@ -218,10 +245,7 @@ pub(super) fn add_status(lines: &mut Lines, answer: &StatusDocument) {
     if report.sync.behind {
         lines.put("sync", describe_sync(&report.sync));
     }
-    lines.put("duties", describe_duties(report, style));
-    for duty in report.duties.recent.iter().rev().take(DUTIES_SHOWN) {
-        lines.put("", super::duties::duty_line(duty, style));
-    }
+    add_duties(lines, report, answer.turns.as_ref());
     add_connections(lines, report);
     let pool = report.mempool;
     let messages = format_count(u64::from(pool.messages), "message");
@@ -270,10 +294,10 @@ fn add_connections(lines: &mut Lines, report: &NodeStatus) {
     }
     if dial_list > 0 {
         let wanted = format_count(u64::from(to_dial), "member");
-        lines.put(
-            "",
-            format!("{dial_list} of {wanted} connected, {sharing_tip} with our newest block"),
+        let text = format!(
+            "it dials {wanted} in this round: {dial_list} connected, {sharing_tip} with our tip"
         );
+        lines.add("", &text, true);
     }
     for member in reach::notable_unreached(report) {
         let who = title(member.name, &shorten_address(&member.address));
@@ -345,17 +369,7 @@ fn add_health(lines: &mut Lines, verdict: &Verdict) {
 
 /// Wraps a text into lines that fit after the labels.
 fn wrapped(text: &str) -> Vec<String> {
-    let mut lines: Vec<String> = Vec::new();
-    for word in text.split(' ') {
-        match lines.last_mut() {
-            Some(line) if line.chars().count() + 1 + word.chars().count() <= TEXT_WIDTH => {
-                line.push(' ');
-                line.push_str(word);
-            }
-            _ => lines.push(word.to_owned()),
-        }
-    }
-    lines
+    wrap(text, TEXT_WIDTH).split('\n').map(str::to_owned).collect()
 }
 
 /// Colours a text by the severity of `health`.
@@ -424,7 +438,7 @@ fn describe_sync(sync: &SyncStatus) -> String {
     text
 }
 
-fn describe_duties(report: &NodeStatus, style: Style) -> String {
+fn add_duties(lines: &mut Lines, report: &NodeStatus, turns: Option<&TurnsDocument>) {
     let (duties, now_ms) = (&report.duties, report.time.0);
     let verb = if beat_interval_ms(report).is_some() { "may forge" } else { "forges" };
     let next = match duties.next {
@@ -434,9 +448,11 @@ fn describe_duties(report: &NodeStatus, style: Style) -> String {
         }
         None => "no slot of ours in the rounds known".to_owned(),
     };
-    let missed = format!("missed {}", duties.missed);
-    let missed = if duties.missed > 0 { style.warn(missed) } else { missed };
-    format!("{next}; forged {}, {missed} since start", duties.forged)
+    lines.put("duties", next);
+    lines.put("", format!("since start: {}", describe_counts(duties, turns)));
+    for turn in list_turns(duties, turns, (DUTIES_SHOWN, TEXT_WIDTH), lines.style) {
+        turn.lines().for_each(|line| lines.put("", line));
+    }
 }
 
 fn describe_clock(clock: &ClockStatus, style: Style) -> String {

@@ -12,6 +12,7 @@ use hypernode_core::internal::report::health::{Health, Reason, Verdict};
 use hypernode_core::internal::report::holder::{HolderStatus, Stage};
 use hypernode_core::internal::report::reasons::{AlertKind, ReasonKind};
 use hypernode_core::internal::report::status::NodeStatus;
+use hypernode_core::internal::report::turns::PastTurn;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::name::title;
@@ -74,6 +75,8 @@ pub(crate) struct PollFindings {
     pub conditions: Vec<Condition>,
     /// This node's last finished slots, the oldest first. Earlier polls may have had them too.
     pub slots: Vec<Duty>,
+    /// What the sealed chain says about them. Empty from a node up to 0.4.0.
+    pub turns: Vec<PastTurn>,
     /// The members that are known to be online.
     pub there: Vec<String>,
     /// The members about which the owner gets alerts.
@@ -398,6 +401,11 @@ impl PollFindings {
             let is_unknown = disk.is_none_or(|disk| disk.growth_bytes_per_day.is_none());
             self.reasons.extend(is_unknown.then(|| (Event::Disk, "disk_fills".to_owned())));
             self.slots = duties.recent;
+            if let Some(turns) = status.turns {
+                self.turns = turns.recent;
+                self.slots =
+                    self.turns.iter().filter(|it| it.sealed).map(PastTurn::to_duty).collect();
+            }
         }
         self.conditions.extend(open_decisions(members, self.is_public));
     }

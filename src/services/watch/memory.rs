@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use hypernode_core::contract::note::MissReason;
+use hypernode_core::contract::status::Duty;
 use hypernode_core::internal::homes::line::VerdictKind;
+use hypernode_core::internal::report::turns::{PastTurn, TurnOutcome};
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::contact::Contact;
 use serde::{Deserialize, Serialize};
@@ -20,6 +22,7 @@ use crate::services::alerts::copies::Copies;
 use crate::services::alerts::message::{Event, Message};
 use crate::services::alerts::outbox::Outbox;
 use crate::services::alerts::wording::{Board, PastOutage, Wording, test_text};
+use crate::units::date::format_to_second;
 
 /// Problems that may end by themselves are reported only after this many seconds.
 const ALERT_GRACE_SECONDS: u64 = 120;
@@ -67,6 +70,9 @@ pub(crate) struct Memory {
     pub copies: Copies,
     /// The newest slot of this node that was looked at.
     slot: Option<(Round, Slot)>,
+    /// The last poll during a start or an outage. Turns before it are sealed later, and are no news.
+    #[serde(skip)]
+    excused_until: Timestamp,
     /// Our owner as the node last described them, for alerts while the node is down.
     pub owner: OwnerDocument,
     /// The first of the owner's contacts, where earlier releases keep it.
@@ -150,6 +156,9 @@ impl Memory {
             // A private network sends a former member no more seals, so it still expects slots.
             let is_dropped = facts.reasons.iter().any(|(_, code)| code == "dropped");
             let is_excused = self.aftermath.is_on(now) || facts.has_just_started || is_dropped;
+            if is_excused {
+                self.excused_until = facts.time;
+            }
             past.extend(
                 self.missed_slots_message(facts).filter(|_| !is_excused).map(|it| (it, false)),
             );
@@ -273,6 +282,15 @@ impl Memory {
         let new = facts.slots.iter().filter(|duty| (duty.round, duty.slot) > before);
         // A node that may not sign yet, as after a restore, says so in its health.
         let new = new.filter(|duty| duty.missed != Some(MissReason::SignState));
+        let turn_of = |duty: &Duty| {
+            facts.turns.iter().find(|it| (it.round, it.slot) == (duty.round, duty.slot))
+        };
+        // Among friends, a block that loses against another costs nothing.
+        let is_news = |turn: &PastTurn| {
+            turn.starts_at > self.excused_until
+                && (facts.is_public || turn.outcome != TurnOutcome::Lost)
+        };
+        let new = new.filter(|duty| turn_of(duty).is_none_or(is_news));
         let missed: Vec<_> = new.filter_map(|duty| Some((duty, duty.missed?))).collect();
         let (last, why) = missed.last()?;
         let count = match missed.len() {
@@ -280,7 +298,15 @@ impl Memory {
             count => format!("{count} slots, the last one"),
         };
         let (round, slot) = (last.round, last.slot);
-        let text = format!("This node has missed {count} in round {round}, slot {slot}: {why}.");
+        let detail = match turn_of(last) {
+            Some(turn) => {
+                let lost =
+                    if turn.outcome == TurnOutcome::Lost { "its block was lost, as " } else { "" };
+                format!(", at {}: {lost}{}", format_to_second(turn.starts_at), turn.cause()?)
+            }
+            None => format!(": {why}"),
+        };
+        let text = format!("This node has missed {count} in round {round}, slot {slot}{detail}.");
         Some(Message { event: Event::SlotMissed, member: None, at: facts.time.0 / 1000, text })
     }
 }

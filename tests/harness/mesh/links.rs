@@ -1,4 +1,4 @@
-//! The connections of a mesh. They lose nothing, and take no time.
+//! The connections of a mesh. They take no time, and lose only what a silenced node sends.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -17,6 +17,7 @@ pub struct Links {
     pub endpoints: Vec<Endpoint>,
     /// What the nodes are still to get, oldest first.
     pub inputs: VecDeque<(usize, Input)>,
+    pub silenced: Option<usize>,
     listening: BTreeSet<usize>,
     /// The node at each end of a connection. The two ends differ in their last bit.
     ends: BTreeMap<u64, usize>,
@@ -45,6 +46,8 @@ impl Links {
         let mut reply = None;
         for output in outputs {
             match output {
+                Output::Effect(Effect::Send { .. }) | Output::Send { .. }
+                    if self.silenced == Some(from) => {}
                 Output::Effect(Effect::Send { peers, message }) => self.send(&peers, |peer| {
                     Event::Received { peer, message: message.clone(), bytes: BYTES }.into()
                 }),

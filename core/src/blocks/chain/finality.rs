@@ -413,6 +413,7 @@ impl Chain {
         if state.has_rules_2() && !before.state.has_rules_2() {
             db.put(Table::OwnRecords, RowKind::Switch.key(&[]), &seal.index);
         }
+        self.keep_draws(&seal, db);
         self.set_sealed(Anchor::new(seal, state), db);
         self.delete_conflicting_blocks(from, db);
         change.sealed.push(seal);

@@ -12,6 +12,7 @@
 //! damaged what was written last. An error here means that the database cannot be used.
 
 use std::cell::RefCell;
+use std::collections::VecDeque;
 use std::rc::Rc;
 
 use super::best::BestChain;
@@ -53,6 +54,7 @@ impl Chain {
         let mut chain = Chain {
             store: BlockStore::new(network.clone(), genesis),
             best: BestChain::new(genesis, &anchor),
+            draws: VecDeque::new(),
             finality: Finality::new(*seals.adopted()),
             last_body_check: RefCell::default(),
             cached_builder: RefCell::new(CachedStateBuilder::new(anchor)),

@@ -68,12 +68,12 @@ impl LineVerdict {
     }
 
     /// The time in which this keeps a home from being reached.
-    fn with_router_boot(&self) -> LineVerdict {
+    pub(crate) fn with_router_boot(&self) -> LineVerdict {
         let boot_ms = if self.kind == PowerOff { ROUTER_BOOT_MS } else { 0 };
         LineVerdict { to: self.to.map(|to| to.plus(boot_ms)), ..*self }
     }
 
-    fn overlap_ms(&self, from: Timestamp, to: Option<Timestamp>) -> u64 {
+    pub(crate) fn overlap_ms(&self, from: Timestamp, to: Option<Timestamp>) -> u64 {
         let end = [self.to, to].into_iter().flatten().min().unwrap_or(Timestamp(u64::MAX));
         end.since(self.from.max(from))
     }

@@ -106,9 +106,6 @@ impl HolderInputs<'_> {
         if let Some(every_ms) = every_ms {
             message += &format!(" On average it has one every {}.", words(every_ms));
         }
-        if let Some(why) = duties.recent.last().and_then(|duty| duty.missed) {
-            message += &format!(" It missed its last turn: {why}.");
-        }
         let last_block = duties.recent.iter().rfind(|duty| duty.forged.is_some());
         Turn {
             at: next.map(|it| it.starts_at),

@@ -10,7 +10,7 @@ use crate::base::check::{Finding, Level};
 use crate::base::failure::Failure;
 use crate::cli::health::alerts;
 use crate::cli::health::status::{reach, storage};
-use crate::documents::StatusDocument;
+use crate::documents::{StatusDocument, TurnsDocument};
 use crate::units::duration::words;
 use crate::units::number::format_count;
 
@@ -37,7 +37,10 @@ pub(crate) fn check(status: &Result<StatusDocument, Failure>, is_ready: bool) ->
         findings.extend(database_size_finding(status));
         findings.extend(read_access_finding(status));
         findings.extend(check_clock_offset(status));
-        findings.extend(check_duties(status));
+        findings.extend(match &document.turns {
+            Some(turns) => check_turns(turns, status),
+            None => check_duties(status),
+        });
         findings.extend(alerts::describe(status));
     }
     findings
@@ -131,6 +134,17 @@ fn check_clock_offset(status: &NodeStatus) -> Option<Finding> {
     Some(Finding::warning("node_clock", message, "`timedatectl set-ntp true`"))
 }
 
+/// A turn that the running node has missed is a warning. A lost block, or a turn that passed while
+/// it was off, is only a note.
+fn check_turns(turns: &TurnsDocument, status: &NodeStatus) -> Option<Finding> {
+    let note = Finding::note("duties", turns.describe_last_failure(status.time)?);
+    let mut missed = turns.recent.iter().filter(|it| it.why.is_some());
+    let is_warning = missed.any(|it| status.time.since(it.starts_at) <= status.uptime_ms);
+    let level = if is_warning { Level::Warning } else { note.level };
+    Some(Finding { level, ..note }.with_action("`hypernode duties` lists the turns"))
+}
+
+/// The same for a node up to 0.4.0, which does not compare its turns with the sealed chain.
 fn check_duties(status: &NodeStatus) -> Option<Finding> {
     let missed = status.duties.recent.iter().rev().find_map(|duty| {
         let why = duty.missed?;

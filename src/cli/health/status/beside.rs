@@ -36,7 +36,7 @@ pub(super) fn add_extra_status(
 
 pub(crate) fn away_sentence(AwayDocument { member, since, switched_off }: &AwayDocument) -> String {
     let what = if *switched_off { "switched off" } else { "offline" };
-    format!("{member} has been {what} since {}", date::format_in_words(*since))
+    format!("{member} has been {what} since {}", date::format_to_second(*since))
 }
 
 /// A sentence about a key space, and whether all is well with it.

@@ -58,13 +58,14 @@ pub(crate) fn show(
         let mut row =
             HistoryRow { at: Timestamp(group[0].at.0 / step * step), ..HistoryRow::default() };
         group.iter().for_each(|hour| row.merge_next_period(hour));
+        let size = |bytes| if bytes == 0 { "-".to_owned() } else { megabytes(bytes) };
         table.add_row(vec![
             date::format_to_second(row.at).chars().take(shown).collect(),
             words(row.seconds * 1000),
             percent(row.healthy_seconds, row.seconds),
             percent(row.cpu_ms, row.seconds * 1000),
-            megabytes(row.memory_bytes),
-            megabytes(row.database_bytes),
+            size(row.memory_bytes),
+            size(row.database_bytes),
             megabytes(row.written_bytes),
             megabytes(row.received_bytes + row.sent_bytes),
             row.seal_delay_ms.map_or_else(|| "-".to_owned(), words),

@@ -14,7 +14,9 @@ pub(crate) fn lines(ledger: &LedgerStatus, style: Style) -> Vec<String> {
         _ => "; for the next round not known yet".to_owned(),
     };
     let first = match ledger.state {
-        LedgerState::None => "none is read here: others propose who is registered".to_owned(),
+        LedgerState::None => {
+            "this node needs no copy of its own: it relies on those who read one".to_owned()
+        }
         LedgerState::Reading => style.warn(format_args!("{block}is read for the first time")),
         LedgerState::Following => format!("{block}{registered} registered there{known}"),
         LedgerState::Fault | LedgerState::Damaged => {
@@ -55,7 +57,7 @@ mod tests {
             action: None,
             proposed: None,
         };
-        assert!(lines(&ledger, style)[0].starts_with("none is read here"));
+        assert!(lines(&ledger, style)[0].starts_with("this node needs no copy"));
         (ledger.state, ledger.height, ledger.registered) = (LedgerState::Following, Some(40), 5);
         let said = "block 40, 5 members registered there; for the next round not known yet";
         assert_eq!(lines(&ledger, style), [said]);

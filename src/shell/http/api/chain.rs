@@ -5,6 +5,7 @@ use std::ops::Range;
 use hypernode_core::contract::event::{Answer, Request};
 use hypernode_core::contract::pruned::Floor;
 use hypernode_core::contract::tables;
+use hypernode_core::internal::TurnView;
 use hypernode_core::node::Node;
 use hypernode_core::rules::proof::Proof;
 use hypernode_core::types::address::Address;
@@ -129,7 +130,9 @@ pub(crate) fn serve_round(request: &ApiRequest<'_>) -> ApiResult {
         return Err(ApiError::not_found(message));
     }
     past::require_unpruned_round(&engine, round)?;
-    let found = engine.read(|db| RoundWithOutcomes::describe(db, (node, network), now.wall, round));
+    let turns = TurnView { node, line: &engine.line };
+    let found =
+        engine.read(|db| RoundWithOutcomes::with_causes(db, (&turns, network), now.wall, round));
     ok("hypernode.round/1", found?)
 }
 

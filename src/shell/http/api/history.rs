@@ -1,6 +1,6 @@
 //! Measures the node every ten seconds, and keeps a row for each hour.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};
 
 use hypernode_core::internal::report::health::Health;
@@ -9,7 +9,7 @@ use hypernode_core::types::clock::{Monotonic, Timestamp};
 use super::ApiContext;
 use super::error::ApiError;
 use crate::documents::{HistoryDocument, HistoryRow};
-use crate::shell::disk::status_history::{HOUR_MS, HistoryFile};
+use crate::shell::disk::status_history::{HOUR_MS, HOURS_KEPT, HistoryFile};
 use crate::shell::host::process;
 use crate::shell::host::ticker::period_end;
 use crate::shell::net::byte_count;
@@ -29,6 +29,9 @@ pub(crate) struct StatusHistory {
     recent_samples: VecDeque<HistoryRow>,
     /// The sum of the current hour's samples so far.
     current_hour: Option<HistoryRow>,
+    /// The turns that are in no row yet, by their hour. A turn is judged when its round is sealed,
+    /// which can be hours later. They are saved with the current hour, to spare the card.
+    unsaved_turns: BTreeMap<Timestamp, (u64, u64)>,
     pub delays: SealDelays,
 }
 
@@ -49,8 +52,6 @@ struct Counters {
     cpu_ms: u64,
     written_bytes: u64,
     bytes_received_and_sent: (u64, u64),
-    /// Slots forged and missed.
-    slots_forged_and_missed: (u64, u64),
     delays: SealDelays,
 }
 
@@ -58,18 +59,13 @@ impl StatusHistory {
     /// Starts measuring. Without a data directory, finished hours are not saved.
     pub(crate) fn new(context: &ApiContext, data_dir: Option<&Path>) -> StatusHistory {
         let (delays, now) = (SealDelays::default(), context.clock.now());
-        let duties = context
-            .engine
-            .borrow()
-            .node_status(now)
-            .ok()
-            .map(|it| (it.duties.forged, it.duties.missed));
-        let last = Counters::now(now.mono, duties.unwrap_or_default(), delays);
+        let last = Counters::now(now.mono, delays);
         StatusHistory {
             data_dir: data_dir.map(Path::to_owned),
             last,
             recent_samples: VecDeque::new(),
             current_hour: None,
+            unsaved_turns: BTreeMap::new(),
             delays,
         }
     }
@@ -114,9 +110,17 @@ impl StatusHistory {
         let stored = stored.map_err(|error| {
             ApiError::storage_failed(format!("status.history: {error}"), "delete that file")
         })?;
+        let from = (now.0 / HOUR_MS + 1).saturating_sub(hours) * HOUR_MS;
         let mut hours = stored.unwrap_or_default();
         hours.retain(|row| self.current_hour.is_none_or(|present| row.at < present.at));
         hours.extend(self.current_hour);
+        for (&at, &turns) in self.unsaved_turns.range(Timestamp(from)..) {
+            match hours.binary_search_by_key(&at, |row| row.at) {
+                Ok(index) => hours[index] = with_turns(hours[index], turns),
+                Err(index) => hours
+                    .insert(index, with_turns(HistoryRow { at, ..HistoryRow::default() }, turns)),
+            }
+        }
         Ok(HistoryDocument { hours, recent: self.recent_samples.iter().copied().collect() })
     }
 
@@ -124,10 +128,7 @@ impl StatusHistory {
         let (now, last) = (context.clock.now(), self.last);
         let (verdict, facts) = context.engine.borrow().judge(now);
         let status = facts.map(|it| it.status);
-        let duties = status
-            .as_ref()
-            .map_or(last.slots_forged_and_missed, |it| (it.duties.forged, it.duties.missed));
-        self.last = Counters::now(now.mono, duties, self.delays);
+        self.last = Counters::now(now.mono, self.delays);
         let mut row = self.last.since(&last);
         row.at = Timestamp(now.wall.0.saturating_sub(now.mono.since(last.at)));
         row.memory_bytes = process::memory_bytes().unwrap_or(0);
@@ -141,7 +142,16 @@ impl StatusHistory {
         if self.recent_samples.len() == RECENT_SAMPLES_MAX {
             self.recent_samples.pop_front();
         }
-        self.recent_samples.push_back(row);
+        let mut sample = row;
+        for (hour, turns) in context.engine.borrow().tally.by_hour.take() {
+            let (unsaved, failed) =
+                (self.unsaved_turns.entry(hour).or_default(), turns.missed + turns.lost);
+            *unsaved = (unsaved.0 + turns.forged, unsaved.1 + failed);
+            if now.wall.since(hour) < 2 * HOUR_MS {
+                sample = with_turns(sample, (turns.forged, failed));
+            }
+        }
+        self.recent_samples.push_back(sample);
         // With a wrong clock the row would take the place of another hour.
         if status.is_none_or(|it| it.clock.trusted) {
             self.add_to_hour(&row, Timestamp(now.wall.0 / HOUR_MS * HOUR_MS));
@@ -158,10 +168,18 @@ impl StatusHistory {
         self.current_hour.iter_mut().for_each(|hour| hour.merge_next_period(row));
     }
 
-    fn save_hour(&self) {
-        if let Some(Err(error)) =
-            self.file().zip(self.current_hour).map(|(file, hour)| file.write(&hour))
-        {
+    fn save_hour(&mut self) {
+        let Some(current) = &mut self.current_hour else { return };
+        let mut turns = std::mem::take(&mut self.unsaved_turns);
+        *current = with_turns(*current, turns.remove(&current.at).unwrap_or_default());
+        let (current, Some(file)) = (*current, self.file()) else { return };
+        // An older row would take the place of a newer one in the file.
+        turns.retain(|at, _| current.at.since(*at) < HOURS_KEPT * HOUR_MS);
+        let others = turns.into_iter().map(|(at, turns)| {
+            let stored = file.read(at, 1).ok().and_then(|mut rows| rows.pop());
+            with_turns(stored.unwrap_or(HistoryRow { at, ..HistoryRow::default() }), turns)
+        });
+        if let Err(error) = others.chain([current]).try_for_each(|row| file.write(&row)) {
             log::warn!("the last hour is missing in the history of the status: {error}");
         }
     }
@@ -171,14 +189,17 @@ impl StatusHistory {
     }
 }
 
+fn with_turns(row: HistoryRow, (forged, missed): (u64, u64)) -> HistoryRow {
+    HistoryRow { forged: row.forged + forged, missed: row.missed + missed, ..row }
+}
+
 impl Counters {
-    fn now(at: Monotonic, slots_forged_and_missed: (u64, u64), delays: SealDelays) -> Counters {
+    fn now(at: Monotonic, delays: SealDelays) -> Counters {
         Counters {
             at,
             cpu_ms: process::cpu_ms(),
             written_bytes: process::bytes_written().unwrap_or(0),
             bytes_received_and_sent: byte_count::total_received_and_sent(),
-            slots_forged_and_missed,
             delays,
         }
     }
@@ -194,8 +215,6 @@ impl Counters {
             sent_bytes: self.bytes_received_and_sent.1 - last.bytes_received_and_sent.1,
             seals,
             seal_delay_ms: (self.delays.sum_ms - last.delays.sum_ms).checked_div(seals),
-            forged: self.slots_forged_and_missed.0.saturating_sub(last.slots_forged_and_missed.0),
-            missed: self.slots_forged_and_missed.1.saturating_sub(last.slots_forged_and_missed.1),
             ..HistoryRow::default()
         }
     }

@@ -86,7 +86,11 @@ pub(super) fn describe(
         intended: settings.registration(),
         configured: settings.configured.has_registration(),
     };
-    Some(MasternodeDocument { status: holder, given, shares })
+    let mut document = MasternodeDocument { status: holder, given, shares };
+    if let Some(turns) = engine.turns(request.now().wall) {
+        document.add_turns(&turns, request.now().wall);
+    }
+    Some(document)
 }
 
 fn parse_ip(text: &str) -> Result<Option<Ipv4Addr>, ApiError> {

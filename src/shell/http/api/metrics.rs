@@ -11,6 +11,7 @@ use hypernode_core::internal::report::health::{Health, Verdict};
 use hypernode_core::internal::report::holder::Stage;
 use hypernode_core::internal::report::progress::seal_age;
 use hypernode_core::internal::report::status::NodeStatus;
+use hypernode_core::internal::report::turns::TurnCounts;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::name::title;
@@ -62,6 +63,7 @@ pub(crate) fn render(request: &ApiRequest<'_>) -> ApiResult {
         metrics.write_holder(super::masternode::describe(request, holder).as_ref(), now.wall);
         metrics.write_chain(status);
         metrics.write_node(status);
+        metrics.write_turns(engine.tally.sealed);
         metrics.write_storage(status);
         metrics.write_members(
             &MembersDocument::new(node, engine.network(), now),
@@ -185,13 +187,18 @@ impl MetricsWriter {
         self.write_value("mempool_bytes", "Their size.", status.mempool.bytes);
     }
 
+    fn write_turns(&mut self, sealed: TurnCounts) {
+        let help = "Slots of this node whose block is in a sealed round.";
+        self.write_value("slots_forged_total", help, sealed.forged);
+        let help = "Slots in which this node made a block that the sealed chain does not have.";
+        self.write_value("slots_lost_total", help, sealed.lost);
+        let help = "Slots of sealed rounds in which this node had to make a block, and made none.";
+        self.write_value("slots_missed_total", help, sealed.missed);
+    }
+
     fn write_node(&mut self, status: &NodeStatus) {
         let (peers, clock) = (&status.peers, &status.clock);
         self.write_flag("is_member", "Whether this node is a member.", status.masternode);
-        let help = "Slots of this node in which it forged.";
-        self.write_value("slots_forged_total", help, status.duties.forged);
-        let help = "Slots of this node that needed a block and got none.";
-        self.write_value("slots_missed_total", help, status.duties.missed);
         let help = "Whether the sign state lets the node sign.";
         self.write_flag("sign_state_proven", help, status.sign_state.proven);
         let ways = [("out", peers.dialled), ("in", peers.accepted)];

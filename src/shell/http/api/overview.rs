@@ -151,6 +151,10 @@ pub(crate) fn serve_status(request: &ApiRequest<'_>) -> ApiResult {
                 hidden.and_then(why_unusable).or(access.visible_error(alerts.error.take()));
             alerts.contact = access.visible_contact(alerts.contact.take());
         }
+        document.turns = engine.turns(now.wall);
+        if let Some(turns) = &document.turns {
+            engine.tally.correct(&mut status.duties, turns);
+        }
         document.holder = masternode::describe(request, holder);
         document.away = away_and_followed(request, node);
         document.switch = node.rule_switch_status(now);

@@ -1,0 +1,267 @@
+//! Decides from the sealed chain what became of this node's turns.
+//!
+//! The table of duties says what the node did in each of its slots. That is not what counts: the
+//! network may have dropped the block, and a node that was off has no record at all. A node that was
+//! cut off has even drawn other jurors than the network. So when a round is sealed, [`TurnLog`]
+//! corrects the missed slots in the table by the round's real jurors. It writes nothing while all is
+//! well. [`judge`] compares a record with the chain, and whatever shows turns asks [`TurnView`].
+
+use std::cell::RefCell;
+use std::collections::VecDeque;
+
+use super::Node;
+use super::replica::Replica;
+use crate::contract::event_context::EventContext;
+use crate::contract::note::MissReason;
+use crate::contract::pruned::{self, Floor};
+use crate::contract::tables::{self, DutyRecord, Reader, Table};
+use crate::homes::line::HomeLine;
+use crate::report::turns::{PastTurn, TurnOutcome};
+use crate::types::address::Address;
+use crate::types::clock::{DAY_MS, Height, Round, Slot, Timestamp};
+use crate::types::compact::CompactSort;
+use crate::types::point::Point;
+
+/// How many of the newest turns are listed. As many older ones that have failed are listed too.
+const LISTED_MAX: usize = 64;
+/// How many of the newest records are searched for failed turns, and how far back.
+const SEARCHED_MAX: usize = 256;
+const SEARCHED_MS: u64 = 30 * DAY_MS;
+/// The most records that one event judges.
+const JUDGED_PER_EVENT_MAX: usize = 256;
+/// A node without an event for a slot and this long was frozen. An idle one wakes more often.
+const FROZEN_AFTER_MS: u64 = 6_000;
+
+type Place = (Round, Slot);
+
+/// Follows the seals, and judges each turn once when its round is sealed.
+pub(super) struct TurnLog {
+    /// The first round whose records are not corrected yet.
+    next_round: Round,
+    /// The first slot that is not judged yet. It is not after the start of `next_round`.
+    next_to_judge: Place,
+    /// The start of a node without blocks. It knows nothing of what its key did before.
+    known_since: Timestamp,
+    /// Since when the node has run without a break.
+    awake_since: Timestamp,
+    last_event_at: Timestamp,
+    /// The turns that the last event has judged.
+    just_sealed: Vec<PastTurn>,
+    /// The newest sealed turns, and `next_round` at the time when they were read.
+    cache: RefCell<(Round, Vec<PastTurn>)>,
+}
+
+/// A node's turns, with the causes that its board knows.
+pub struct TurnView<'a> {
+    pub node: &'a Node,
+    pub line: &'a HomeLine,
+}
+
+impl TurnLog {
+    pub(super) fn new(replica: &Replica, now: Timestamp) -> TurnLog {
+        let next_round = first_unsealed_round(replica);
+        let is_new = replica.chain().tip().at.is_none();
+        TurnLog {
+            next_round,
+            next_to_judge: (next_round, Slot(0)),
+            known_since: if is_new { now } else { Timestamp(0) },
+            awake_since: now,
+            last_event_at: now,
+            just_sealed: Vec::new(),
+            cache: RefCell::default(),
+        }
+    }
+
+    /// Forgets what the last event has judged, and notices if the node was frozen since then.
+    pub(super) fn begin_event(&mut self, now: Timestamp, replica: &Replica) {
+        let pause_ms = now.since(std::mem::replace(&mut self.last_event_at, now));
+        if pause_ms > replica.network.clock.slot_ms + FROZEN_AFTER_MS {
+            self.awake_since = now;
+        }
+        self.just_sealed.clear();
+    }
+
+    /// Judges the turns of newly sealed rounds. Call it at the end of each event.
+    pub(super) fn judge_sealed_rounds(&mut self, ctx: &mut EventContext, replica: &Replica) {
+        let end = (first_unsealed_round(replica), Slot(0));
+        if self.next_to_judge >= end {
+            return;
+        }
+        self.correct_records(ctx, replica);
+        self.next_round = end.0;
+        let mut sealed = records_from(&ctx.db, self.next_to_judge).take_while(|it| it.0 < end);
+        let batch = sealed.by_ref().take(JUDGED_PER_EVENT_MAX);
+        self.just_sealed = batch.map(|(at, record)| judge(replica, &ctx.db, at, &record)).collect();
+        self.next_to_judge = sealed.next().map_or(end, |it| it.0);
+    }
+
+    /// Records the slots that we missed without noticing, and deletes misses in slots of others.
+    fn correct_records(&self, ctx: &mut EventContext, replica: &Replica) {
+        for draw in replica.chain().draws_from(self.next_round) {
+            for (slot, juror) in (0..).map(Slot).zip(&draw.jurors) {
+                let (at, key) = ((draw.round, slot), tables::duty_key(draw.round, slot));
+                if *juror != replica.own_address {
+                    if let Some(DutyRecord::Missed(_)) = record_at(&ctx.db, at) {
+                        ctx.db.delete(Table::Duties, key);
+                    }
+                } else if draw.is_beat {
+                    if let Some(record) = self.unrecorded_miss(replica, &ctx.db, at) {
+                        ctx.db.put(Table::Duties, key, &record);
+                    }
+                }
+            }
+        }
+    }
+
+    /// The record for a past slot of ours in a beat, if it has neither a record nor a block.
+    fn unrecorded_miss(&self, replica: &Replica, db: &dyn Reader, at: Place) -> Option<DutyRecord> {
+        let start = replica.network.clock.start_of(at.0, at.1);
+        let is_missed = replica.network.clock.is_forging(at.1)
+            && start >= self.known_since
+            && record_at(db, at).is_none()
+            && own_block(replica, db, at).is_none();
+        // A node that ran has overlooked its slot because it lacked the seal of the draw.
+        let why =
+            if start < self.awake_since { MissReason::NotRunning } else { MissReason::Behind };
+        is_missed.then_some(DutyRecord::Missed(why))
+    }
+}
+
+impl TurnView<'_> {
+    /// The turns whose rounds the node's last event has sealed. Each turn is among them once.
+    pub fn just_sealed(node: &Node) -> &[PastTurn] {
+        &node.turns.just_sealed
+    }
+
+    /// The jurors of a sealed round, and whether it was a beat. They are known for the newest rounds
+    /// that were sealed since the start.
+    pub fn sealed_draw(&self, round: Round) -> Option<(&[Address], bool)> {
+        let draw = self.node.replica.chain().draws_from(round).next();
+        draw.filter(|it| it.round == round).map(|it| (&it.jurors[..], it.is_beat))
+    }
+
+    /// What became of one slot in which the node did what `record` says.
+    pub fn judge(&self, db: &dyn Reader, at: Place, record: &DutyRecord) -> PastTurn {
+        self.explain(judge(&self.node.replica, db, at, record))
+    }
+
+    /// The newest turns, and older ones that have failed. The oldest comes first.
+    pub fn recent(&self, db: &dyn Reader, now: Timestamp) -> Vec<PastTurn> {
+        let mut turns = self.sealed_turns(db);
+        turns.extend(self.unsealed_turns(db, now));
+        let newest = turns.split_off(turns.len().saturating_sub(LISTED_MAX));
+        turns.retain(PastTurn::has_failed);
+        turns.drain(..turns.len().saturating_sub(LISTED_MAX));
+        turns.into_iter().chain(newest).map(|it| self.explain(it)).collect()
+    }
+
+    fn explain(&self, turn: PastTurn) -> PastTurn {
+        turn.explained(self.line.verdicts.own(), self.node.replica.network.clock.slot_ms)
+    }
+
+    fn sealed_turns(&self, db: &dyn Reader) -> Vec<PastTurn> {
+        let Node { replica, turns: log, .. } = self.node;
+        let (until, turns) = &mut *log.cache.borrow_mut();
+        if *until < log.next_round {
+            let from = std::mem::replace(until, log.next_round);
+            let records = newest_records(replica, db, from, *until);
+            turns.extend(records.iter().map(|(at, record)| judge(replica, db, *at, record)));
+            turns.drain(..turns.len().saturating_sub(SEARCHED_MAX));
+        }
+        turns.clone()
+    }
+
+    fn unsealed_turns(&self, db: &dyn Reader, now: Timestamp) -> Vec<PastTurn> {
+        let Node { replica, turns: log, .. } = self.node;
+        let chain = replica.chain();
+        let Some(present) = replica.network.clock.at(now) else { return Vec::new() };
+        let mut records = Vec::from(newest_records(replica, db, log.next_round, present.0.next()));
+        // The jurors of a round are known only if our chain reaches it.
+        let reached = chain.tip().at.filter(|_| !chain.is_behind()).map(|it| it.0.next());
+        let rounds = (present.0.previous().max(log.next_round).0..=present.0.0).map(Round);
+        for round in rounds.filter(|it| Some(*it) <= reached && chain.beats(*it).has(*it)) {
+            for (slot, juror) in (0..).map(Slot).zip(&chain.plan(round).jurors) {
+                let at = (round, slot);
+                if *juror == replica.own_address && at < present {
+                    records.extend(log.unrecorded_miss(replica, db, at).map(|it| (at, it)));
+                }
+            }
+        }
+        records.retain(|it| it.0 <= present);
+        records.compact_sort_by_key(|it| it.0);
+        records.iter().map(|(at, record)| judge(replica, db, *at, record)).collect()
+    }
+}
+
+/// Decides the outcome of a turn in which the node did what `record` says.
+fn judge(replica: &Replica, db: &dyn Reader, at: Place, record: &DutyRecord) -> PastTurn {
+    let ((round, slot), chain) = (at, replica.chain());
+    let sealed = chain.sealed().checkpoint.closes(round);
+    let block = (round <= chain.seals().adopted().round).then(|| own_block(replica, db, at));
+    let block = block.flatten().filter(|it| it.height <= replica.sealed_height());
+    let (outcome, hash, why) = match (block, record) {
+        (Some(block), _) => (TurnOutcome::Forged, Some(block.hash), None),
+        (None, DutyRecord::Missed(why)) => (TurnOutcome::Missed, None, Some(*why)),
+        (None, DutyRecord::Forged(hash)) if !sealed => (TurnOutcome::Pending, Some(*hash), None),
+        (None, DutyRecord::Forged(hash)) if pruned::is_round_below(db, round) => {
+            (TurnOutcome::Unknown, Some(*hash), None)
+        }
+        (None, DutyRecord::Forged(hash)) => (TurnOutcome::Lost, Some(*hash), None),
+    };
+    let starts_at = replica.network.clock.start_of(round, slot);
+    PastTurn { round, slot, starts_at, outcome, sealed, hash, why, outage: None }
+}
+
+/// The block with which our key fills a slot on the best chain.
+fn own_block(replica: &Replica, db: &dyn Reader, at: Place) -> Option<Point> {
+    let chain = replica.chain();
+    let block = |height| pruned::header_at(db, Height(height)).map(|it| it.header);
+    // Most turns are recent. Searching from the tip leaves the old parts of the card alone.
+    let (floor, mut low, mut step) = (Floor::of(db).height.0, chain.tip().point.height.0, 4);
+    while low > floor && block(low).is_some_and(|it| (it.header.round, it.header.slot) >= at) {
+        (low, step) = (low.saturating_sub(step).max(floor), step * 2);
+    }
+    let blocks = (chain.first_height_from(Height(low), at, db).0..).map_while(block);
+    let mut of_slot = blocks.take_while(|it| (it.header.round, it.header.slot) == at);
+    let first = of_slot.find(|it| !it.header.is_further())?;
+    (first.header.forger == replica.key.public()).then(|| first.point())
+}
+
+fn first_unsealed_round(replica: &Replica) -> Round {
+    let seal = &replica.chain().sealed().checkpoint;
+    if seal.index == 0 { replica.network.first_round } else { seal.round.next() }
+}
+
+fn record_at(db: &dyn Reader, (round, slot): Place) -> Option<DutyRecord> {
+    tables::parse(&db.get(Table::Duties, &tables::duty_key(round, slot))?)
+}
+
+fn records_from(db: &dyn Reader, from: Place) -> impl Iterator<Item = (Place, DutyRecord)> {
+    let rows = tables::entries(db, Table::Duties, tables::duty_key(from.0, from.1));
+    rows.filter_map(|(key, value)| Some((tables::parse_duty_key(&key)?, tables::parse(&value)?)))
+}
+
+/// The last records of the rounds from `from` up to before `until`, oldest first. Tables can only be
+/// read forwards, so this reads ever longer spans of rounds, each before the last.
+fn newest_records(
+    replica: &Replica,
+    db: &dyn Reader,
+    from: Round,
+    until: Round,
+) -> VecDeque<(Place, DutyRecord)> {
+    let from = from.0.max(until.0.saturating_sub(SEARCHED_MS / replica.network.clock.round_ms()));
+    let (mut found, mut until, mut span) = (VecDeque::new(), until.0, 8);
+    while until > from && found.len() < SEARCHED_MAX {
+        let start = until.saturating_sub(span).max(from);
+        let mut older = VecDeque::new();
+        for record in records_from(db, (Round(start), Slot(0))).take_while(|it| it.0.0.0 < until) {
+            older.push_back(record);
+            if older.len() + found.len() > SEARCHED_MAX {
+                older.pop_front();
+            }
+        }
+        older.append(&mut found);
+        (found, until, span) = (older, start, span * 2);
+    }
+    found
+}

@@ -1,0 +1,220 @@
+//! Fits `status` on a terminal of 80 by 24.
+//!
+//! The answers to the daily questions always have their place. Problems and advice share the rows
+//! that are left, the most urgent first, and the last line counts those that found no room.
+
+use hypernode_core::internal::report::health::Health;
+use hypernode_core::internal::report::holder::Stage;
+use hypernode_core::internal::report::progress::seal_age;
+use hypernode_core::internal::report::status::NodeStatus;
+use hypernode_core::types::compact::CompactSort;
+
+use super::{Lines, Paragraph, describe_seal, describe_sync, paint, round_and_slot, wrapped};
+use crate::base::text::style::Style;
+use crate::cli::health::duties::describe_counts;
+use crate::documents::{MasternodeDocument, StatusDocument};
+use crate::units::date::format_to_second;
+use crate::units::duration::words;
+use crate::units::number::format_count;
+
+const COLUMNS: usize = 80;
+/// The typed command and the next prompt take the other two rows.
+const ROWS: usize = 22;
+/// The most rows of one daily answer.
+const ANSWER_ROWS_MAX: usize = 3;
+/// The lines that say how to register. A part of them would mislead, so all or none are shown.
+const TRANSACTION_LABELS: [&str; 6] = ["run", "send from", "operation", "data", "needs", "verdict"];
+
+/// Makes the short status. `full` is the long one, from which problems and advice are taken.
+pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
+    let (style, health) = (full.style, answer.verdict.health);
+    let mut daily = Lines::new(style);
+    if let Some(report) = &answer.status {
+        add_standing(&mut daily, answer, report);
+        add_turns(&mut daily, answer, report);
+        answer.holder.iter().for_each(|it| add_earnings(&mut daily, it));
+        add_network(&mut daily, answer, report);
+    }
+    daily.add(
+        "version",
+        &format!("{}, running for {}", answer.version, words(answer.process_ms)),
+        true,
+    );
+    let daily = daily.paragraphs.iter().map(|it| cut(&it.text, ANSWER_ROWS_MAX, style));
+    let daily = daily.collect::<Vec<_>>().join("\n");
+
+    // The health and the last line take a row each.
+    let (mut room, mut left_out) = (ROWS.saturating_sub(rows(&daily, style) + 2), 0);
+    let mut fit = |text: String| {
+        let rest = room.checked_sub(rows(&text, style));
+        (room, left_out) = (rest.unwrap_or(room), left_out + u64::from(rest.is_none()));
+        rest.map(|_| text)
+    };
+    let mut screen = vec![format!("health    {}", paint(health, health.name(), style))];
+    let mut reasons: Vec<_> = answer.verdict.reasons.iter().collect();
+    reasons.compact_sort_by_key(|it| (it.health != health, it.health == Health::Healthy));
+    for reason in reasons {
+        let lines = wrapped(&reason.text).into_iter();
+        let lines: Vec<_> =
+            lines.map(|it| format!("{:10}{}", "", paint(reason.health, &it, style))).collect();
+        screen.extend(fit(cut(
+            &lines.join("\n"),
+            ROWS.saturating_sub(rows(&daily, style) + 2),
+            style,
+        )));
+    }
+    screen.push(daily);
+    screen.extend(notes(full).into_iter().filter_map(fit));
+    screen.push(match left_out {
+        0 => style.dim("`hypernode status --all` shows the rest."),
+        count => style.warn(format_args!(
+            "`hypernode status --all` shows {}.",
+            format_count(count, "more note")
+        )),
+    });
+    screen.join("\n")
+}
+
+/// What the long status says beyond the daily answers, and the owner should see. Urgent first.
+fn notes(full: &Lines) -> Vec<String> {
+    let labelled = |labels: &'static [&str]| {
+        let found = full.paragraphs.iter().filter(move |it| labels.contains(&it.label.as_str()));
+        found.map(|it| it.text.clone())
+    };
+    let transaction = labelled(&TRANSACTION_LABELS).collect::<Vec<_>>().join("\n");
+    let is_said = |it: &Paragraph| {
+        ["warning", "verdict", "today", "week", "away"].contains(&it.label.as_str())
+    };
+    let problems = full.paragraphs.iter().filter(|it| it.is_problem && !is_said(it));
+    labelled(&["warning"])
+        .chain(labelled(&["next"]))
+        .chain(Some(transaction).filter(|it| !it.is_empty()))
+        .chain(problems.map(|it| it.text.clone()))
+        .collect()
+}
+
+fn add_standing(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus) {
+    let who = report
+        .name
+        .map_or_else(|| report.address.clone(), |it| format!("{it}, {}", report.address));
+    lines.add("node", &format!("{who} on {}", report.network), true);
+    match answer.holder.as_ref().map(|it| &it.status.registration) {
+        Some(it) => lines.add(
+            "standing",
+            &format!("{}. {}", it.title, it.message),
+            it.stage == Stage::Active,
+        ),
+        None if report.masternode => lines.put("standing", "a member"),
+        None => lines.put("standing", "not a member"),
+    }
+}
+
+fn add_turns(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus) {
+    if !report.masternode && report.duties.recent.is_empty() {
+        return;
+    }
+    let turn = answer.holder.as_ref().map(|it| &it.status.turn);
+    let next = report.duties.next.filter(|_| turn.is_none_or(|it| it.at.is_some()));
+    let text = match (next, turn.and_then(|it| it.every_ms)) {
+        (Some(next), _) => {
+            let is_beat = report.beats.is_none_or(|it| next.round.0 % it.beat_rounds.max(1) == 0);
+            let condition = if is_beat { "" } else { ", if a block is needed" };
+            let wait = words(next.starts_at.since(report.time).max(1_000));
+            format!("in {wait}, at {}{condition}", format_to_second(next.starts_at))
+        }
+        _ if report.sync.behind => "known once the node has caught up".to_owned(),
+        (None, Some(ms)) => format!("not drawn yet; on average one every {}", words(ms)),
+        (None, None) => "none in this round or the next".to_owned(),
+    };
+    lines.add("next turn", &text, true);
+    let counts = describe_counts(&report.duties, answer.turns.as_ref());
+    lines.add("turns", &format!("since start: {counts}"), true);
+    if let Some(text) = answer.turns.as_ref().and_then(|it| it.describe_last_failure(report.time)) {
+        lines.add("", &text, false);
+    }
+}
+
+fn add_earnings(lines: &mut Lines, holder: &MasternodeDocument) {
+    let mut label = "earned";
+    for (name, it) in holder.shares.periods().filter(|(_, it)| it.rounds + it.missed_rounds > 0) {
+        let shares = format_count(it.shares, "share");
+        let mut text = format!("{name:<5} {} % of the rewards ({shares})", it.percent);
+        if it.missed_rounds > 0 {
+            text += &format!(", missed {}", format_count(it.missed_rounds, "round"));
+        }
+        lines.add(std::mem::take(&mut label), &text, it.missed_rounds == 0);
+    }
+    if !label.is_empty() && holder.status.registration.stage == Stage::Active {
+        lines.put(label, "not known before the next seal");
+    }
+}
+
+fn add_network(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus) {
+    lines.add(
+        "now",
+        &format!("{}, height {}", round_and_slot(report), report.tip.point.height),
+        true,
+    );
+    if report.sync.behind {
+        lines.add("", &describe_sync(&report.sync), true);
+    }
+    let is_overdue = seal_age(report) >= Some(2);
+    lines.add("seal", &describe_seal(&report.seal, is_overdue), !is_overdue);
+    let members = report.peers.masternodes;
+    let others = (report.peers.dialled + report.peers.accepted).saturating_sub(members);
+    let peers = [(members, "member"), (others, "other node")].into_iter().filter(|it| it.0 > 0);
+    let peers: Vec<_> = peers.map(|(count, what)| format_count(count.into(), what)).collect();
+    match peers.is_empty() {
+        true => lines.put("peers", "no other node is connected"),
+        false => lines.put("peers", format!("connected with {}", peers.join(" and "))),
+    }
+    match &answer.away[..] {
+        [] => {}
+        [one] => lines.add("away", &super::beside::away_sentence(one), false),
+        many => {
+            let names: Vec<_> = many.iter().map(|it| it.member.as_str()).collect();
+            lines.add("away", &format!("{} members: {}", many.len(), names.join(", ")), false);
+        }
+    }
+}
+
+/// How many rows a terminal needs for a text. It wraps long lines, and colours take no room.
+fn rows(text: &str, style: Style) -> usize {
+    let width = |line: &str| {
+        let codes =
+            line.match_indices('\x1b').filter_map(|(at, _)| style.leading_colour_code(&line[at..]));
+        line.chars().count() - codes.map(str::len).sum::<usize>()
+    };
+    text.lines().map(|line| width(line).div_ceil(COLUMNS).max(1)).sum()
+}
+
+/// Shortens a text to at most this many rows, and marks the place.
+fn cut(text: &str, rows_max: usize, style: Style) -> String {
+    let mut text = text.to_owned();
+    while let Some(end) = text.rfind('\n').filter(|_| rows(&text, style) > rows_max) {
+        text.replace_range(end.., "…");
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use hypernode_core::internal::report::health::{Reason, Verdict};
+
+    use super::*;
+
+    #[test]
+    fn problems_that_find_no_room_are_counted_and_the_worst_is_shown() {
+        let style = Style::for_terminal(true);
+        let mut verdict = Verdict::storage_failed("the card is gone", "replace it");
+        let warnings = (0..9).map(|_| Reason::new("ledger_stale", "a long warning ".repeat(12)));
+        verdict.reasons.splice(..0, warnings);
+        let mut full = Lines::new(style);
+        (0..9).for_each(|_| full.add("task", &"x".repeat(200), false));
+        let screen = render(&StatusDocument::of_core(verdict, None), &full);
+        assert!(rows(&screen, style) <= ROWS, "{screen}");
+        for part in ["the card is gone", "version", "more notes"] {
+            assert!(screen.contains(part), "{screen}");
+        }
+    }
+}
