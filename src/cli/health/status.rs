@@ -140,7 +140,7 @@ impl Status {
             if self.watch {
                 return Err(Failure::usage("--history and --watch exclude each other"));
             }
-            return history::show(&api, self.last, global.json, out);
+            return history::show(&api, self.last, global.json, out.is_narrow() && !self.all, out);
         }
         let is_short = out.is_terminal() && !self.all;
         if self.watch {

@@ -1,5 +1,6 @@
 //! `status --history`: how the node was, hour by hour.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use hypernode_core::types::clock::Timestamp;
@@ -14,15 +15,19 @@ use crate::shell::disk::status_history::{HOUR_MS, HOURS_KEPT};
 use crate::units::date;
 use crate::units::duration::words;
 
+/// The columns `database` and `written`.
+const DISK_COLUMNS: Range<usize> = 5..7;
 const DAY_HOURS: u64 = 24;
 /// Up to this many hours, each hour has a row. Longer periods have a row for each day.
 const HOURLY_ROWS_MAX: u64 = 72;
 
-/// Prints the node's history over the `last` period, a day by default.
+/// Prints the node's history over the `last` period, a day by default. The short form fits 80
+/// columns, and has none about the disk.
 pub(crate) fn show(
     api: &ApiClient,
     last: Option<Duration>,
     json: bool,
+    is_short: bool,
     out: &mut Output,
 ) -> CommandResult {
     let hours = last.map_or(DAY_HOURS, |last| last.as_secs().div_ceil(3600)).clamp(1, HOURS_KEPT);
@@ -41,7 +46,7 @@ pub(crate) fn show(
         true => (DAY_HOURS * HOUR_MS, "2026-12-17".len()),
         false => (HOUR_MS, "2026-12-17 14:00".len()),
     };
-    let heads = [
+    let mut heads = vec![
         "UTC",
         ">ran",
         ">healthy",
@@ -53,13 +58,15 @@ pub(crate) fn show(
         ">seal",
         ">missed",
     ];
+    let hidden = if is_short { DISK_COLUMNS } else { 0..0 };
+    heads.drain(hidden.clone());
     let mut table = Table::new(&heads);
     for group in rows.chunk_by(|one, next| one.at.0 / step == next.at.0 / step) {
         let mut row =
             HistoryRow { at: Timestamp(group[0].at.0 / step * step), ..HistoryRow::default() };
         group.iter().for_each(|hour| row.merge_next_period(hour));
         let size = |bytes| if bytes == 0 { "-".to_owned() } else { megabytes(bytes) };
-        table.add_row(vec![
+        let mut cells = vec![
             date::format_to_second(row.at).chars().take(shown).collect(),
             words(row.seconds * 1000),
             percent(row.healthy_seconds, row.seconds),
@@ -70,7 +77,9 @@ pub(crate) fn show(
             megabytes(row.received_bytes + row.sent_bytes),
             row.seal_delay_ms.map_or_else(|| "-".to_owned(), words),
             format!("{} of {}", row.missed, row.missed + row.forged),
-        ]);
+        ];
+        cells.drain(hidden.clone());
+        table.add_row(cells);
     }
     out.line(table.render_to_width(out.columns())).map(|()| Exit::Done)
 }
