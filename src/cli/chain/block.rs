@@ -5,6 +5,7 @@ use hypernode_core::types::name::title;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::ApiClient;
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
@@ -20,11 +21,16 @@ pub(crate) struct Block {
     pub height: u64,
 }
 
+/// The most blocks in one answer of a node.
+const BLOCKS_PER_REQUEST: u64 = 64;
+/// The most blocks that `blocks` lists, since it holds them all in memory.
+const BLOCKS_LISTED_MAX: u64 = 512;
+
 /// List blocks of the best chain with what they hold, the newest by default.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "blocks")]
 pub(crate) struct Blocks {
-    /// how many, 64 at most
+    /// how many, 512 at most; with --json 64
     #[argh(option, from_str_fn(parse_positive))]
     pub count: Option<u64>,
 
@@ -78,7 +84,10 @@ impl Blocks {
         if global.json {
             return api.fetch_and_print(&path, out);
         }
-        let answer: BlocksDocument = api.fetch_json(&path)?;
+        let answer: BlocksDocument = match self.count.filter(|it| *it > BLOCKS_PER_REQUEST) {
+            Some(count) => fetch_many_blocks(&api, self.height, count)?,
+            None => api.fetch_json(&path)?,
+        };
         let mut table = Table::new(&[">height", ">round", ">slot", "hash", ">messages", "forger"]);
         for BlockDocument { header, messages } in answer.blocks {
             table.add_row(vec![
@@ -107,6 +116,31 @@ fn with_range_query(path: &str, start: Option<u64>, count: Option<u64>) -> Strin
         true => path.to_owned(),
         false => format!("{path}?{}", query.join("&")),
     }
+}
+
+/// Fetches more blocks than one answer holds: those from `first` on, or else the newest.
+fn fetch_many_blocks(
+    api: &ApiClient,
+    first: Option<u64>,
+    count: u64,
+) -> Result<BlocksDocument, Failure> {
+    if count > BLOCKS_LISTED_MAX {
+        return Err(Failure::usage(format!("--count can be {BLOCKS_LISTED_MAX} at most")));
+    }
+    let status = api.status()?;
+    let (above_tip, lowest) =
+        (status.tip.point.height.0 + 1, status.kept.map_or(1, |it| it.first_height.0));
+    let mut start = first.unwrap_or(above_tip.saturating_sub(count).max(lowest));
+    let (end, mut blocks) = (start.saturating_add(count).min(above_tip), Vec::new());
+    while start < end {
+        let path =
+            with_range_query("/v1/blocks", Some(start), Some(BLOCKS_PER_REQUEST.min(end - start)));
+        let page: BlocksDocument = api.fetch_json(&path)?;
+        start =
+            page.blocks.last().map_or(end, |it| it.header.height.0.max(start).saturating_add(1));
+        blocks.extend(page.blocks);
+    }
+    Ok(BlocksDocument { blocks, next: None })
 }
 
 impl Headers {
