@@ -72,6 +72,7 @@ impl PastTurn {
             _ if !self.has_failed() => return None,
             (Some(VerdictKind::PowerOff), _) => "there was a power cut",
             (Some(VerdictKind::LineDown), _) => "the internet was down",
+            (Some(VerdictKind::Stopped), None) => "the node stopped or started then",
             (Some(VerdictKind::Stopped), _) => "the node was not running",
             (Some(VerdictKind::Moved), _) => "the node reached nobody",
             (_, Some(why)) => return Some(why.to_string()),
