@@ -12,3 +12,4 @@ pub(crate) mod seal;
 pub(crate) mod spelling;
 pub(crate) mod style;
 pub(crate) mod table;
+pub(crate) mod wrap;

@@ -10,3 +10,4 @@ mod records;
 mod seals;
 mod simulated;
 mod standing;
+mod turns;
