@@ -21,7 +21,6 @@ use crate::settings::value::HttpPortConfig;
 use crate::shell::disk::tokens::TokenFile;
 use crate::shell::disk::update_status;
 use crate::shell::health;
-use crate::shell::host::signal::Signal;
 use crate::shell::host::tasks::JobSupervisor;
 use block_cache::BlockCache;
 use sealed_answers::SealedAnswers;
