@@ -2,7 +2,7 @@
 
 No alert is raised while all is well, and the unchanged rules fire when a node is killed. All queries name metrics that
 exist, and docs/operate/monitoring.md lists the metrics and the alerts. Made-up series show that each rule can fire.
-The devnet's sample monitor raises its alert too.
+A monitor whose target fails raises its alert too.
 """
 
 import json
@@ -181,17 +181,15 @@ def alerts(*states):
     """Each with the member or the node that it is about. The disk is that of this machine, so it may well be full."""
     found = [it["labels"] for it in ask("alerts")["alerts"] if it["state"] in states]
     found = [it for it in found if it["alertname"] != "HypernodeDiskNearlyFull"]
-    # The devnet's own service fails on purpose.
-    found = [it for it in found if it.get("monitor") != "flaky"]
+    # This monitor's target fails on purpose.
+    found = [it for it in found if it.get("monitor") != "failing"]
     return {(it["alertname"], it.get("member") or it["instance"]) for it in found}
 
 
-def check_sample_monitor(network):
-    """The devnet's service fails early in the run. The devnet shows that and its end, and one alert is raised."""
-    log, story = network.directory / "devnet.log", r'(?s)monitor list.*"flaky" is down[^\n]*503.*"flaky" is up'
-    wait("the devnet's service to fail and to return", 120, lambda: re.search(story, log.read_text()))
-    raised = [it["metric"] for it in query('max_over_time(ALERTS{alertname=~".*MonitorDown"}[10m])')]
-    assert [(it["alertname"], it.get("monitor")) for it in raised] == [("HypernodeMonitorDown", "flaky")]
+def check_failing_monitor():
+    raised = wait("the monitor's alert", 120, lambda: query('ALERTS{alertname=~".*MonitorDown"}'))
+    labels = [it["metric"] for it in raised]
+    assert [(it["alertname"], it.get("monitor")) for it in labels] == [("HypernodeMonitorDown", "failing")]
 
 
 def test_shipped_rules_fire_only_when_a_node_is_killed(network):
@@ -203,6 +201,8 @@ def test_shipped_rules_fire_only_when_a_node_is_killed(network):
     start_prometheus(network, hosts)
     steady = {"action": "add", "name": "prometheus", "target": f"http://{PROMETHEUS}/-/ready", "public": True}
     assert net[1].request("/v1/monitors", steady)["name"] == "prometheus"
+    failing = {**steady, "name": "failing", "target": f"http://{PROMETHEUS}/nowhere", "every_seconds": 30}
+    assert net[1].request("/v1/monitors", failing)["name"] == "failing"
     wait("the first probe", 60, lambda: query('hypernode_monitor_response_seconds{monitor="prometheus"}'))
 
     text = get(hosts[0], "/metrics")[1]
@@ -227,4 +227,4 @@ def test_shipped_rules_fire_only_when_a_node_is_killed(network):
         words = alert["annotations"]
         assert words["description"] and not re.search(r"<no value>|<error|  |^ ", words["summary"]), alert
     promtool("check", "metrics", text=get(hosts[0], "/metrics")[1])
-    check_sample_monitor(network)
+    check_failing_monitor()

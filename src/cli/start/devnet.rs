@@ -12,7 +12,9 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::text::output::{BLOCKED_WRITE_TIMEOUT, Output};
 use crate::cli::global_options::GlobalOptions;
 use crate::services::devnet::directory::Directory;
-use crate::services::devnet::files::{DevnetFiles, NETWORK_FILE, NetworkOptions};
+use crate::services::devnet::files::{
+    COIN_WEIGHTS, DevnetFiles, Kind, NETWORK_FILE, NetworkOptions,
+};
 use crate::services::devnet::observations::Summary;
 use crate::services::devnet::runner::{RunOptions, Runner};
 use crate::shell::telemetry::nonblocking_writer::has_room;
@@ -29,7 +31,11 @@ const SLOT_SECONDS_MAX: u64 = 86_400;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "devnet")]
 pub(crate) struct Devnet {
-    /// number of nodes; 5 otherwise
+    /// run a coin's network, in which node-1 is a new board that registers and becomes a masternode
+    #[argh(switch)]
+    pub coin: bool,
+
+    /// number of nodes; 5 otherwise, and 6 with --coin
     #[argh(option, from_str_fn(parse_positive))]
     pub nodes: Option<u64>,
 
@@ -99,12 +105,20 @@ impl Devnet {
     }
 
     fn network_options(&self) -> Result<NetworkOptions, Failure> {
-        if self.etcd && self.ledger {
-            return Err(Failure::usage(
-                "--etcd needs rules 2, and a devnet with --ledger has rules 1",
-            ));
+        let kind = match (self.coin, self.ledger) {
+            (true, _) => Kind::Coin,
+            (false, true) => Kind::Ledger,
+            (false, false) => Kind::Members,
+        };
+        if self.etcd && kind != Kind::Members {
+            return Err(Failure::usage("--etcd needs a network whose writes are final at once")
+                .action("leave --coin and --ledger out"));
         }
-        let nodes = self.nodes.unwrap_or(5);
+        if self.coin && self.nodes == Some(1) {
+            return Err(Failure::usage("--coin needs a new board and a founder")
+                .action("give --nodes 2 or more"));
+        }
+        let nodes = self.nodes.unwrap_or(if self.coin { COIN_WEIGHTS.len() as u64 } else { 5 });
         let nodes = u8::try_from(nodes).ok().filter(|nodes| u64::from(*nodes) <= NODES_MAX);
         let nodes = nodes
             .ok_or_else(|| Failure::usage(format!("--nodes: 1 to {NODES_MAX} are possible")))?;
@@ -117,24 +131,24 @@ impl Devnet {
         let slots = u32::try_from(slots).ok().filter(|slots| *slots <= SLOTS_MAX);
         let slots = slots
             .ok_or_else(|| Failure::usage(format!("--slots: 1 to {SLOTS_MAX} are possible")))?;
-        Ok(NetworkOptions { nodes, slot_seconds, slots, ledger: self.ledger })
+        Ok(NetworkOptions { nodes, slot_seconds, slots, kind })
     }
 
     fn run_options(&self, global: &GlobalOptions) -> RunOptions {
-        let is_measured = global.json || self.rounds.is_some();
         RunOptions {
             json: global.json,
             mining: !self.no_mining,
             records: !self.no_records,
             etcd: self.etcd,
-            // The monitor is for a person who watches. It would distort a run that is measured.
-            sample_monitor: !self.no_records && !is_measured,
-            from_round_0: is_measured,
         }
     }
 
-    /// Fails if `--nodes`, `--slot` or `--slots` contradict the existing devnet.
+    /// Fails if `--coin`, `--nodes`, `--slot` or `--slots` contradict the existing devnet.
     fn check_options_match(&self, files: &DevnetFiles) -> Result<(), Failure> {
+        if self.coin && files.kind != Kind::Coin {
+            return Err(Failure::usage("the devnet that is kept was made without --coin")
+                .action("leave --coin out, or make a new one without --keep"));
+        }
         let clock = files.network.clock;
         let nodes = self.nodes.is_none_or(|nodes| nodes == files.nodes.len() as u64);
         let slot = self.slot.is_none_or(|slot| slot.as_millis() == u128::from(clock.slot_ms));

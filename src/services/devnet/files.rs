@@ -2,18 +2,20 @@
 //! directory.
 
 use std::fs;
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{IpAddr, Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 
+use hypernode_core::internal::network::with_todays_rules;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hex;
+use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::network::{Network, Profile, Source};
+use hypernode_core::types::network::{LedgerReader, Network, Profile, Source};
 
 use super::directory::Directory;
-use super::ledger::{self, LEDGER_FILE};
+use super::ledger::{self, Holder, LEDGER_FILE, owner_address};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::config::{CONFIG_FILE_NAME, PORT};
@@ -22,8 +24,16 @@ use crate::base::input::{network_file, secret, sign_state};
 use crate::settings::value::ETCD_PORT;
 
 pub(crate) const NETWORK_FILE: &str = "network.toml";
+const KEY_FILE: &str = "key.pem";
 /// How many random loopback subnets are tried. Nearly all of the 64,516 are free.
 const SUBNET_ATTEMPTS: usize = 16;
+/// The index of the new board in a coin's devnet. Commands ask the first node by default.
+pub(super) const NEWCOMER: usize = 0;
+/// The weights in a coin's devnet. The newcomer's is high, so that it is drawn in 11 of 12 rounds.
+/// Each is below a third of the sum, so that seals go on whichever node the user ends.
+pub(crate) const COIN_WEIGHTS: [u8; 6] = [3, 1, 2, 1, 1, 2];
+/// How many founders of a coin's devnet are readers. Of three, one may fail.
+const READERS: usize = 3;
 
 /// The size and timing of a new devnet.
 #[derive(Debug, Clone, Copy)]
@@ -31,13 +41,44 @@ pub(crate) struct NetworkOptions {
     pub nodes: u8,
     pub slot_seconds: u64,
     pub slots: u32,
-    /// Whether a PoW ledger says who is registered.
-    pub ledger: bool,
+    pub kind: Kind,
+}
+
+/// How the nodes of a devnet become members.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// All are founders, and there is no ledger.
+    Members,
+    /// All are founders, and are registered on a PoW ledger with equal stakes.
+    Ledger,
+    /// The first node has no ledger, and registers while the network runs. The others are
+    /// registered founders with different stakes.
+    Coin,
+}
+
+impl Kind {
+    fn of(network: &Network) -> Kind {
+        let first_name = network.founders.first().and_then(|it| it.name).map(|it| it.to_string());
+        match network.source {
+            Source::Members => Kind::Members,
+            Source::Ledger if first_name == Some(node_name(NEWCOMER + 1)) => Kind::Coin,
+            Source::Ledger => Kind::Ledger,
+        }
+    }
+
+    fn is_founder(self, number: usize) -> bool {
+        self != Kind::Coin || number != NEWCOMER
+    }
+
+    fn weight(self, number: usize) -> u8 {
+        COIN_WEIGHTS.get(number).copied().filter(|_| self == Kind::Coin).unwrap_or(1)
+    }
 }
 
 /// The network and the nodes that a devnet's directory holds.
 #[derive(Debug)]
 pub(crate) struct DevnetFiles {
+    pub kind: Kind,
     pub network: Network,
     pub nodes: Vec<DevnetNode>,
 }
@@ -49,6 +90,7 @@ pub(crate) struct DevnetNode {
     pub name: String,
     pub dir: PathBuf,
     pub endpoint: Endpoint,
+    pub public_key: PublicKey,
     pub address: Address,
 }
 
@@ -68,11 +110,6 @@ impl DevnetNode {
         Endpoint { port: self.endpoint.port + 1, ..self.endpoint }
     }
 
-    /// The address of the devnet's own service, if this node monitors it.
-    pub(crate) fn sample_service(&self) -> Endpoint {
-        Endpoint { port: self.endpoint.port + 2, ..self.endpoint }
-    }
-
     /// The address on which the node serves etcd's clients, if that is enabled.
     pub(crate) fn etcd(&self) -> Endpoint {
         Endpoint { port: ETCD_PORT, ..self.endpoint }
@@ -90,20 +127,6 @@ impl DevnetNode {
     /// The directory with the node's database and its lock.
     pub(crate) fn database(&self) -> PathBuf {
         self.dir.join("data/chain")
-    }
-
-    fn new(root: &Path, network: &Network, number: usize) -> DevnetNode {
-        let founder = &network.founders[number];
-        let name = node_name(number);
-        DevnetNode {
-            dir: root.join(&name),
-            name,
-            // The endpoint is missing only if somebody has edited the network file.
-            endpoint: founder
-                .endpoint
-                .unwrap_or(Endpoint { ip: Ipv4Addr::LOCALHOST.into(), port: PORT }),
-            address: network.address_of(&founder.public_key),
-        }
     }
 }
 
@@ -132,23 +155,32 @@ impl DevnetFiles {
         directory.check_socket_path_length(&last.join("api.sock"))?;
         directory.clear(is_made_by_devnet)?;
         let net = pick_subnet(options.nodes)?;
-        let mut founders = Vec::new();
+        let mut nodes = Vec::new();
         for number in 0..options.nodes {
             let dir = root.join(node_name(usize::from(number)));
             fs::create_dir(&dir).map_err(|error| write_failure(&dir, &error))?;
             let key = secret::generate()?;
-            secret::create(&dir.join("key.pem"), &key)?;
-            founders.push((key.public(), endpoint(net, number)));
+            secret::create(&dir.join(KEY_FILE), &key)?;
+            nodes.push((key.public(), endpoint(net, number)));
         }
-        let text = network_text(options, origin, &founders)?;
+        let network = new_network(options, origin, &nodes)?.to_toml();
+        let text = format!("# The network of a devnet, made by `hypernode devnet`.\n{network}");
         write(&root.join(NETWORK_FILE), &text)?;
         let files = DevnetFiles::read(directory)?;
-        if options.ledger {
-            let nodes: Vec<_> = files.nodes.iter().map(|it| (it.endpoint, it.address)).collect();
-            ledger::create_ledger(&root.join(LEDGER_FILE), &files.network, &nodes)?;
+        if files.kind != Kind::Members {
+            let holders = files.nodes.iter().enumerate().map(|(number, node)| Holder {
+                owner: owner_address(&node.public_key),
+                weight: files.kind.weight(number),
+                registration: files
+                    .kind
+                    .is_founder(number)
+                    .then(|| format!("{}:{}", node.endpoint, node.address)),
+            });
+            let holders: Vec<Holder> = holders.collect();
+            ledger::create_ledger(&root.join(LEDGER_FILE), &files.network, &holders)?;
         }
-        for (member, founder) in files.nodes.iter().zip(&files.network.founders) {
-            sign_state::begin(&member.sign_state_dir(), &files.network, founder.public_key)?;
+        for member in &files.nodes {
+            sign_state::begin(&member.sign_state_dir(), &files.network, member.public_key)?;
         }
         Ok(files)
     }
@@ -157,13 +189,28 @@ impl DevnetFiles {
     pub(crate) fn read(directory: &Directory) -> Result<DevnetFiles, Failure> {
         let root = directory.path();
         let network = network_file::load_file(&root.join(NETWORK_FILE))?;
-        let nodes: Vec<DevnetNode> = (0..network.founders.len())
-            .map(|number| DevnetNode::new(root, &network, number))
-            .collect();
-        for member in &nodes {
-            write(&member.config(), &config_text(member, network.source))?;
+        let kind = Kind::of(&network);
+        // An endpoint is missing only if somebody has edited the network file.
+        let fallback = Endpoint { ip: Ipv4Addr::LOCALHOST.into(), port: PORT };
+        let founders = network.founders.iter();
+        let mut keys: Vec<_> =
+            founders.map(|it| (it.public_key, it.endpoint.unwrap_or(fallback))).collect();
+        if kind == Kind::Coin {
+            let key = secret::read(&root.join(node_name(NEWCOMER)).join(KEY_FILE))?.public();
+            let at = match keys[0].1.ip {
+                IpAddr::V4(ip) => endpoint((ip.octets()[1], ip.octets()[2]), 0),
+                IpAddr::V6(_) => fallback,
+            };
+            keys.insert(NEWCOMER, (key, at));
         }
-        Ok(DevnetFiles { network, nodes })
+        let mut nodes = Vec::new();
+        for (number, (public_key, endpoint)) in keys.into_iter().enumerate() {
+            let (name, address) = (node_name(number), network.address_of(&public_key));
+            let node = DevnetNode { dir: root.join(&name), name, endpoint, public_key, address };
+            write(&node.config(), &config_text(&node, kind, number))?;
+            nodes.push(node);
+        }
+        Ok(DevnetFiles { kind, network, nodes })
     }
 }
 
@@ -191,15 +238,30 @@ fn pick_subnet(nodes: u8) -> Result<Subnet, Failure> {
         .action("look which process listens on all addresses of this port"))
 }
 
+fn new_network(
+    options: NetworkOptions,
+    origin: Timestamp,
+    nodes: &[(PublicKey, Endpoint)],
+) -> Result<Network, Failure> {
+    const VALID: &str = "the options are within the bounds of a network file";
+    let mut network = Network::parse(&network_text(options, origin, nodes)?).expect(VALID);
+    if options.kind == Kind::Coin {
+        let readers = nodes.iter().skip(NEWCOMER + 1).take(READERS);
+        let readers = readers.map(|(key, at)| LedgerReader::new(*key, HostPort::Ip(*at)));
+        network.set_readers(readers.collect()).expect(VALID);
+    }
+    let profile = if options.kind == Kind::Members { Profile::Devnet } else { Profile::Ledger };
+    Ok(with_todays_rules(&network, profile).expect(VALID))
+}
+
 fn network_text(
     options: NetworkOptions,
     origin: Timestamp,
-    founders: &[(PublicKey, Endpoint)],
+    nodes: &[(PublicKey, Endpoint)],
 ) -> Result<String, Failure> {
-    let source = if options.ledger { "ledger" } else { "members" };
+    let source = if options.kind == Kind::Members { "members" } else { "ledger" };
     let mut text = format!(
-        r#"# The network of a devnet, made by `hypernode devnet` (docs/protocol.md §2).
-name = "devnet"
+        r#"name = "devnet"
 origin = {origin}
 slot_seconds = {slot}
 slots = {slots}
@@ -214,9 +276,7 @@ forge_peers_min = 0
         slot = options.slot_seconds,
         slots = options.slots,
     );
-    if !options.ledger {
-        text.insert_str(0, &Profile::Devnet.line());
-    } else {
+    if options.kind != Kind::Members {
         // The controller's address is random, since a devnet never signs with its key.
         let controller = hex::encode(&secret::random::<28>()?);
         text += &format!(
@@ -224,25 +284,30 @@ forge_peers_min = 0
              addresses = \"all\"\n"
         );
     }
-    for (number, (key, endpoint)) in founders.iter().enumerate() {
-        let name = node_name(number);
+    let founders = nodes.iter().enumerate().filter(|(number, _)| options.kind.is_founder(*number));
+    for (number, (key, endpoint)) in founders {
+        let (name, weight) = (node_name(number), options.kind.weight(number));
         text += &format!(
-            "\n[[founders]]\nname = \"{name}\"\npublic_key = \"{key}\"\nendpoint = \"{endpoint}\"\n"
+            "\n[[founders]]\nname = \"{name}\"\npublic_key = \"{key}\"\nweight = {weight}\n\
+             endpoint = \"{endpoint}\"\n"
         );
     }
     Ok(text)
 }
 
-fn config_text(member: &DevnetNode, source: Source) -> String {
-    let ledger = match source {
-        Source::Members => String::new(),
-        Source::Ledger => format!("ledger = \"../{LEDGER_FILE}\"\n"),
+fn config_text(member: &DevnetNode, kind: Kind, number: usize) -> String {
+    let ledger = match kind {
+        Kind::Members => String::new(),
+        Kind::Coin if number == NEWCOMER => {
+            format!("owner = \"{}\"\n", owner_address(&member.public_key))
+        }
+        Kind::Coin | Kind::Ledger => format!("ledger = \"../{LEDGER_FILE}\"\n"),
     };
     format!(
         r#"# {name} of a devnet, made by `hypernode devnet`.
 network = "../{NETWORK_FILE}"
 listen = "{endpoint}"
-key = "key.pem"
+key = "{KEY_FILE}"
 data_dir = "data"
 sign_dir = "sign"
 api_socket = "api.sock"
@@ -264,6 +329,9 @@ fn write(path: &Path, text: &str) -> Result<(), Failure> {
 
 #[cfg(test)]
 mod tests {
+    use hypernode_core::internal::network::begins_with_todays_rules;
+    use hypernode_core::types::network::SLOTS_MAX;
+
     use super::*;
     use crate::base::input::config::Layers;
 
@@ -271,7 +339,7 @@ mod tests {
     fn devnet_files_have_protocol_parameters_and_can_be_read_again() {
         let folder = tempfile::tempdir().expect("a folder");
         let directory = Directory::open(&folder.path().join("net")).expect("it is made");
-        let options = NetworkOptions { nodes: 3, slot_seconds: 2, slots: 5, ledger: false };
+        let options = NetworkOptions { nodes: 3, slot_seconds: 2, slots: 5, kind: Kind::Members };
         let files =
             DevnetFiles::make(&directory, options, Timestamp::from_secs(1_800_000_000)).unwrap();
         let network = &files.network;
@@ -305,5 +373,24 @@ mod tests {
         let fresh =
             DevnetFiles::make(&directory, options, Timestamp::from_secs(1_800_000_000)).unwrap();
         assert_ne!(fresh.network.founders, files.network.founders);
+    }
+
+    #[test]
+    fn each_kind_has_todays_rules_and_is_recognised_in_its_directory() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let directory = Directory::open(folder.path()).expect("it is empty");
+        for kind in [Kind::Members, Kind::Ledger, Kind::Coin] {
+            for (nodes, slot_seconds, slots) in [(2, 1, 1), (7, 86_400, SLOTS_MAX)] {
+                let options = NetworkOptions { nodes, slot_seconds, slots, kind };
+                let origin = Timestamp::from_secs(1_800_000_000);
+                let files = DevnetFiles::make(&directory, options, origin).unwrap();
+                assert!(begins_with_todays_rules(&files.network));
+                assert_eq!((files.kind, files.nodes.len()), (kind, usize::from(nodes)));
+                assert_eq!(files.network.readers().is_empty(), kind != Kind::Coin);
+                let first = fs::read_to_string(files.nodes[0].config()).unwrap();
+                assert_eq!(first.contains(LEDGER_FILE), kind == Kind::Ledger);
+                assert!(first.contains(".1:6969"), "{first}");
+            }
+        }
     }
 }

@@ -1,11 +1,10 @@
-//! Creates a devnet's PoW ledger with all nodes registered, and mines on it while the devnet runs.
+//! Creates a devnet's PoW ledger with the founders registered, and mines on it.
 
 use std::path::Path;
 
-use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::Timestamp;
-use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::hash;
+use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::{COIN, OrderKind, PowAddress};
 
@@ -16,8 +15,8 @@ use crate::shell::disk::ledger::{DummyError, DummyLedger, Sent};
 
 /// The name of the ledger in the directory of a devnet.
 pub(crate) const LEDGER_FILE: &str = "ledger.db";
-/// The coins that each owner starts with: the collateral for weight 1, and plenty for fees.
-const INITIAL_COINS_PER_OWNER: i128 = 10_100;
+/// The coins that each owner has beside its collateral.
+const COINS_FOR_FEES: i128 = 100;
 /// How many blocks are mined on top of the registrations. This must exceed the ledger's `depth`.
 const CONFIRMATIONS: u64 = 4;
 /// The time between the blocks that are mined before the devnet starts.
@@ -25,6 +24,15 @@ const PREMINED_BLOCK_GAP_MS: u64 = 1_000;
 const BLOCKS_IN_SLOT: u64 = 2;
 /// The fee of a transaction: a hundredth of a coin.
 pub(crate) const FEE: i128 = COIN / 100;
+
+/// Somebody who has coins when the devnet starts.
+pub(super) struct Holder {
+    pub owner: PowAddress,
+    /// The weight for which the coins are enough.
+    pub weight: u8,
+    /// The data of the registration, if it is sent before round 0.
+    pub registration: Option<String>,
+}
 
 pub(crate) struct Miner {
     ledger: DummyLedger,
@@ -35,16 +43,16 @@ pub(crate) struct Miner {
 }
 
 /// The PoW address that registers a node. It is derived from the node's public key.
-pub(crate) fn owner_address(network: &Network, number: usize) -> PowAddress {
-    let digest = hash("devnet-owner", &[&network.founders[number].public_key.0]);
+pub(crate) fn owner_address(key: &PublicKey) -> PowAddress {
+    let digest = hash("devnet-owner", &[&key.0]);
     PowAddress(*digest.0.first_chunk().expect("a digest has 32 bytes"))
 }
 
-/// Makes the ledger of a devnet: all its nodes are registered well before round 0.
-pub(crate) fn create_ledger(
+/// Makes the ledger of a devnet: its founders are registered well before round 0.
+pub(super) fn create_ledger(
     path: &Path,
     network: &Network,
-    nodes: &[(Endpoint, Address)],
+    holders: &[Holder],
 ) -> Result<(), Failure> {
     let begin = || -> Result<(), DummyError> {
         let mut at =
@@ -54,20 +62,21 @@ pub(crate) fn create_ledger(
             at = at.plus(PREMINED_BLOCK_GAP_MS);
             ledger.mine("miner", at).map(|_| ())
         };
-        for number in 0..nodes.len() {
+        for holder in holders {
+            let stake = i128::from(holder.weight) * i128::from(network.collateral());
             ledger.send(&Sent {
                 sender: "faucet".to_owned(),
-                recipient: owner_address(network, number).to_string(),
-                amount: INITIAL_COINS_PER_OWNER * COIN,
+                recipient: holder.owner.to_string(),
+                amount: (stake + COINS_FOR_FEES) * COIN,
                 fee: 0,
                 operation: String::new(),
                 data: String::new(),
             })?;
         }
         mine(&mut ledger)?;
-        for (number, (endpoint, address)) in nodes.iter().enumerate() {
-            let data = format!("{endpoint}:{address}");
-            let sender = owner_address(network, number).to_string();
+        for holder in holders {
+            let Some(data) = holder.registration.clone() else { continue };
+            let sender = holder.owner.to_string();
             ledger.send(&registry_transaction(sender, OrderKind::Register, data))?;
         }
         (0..=CONFIRMATIONS).try_for_each(|_| mine(&mut ledger))

@@ -17,7 +17,8 @@ use serde::Serialize;
 
 use super::files::DevnetFiles;
 use super::poll::PollResult;
-use crate::documents::{HeaderDocument, RecentBlock};
+use crate::base::text::output::shorten_address;
+use crate::documents::{HeaderDocument, MasternodeDocument, RecentBlock};
 
 mod seals;
 
@@ -40,6 +41,7 @@ pub(crate) struct Observations {
     members: Vec<(String, Address)>,
     statuses: Vec<Option<Box<NodeStatus>>>,
     pub health: Vec<Option<Health>>,
+    holders: Vec<Option<Box<MasternodeDocument>>>,
     blocks: BTreeMap<(Round, Slot, BlockHash), RecentBlock>,
     duties: BTreeMap<(Round, Slot), Duty>,
     /// The index of each slot's juror, as reported during that slot.
@@ -99,6 +101,7 @@ impl Observations {
             members: files.nodes.iter().map(|node| (node.name.clone(), node.address)).collect(),
             health: vec![None; files.nodes.len()],
             statuses: files.nodes.iter().map(|_| None).collect(),
+            holders: files.nodes.iter().map(|_| None).collect(),
             network,
             blocks: BTreeMap::new(),
             duties: BTreeMap::new(),
@@ -121,6 +124,7 @@ impl Observations {
         }
         if let Some(place) = self.statuses.get_mut(answer.node) {
             (*place, self.health[answer.node]) = (answer.status, answer.health);
+            self.holders[answer.node] = answer.holder;
         }
         for block in answer.blocks {
             let key = (block.round, block.slot, block.point.hash);
@@ -138,23 +142,42 @@ impl Observations {
         self.statuses.get(node).and_then(|status| status.as_deref())
     }
 
+    /// What a node last told its holder; `None` without an answer, or without a ledger.
+    pub(crate) fn holder(&self, node: usize) -> Option<&MasternodeDocument> {
+        self.holders.get(node)?.as_deref()
+    }
+
+    /// The newest block of the PoW ledger that a node has read, and how many are registered there.
+    pub(crate) fn ledger_height_and_registered(&self) -> Option<(u64, u32)> {
+        let ledgers = self.statuses.iter().flatten().filter_map(|status| status.ledger.as_ref());
+        ledgers.filter_map(|ledger| Some((ledger.height?, ledger.registered))).max()
+    }
+
+    /// The node that has named this slot as its next turn. That is known before the slot begins.
+    pub(crate) fn expected_juror(&self, round: Round, slot: Slot) -> Option<usize> {
+        let next_turn = |node| self.status(node)?.duties.next.map(|it| (it.round, it.slot));
+        (0..self.statuses.len()).find(|node| next_turn(*node) == Some((round, slot)))
+    }
+
     /// Whether every node has answered.
     pub(crate) fn all_nodes_answered(&self) -> bool {
         self.statuses.iter().all(Option::is_some)
     }
 
-    /// Whether the members have decided that records are sealed at once.
+    /// Whether records are sealed at once.
     pub(crate) fn has_pace(&self) -> bool {
         let mut rules = self.statuses.iter().flatten().filter_map(|status| status.rules.as_ref());
         rules.any(|rules| rules.pace_ms.is_some())
     }
 
-    /// Whether all nodes have found their peers, and have a recent block. Without one a node
-    /// refuses writes.
+    /// Whether all nodes have found their peers, and are in round 0 or have a recent block.
+    /// Otherwise a node refuses writes.
     pub(crate) fn are_nodes_up_to_date(&self) -> bool {
         let is_up_to_date = |status: &NodeStatus| {
             status.peers.dial_list >= status.peers.to_dial
-                && status.tip.round.is_some_and(|it| Some(it.next()) >= status.round)
+                && status
+                    .round
+                    .is_some_and(|now| now <= status.tip.round.map_or(Round(0), Round::next))
         };
         self.statuses.iter().all(|status| status.as_deref().is_some_and(is_up_to_date))
     }
@@ -186,6 +209,10 @@ impl Observations {
 
     pub(crate) fn name(&self, node: usize) -> &str {
         self.members.get(node).map_or("?", |(name, _)| name)
+    }
+
+    pub(crate) fn short_address(&self, node: usize) -> String {
+        self.members.get(node).map_or(String::new(), |(_, it)| shorten_address(&it.to_string()))
     }
 
     /// The name of the node that forged a block.

@@ -12,7 +12,8 @@ use serde::de::DeserializeOwned;
 use smol::channel::{Receiver, Sender};
 
 use crate::documents::{
-    HeaderDocument, HeadersDocument, NewRecord, RecentBlock, RecentDocument, StatusDocument,
+    HeaderDocument, HeadersDocument, MasternodeDocument, NewRecord, RecentBlock, RecentDocument,
+    StatusDocument,
 };
 use crate::shell::http::client::{self, ClientError};
 use crate::units::number::format_count;
@@ -33,6 +34,8 @@ pub(crate) struct PollResult {
     /// `None` if the node did not answer, or its storage has failed.
     pub status: Option<Box<NodeStatus>>,
     pub health: Option<Health>,
+    /// The node's registration and shares, on a network with a ledger.
+    pub holder: Option<Box<MasternodeDocument>>,
     /// The valid blocks that the node has recently accepted, on any fork.
     pub blocks: Vec<RecentBlock>,
 }
@@ -96,7 +99,8 @@ fn poll_forever(
     loop {
         let answer: Option<StatusDocument> = get(socket, "/v1/status").ok();
         let health = answer.as_ref().map(|it| it.verdict.health);
-        let answer = answer.and_then(|answer| answer.status);
+        let (answer, holder) =
+            answer.map_or((None, None), |it| (it.status, it.holder.map(Box::new)));
         let mut blocks = Vec::new();
         if let Some(status) = &answer {
             let moved = tip.replace(status.tip.point) != Some(status.tip.point);
@@ -106,7 +110,6 @@ fn poll_forever(
                     get(socket, &path).map_or(Vec::new(), |answer: RecentDocument| answer.blocks);
             }
         }
-        // A new devnet starts in a seal slot, when its nodes have nothing to tell yet.
         let is_new_round = |it: &&NodeStatus| it.round != wrote_in && !it.seal_slot;
         if let Some(status) = answer.as_ref().filter(|it| records && is_new_round(it)) {
             if write_sample_record(socket, status) {
@@ -114,7 +117,7 @@ fn poll_forever(
             }
         }
         polls = polls.wrapping_add(1);
-        let answer = PollResult { node, health, status: answer.map(Box::new), blocks };
+        let answer = PollResult { node, health, holder, status: answer.map(Box::new), blocks };
         if sender.send_blocking(answer).is_err() {
             return;
         }

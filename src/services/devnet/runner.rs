@@ -15,13 +15,13 @@ use smol::future::FutureExt;
 use smol::stream::StreamExt;
 
 use super::directory::Directory;
-use super::files::{DevnetFiles, NetworkOptions};
+use super::files::{DevnetFiles, Kind, NEWCOMER, NetworkOptions};
 use super::ledger::{LEDGER_FILE, Miner};
+use super::newcomer::Newcomer;
 use super::node_processes::{NodeProcesses, ProcessState};
 use super::observations::{Observations, Summary, common_tip};
 use super::poll::{self, PollResult};
 use super::view::{DevnetView, FrameInput, pasteable_command};
-use super::{first_rounds, sample_monitor};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::documents::HeaderDocument;
@@ -58,9 +58,10 @@ pub(crate) struct Runner {
     clock: SystemClock,
     process_states: Vec<ProcessState>,
     miner: Option<Miner>,
-    /// The states of the sample monitor, if it runs.
-    monitor_states: Option<Receiver<String>>,
+    newcomer: Option<Newcomer>,
     options: RunOptions,
+    /// Whether all nodes have answered in time, so that this devnet will not be made anew.
+    has_started: bool,
     is_ready: bool,
     is_interrupted: bool,
 }
@@ -74,10 +75,6 @@ pub(crate) struct RunOptions {
     pub records: bool,
     /// Whether each node answers the clients of etcd.
     pub etcd: bool,
-    /// Whether the first node monitors a service that the devnet runs.
-    pub sample_monitor: bool,
-    /// Whether a new devnet must run in real time from round 0 on.
-    pub from_round_0: bool,
 }
 
 /// Why waiting ended.
@@ -97,12 +94,6 @@ impl Runner {
         options: RunOptions,
     ) -> Result<Runner, Failure> {
         let clock = SystemClock::start();
-        let now = clock.now().wall;
-        if let Some(origin) = first_rounds::origin(network, now).filter(|_| !options.from_round_0) {
-            let files = DevnetFiles::make(directory, network, origin)?;
-            first_rounds::run(&files, now)?;
-            return Runner::start_existing(directory, files, options);
-        }
         // Round 0 must start when all nodes answer. The network file holds the origin, so it is
         // chosen before they start. When they are late, everything is made again with more time.
         let start_ms = STARTUP_BASE_MS + STARTUP_MS_PER_NODE * u64::from(network.nodes);
@@ -138,8 +129,8 @@ impl Runner {
     /// Runs the devnet for `rounds`, or until it is interrupted, and stops the nodes. Returns the
     /// summary, and whether all live nodes share one tip.
     pub(crate) fn run(&mut self, rounds: Option<u64>) -> Result<(Summary, bool), Failure> {
+        self.has_started = true;
         self.view.print_title();
-        self.start_sample_monitor();
         let clock = self.files.network.clock;
         let base = clock.at(self.now()).map_or(Round(0), |(round, _)| round);
         let last = rounds.map(|rounds| Round(base.0 + rounds - 1));
@@ -189,17 +180,20 @@ impl Runner {
         // Catch signals before starting any node, so that the nodes are always stopped with us.
         let signals = Signals::new([Signal::Int, Signal::Term, Signal::Hup, Signal::Quit]);
         let signals = signals.map_err(failed)?;
+        let (clock, ledger) = (SystemClock::start(), directory.path().join(LEDGER_FILE));
+        let is_coin = files.kind == Kind::Coin;
+        let newcomer =
+            is_coin.then(|| Newcomer::open(&ledger, &files, clock.now().wall)).transpose()?;
         let miner = match files.network.source {
-            Source::Ledger if options.mining => {
-                Some(Miner::open(&directory.path().join(LEDGER_FILE), &files.network)?)
-            }
+            Source::Ledger if options.mining => Some(Miner::open(&ledger, &files.network)?),
             Source::Ledger | Source::Members => None,
         };
         let processes = NodeProcesses::start(&files.nodes, options.etcd)?;
         let pause = Duration::from_millis(POLL_MS_MAX.min(files.network.clock.slot_ms / 8));
         let sockets = files.nodes.iter().map(|node| node.socket()).collect();
-        let answers = poll::start(sockets, pause, options.records).map_err(failed)?;
-        let victim = files.nodes.len().min(2) - 1;
+        let answers = poll::start(sockets, pause, options.records && !is_coin).map_err(failed)?;
+        // In a coin's devnet the second node is a reader, and the last one an ordinary member.
+        let victim = if is_coin { files.nodes.len() } else { files.nodes.len().min(2) } - 1;
         let hints = hints(&files, options, victim, processes.id(victim));
         let view = DevnetView::new(&files, options.json, hints).map_err(failed)?;
         Ok(Runner {
@@ -210,31 +204,18 @@ impl Runner {
             files,
             answers,
             signals,
-            clock: SystemClock::start(),
+            clock,
             miner,
-            monitor_states: None,
+            newcomer,
             options,
+            has_started: false,
             is_ready: false,
             is_interrupted: false,
         })
     }
 
-    /// Starts the sample monitor, if it is wanted. The devnet runs on without it if that fails.
-    fn start_sample_monitor(&mut self) {
-        let Some(node) = self.files.nodes.first().filter(|_| self.options.sample_monitor) else {
-            return;
-        };
-        match sample_monitor::start(node) {
-            Ok(states) => self.monitor_states = Some(states),
-            Err(error) => {
-                let address = node.sample_service();
-                self.view.show_monitor(&format!("without its service at {address}: {error}"));
-            }
-        }
-    }
-
-    /// Says when the devnet is ready, and prints the commands to try as soon as they work. If the
-    /// members still have to vote, that takes rounds, and the commands are printed before.
+    /// Says when the devnet is ready, and prints the commands to try as soon as they work. The members
+    /// of an older devnet may still have to vote. That takes rounds, so the commands come before.
     fn announce_readiness(&mut self) {
         if self.is_ready {
             return;
@@ -249,10 +230,11 @@ impl Runner {
         if self.is_ready || !has_pace || self.clock.now().mono.0 >= HINTS_DELAY_MS_MAX {
             self.view.print_hints_once();
             self.view.show_readiness(match (self.is_ready, has_pace) {
+                (true, _) if self.files.kind == Kind::Coin => "ready",
                 (true, true) => "ready: a write is final at once",
                 (true, false) => "ready: a write is final at the end of its round",
                 (false, false) if !has_ledger => "starting: the members vote on their rules first",
-                (false, _) => "starting: not all nodes have a recent block and their ports yet",
+                (false, _) => "starting: the nodes connect, and wait for a block",
             });
         }
     }
@@ -314,9 +296,11 @@ impl Runner {
         while let Ok(answer) = self.answers.try_recv() {
             let news = self.observed.observe(answer);
             self.view.print_news(&news, &self.observed);
-        }
-        if let Some(state) = self.monitor_states.as_ref().and_then(|it| it.try_recv().ok()) {
-            self.view.show_monitor(&state);
+            let (now, board) = (self.now(), self.observed.holder(NEWCOMER));
+            let newcomer = self.newcomer.as_mut().filter(|_| self.has_started);
+            if let Some(line) = newcomer.and_then(|it| it.advance(now, board, &news.blocks)) {
+                self.view.add_to_story(line);
+            }
         }
         self.view.print_missing_voters(&self.observed);
         let now = self.now();
@@ -409,11 +393,12 @@ fn hints(files: &DevnetFiles, options: RunOptions, victim: usize, process_id: u3
     let node = &files.nodes[0];
     let command = |words| pasteable_command(&format!("{words} --api"), &node.socket());
     let has_store = files.network.source == Source::Members;
+    // A coin's devnet needs the room for its story.
+    let has_room = files.kind != Kind::Coin;
     let hints = [
-        options.sample_monitor.then(|| format!("list the monitors: {}", command("monitor list"))),
         Some(format!("ask a node: {}", command("status"))),
-        Some(format!("read what members write: {}", command("read --follow"))),
-        Some(format!("write something: {} hello", command("write"))),
+        has_room.then(|| format!("read what members write: {}", command("read --follow"))),
+        has_room.then(|| format!("write something: {} hello", command("write"))),
         has_store.then(|| format!("store a value: {} door open", command("kv put"))),
         options
             .etcd
@@ -422,7 +407,7 @@ fn hints(files: &DevnetFiles, options: RunOptions, victim: usize, process_id: u3
         Some(format!("end a node: kill -9 {process_id}  # {}", files.nodes[victim].name)),
         // The page comes last, so that it stays in sight on a small terminal.
         Some(format!("the page: http://{}/", node.http())),
-        Some(format!("log in there: {}", command("page"))),
+        has_room.then(|| format!("log in there: {}", command("page"))),
     ];
     hints.into_iter().flatten().map(|line| line + "\n").collect()
 }

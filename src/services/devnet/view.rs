@@ -5,13 +5,14 @@ use std::io::{self, IsTerminal};
 use std::path::Path;
 
 use hypernode_core::internal::report::health::Health;
+use hypernode_core::internal::report::holder::Stage;
 use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::types::clock::{Clock, Round, Slot, Timestamp};
 
-use super::files::{DevnetFiles, DevnetNode};
+use super::files::{DevnetFiles, DevnetNode, Kind};
+use super::newcomer::STEPS;
 use super::node_processes::ProcessState;
 use super::observations::{NewBlocksAndSeal, Observations, SeenSeal, SeenSlot};
-use super::sample_monitor::SAMPLE_MONITOR_NAME;
 use crate::base::text::output::shell_quote;
 use crate::base::text::seal;
 use crate::base::text::style::Style;
@@ -23,8 +24,8 @@ use crate::units::number::format_count;
 
 /// How many past slots the display lists.
 const SLOTS_SHOWN: usize = 5;
-/// The lines of the terminal that are not available for the table of nodes.
-const RESERVED_LINES: usize = 14;
+/// The table lists this many nodes even if that pushes the hints off the screen.
+const NODES_SHOWN_MIN: usize = 6;
 /// The legend for the bar of slots.
 const LEGEND: &str = "■ has a block  × missed  ▷ now  · to come  ◆ sealed";
 /// The columns and rows to assume if the terminal does not report its size.
@@ -48,8 +49,10 @@ pub(crate) struct DevnetView {
     title: String,
     /// The index and the missing voters of the late seal that was reported last.
     reported_missing_voters: Option<(u64, Vec<String>)>,
-    /// The line about the sample monitor, if there is one.
-    monitor_line: Option<String>,
+    /// The steps that the new board of a coin's devnet has taken.
+    story: Vec<String>,
+    /// The coins for each unit of weight, if the network has a ledger.
+    collateral: Option<u64>,
     is_closed: bool,
 }
 
@@ -93,7 +96,8 @@ impl DevnetView {
             are_hints_printed: false,
             readiness: "starting",
             reported_missing_voters: None,
-            monitor_line: None,
+            story: Vec::new(),
+            collateral: (files.kind != Kind::Members).then(|| files.network.collateral()),
             is_closed: false,
             title: format!(
                 "hypernode devnet: {nodes}, {} + {} slots of {}, in {}",
@@ -112,13 +116,12 @@ impl DevnetView {
         }
     }
 
-    /// Shows the state of the sample monitor: in the frame, or as a line whenever it changes.
-    pub(crate) fn show_monitor(&mut self, state: &str) {
-        let line = format!("sample monitor \"{SAMPLE_MONITOR_NAME}\" is {state}");
-        if !self.is_terminal && self.monitor_line.as_ref() != Some(&line) {
-            self.write(&format!("{line}\n"));
+    /// Shows a step of the new board: in the frame, or as a line.
+    pub(crate) fn add_to_story(&mut self, line: String) {
+        if !self.is_terminal {
+            self.write(&format!("{}\n", line.trim_start()));
         }
-        self.monitor_line = Some(line);
+        self.story.push(line);
     }
 
     /// Prints the title, unless the frame has it.
@@ -247,37 +250,58 @@ impl DevnetView {
         height: usize,
     ) -> Vec<String> {
         let style = self.style;
-        let mut lines = vec![
-            style.bold(&self.title),
-            self.round_line(snapshot, observed),
-            style.dim(LEGEND),
-            self.seal_status_line(observed),
-        ];
-        lines.extend(self.monitor_line.clone());
-        lines.push(String::new());
-        let room = height.saturating_sub(RESERVED_LINES).max(3);
-        let mut table =
-            Table::new(&["", ">height", "tip", ">seal", ">forged", ">missed", ">peers", ""]);
-        for (node, state) in snapshot.process_states.iter().enumerate().take(room) {
-            table.add_row(node_row(node, *state, snapshot, observed));
+        let mut lines = vec![style.bold(&self.title)];
+        if !self.story.is_empty() {
+            let to_come = STEPS.iter().skip(self.story.len());
+            lines.extend(self.story.iter().map(|line| style.good(line)));
+            lines.extend(to_come.map(|step| style.dim(format!("     ·  {step}"))));
+            lines.push(String::new());
         }
-        lines.extend(table.render().lines().map(str::to_owned));
-        if snapshot.process_states.len() > room {
-            lines.push(style.dim(format!("… and {} more", snapshot.process_states.len() - room)));
-        }
-        lines.push(String::new());
-        // The list of slots must not push the hints off the screen.
+        lines.extend(self.collateral.map(|_| ledger_line(observed)));
+        lines.push(self.round_line(snapshot, observed));
+        lines.push(style.dim(LEGEND));
+        lines.push(self.seal_status_line(observed));
+
+        // The nodes and the slots share what the hints, a gap, the last line and the cursor leave.
         let width = self.terminal_size.0;
         let hint_lines: usize = self.hints.lines().map(|line| line.len().div_ceil(width)).sum();
-        let room = SLOTS_SHOWN.min(height.saturating_sub(hint_lines + lines.len() + 2));
+        let room = height.saturating_sub(hint_lines + lines.len() + 3);
+        let table = self.table(snapshot, observed, room.saturating_sub(2).max(NODES_SHOWN_MIN));
+        let room = SLOTS_SHOWN.min(room.saturating_sub(table.len()));
+        let table_starts_at = lines.len() + room + 1;
         let slots = snapshot.clock.at(snapshot.now).map(|now| observed.newest_slots(now, room));
-        let slots = slots.iter().flatten().map(|slot| slot_line(slot, observed, style));
-        lines.extend(slots);
+        lines.extend(slots.iter().flatten().map(|slot| slot_line(slot, observed, style)));
+        lines.resize(table_starts_at, String::new());
+        lines.extend(table);
         lines.push(format!(
             "{}. {}",
             style.bold(self.readiness),
             style.dim("Ctrl-C ends the devnet")
         ));
+        lines
+    }
+
+    /// The lines of the table, with at most `most` nodes.
+    fn table(
+        &self,
+        snapshot: &FrameInput<'_>,
+        observed: &Observations,
+        most: usize,
+    ) -> Vec<String> {
+        let mut table = Table::new(match self.collateral {
+            Some(_) => &["", "address", ">stake", ">forged", ">shares", "next turn", "standing"],
+            None => &["", ">height", "tip", ">seal", ">forged", ">missed", ">peers", ""],
+        });
+        for (node, state) in snapshot.process_states.iter().enumerate().take(most) {
+            table.add_row(match self.collateral {
+                Some(collateral) => holder_row(node, collateral, snapshot, observed),
+                None => node_row(node, *state, snapshot, observed),
+            });
+        }
+        let mut lines: Vec<String> = table.render().lines().map(str::to_owned).collect();
+        if let more @ 1.. = snapshot.process_states.len().saturating_sub(most) {
+            lines.push(self.style.dim(format!("… and {more} more")));
+        }
         lines
     }
 
@@ -288,7 +312,7 @@ impl DevnetView {
                 self.style.warn(seal::describe_late_with_names(open, &missing))
             }
             (None, Some(seal)) => seal_line(seal),
-            (None, None) => "no seal since the start".to_owned(),
+            (None, None) => "a seal comes at the end of the round".to_owned(),
         }
     }
 
@@ -303,6 +327,10 @@ impl DevnetView {
             let filled = observed.slot_has_block(round, slot);
             bar += &match (filled, slot.cmp(&now)) {
                 (true, _) => style.good("■"),
+                // No node ran in this slot, so it is from before a kept devnet was resumed.
+                (false, std::cmp::Ordering::Less) if observed.juror(round, slot).is_none() => {
+                    style.dim("-")
+                }
                 (false, std::cmp::Ordering::Less) => style.bad("×"),
                 (false, std::cmp::Ordering::Equal) => style.warn("▷"),
                 (false, std::cmp::Ordering::Greater) => style.dim("·"),
@@ -326,12 +354,12 @@ fn slot_activity(round: Round, slot: Slot, clock: Clock, observed: &Observations
     if !clock.is_forging(slot) {
         return "seal slot".to_owned();
     }
-    match observed.juror(round, slot) {
+    match observed.juror(round, slot).or_else(|| observed.expected_juror(round, slot)) {
         Some(node) if observed.slot_has_block(round, slot) => {
             format!("{} has forged", observed.name(node))
         }
         Some(node) => format!("{} forges", observed.name(node)),
-        None => "nobody's".to_owned(),
+        None => "waiting for its juror".to_owned(),
     }
 }
 
@@ -408,13 +436,59 @@ fn node_row(
     ]
 }
 
+/// A node's row in the table of a network with a ledger.
+fn holder_row(
+    node: usize,
+    collateral: u64,
+    snapshot: &FrameInput<'_>,
+    observed: &Observations,
+) -> Vec<String> {
+    let (name, state) = (observed.name(node).to_owned(), snapshot.process_states[node]);
+    // Registered members have no names, so commands show them by these addresses.
+    let address = observed.short_address(node);
+    let answer = observed.status(node).zip(observed.holder(node));
+    let Some((status, holder)) = answer.filter(|_| state != ProcessState::Stopped) else {
+        return [vec![name, address], vec![String::new(); 4], vec![state.to_string()]].concat();
+    };
+    let registration = &holder.status.registration;
+    let entry = registration.entry.as_ref().filter(|_| registration.stage != Stage::Ended);
+    let stake = entry.map_or(0, |it| collateral.saturating_mul(u64::from(it.weight)));
+    let standing = match observed.health[node].filter(|health| *health > Health::Starting) {
+        Some(health) => format!("{}, {}", registration.title, health.name()),
+        None => registration.title.clone(),
+    };
+    vec![
+        name,
+        address,
+        stake.to_string(),
+        format!("{} of {}", status.duties.forged, status.duties.forged + status.duties.missed),
+        holder.shares.week.as_ref().map_or(String::new(), |it| it.shares.to_string()),
+        status.duties.next.map_or(String::new(), |it| describe_wait(it.starts_at, snapshot.now)),
+        standing,
+    ]
+}
+
+fn ledger_line(observed: &Observations) -> String {
+    match observed.ledger_height_and_registered() {
+        Some((height, registered)) => {
+            let nodes = format_count(u64::from(registered), "node");
+            format!("ledger of a make-believe coin: block {height}, {nodes} registered")
+        }
+        None => "ledger of a make-believe coin: not read yet".to_owned(),
+    }
+}
+
+fn describe_wait(until: Timestamp, now: Timestamp) -> String {
+    match until.since(now) {
+        0 => "now".to_owned(),
+        ms => format!("in {}", countdown(ms)),
+    }
+}
+
 /// Describes when a node forges next.
 fn describe_next_duty(status: &NodeStatus, now: Timestamp) -> String {
     let Some(next) = status.duties.next else { return String::new() };
-    let when = match next.starts_at.since(now) {
-        0 => "now".to_owned(),
-        ms => format!("in {}", countdown(ms)),
-    };
+    let when = describe_wait(next.starts_at, now);
     let place = match status.round == Some(next.round) {
         true => format!("slot {}", next.slot),
         false => format!("round {}", next.round),

@@ -204,10 +204,10 @@ class Cluster:
         wait("the switch", self.patience, lambda: all(has_switched(node.status()) for node in self))
 
     def start_as_devnet(self, *options, slot="1s"):
-        """Lets `hypernode devnet` make the files and start the nodes, and returns when all answer."""
+        """Lets `hypernode devnet` make the files and start the nodes, and returns when it is ready."""
         words = ["devnet", "--nodes", str(len(self.nodes)), "--slot", slot, "--dir", self.directory, *options]
         devnet = self.network.spawn_here("devnet", self.network.program, *words)
-        wait("the devnet's nodes to answer", 60, lambda: all(node.request("/v1/status") for node in self))
+        wait("the devnet to be ready", 60, lambda: "\nready" in (self.network.directory / "devnet.log").read_text())
         for node in self:
             node.ip = re.search(r'listen = "(.*):', node.config.read_text())[1]
             [node.pid] = [it for it in children(devnet.pid) if f"/{node}/" in Path(f"/proc/{it}/cmdline").read_text()]

@@ -19,14 +19,14 @@ use hypernode_core::types::sign::SignState;
 
 use super::*;
 use crate::services::devnet::directory::Directory;
-use crate::services::devnet::files::NetworkOptions;
+use crate::services::devnet::files::{Kind, NetworkOptions};
 use crate::shell::disk::lmdb::Store;
 
 /// A devnet of 3 nodes with 2 slots in a round.
 fn files() -> DevnetFiles {
     let folder = tempfile::tempdir().expect("a folder");
     let directory = Directory::open(&folder.path().join("net")).expect("it is made");
-    let options = NetworkOptions { nodes: 3, slot_seconds: 2, slots: 2, ledger: false };
+    let options = NetworkOptions { nodes: 3, slot_seconds: 2, slots: 2, kind: Kind::Members };
     DevnetFiles::make(&directory, options, Timestamp::from_secs(1_800_000_000)).expect("it is made")
 }
 
@@ -95,8 +95,13 @@ impl World {
 
     fn record_status(&mut self, node: usize, at: (u64, u32), recent: Vec<Duty>) {
         let status = self.status(node, at, point(1, 0), recent);
-        let answer =
-            PollResult { node, health: None, status: Some(Box::new(status)), blocks: Vec::new() };
+        let answer = PollResult {
+            node,
+            health: None,
+            holder: None,
+            status: Some(Box::new(status)),
+            blocks: Vec::new(),
+        };
         self.record.observe(answer);
     }
 
@@ -156,12 +161,19 @@ fn every_slot_is_counted_as_block_or_missed_with_reason() {
     let new = world.record.observe(PollResult {
         node: 0,
         health: None,
+        holder: None,
         status: None,
         blocks: blocks.clone(),
     });
     assert_eq!(new.blocks, [early, on_chain[0], world.seen(2, 0, beside), on_chain[1]]);
     assert_eq!(
-        world.record.observe(PollResult { node: 1, health: None, status: None, blocks }),
+        world.record.observe(PollResult {
+            node: 1,
+            health: None,
+            holder: None,
+            status: None,
+            blocks
+        }),
         NewBlocksAndSeal::default()
     );
 
@@ -220,8 +232,13 @@ fn late_seal_names_nodes_first_and_then_members_that_joined_later() {
         missing_names: vec![None, Name::parse("cleo").ok(), Name::parse("anna").ok()],
         missing_count: 3,
     });
-    let answer =
-        PollResult { node: 0, health: None, status: Some(Box::new(status)), blocks: Vec::new() };
+    let answer = PollResult {
+        node: 0,
+        health: None,
+        holder: None,
+        status: Some(Box::new(status)),
+        blocks: Vec::new(),
+    };
     world.record.observe(answer);
     let (_, names) = world.record.late_seal_and_missing_voters().expect("the seal is late");
     assert_eq!(names, ["node-2", "tA", "cleo"]);
