@@ -25,7 +25,7 @@ use hypernode_core::types::sign::SignState;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use recorder::{Recorder, RecordingReader};
-pub(crate) use replay::{Difference, MemoryDatabase, Replay, ReplayError};
+pub(crate) use replay::{Difference, Replay, ReplayError};
 
 const FIRST_LINE: &[u8] = b"hypernode recording 1\n";
 const EXTENSION: &str = "recording";

@@ -10,7 +10,7 @@ use std::rc::Rc;
 
 use hypernode_core::contract::event::step::{Input, Output};
 use hypernode_core::contract::event::{Effect, Event, PeerId};
-use hypernode_core::contract::tables::{Batch, Reader, Table};
+use hypernode_core::contract::tables::{Reader, Table};
 use hypernode_core::internal::report::facts::Facts;
 use hypernode_core::node::{Node, Setup};
 use hypernode_core::types::clock::{Now, Timestamp};
@@ -68,7 +68,7 @@ pub(crate) struct ReplayError(pub PathBuf, pub io::Error);
 
 /// The tables of a core that runs without a disk.
 #[derive(Default)]
-pub(crate) struct MemoryDatabase {
+struct MemoryDatabase {
     tables: BTreeMap<Table, BTreeMap<Vec<u8>, Vec<u8>>>,
     snapshot_parts: RefCell<VecDeque<Option<Vec<u8>>>>,
 }
@@ -276,16 +276,7 @@ fn corruption_error(why: impl ToString) -> io::Error {
 }
 
 impl MemoryDatabase {
-    /// One batch that writes all rows.
-    pub(crate) fn into_batch(self) -> Batch {
-        let mut batch = Batch::default();
-        for (table, rows) in self.tables {
-            batch.0.extend(rows.into_iter().map(|(key, value)| ((table, key), Some(value))));
-        }
-        batch
-    }
-
-    pub(crate) fn apply_writes(&mut self, output: Output) {
+    fn apply_writes(&mut self, output: Output) {
         let Output::Effect(Effect::Persist(batch)) = output else { return };
         for ((table, key), value) in batch.0 {
             let rows = self.tables.entry(table).or_default();
