@@ -9,6 +9,7 @@ pub(crate) mod progress;
 pub(crate) mod repeat;
 pub(crate) mod rules;
 pub(crate) mod seal;
+pub(crate) mod spelling;
 pub(crate) mod style;
 pub(crate) mod table;
 pub(crate) mod wrap;
