@@ -7,15 +7,12 @@ reader has to replace, such as `KEY`. An example that is neither in its page's s
 import json
 import os
 import re
-import shutil
-import socket
 import time
 
 import pytest
-from lib.boards import entered
 from lib.commands import REPOSITORY, attempt
 from lib.computer import Computer
-from lib.manual import Page, hypernode_arguments
+from lib.manual import Example, Page, hypernode_arguments
 from lib.waiting import wait
 
 PAGES = ["README.md", *sorted(f"docs/start/{it.name}" for it in REPOSITORY.glob("docs/start/*.md"))]
@@ -24,7 +21,6 @@ NEEDS_APT = "needs Debian's servers and an arm64 board; boards/boot-test install
 # For each page, the examples that cannot run here, and why.
 EXEMPT = {
     "README.md": {
-        "hypernode status": "shows a coin's network of twelve; `launch` compares its rows with a real status",
         "cargo test": "is a step of .ci/run",
     },
     "docs/start/card.md": {
@@ -90,32 +86,35 @@ def computers(network):
 def readme(page, computers):
     pc = computers.bare("pc")
     pc.copy_program(pc.home / "target/debug")
-    shutil.copy(REPOSITORY / "README.md", pc.home)
     # The program is built already.
     nodes = pc.start(page.take("cargo run"), ("cargo run --", "target/debug/hypernode"))
     nodes.wait_for("ready")
     pc.type(page.take("PATH="))
-    pc.type(page.take("hypernode write"))
-    # A reader types more slowly than a seal travels.
-    pc.wait_for("rain again", "hypernode read --config devnet/node-3")
-    for words in "hypernode read", "hypernode stamp", "hypernode verify":
-        pc.type(page.take(words))
-    with entered(pc.machine):
-        ssh_server = socket.create_server(("127.0.0.1", 22))
-    with ssh_server:
-        pc.type(page.take("monitor add"))
-        pid = re.search(r"(\d+) +# node-2", nodes.output())[1]
-        pc.type(page.take("kill"), ("4242", pid))
-        watch = page.take("hypernode watch")
-        terminal = pc.start(watch)
-        terminal.wait_for("node-2's board", 180)
-        watch.assert_output(terminal.output())
+    nodes.wait_for("forges its first block", 120)
+    assert int(re.search(r"(?s)not registered.*\n(\d+) s  it is drawn", nodes.output())[1]) < 120
+    assert "No outage" in pc.sh("hypernode outages")
+
+    def see(words, *replacements):
+        """A sample shows one moment of a round, so the reader may have to ask again."""
+        example = page.take(words)
+        wait(f"the sample of `{words}`", 60, lambda: pc.type_on_screen(example, *replacements), pause=0.5)
+
+    def round_in_which_victim_will_forge():
+        present = json.loads(pc.sh("hypernode round --json --config devnet/node-6"))
+        return any(it["own"] and it["starts_at"] / 1000 > time.time() + 2 for it in present["slots"]) and present
+
+    for words in "hypernode status", "hypernode round", "hypernode peers":
+        see(words)
+    number = wait("a turn of node-6", 180, round_in_which_victim_will_forge)["round"]
+    pc.type(page.take("kill"), ("4242", re.search(r"(\d+) +# node-6", nodes.output())[1]))
+    see("hypernode round", (r"\d+", str(number)))
+    see("hypernode rewards")
     nodes.press_ctrl_c()
 
 
 def devnet(page, computers):
     pc = computers.with_program("pc")
-    nodes = pc.start(Page("README.md").take("cargo run"), ("cargo run --", "hypernode"))
+    nodes = pc.start(Example("hypernode devnet"))
     nodes.wait_for("ready")
     pc.type(page.take("hypernode status"))
     pc.type(page.take("hypernode write"))
@@ -125,7 +124,6 @@ def devnet(page, computers):
     wait("node-2 to stop", 60, lambda: not os.path.exists(f"/proc/{pid}/exe"))
     pc.start(page.take("hypernode run"))
     pc.wait_for("healthy", "hypernode status --config devnet/node-2")
-    assert "flaky" in pc.type(page.take("monitor list"))
     nodes.press_ctrl_c()
 
 
@@ -223,10 +221,6 @@ def launch(page, computers):
     wait("further seals", 180, lambda: sealed_round() > paid + 2, pause=3)
     one.type(page.take("--payout"))
     assert len(list(one.home.glob("payouts/payout-*.csv"))) == 2
-
-    shown = "\n".join(Page("README.md").take("hypernode status").output)
-    row_name = re.compile(r"^(\w+)  ", re.MULTILINE)
-    assert set(row_name.findall(shown)) <= set(row_name.findall(one.sh("hypernode status")))
 
 
 def write_ledgers(servers, words):

@@ -99,8 +99,13 @@ fn poll_forever(
     loop {
         let answer: Option<StatusDocument> = get(socket, "/v1/status").ok();
         let health = answer.as_ref().map(|it| it.verdict.health);
-        let (answer, holder) =
+        let lost = answer.as_ref().and_then(|it| it.turns.as_ref()).map_or(0, |it| it.counts.lost);
+        let (mut answer, holder) =
             answer.map_or((None, None), |it| (it.status, it.holder.map(Box::new)));
+        // The display counts a turn whose block the chain has left out as missed.
+        if let Some(status) = &mut answer {
+            status.duties.missed += lost;
+        }
         let mut blocks = Vec::new();
         if let Some(status) = &answer {
             let moved = tip.replace(status.tip.point) != Some(status.tip.point);

@@ -455,6 +455,8 @@ fn holder_row(
     let stake = entry.map_or(0, |it| collateral.saturating_mul(u64::from(it.weight)));
     let standing = match observed.health[node].filter(|health| *health > Health::Starting) {
         Some(health) => format!("{}, {}", registration.title, health.name()),
+        // A founder does not know of its registration until it has read the ledger.
+        None if registration.stage == Stage::Founder && status.round.is_none() => String::new(),
         None => registration.title.clone(),
     };
     vec![

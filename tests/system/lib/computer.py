@@ -4,11 +4,13 @@ It has a network namespace, and a throwaway copy of this machine's files. So use
 `/etc/hypernode` are real. systemd does not run: `tests/package/booted-update` tests the units under it.
 """
 
+import contextlib
 import itertools
 import os
 import re
 import shutil
 import signal
+import termios
 
 from . import internet
 from .commands import REPOSITORY, run
@@ -84,7 +86,7 @@ class Computer:
             file.unlink()
             shutil.copy(self.root / "run/service.log", self.network.directory / f"{self.name}-service.log")
 
-    def start(self, example, *replacements):
+    def start(self, example, *replacements, **options):
         """Types an example in a new terminal. Each replacement is a placeholder's pattern, and the reader's value."""
         command = example.command
         for placeholder, value in replacements:
@@ -96,7 +98,7 @@ class Computer:
         log_name = f"{self.name}-{next(self.terminal_numbers):03}"
         login = ["chroot", "--userspec=reader", self.root, "bash", "-eo", "pipefail", "-c", script]
         variables = {"PATH": PATH, "HOME": "/home/reader", "USER": "reader", "TZ": "UTC"}
-        process = self.network.spawn(self.machine, log_name, *login, env=variables)
+        process = self.network.spawn(self.machine, log_name, *login, env=variables, **options)
         return Terminal(command, process, self.network.directory / f"{log_name}.log")
 
     def type(self, example, *replacements, exit_code=0):
@@ -106,6 +108,23 @@ class Computer:
         assert code == exit_code, f"`{terminal.command}` ends with {code} at {self.name}:\n{terminal.output()}"
         example.assert_output(terminal.output())
         return terminal.output()
+
+    def type_on_screen(self, example, *replacements):
+        """Like `type`, on a pseudo-terminal of 80 by 24, which the output must fit."""
+        ours, theirs = os.openpty()
+        termios.tcsetwinsize(theirs, (24, 80))
+        terminal = self.start(example, *replacements, stdout=theirs, stderr=theirs)
+        os.close(theirs)
+        printed = b""
+        # Reading fails when the command has closed its end.
+        with open(ours, "rb", buffering=0) as file, contextlib.suppress(OSError):
+            while part := file.read(4096):
+                printed += part
+        screen = re.sub(r"\x1b\[[\d;]*m|\r", "", printed.decode())
+        assert terminal.process.wait(COMMAND_SECONDS_MAX) == 0, screen
+        assert screen.count("\n") < 24 and max(map(len, screen.splitlines())) <= 80, screen
+        example.assert_screen(screen)
+        return screen
 
     def sh(self, command):
         """Runs a command that is not from the page."""

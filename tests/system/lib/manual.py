@@ -29,6 +29,20 @@ class Example:
             pattern = ".+".join(map(re.escape, parts))
             assert re.search(pattern, " ".join(printed.split())), f"the page shows {line!r}, but got:\n{printed}"
 
+    def assert_screen(self, screen):
+        """Each line that the page shows begins a line of the screen, apart from what differs from run to run."""
+        printed = [shape(line) for line in screen.splitlines()]
+        for line in self.output:
+            is_found = line == "…" or any(it.startswith(shape(line)) for it in printed)
+            assert is_found, f"the page shows {line!r}, but got:\n{screen}"
+
+
+def shape(line):
+    """A line without its addresses, hashes, figures and plurals, and without the mark of the slots that we drew."""
+    line = re.sub(r"\w{8}…|\bt\w{33}\b|\b[0-9a-f]{8}\b|[+-]?\d+(\.\d+)*", "#", line.removesuffix("ours"))
+    line = re.sub(r"# (min # s|min|ms|s)\b", "#", " ".join(line.split()))
+    return re.sub(r"(# \w+)s\b", r"\1", line)
+
 
 class Page:
     """A page, which keeps track of the examples that no test has asked for yet."""
