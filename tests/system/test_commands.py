@@ -95,7 +95,7 @@ def test_one_member_with_untidy_input(network):
 def test_commands_that_a_devnet_prints_work_at_the_first_try(network):
     net, log = network.start_devnet(4, "--no-records"), network.directory / "devnet.log"
     status = net[1].request("/v1/status")
-    assert status["rules"]["pace_ms"] and status["switch"]["height"], "no vote is left to wait for"
+    assert status["rules"]["pace_ms"] and status["switch"]["height"] == 0, "no vote is left to wait for"
     hints = dict(re.findall(r"^([a-z ]+): (.*)", log.read_text(), re.MULTILINE))
     for name in ("store a value", "write something", "log in there"):
         run("sh", "-c", hints[name])
