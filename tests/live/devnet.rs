@@ -148,8 +148,9 @@ fn unknown_seal_is_not_found() {
     assert!(newest["index"].as_u64() >= status["seal"]["index"].as_u64());
     assert_eq!(newest["certificate"]["percent"], 100);
     let screen = text(&ask(&["1"]));
-    let decided = "decided   in view 0 by 100 % of the weight, 1 of 1";
-    assert!(screen.lines().any(|line| line == decided), "{screen}");
+    // The view depends on when the devnet's first record arrives.
+    let decided = screen.lines().find(|line| line.starts_with("decided   in view "));
+    assert!(decided.is_some_and(|it| it.ends_with(" by 100 % of the weight, 1 of 1")), "{screen}");
     assert!(text(&ask(&["0"])).contains("genesis"));
     let missing = ask(&["1000000", "--json"]);
     assert_eq!(missing.status.code(), Some(1));
