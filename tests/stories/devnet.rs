@@ -90,7 +90,10 @@ fn devnet_names_the_voters_for_which_a_seal_waits() {
     );
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(said.contains("missing: node-3;"), "{said}");
-    assert!(said.lines().any(|line| line.starts_with("seal 1 ")), "{said}");
+    assert!(
+        said.lines().any(|line| line.starts_with("seal ") && line.contains("round 0,")),
+        "{said}"
+    );
 }
 
 #[test]
