@@ -91,7 +91,7 @@
  *   signed: boolean | null}>, next_voters: Array<{address: string, name: string | null, public_key: Hex32, weight: number,
  *   signed: boolean | null}>}} Seal
  * @typedef {{from: number, to: number, shares: number, all_shares: number, percent: number, rounds: number, missed_rounds: number,
- *   blocks: number, missed_slots: number, message: string}} Shares
+ *   blocks: number, missed_slots: number, failed_turns: number, message: string}} Shares
  * @typedef {{slot: number, starts_at: number, state: "forged" | "missed" | "now" | "to_come",
  *   outcome: "forged" | "missed" | "idle" | "unknown" | "now" | "to_come", juror: string | null, own: boolean, height: number | null,
  *   messages: number | null}} Slot
@@ -140,7 +140,10 @@
  *   ruling: "halts" | "older" | "listed", held: Hex32, rival: Hex32}>, chain_tips?: number, refused_blocks?: Record<string, number>,
  *   admission: Admission | null, switch: {height: number | null, waits_for: Array<string>, waits_for_count: number,
  *   voted: boolean} | null, spaces: Array<Space>, tasks: Array<{name: string, restarts: number, down: string | null}>,
- *   away: Array<{member: string, since: number, switched_off: boolean}>}} Status
+ *   away: Array<{member: string, since: number, switched_off: boolean}>, turns: {forged: number, lost: number, missed: number,
+ *   pending: number, recent: Array<{round: number, slot: number, starts_at: number,
+ *   outcome: "forged" | "lost" | "missed" | "pending" | "unknown", sealed: boolean, hash: Hex32 | null, why: string | null,
+ *   outage: "power_off" | "line_down" | "stopped" | "unreachable" | "moved" | "unknown" | null}>} | null}} Status
  * @typedef {{id: number, at: number, kind: "block" | "vote" | "seal", from: string, to: string}} Traffic
  * @typedef {{from: string | null, operation: string, data: string | null, command: string | null, ip: string | null, port: number,
  *   ip_source: string | null, collateral: string, fee: string | null, balance: string | null, missing: string | null,

@@ -109,9 +109,11 @@ fn describe_unreached(list: &[UnreachedMember], out: &Output) -> String {
 
 /// A table of closed connections, with the reason for each.
 fn closed_connections_table(list: &[EndedPeer], out: &Output) -> String {
-    let mut table = Table::new(&["ended", "", "who", ">times", ">ago", "by", "why"]);
+    let titles = ["ended", "", "who", ">times", ">ago", "by", "why"];
+    let columns = titles.len() - usize::from(out.is_narrow());
+    let mut table = Table::new(&titles[..columns]);
     for end in list {
-        table.add_row(vec![
+        let row = [
             end.endpoint.clone(),
             if end.dialled { "out" } else { "in" }.to_owned(),
             end.address.as_ref().map_or_else(|| "-".to_owned(), |it| out.member(end.name, it)),
@@ -119,9 +121,26 @@ fn closed_connections_table(list: &[EndedPeer], out: &Output) -> String {
             words(end.ended_ms),
             if end.by_us { "us" } else { "them" }.to_owned(),
             end.message.clone(),
-        ]);
+        ];
+        table.add_row(row[..columns].to_vec());
     }
-    wrap(&table.render_to_width(out.columns()), out.columns())
+    let mut lines: Vec<String> =
+        table.render_to_width(out.columns()).lines().map(str::to_owned).collect();
+    // A narrow terminal has the reason below its row.
+    for (line, end) in lines.iter_mut().skip(1).zip(list).filter(|_| out.is_narrow()) {
+        *line += &format!(
+            "
+  {}",
+            plain(&end.message)
+        );
+    }
+    wrap(
+        &lines.join(
+            "
+",
+        ),
+        out.columns(),
+    )
 }
 
 /// A table of banned peers, with the reason for each.

@@ -18,6 +18,7 @@ use hypernode_core::types::hash::{Hash, hash};
 use hypernode_http::timeout;
 use hypernode_runner::URGENT_KEY_PREFIX;
 use serde_json::Value;
+use smol::Timer;
 
 use super::answer::{ApiResult, ask_core, no_storage_error, ok};
 use super::request::{ApiRequest, Query};
@@ -31,6 +32,8 @@ const RECORDS_PER_REQUEST_MAX: usize = 1_000;
 /// How many rounds a writer waits for a seal. The quota may hold a record back for two rounds.
 const SEAL_WAIT_ROUNDS: u64 = 5;
 const SEAL_WAIT_MS_MIN: u64 = 30_000;
+/// A write waits for a network that begins within this time. Commands give up after ten seconds.
+const START_WAIT_MS_MAX: u64 = 6_000;
 /// No request waits longer than this for the quota: a little more than two rounds among friends.
 pub(crate) const QUOTA_WAIT_MS_MAX: u64 = 125_000;
 
@@ -110,6 +113,14 @@ pub(crate) async fn write(
     submit(context, (0..).zip(list).map(order).collect(), is_list).await
 }
 
+/// Scripts write to a devnet as soon as it answers, which is a moment before its first round.
+async fn wait_for_imminent_start(context: &ApiContext) {
+    let wait_ms = context.engine.borrow().network().clock.origin.since(context.clock.now().wall);
+    if (1..=START_WAIT_MS_MAX).contains(&wait_ms) {
+        Timer::after(Duration::from_millis(wait_ms)).await;
+    }
+}
+
 /// What the core keeps of the idempotency key of a single record.
 pub(crate) fn idempotency_key(key: &[u8]) -> Hash {
     hash("order", &[key])
@@ -122,6 +133,7 @@ pub(crate) async fn submit(
     is_list_request: bool,
 ) -> Result<AcceptedRecords, ApiError> {
     let keys = orders.iter().map(|order| order.key).collect();
+    wait_for_imminent_start(context).await;
     match ask_core(context, Request::WriteAll(orders)).await? {
         Answer::WrittenAll(Ok(record_numbers)) => {
             Ok(AcceptedRecords { record_numbers, keys, is_list_request })
