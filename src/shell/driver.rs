@@ -225,9 +225,7 @@ impl Driver {
         let clock = Rc::new(SystemClock::start());
         let address = network.address_of(&key.public());
         let own = (settings.listen, network.id(), key.public());
-        let Settings { port_mapping, local_discovery, .. } = *settings;
-        let discovery = DiscoveryOptions { port_mapping, local_discovery };
-        let discoverer = Discoverer::start_with(executor, &tasks, discovery, own);
+        let discoverer = Discoverer::start_with(executor, &tasks, discovery_options(settings), own);
         let parts = Parts {
             network: Rc::clone(network),
             key,
@@ -257,9 +255,7 @@ impl Driver {
         let apps = Apps::new();
         let service = ApiState::with_apps(handle, apps.routes());
         let api = Api::start_with(executor, socket, &settings.api_socket, Rc::new(service));
-        let ledger = settings.ledger.as_ref().filter(|_| network.source == Source::Ledger);
-        let ledger = ledger.inspect(|path| log::info!("the PoW ledger is {}", path.display()));
-        let ledger = ledger.map(|path| Watch::new(path, &settings.data_dir, network.clock.slot_ms));
+        let ledger_poller = watch_ledger(settings);
         let (name, at, socket) = (&network.name, settings.listen, settings.api_socket.display());
         log::info!("{address} on network {name} listens on {at}, answers on {socket}");
         Ok(Driver {
@@ -273,7 +269,7 @@ impl Driver {
             tasks,
             reporter: HealthReporter::default(),
             submissions,
-            ledger_poller: ledger,
+            ledger_poller,
             pending_replies: BTreeMap::new(),
             last_request_id: 0,
             control,
@@ -613,6 +609,19 @@ fn is_latency_critical(message: &Message) -> bool {
             | Message::Proposal(_)
             | Message::Vote(_)
     )
+}
+
+fn discovery_options(settings: &Settings) -> DiscoveryOptions {
+    DiscoveryOptions {
+        port_mapping: settings.port_mapping,
+        local_discovery: settings.local_discovery,
+    }
+}
+
+fn watch_ledger(Settings { ledger, network, data_dir, .. }: &Settings) -> Option<Watch> {
+    let path = ledger.as_ref().filter(|_| network.source == Source::Ledger)?;
+    log::info!("the PoW ledger is {}", path.display());
+    Some(Watch::new(path, data_dir, network.clock.slot_ms))
 }
 
 fn listen(at: Endpoint) -> Result<std::net::TcpListener, RunError> {

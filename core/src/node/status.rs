@@ -28,7 +28,6 @@ impl NodeStatus {
     pub fn of(node: &Node, now: Now) -> NodeStatus {
         let Node { replica, storage, signing, connections, availability, members, .. } = node;
         let at = replica.network.clock.at(now.wall);
-        let distrust = signing.timekeeper().distrust();
         NodeStatus {
             network: replica.network.name.clone(),
             address: replica.own_address.to_string(),
@@ -72,13 +71,7 @@ impl NodeStatus {
             unreached_peers: replica.peers.unreached_entry_points(),
             mempool: replica.blocks.mempool().status(),
             duties: signing.schedule().status(now.wall, &replica.network, replica.chain()),
-            clock: ClockStatus {
-                trusted: distrust.is_none(),
-                distrust,
-                synchronised: now.synchronised,
-                peers_offset_ms: replica.peers.clock_offset_ms(now),
-                behind: replica.peers.is_clock_behind(now),
-            },
+            clock: node.clock_status(now),
             sign_state: signing.double_sign().status(signing.sign_state()),
             halt: replica.blocks.halt().status(),
             update: node.software_update_status(now),
@@ -174,6 +167,17 @@ impl Node {
         }
         let parameter = state.unknown_parameter_wanted(&self.replica.network)?;
         Some(UpdateStatus { parameter, since: None })
+    }
+
+    fn clock_status(&self, now: Now) -> ClockStatus {
+        let (replica, distrust) = (&self.replica, self.signing.timekeeper().distrust());
+        ClockStatus {
+            trusted: distrust.is_none(),
+            distrust,
+            synchronised: now.synchronised,
+            peers_offset_ms: replica.peers.clock_offset_ms(now),
+            behind: replica.peers.is_clock_behind(now),
+        }
     }
 
     fn tip_status(&self) -> TipStatus {

@@ -1,6 +1,8 @@
 //! The promise is kept at the edge: our code does not compute with the released views in `compat`,
 //! and nothing becomes public by accident.
 
+#![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
+
 use syn::{ImplItem, Item, Type, Visibility};
 
 use super::import::{imports, is_in, module, paths};
