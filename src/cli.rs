@@ -145,6 +145,8 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
             let outcome =
                 migrate::refuse_old_files(&line).and_then(|()| command.run(&global, &mut out));
             let outcome = outcome.map_err(|failure| fallback::point_to_devnet(failure, &line));
+            let config = global.config().filter(|_| global.api.is_none());
+            let outcome = outcome.map_err(|failure| fallback::name_start_command(failure, config));
             (json, outcome.map_err(|failure| suggest_for_unknown_member(failure, &line)))
         }
         Err(early) => (line.wants_json, help_or_usage_error(&early, &line, &mut out)),

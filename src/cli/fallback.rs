@@ -10,6 +10,7 @@ use super::command_line::CommandLine;
 use super::global_options::USING_MAIN;
 use crate::base::failure::Failure;
 use crate::base::input::config::{CONFIG_FILE_NAME, Layers, is_trusted_entry};
+use crate::base::text::output::shell_quote;
 use crate::settings::SettingKey;
 
 /// The node of a devnet that commands ask.
@@ -62,6 +63,15 @@ pub(crate) fn point_to_devnet(failure: Failure, line: &CommandLine<'_>) -> Failu
             .action(format!("start it, or name the devnet here: --config {DEVNET_NODE}"));
     }
     failure
+}
+
+/// Says how to start the node that `--config` names, since a bare `run` would start another one.
+pub(crate) fn name_start_command(failure: Failure, config: Option<&Path>) -> Failure {
+    match config.filter(|it| failure.is_not_running() && !it.starts_with("/etc")) {
+        Some(config) => failure
+            .action(format!("start it with `hypernode run --config {}`", shell_quote(config))),
+        None => failure,
+    }
 }
 
 /// Whether a command only shows or adds something. One that runs a node, votes, pays, deletes or

@@ -55,7 +55,7 @@ pub(crate) struct MemberList {
     pub leaving: Vec<MemberDocument>,
     parameters: Parameters,
     #[serde(default)]
-    later_parameters: BTreeMap<String, u64>,
+    pub later_parameters: BTreeMap<String, u64>,
     pub rules: Option<RulesStatus>,
     pub own: String,
     #[serde(default)]

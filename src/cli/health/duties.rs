@@ -5,7 +5,7 @@ use std::time::Duration;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::contract::note::MissReason;
 use hypernode_core::contract::status::{Duties as Report, Duty};
-use hypernode_core::internal::report::progress::idle_ms_until_next_beat;
+use hypernode_core::internal::report::progress::{idle_ms_until_next_beat, seal_age};
 use hypernode_core::internal::report::signing::why_unsigned;
 use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::internal::report::turns::{PastTurn, TurnOutcome};
@@ -96,6 +96,7 @@ impl Duties {
         let NodeStatus { masternode, time, .. } = schedule.status;
         let (why_unsigned, idle_ms) =
             (why_unsigned(&schedule.status), idle_ms_until_next_beat(&schedule.status));
+        let is_unsure = may_draw_change(&schedule.status);
         let Report { forged, missed, mut recent, .. } = schedule.status.duties;
         let turns = schedule.turns;
         if turns.is_none() {
@@ -106,7 +107,12 @@ impl Duties {
         let answer =
             Answer { masternode, will_forge, forged, missed, recent, why_unsigned, idle_ms, turns };
         let most = if self.all || !out.is_terminal() { usize::MAX } else { SHOWN_OF_A_KIND };
-        out.report(global.json, "duties", &answer, &answer.text(time, most, out.style()))
+        let caveat = match is_unsure && !answer.will_forge.is_empty() {
+            true => "The node lacks the newest seal, so its coming turns may still change.\n",
+            false => "",
+        };
+        let text = format!("{caveat}{}", answer.text(time, most, out.style()));
+        out.report(global.json, "duties", &answer, &text)
     }
 }
 
@@ -191,13 +197,22 @@ fn missed_while_stopped(document: &RoundWithOutcomes) -> impl Iterator<Item = Du
     })
 }
 
+/// Whether the others may have drawn the jurors from a seal that this node lacks.
+pub(super) fn may_draw_change(status: &NodeStatus) -> bool {
+    status.sync.behind || seal_age(status) >= Some(2)
+}
+
 /// How many turns had each outcome. Without `turns`, it is what an older node says of itself.
 pub(super) fn describe_counts(duties: &Report, turns: Option<&TurnsDocument>) -> String {
     let Some(TurnsDocument { counts, pending, .. }) = turns else {
         return format!("forged {}, missed {}", duties.forged, duties.missed);
     };
     let pending = if *pending > 0 { format!(", {pending} not final yet") } else { String::new() };
-    format!("forged {}, lost {}, missed {}{pending}", counts.forged, counts.lost, counts.missed)
+    let downtime = if counts.missed > 0 { " (downtime included)" } else { "" };
+    format!(
+        "forged {}, lost {}, missed {}{downtime}{pending}",
+        counts.forged, counts.lost, counts.missed
+    )
 }
 
 /// Lists past turns, the newest first: at `most` so many that have failed, and as many others.
@@ -266,7 +281,9 @@ impl Answer {
         if self.will_forge.is_empty() {
             lines.push(match self.masternode {
                 true => "will forge  nothing in this round and the next".to_owned(),
-                false => "will forge  nothing: it is an observer, not registered".to_owned(),
+                false => {
+                    "will forge  nothing: it is no member; `hypernode status` says why".to_owned()
+                }
             });
         }
         lines.extend(

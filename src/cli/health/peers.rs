@@ -15,7 +15,7 @@ use crate::documents::{PeersDocument, WithReachability};
 use crate::units::duration::words;
 
 const LEGEND: &str =
-    "out: we dialled; in: it did; ms: round trip; clock: how far its clock is ahead";
+    "out, in: who dialled (we, the peer); ms: round trip; clock: how far it is ahead";
 const COUNTERS_LEGEND: &str = "owes: our requests for messages that it has not answered yet\n\
     early: its blocks that came over a slot too soon, as when a clock is wrong";
 

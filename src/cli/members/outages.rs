@@ -115,7 +115,8 @@ fn report(answer: &OutagesDocument, columns: usize) -> String {
         ]);
     }
     let mut text = match answer.outages.is_empty() {
-        true => "No outage is known.".to_owned(),
+        true => "No outage is known. `hypernode duties` also lists turns missed in a short break."
+            .to_owned(),
         false => outages.render_to_width(columns),
     };
     if answer.outages.iter().any(|it| !it.outage.from_known || !it.outage.to_known) {

@@ -121,10 +121,12 @@ impl Rewards {
         } else {
             let period = format_rounds(from, to);
             let counted = format_count(rounds, if is_quiet { "beat" } else { "round" });
+            let what = match self.amount {
+                Some(_) => format!("{} shared", answer.amount),
+                None => "Shares of the rewards".to_owned(),
+            };
             out.line(format_args!(
-                "{}{} shared for {period} ({counted} with blocks)\n\n{}",
-                answer.amount,
-                if self.amount.is_none() { " percent" } else { "" },
+                "{what} for {period} ({counted} with blocks)\n\n{}",
                 render_table(&answer.rewards, out.columns(), self.amount.is_none())
             ))?;
             if let Some(own) = status.filter(|_| self.amount.is_none()) {
@@ -234,7 +236,8 @@ fn print_csv(rewards: &[Reward], out: &mut Output) -> Result<(), Failure> {
 /// whoever pays amounts needs the whole addresses.
 fn render_table(rewards: &[Reward], columns: usize, is_percent: bool) -> String {
     let render = |show: fn(&str) -> String| {
-        let mut table = Table::new(&["member", ">rounds", ">amount", "to"]);
+        let unit = if is_percent { ">percent" } else { ">amount" };
+        let mut table = Table::new(&["member", ">rounds", unit, "to"]);
         for Reward { name, address, reward_address, rounds, amount } in rewards {
             let to = reward_address.as_deref().map_or_else(|| "-".to_owned(), show);
             table.add_row(vec![

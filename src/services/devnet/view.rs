@@ -177,12 +177,15 @@ impl DevnetView {
                 // Its process id must not be shown again, since another process may get it.
                 let lines = self.hints.split_inclusive('\n');
                 self.hints = lines.filter(|it| !it.ends_with(&format!("# {name}\n"))).collect();
-                let again = pasteable_command("run --config", &member.config());
+                let again = pasteable_command("run --config", &member.dir);
+                self.hints.insert_str(0, &format!("start it again: {again}  # {name}\n"));
                 format!("{name}: {state}; this starts it again: {}", self.style.bold(again))
             }
         };
         self.erase();
-        self.write(&format!("{text}\n"));
+        // The frame fills the terminal, so this line would push the hints out of sight.
+        let hints = if self.is_terminal && self.are_hints_printed { &self.hints } else { "" };
+        self.write(&format!("{text}\n{hints}"));
     }
 
     /// Whether a write has failed, such as to a closed pipe.

@@ -220,8 +220,10 @@ impl HolderInputs<'_> {
                 .with_cause("rolled_back")
                 .with_next(next, None);
         }
-        self.answer(Stage::NotSent, "The ledger has no registration of this node.", None)
-            .with_next("Send the transaction. It shows here as soon as it is mined.", None)
+        self.answer(Stage::NotSent, "The ledger has no registration of this node.", None).with_next(
+            "Send the transaction, unless you have. It shows here once it is mined.",
+            None,
+        )
     }
 
     fn refused(&self, row: &RefusedRow) -> RegistrationStatus {
@@ -330,7 +332,7 @@ impl HolderInputs<'_> {
         let Registered { since, weight, .. } = sealed;
         let votes = if self.is_voter() { ", and votes on seals" } else { "" };
         let message =
-            format!("This node is registered in block {since} with weight {weight}{votes}.");
+            format!("This node is registered in ledger block {since} with weight {weight}{votes}.");
         let answer = self.answer(Stage::Active, message, Some(sealed));
         if answer.voting {
             return answer;

@@ -131,6 +131,10 @@ impl HolderInputs<'_> {
     ) -> Vec<Warning> {
         let Some(entry) = entry else {
             let private = transaction.and_then(|it| it.ip).filter(|ip| !is_public((*ip).into()));
+            // A network on one machine, such as a devnet, needs no public address.
+            let mut founders = self.network.founders.iter().filter_map(|it| it.endpoint);
+            let is_local = founders.any(|it| it.ip.is_loopback());
+            let private = private.filter(|ip| !(is_local && ip.is_loopback()));
             return Vec::from_iter(private.map(|ip| {
                 let message =
                     format!("{ip} is a private address, which the internet cannot reach.");

@@ -11,7 +11,7 @@ use hypernode_core::types::compact::CompactSort;
 
 use super::{Lines, Paragraph, describe_seal, describe_sync, paint, round_and_slot, wrapped};
 use crate::base::text::style::Style;
-use crate::cli::health::duties::describe_counts;
+use crate::cli::health::duties::{describe_counts, may_draw_change};
 use crate::documents::{MasternodeDocument, StatusDocument};
 use crate::units::date::format_to_second;
 use crate::units::duration::words;
@@ -118,7 +118,11 @@ fn add_turns(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus) {
     let text = match (next, turn.and_then(|it| it.every_ms)) {
         (Some(next), _) => {
             let is_beat = report.beats.is_none_or(|it| next.round.0 % it.beat_rounds.max(1) == 0);
-            let condition = if is_beat { "" } else { ", if a block is needed" };
+            let condition = match is_beat {
+                _ if may_draw_change(report) => ", but that may still change",
+                true => "",
+                false => ", if a block is needed",
+            };
             let wait = words(next.starts_at.since(report.time).max(1_000));
             format!("in {wait}, at {}{condition}", format_to_second(next.starts_at))
         }

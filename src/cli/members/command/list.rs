@@ -54,7 +54,8 @@ pub(crate) fn render_member_list(
             answer.total
         );
     }
-    if let Some(rules) = &answer.rules {
+    let has_upgrades = answer.later_parameters.get("switch_height") != Some(&0);
+    if let Some(rules) = answer.rules.as_ref().filter(|_| has_upgrades) {
         text += &format!("\n\nRules {}.", rules::describe(rules, None));
     }
     text += &cold_keys;

@@ -127,8 +127,8 @@ pub(crate) fn serve_round(request: &ApiRequest<'_>) -> ApiResult {
     // The schedule of later rounds depends on future seals, and their times could overflow.
     let last = present.unwrap_or(network.first_round).next();
     if round > last {
-        let message = format!("of round {round} nothing is known yet, the last is {last}");
-        return Err(ApiError::not_found(message));
+        let message = format!("the jurors are drawn only up to round {last}");
+        return Err(ApiError::not_found(message).with_advice("ask for an earlier round"));
     }
     past::require_unpruned_round(&engine, round)?;
     let turns = TurnView { node, line: &engine.line };
