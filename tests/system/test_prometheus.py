@@ -110,7 +110,8 @@ def dashboard_queries():
 
 def check_queries(families):
     rules, panels = [rule["query"] for rule in loaded_rules()], dashboard_queries()
-    known = set(ask("label/__name__/values")) | (EMPTY_WHEN_WELL & families)
+    # Only a coin's network has the last one, and `lib/public_views.py` checks it there.
+    known = set(ask("label/__name__/values")) | (EMPTY_WHEN_WELL & families) | {"hypernode_is_voter"}
     for expression in rules + panels:
         names = metrics_in(expression)
         assert names and names <= known, f"{expression}: there is no {names - known}"

@@ -353,7 +353,7 @@ mod tests {
         answer.will_forge.clear();
         assert!(answer.text(Timestamp(100), 9, plain).starts_with("will forge  nothing in this"));
         answer.masternode = false;
-        assert!(answer.text(Timestamp(100), 9, plain).contains("an observer"));
+        assert!(answer.text(Timestamp(100), 9, plain).contains("no member"));
     }
 
     #[test]
