@@ -28,7 +28,7 @@ def own(board, wish):
 def found(board):
     board.forward_port()
     owner = own(board, {"network": f"at-{board}"})
-    wait("the new network's rules", 120, lambda: board.get("/v1/status")["seal"]["index"] >= 2)
+    wait("the first seal", 120, lambda: board.get("/v1/status")["seal"]["index"] >= 1)
     return owner
 
 

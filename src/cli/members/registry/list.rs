@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::rules::registry::sealable;
+use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::network::Network;
 use serde::Serialize;
@@ -12,7 +13,7 @@ use super::replay::ReplayExtent;
 use super::running_node::{Wanted, fetch_or_replay};
 use super::{RegisteredRow, ledger_and_network};
 use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
+use crate::base::failure::CommandResult;
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
@@ -61,7 +62,7 @@ impl List {
         let (path, network) =
             ledger_and_network(global, self.ledger.as_deref(), self.network.as_deref())?;
         let round = match (self.height, self.round) {
-            (None, None) => Some(present_round(&network)?),
+            (None, None) => Some(default_round(&network, SystemClock::start().now().wall)),
             (_, round) => round,
         };
         let extent = ReplayExtent::from_args(self.height, round)?;
@@ -116,11 +117,20 @@ pub(crate) fn table(registry: &[RegisteredRow]) -> Table {
     table
 }
 
-fn present_round(network: &Network) -> Result<u64, Failure> {
-    let now = SystemClock::start().now().wall;
-    let round = network.clock.at(now).map(|(round, _)| round.0);
-    round.ok_or_else(|| {
-        let message = format!("network {} has not begun: it has no present round", network.name);
-        Failure::new(Exit::Failed, "before_origin", message).action("name one with --round")
-    })
+/// The present round, but at least round 1, since no block of the ledger counts for round 0.
+fn default_round(network: &Network, now: Timestamp) -> u64 {
+    network.clock.at(now).map_or(0, |(round, _)| round.0).max(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn network_that_is_only_beginning_lists_the_members_of_round_1() {
+        let network = Network::test();
+        let (origin, round_ms) = (network.clock.origin, network.clock.round_ms());
+        let times = [Timestamp(0), origin, origin.plus(2 * round_ms)];
+        assert_eq!(times.map(|now| default_round(&network, now)), [1, 1, 2]);
+    }
 }
