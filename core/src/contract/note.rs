@@ -282,7 +282,7 @@ impl fmt::Display for MissReason {
             MissReason::AlreadySigned => f.write_str("the slot was signed before a restart"),
             MissReason::SlotTaken => f.write_str("the chain was past this slot already"),
             MissReason::Refused => f.write_str("our own rules refused our block"),
-            MissReason::NotRunning => f.write_str("the node did not run, or was frozen"),
+            MissReason::NotRunning => f.write_str("the node was not running, or frozen"),
             MissReason::SignState => {
                 f.write_str("the record of what this key signed may be incomplete")
             }

@@ -121,7 +121,7 @@ A masternode for small boards.
 Every day  status    is my node well, am I registered, when is my next turn?
            duties    my turns: which come next, which did I miss, and why?
            rewards   what did I earn today? For a week, add --from 7d
-           peers     who are my peers, and do we have the same chain?
+           peers     who are my peers, and how many blocks do they have?
            round     who forges in this round?
            members   who else is in the network?
            page      print a link to all this, for a browser or a phone

@@ -466,7 +466,7 @@ fn holder_row(
         name,
         address,
         stake.to_string(),
-        format!("{} of {}", status.duties.forged, status.duties.forged + status.duties.missed),
+        describe_recent_turns(status),
         holder.shares.week.as_ref().map_or(String::new(), |it| it.shares.to_string()),
         status.duties.next.map_or(String::new(), |it| describe_wait(it.starts_at, snapshot.now)),
         standing,
@@ -481,6 +481,12 @@ fn ledger_line(observed: &Observations) -> String {
         }
         None => "ledger of a make-believe coin: not read yet".to_owned(),
     }
+}
+
+/// Counts the recent turns, since the node's own counters begin again when it is restarted.
+fn describe_recent_turns(status: &NodeStatus) -> String {
+    let turns = &status.duties.recent;
+    format!("{} of {}", turns.iter().filter(|it| it.forged.is_some()).count(), turns.len())
 }
 
 fn describe_wait(until: Timestamp, now: Timestamp) -> String {
