@@ -40,7 +40,8 @@ pub(super) struct TurnLog {
     next_round: Round,
     /// The first slot that is not judged yet. It is not after the start of `next_round`.
     next_to_judge: Place,
-    /// The start of a node without blocks. It knows nothing of what its key did before.
+    /// Earlier slots never count as missed. It is the time of the start if the database is empty,
+    /// and otherwise 0.
     known_since: Timestamp,
     /// Since when the node has run without a break.
     awake_since: Timestamp,
