@@ -25,6 +25,7 @@ mod halt;
 mod history;
 mod invitation;
 pub(crate) mod join_line;
+pub(crate) mod keepers;
 mod line;
 mod listing;
 mod masternode;
@@ -61,7 +62,7 @@ pub(crate) use line::LineDocument;
 #[cfg(test)]
 pub(crate) use line::VerdictDocument;
 pub use listing::ListingDocument;
-pub(crate) use listing::{RecoveryOrder, RestartDocument, RestartOrder};
+pub(crate) use listing::RecoveryOrder;
 pub(crate) use masternode::{
     GivenChange, GivenDocument, LedgerDocument, MasternodeDocument, SharesDocument,
 };

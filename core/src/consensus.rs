@@ -163,6 +163,11 @@ impl Consensus {
         self.open.as_ref().is_some_and(OpenInstance::is_running)
     }
 
+    /// The voters that take no part in the open instance, if it has lasted long enough to tell.
+    pub(crate) fn absent_voters(&self, now: Monotonic) -> Option<Vec<PublicKey>> {
+        self.open.as_ref()?.absent_voters(now)
+    }
+
     /// The checkpoint with the highest prepare quorum in the open instance.
     pub(crate) fn prepared_checkpoint(&self) -> Option<Checkpoint> {
         Some(self.open.as_ref()?.highest_prepare_quorum()?.checkpoint)

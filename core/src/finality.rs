@@ -10,3 +10,4 @@ pub mod halt;
 pub(crate) mod links;
 pub(crate) mod newest;
 pub mod restarts;
+pub(crate) mod trust_lists;

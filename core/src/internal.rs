@@ -31,3 +31,11 @@ pub mod registry {
 pub mod report {
     pub use crate::report::*;
 }
+
+pub mod trust {
+    pub use crate::node::restart::{Objection, Standstill};
+    pub use crate::node::trust::{list_input, rival_list};
+    pub use crate::types::network::trust_list::{
+        ListMark, ListRefusal, SignedList, TrustList, list_number,
+    };
+}

@@ -8,6 +8,7 @@
 //! | part | its job |
 //! |---|---|
 //! | `Replica` | our identity, the peers, and `Blocks`: the chain, its seals and the mempool |
+//! | `Trust` | what the restart keys have signed: trust lists and restarts |
 //! | `Storage` | pruning, jumping ahead, fetching older blocks, the index of records |
 //! | `Reserve` | refusing records when disks are nearly full |
 //! | `Signing` | blocks, votes and heartbeats, and never signing one twice |
@@ -49,7 +50,7 @@ mod queries;
 mod records;
 mod replica;
 mod reserve;
-mod restart;
+pub(crate) mod restart;
 mod routing;
 mod setup;
 mod signing;
@@ -58,6 +59,7 @@ mod storage;
 pub mod supervisor;
 #[cfg(test)]
 mod tests;
+pub(crate) mod trust;
 pub(crate) mod turns;
 pub mod whereabouts;
 
@@ -66,7 +68,6 @@ use crate::contract::event::{Event, Outbox, PeerId, Request, RequestId};
 use crate::contract::event_context::{EventContext, SignatureBudget};
 use crate::contract::tables::{Overlay, Reader};
 use crate::fetch::serve::RequestQueue;
-use crate::finality::restarts::Restarts;
 use crate::p2p::peers::Peer;
 use crate::retention::policy::Retention;
 use crate::types::clock::{Monotonic, Now};
@@ -82,6 +83,7 @@ use replica::Replica;
 use reserve::Reserve;
 use signing::Signing;
 use storage::Storage;
+use trust::Trust;
 use turns::TurnLog;
 
 pub use crate::homes::line::MemberLink;
@@ -110,7 +112,7 @@ pub struct Node {
     members: Members,
     joining: Joining,
     turns: TurnLog,
-    restarts: Restarts,
+    trust: Trust,
     /// Requests of peers that wait for their turn to be answered.
     requests: RequestQueue,
     /// When all members were last greeted, and `Peers::tip_count` at that time.
@@ -124,8 +126,9 @@ pub struct Node {
 impl Node {
     /// Opens a node on its database and goes on where it stopped.
     pub fn open(setup: Setup, now: Now, db: &dyn Reader) -> Result<Node, OpenError> {
-        let restarts = Restarts::open(setup.network.clone(), db);
-        let setup = Setup { network: restarts.network().clone(), ..setup };
+        let trust = Trust::open(&setup, db);
+        let setup =
+            Setup { network: trust.network().clone(), entry_points: trust.entry_points(), ..setup };
         let (blocks, recent) = Blocks::open(&setup, now, db).map_err(OpenError::Damaged)?;
         let replica = Replica::new(&setup, blocks, now.mono);
         Ok(Node {
@@ -138,7 +141,7 @@ impl Node {
             members: Members::open(&replica, &recent, db),
             joining: Joining::open(db),
             turns: TurnLog::new(&replica, now.wall),
-            restarts,
+            trust,
             replica,
             requests: RequestQueue::default(),
             last_greeting: (now.mono, 0),
@@ -250,7 +253,7 @@ impl Node {
     /// on it. Nothing is signed before double-sign protection has seen all that the input has
     /// brought.
     fn settle(&mut self, ctx: &mut EventContext) {
-        self.follow_restarts(ctx);
+        self.follow_trust(ctx);
         self.settle_blocks(ctx);
         let confirmed_index = self.records.reads().first_confirmed_index();
         self.signing.run_double_sign_protection(ctx, &self.replica, confirmed_index);
@@ -445,7 +448,7 @@ impl Node {
     /// wait for a block. A member also gets addresses, our votes and a life sign.
     fn greet(&mut self, ctx: &mut EventContext, peer: PeerId) {
         if let Some(peer) = self.replica.peers.get(peer) {
-            self.restarts.greet(ctx, peer);
+            self.trust.greet(ctx, peer);
         }
         ctx.out.send(peer, Message::Floor(self.storage.history_floor().height));
         self.replica.blocks.greet(ctx, &self.replica.peers, peer);

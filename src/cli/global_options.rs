@@ -102,7 +102,7 @@ pub(crate) fn taken_by(command: &[&str]) -> &'static [Flag] {
         ["address" | "block" | "blocks" | "headers" | "heights" | "mempool" | "seal" | "tx"]
         | ["duties" | "invite" | "monitor" | "outages" | "peers" | "rewards"]
         | ["reconnect" | "stamp" | "write"]
-        | ["network", "checkpoint" | "restart"]
+        | ["network", "checkpoint" | "restart" | "trust"]
         | ["registry", "register"] => ALL,
         ["follow"] => &[CONFIG, API],
         ["members" | "status"] => {

@@ -9,6 +9,7 @@
 //! can tell that it was cut off.
 
 use bech32::{ByteIterExt, Fe32, Fe32IterExt};
+use hypernode_core::internal::trust::ListMark;
 use hypernode_core::types::checkpoint::{Checkpoint, Voter};
 use hypernode_core::types::codec;
 use hypernode_core::types::compact::CompactSort;
@@ -28,6 +29,8 @@ const HEAD_CHARS: usize = PREFIX.len() + 3;
 const CHECKSUM_BYTES: usize = 5;
 const CHECKSUM_CHARS: usize = 8;
 const VERSION: u8 = 0;
+/// The version of a line in which the mark of a trust list follows the content.
+const VERSION_WITH_LIST: u8 = 1;
 /// How many places in a text are tried as the beginning of a join line.
 const START_POSITIONS_MAX: usize = 64;
 
@@ -85,7 +88,8 @@ struct Content {
 /// The join line of a network.
 pub(crate) fn encode(network: &Network) -> Result<String, LineError> {
     check_joinable(network)?;
-    let content = to_base32(&codec::encode(&Content::new(network)));
+    let mark = ListMark::of(network).map(codec::encode).unwrap_or_default();
+    let content = to_base32(&[codec::encode(&Content::new(network)), mark].concat());
     let chars = HEAD_CHARS + content.len() + CHECKSUM_CHARS;
     if chars > CHARS_MAX {
         return Err(LineError::TooLong { chars });
@@ -173,7 +177,7 @@ impl Content {
             |it: &&Listed| it.voters.is_some() || network.checkpoints.last() == Some(it);
         let needed = network.checkpoints.iter().filter(is_needed);
         Content {
-            version: VERSION,
+            version: ListMark::of(network).map_or(VERSION, |_| VERSION_WITH_LIST),
             definition: network.definition(),
             endpoints: network.founders.iter().map(|it| it.endpoint).collect(),
             peers: network.peers.clone(),
@@ -189,7 +193,7 @@ impl Content {
 
     fn into_network(self) -> Option<Network> {
         let mut network = Network::from_definition(&self.definition).ok()?;
-        if self.version != VERSION || self.endpoints.len() != network.founders.len() {
+        if self.endpoints.len() != network.founders.len() {
             return None;
         }
         for (founder, endpoint) in network.founders.iter_mut().zip(self.endpoints) {
@@ -232,7 +236,16 @@ fn read_line(text: &str) -> Result<String, ReadError> {
 fn decode(join_line: &str) -> Option<Network> {
     let digits = from_base32(&join_line[HEAD_CHARS..join_line.len() - CHECKSUM_CHARS])?;
     let bytes: Vec<u8> = digits.into_iter().fes_to_bytes().collect();
-    codec::decode::<Content>(&bytes, CHARS_MAX).ok()?.into_network()
+    match *bytes.first()? {
+        VERSION => codec::decode::<Content>(&bytes, CHARS_MAX).ok()?.into_network(),
+        VERSION_WITH_LIST => {
+            let (content, mark) = codec::decode::<(Content, ListMark)>(&bytes, CHARS_MAX).ok()?;
+            let mut network = content.into_network()?;
+            mark.put_into(&mut network);
+            Some(network)
+        }
+        _ => None,
+    }
 }
 
 fn checksum(text: &str) -> String {

@@ -3,7 +3,6 @@
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::clock::{Height, Round};
-use hypernode_core::types::extension::restart::Restart;
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::network::Listed;
 use serde::{Deserialize, Serialize};
@@ -36,25 +35,6 @@ pub struct ListingDocument {
 pub(crate) struct RecoveryOrder {
     /// Names or addresses of the members that are gone for good.
     pub gone: Vec<String>,
-}
-
-/// The body of `POST /v1/restart`.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct RestartOrder {
-    /// The signed restart to spread. Without one, the node only makes a draft.
-    pub restart: Option<Restart>,
-    /// Whether to go on although the old voters might still seal.
-    #[serde(default)]
-    pub force: bool,
-}
-
-/// A restart with all that its signers need (`hypernode.restart/1`).
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct RestartDocument {
-    pub restart: Restart,
-    /// The text of the network file, with the restarts that the node has followed so far.
-    pub network: String,
 }
 
 impl ListingDocument {

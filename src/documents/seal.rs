@@ -147,7 +147,7 @@ impl SealDocument {
 }
 
 impl VoterDocument {
-    pub(super) fn new(voter: &Voter, signed: Option<bool>, names: Names<'_>) -> VoterDocument {
+    pub(crate) fn new(voter: &Voter, signed: Option<bool>, names: Names<'_>) -> VoterDocument {
         let Voter { public_key, weight } = *voter;
         let (address, name) = names.of(&public_key);
         VoterDocument { address, name, public_key, weight, signed }

@@ -36,7 +36,7 @@ const KEY_FILE: &str = "key.pem";
 enum Plan {
     /// Replace the node, and move its files into the folders for old files that have this number.
     StartOver(u32),
-    ListCheckpoint,
+    ReplaceNetworkFile,
     /// Treat the key like one from a backup file, which signs once all members have answered.
     SignAgain,
 }
@@ -55,7 +55,7 @@ impl NextFolder {
 
     fn read_plan(&self) -> Option<Plan> {
         match file::read(&self.join(PLAN_FILE), PLAN_BYTES_MAX, "plan").ok()?.as_str() {
-            "list checkpoint" => Some(Plan::ListCheckpoint),
+            "list checkpoint" => Some(Plan::ReplaceNetworkFile),
             "sign again" => Some(Plan::SignAgain),
             text => text.strip_prefix("start over ")?.parse().ok().map(Plan::StartOver),
         }
@@ -64,7 +64,7 @@ impl NextFolder {
     fn write_plan(&self, plan: Plan) -> Result<(), Failure> {
         let text = match plan {
             Plan::StartOver(number) => &format!("start over {number}"),
-            Plan::ListCheckpoint => "list checkpoint",
+            Plan::ReplaceNetworkFile => "list checkpoint",
             Plan::SignAgain => "sign again",
         };
         write_private(&self.join(PLAN_FILE), text.as_bytes())

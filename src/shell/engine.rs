@@ -21,6 +21,7 @@ use hypernode_core::internal::report::facts::{BoardFacts, Facts};
 use hypernode_core::internal::report::health::{Reason, Verdict};
 use hypernode_core::internal::report::judge::judge;
 use hypernode_core::internal::report::status::NodeStatus;
+use hypernode_core::internal::trust::list_number;
 use hypernode_core::internal::{OutageView, TurnView};
 use hypernode_core::node::supervisor::Supervisor;
 use hypernode_core::node::{Node, OpenError, Setup};
@@ -288,7 +289,7 @@ impl Engine {
             recorder.record_input(now, &input, &requests);
             self.verifier.take_key_results(true);
         }
-        let listed_before = node.network().checkpoints.len();
+        let network_before = Rc::clone(node.network());
         let reader = self.parts.store.reader();
         let effects = match recorder {
             None => node.step(now, input, requests, &reader),
@@ -302,9 +303,7 @@ impl Engine {
                 effects
             }
         };
-        if node.network().checkpoints.len() > listed_before {
-            log::warn!("the restart keys have named new voters, and this node follows them");
-        }
+        log_network_change(&network_before, node.network());
         self.trace.record_sealed_height(now.wall, node.sealed_height());
         // When a read failed, the core saw nothing there and decided by that: these effects must
         // not happen.
@@ -484,7 +483,7 @@ impl Engine {
         self.parts.key.public()
     }
 
-    /// The network of this node, with the checkpoints of the restarts that it follows.
+    /// The network of this node, with the trust list and the restarts that it follows.
     pub fn network(&self) -> &Network {
         self.node().map_or(&self.parts.network, |node| node.network())
     }
@@ -608,6 +607,15 @@ impl Failure {
 impl StepOutcome {
     fn core_failed() -> StepOutcome {
         StepOutcome { is_lost: true, ..StepOutcome::default() }
+    }
+}
+
+fn log_network_change(before: &Network, now: &Network) {
+    if list_number(now) > list_number(before) {
+        log::info!("this node follows trust list {}", list_number(now));
+    }
+    if now.checkpoints.len() > before.checkpoints.len() {
+        log::warn!("the restart keys have named new voters, and this node follows them");
     }
 }
 

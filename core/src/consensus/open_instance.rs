@@ -622,6 +622,19 @@ impl OpenInstance {
         }
     }
 
+    /// The voters that take no part in this instance. `None` until all have had time to.
+    pub(crate) fn absent_voters(&self, now: Monotonic) -> Option<Vec<PublicKey>> {
+        let has_waited = |since| now.since(since) >= STANDSTILL_SLOTS * self.slot_ms;
+        self.started.filter(|it| has_waited(*it))?;
+        // Voters may have fallen mute after their first votes. The present step shows that, if more
+        // than a third have done it, since all who run follow so many into their view.
+        let votes = self.instance.votes();
+        let of_step = Some(votes.turnout_of_step());
+        let of_step = of_step.filter(|it| it.percent > 33 && has_waited(self.last_progress_at));
+        let missing = of_step.unwrap_or_else(|| votes.turnout()).missing.into_iter();
+        Some(missing.filter_map(|at| Some(self.electorate.voter(at)?.public_key)).collect())
+    }
+
     /// Reports how far the voting is, and who has not voted.
     pub(crate) fn status(
         &self,

@@ -149,6 +149,9 @@ pub(crate) enum RowKind {
     LostRecords = b'L',
     /// Position in the order of arrival → a restart that the restart keys have signed.
     Restart = b'R',
+    /// Position in the order of arrival ‖ number of a part ‖ that part of a trust list → 0. The list
+    /// is in the keys because release 0.4.0 takes any other value than a number for damage.
+    TrustList = b'T',
     /// Digest of a snapshot's description → the members that hold it, until they are a quorum.
     Holders = b'a',
     /// Topic ‖ 0 ‖ inverted height → a snapshot that a quorum of members holds.

@@ -7,26 +7,28 @@
 //! The file outranks the keys, so a restart that contradicts the file is ignored. Two restarts that
 //! contradict each other halt the node, since other nodes may have seen them in the other order.
 //! Both are passed on, so that those halt too.
+//!
+//! A restart that races with a trust list counts only where it arrives first. A chain may rest on
+//! it there, so it is never dropped. Both sides warn, until a further list names it.
 
 use std::rc::Rc;
 
+use super::trust_lists::{SIGNATURE_COST_BYTES, TrustLists};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::pruned;
 use crate::contract::tables::{Reader, RowKind};
 use crate::p2p::peers::{Peer, Peers};
-use crate::types::checkpoint::Checkpoint;
+use crate::types::checkpoint::{Checkpoint, voters_digest};
 use crate::types::extension::ExtensionMessage;
-use crate::types::extension::restart::{RESTARTS_MAX, Restart, RestartMessage};
+use crate::types::extension::restart::{Restart, RestartMessage};
 use crate::types::hash::Hash;
 use crate::types::network::Network;
-
-/// What a peer is charged for each signature that we check, in bytes.
-const SIGNATURE_COST_BYTES: u64 = 16 * 1024;
+use crate::types::network::trust_list::{ListMark, RESTARTS_MAX};
 
 /// The restarts that this node holds, and the network that results from them.
 pub(crate) struct Restarts {
-    /// The network as its file describes it.
+    /// The network as its file and the newest trust list describe it.
     file: Rc<Network>,
     /// `file` with the checkpoints of the restarts that count.
     network: Rc<Network>,
@@ -35,21 +37,55 @@ pub(crate) struct Restarts {
     ids: Vec<Hash>,
     /// The checkpoints of two restarts that contradict each other.
     contradiction: Option<[Checkpoint; 2]>,
+    /// The id of a restart that we follow, although the newest trust list has voided it.
+    unlisted: Option<Hash>,
 }
 
-/// The network as a node with this database sees it: the file, and the restarts that it has stored.
+/// The network as a node with this database sees it: the file, and the trust lists and restarts
+/// that it has stored.
 pub fn with_stored_restarts(file: &Network, db: &dyn Reader) -> Rc<Network> {
-    Restarts::open(Rc::new(file.clone()), db).network
+    Restarts::open(TrustLists::open(Rc::new(file.clone()), db).network().clone(), db).network
 }
 
 impl Restarts {
-    /// Reads the stored restarts. Their signatures are not checked again, because the chain rests
-    /// on them even if the file names other keys by now.
+    /// Reads the stored restarts. They count even if other keys are trusted by now, because the
+    /// chain rests on them.
     pub(crate) fn open(file: Rc<Network>, db: &dyn Reader) -> Restarts {
         let network = file.clone();
-        let mut restarts = Restarts { file, network, ids: Vec::new(), contradiction: None };
-        pruned::rows(db, RowKind::Restart, &[]).for_each(|(_, restart)| restarts.list(&restart));
+        let mut restarts =
+            Restarts { file, network, ids: Vec::new(), contradiction: None, unlisted: None };
+        for (_, restart) in pruned::rows(db, RowKind::Restart, &[]) {
+            restarts.list(&restart);
+            if ListMark::of(&restarts.file).is_some()
+                && restarts.network.checkpoints.contains(&restart.to_listed())
+                && !counts_on(&restarts.file, &restart)
+            {
+                restarts.unlisted = Some(restart.checkpoint.id());
+            }
+        }
         restarts
+    }
+
+    /// Puts the newest trust list into force, and asks for the restarts that it names.
+    pub(crate) fn follow(&mut self, ctx: &mut EventContext, peers: &Peers, lists: &TrustLists) {
+        if Rc::ptr_eq(&self.file, lists.network()) {
+            return;
+        }
+        *self = Restarts::open(lists.network().clone(), &ctx.db);
+        let named = ListMark::of(&self.file).into_iter().flat_map(|mark| &mark.restarts);
+        for id in named.filter(|id| self.is_wanted(id)) {
+            send(ctx, followers(peers), RestartMessage::Want(*id));
+        }
+    }
+
+    pub(crate) fn unlisted(&self) -> Option<Hash> {
+        self.unlisted
+    }
+
+    /// The id of a restart that a connected member follows, and that our trust list has voided.
+    pub(crate) fn missed(&self, peers: &Peers) -> Option<Hash> {
+        let members = peers.ready().filter(|peer| peer.masternode);
+        members.filter_map(|peer| peer.void_restart).find(|id| !self.ids.contains(id))
     }
 
     pub(crate) fn network(&self) -> &Rc<Network> {
@@ -72,6 +108,7 @@ impl Restarts {
         &mut self,
         ctx: &mut EventContext,
         peers: &mut Peers,
+        lists: &TrustLists,
         from: PeerId,
         message: &RestartMessage,
     ) {
@@ -94,24 +131,40 @@ impl Restarts {
             RestartMessage::Restart(restart) => {
                 if peers.charge(ctx, from, SIGNATURE_COST_BYTES * restart.signatures.len() as u64) {
                     self.add(ctx, peers, restart);
+                    self.note_if_void(ctx, peers.peer_mut(from), lists, restart);
                 }
             }
         }
     }
 
-    /// Stores a restart and sends it to all peers, if it is new and enough keys have signed it.
+    /// Stores a restart and sends it to all peers, if it is new and counts.
     pub(crate) fn add(&mut self, ctx: &mut EventContext, peers: &Peers, restart: &Restart) {
         if !self.is_wanted(&restart.checkpoint.id()) || !restart.is_within_limits() {
             return;
         }
         ctx.budget.spend(restart.signatures.len());
-        if restart.missing_signatures(&self.file) > 0 {
+        if !counts_on(&self.file, restart) {
             return;
         }
         pruned::put(&mut ctx.db, RowKind::Restart, &row_key(self.ids.len()), restart);
         self.list(restart);
-        let to = peers.ready().filter(|peer| peer.knows_readers_and_restarts()).map(|peer| peer.id);
-        send(ctx, to.collect(), RestartMessage::Restart(Box::new(restart.clone())));
+        send(ctx, followers(peers), RestartMessage::Restart(Box::new(restart.clone())));
+    }
+
+    /// Remembers that a peer holds a restart which would have counted before our newest list.
+    fn note_if_void(
+        &self,
+        ctx: &mut EventContext,
+        peer: Option<&mut Peer>,
+        lists: &TrustLists,
+        restart: &Restart,
+    ) {
+        let id = restart.checkpoint.id();
+        let (Some(peer), Some(before)) = (peer, lists.network_before()) else { return };
+        if self.is_wanted(&id) {
+            ctx.budget.spend(restart.signatures.len());
+            peer.void_restart = counts_on(before, restart).then_some(id).or(peer.void_restart);
+        }
     }
 
     fn is_wanted(&self, id: &Hash) -> bool {
@@ -136,6 +189,19 @@ impl Restarts {
             }
         }
     }
+}
+
+/// Whether the network's trust list names a restart, or its keys have signed it.
+fn counts_on(network: &Network, restart: &Restart) -> bool {
+    let Restart { checkpoint, voters, .. } = restart;
+    match ListMark::of(network).is_some_and(|mark| mark.restarts.contains(&checkpoint.id())) {
+        true => voters_digest(voters) == checkpoint.voters,
+        false => restart.missing_signatures(network) == 0,
+    }
+}
+
+fn followers(peers: &Peers) -> Vec<PeerId> {
+    peers.ready().filter(|peer| peer.knows_readers_and_restarts()).map(|peer| peer.id).collect()
 }
 
 fn row_key(position: usize) -> [u8; 8] {

@@ -17,6 +17,7 @@ impl Facts {
             lacks_quorum: node.lacks_quorum(&status),
             ports: node.port_facts(),
             space: node.space_facts(),
+            trust: node.trust_facts(),
             restore: node.restore_progress().map(|it| it.stage),
             board: BoardFacts::default(),
             status,

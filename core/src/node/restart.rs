@@ -1,26 +1,25 @@
 //! Restarts a network whose voters are gone: drafts the checkpoint that the restart keys sign,
-//! says whether that is safe, and follows a signed one (`docs/protocol.md` §2).
+//! and says whether that is safe (`docs/protocol.md` §2).
 //!
 //! A restart outranks certificates, so one that was not needed halts every node that has sealed in
-//! the meantime. That is why the node to which it is given checks the situation first. The nodes
+//! the meantime. That is why each keeper's node checks the situation before a key signs. Nodes
 //! that get it from a peer check only the signatures, or they could come to different results.
 
-use std::collections::BTreeMap;
-use std::rc::Rc;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Node;
-use crate::contract::event_context::EventContext;
 use crate::contract::tables::Reader;
 use crate::rules::quorum::is_two_thirds;
 use crate::rules::sealed::Heard;
+use crate::types::address::Address;
 use crate::types::checkpoint::Voter;
 use crate::types::clock::{Now, Round};
 use crate::types::extension::restart::Restart;
+use crate::types::extension::trust::TrustSummary;
 use crate::types::key::PublicKey;
-use crate::types::network::Network;
 use crate::types::point::Point;
 use crate::types::tx::{Statement, Subject, TxKey};
-use crate::types::version::FIRST_WITH_READERS;
+use crate::types::version::{FIRST_WITH_READERS, FIRST_WITH_TRUST_LISTS};
 
 /// Seals have stalled when this many finished rounds have none.
 const UNSEALED_ROUNDS_MIN: u64 = 2;
@@ -35,46 +34,50 @@ pub enum RestartRefusal {
     NotUpToDate,
     /// No finished round has a block after the last seal.
     NoBlock,
-    /// Enough of the voters are running to seal by themselves.
+    /// Enough of the voters are voting to seal by themselves.
     VotersPresent,
     /// So few voters are heard that the others could be sealing without us.
     MayBeCutOff,
-    /// Of the new voters' weight, only `ready` is running a release that follows restarts.
+    /// Of the new voters' weight, only `ready` is running and would follow the restart.
     TooFewFollow { ready: u64, all: u64 },
     /// The checkpoint is not the one that this node computes, or would drop a prepared block.
     Outdated,
 }
 
-impl Node {
-    /// The network, with the checkpoints of the restarts that this node follows.
-    pub fn network(&self) -> &Rc<Network> {
-        &self.replica.network
-    }
+/// Why a keeper should not sign a restart now.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Objection {
+    Refused(RestartRefusal),
+    /// The voting has only just begun at this node, so it cannot tell who is mute.
+    VotesPending,
+    /// Other nodes follow a restart that our trust list has voided. A second one would halt them.
+    Divided,
+    /// Of the weight that could vote, the restart keeps no quorum.
+    LeavesOut {
+        kept: u64,
+        all: u64,
+    },
+}
 
-    /// An unsigned restart whose voters are the members that are running. It seals the last
-    /// finished round that has blocks, so that all rounds up to it earn their shares. `is_forced`
-    /// is the operator's word that the old voters seal nothing.
+/// What one node sees of a standstill.
+pub struct Standstill<'a> {
+    node: &'a Node,
+    now: Now,
+    /// The members that get no vote even if they run: mute voters, and whom the operator names.
+    left_out: BTreeSet<Address>,
+}
+
+impl Node {
+    /// An unsigned restart whose voters are the members that are running, and not mute. It seals
+    /// the last finished round that has blocks, so that all rounds up to it earn their shares.
+    /// `is_forced` is the operator's word that the old voters seal nothing.
     pub fn draft_restart(
         &self,
         is_forced: bool,
         now: Now,
         db: &dyn Reader,
     ) -> Result<Restart, RestartRefusal> {
-        self.check_stall(is_forced, now)?;
-        let chain = self.replica.chain();
-        let prepared = self.prepared_block(db).filter(|it| !chain.is_main(it, db));
-        let last = || Some(chain.last_before(self.first_unfinished_round(now), db)?.point);
-        let stays = |member: &Heard| {
-            self.is_running(&member.public_key, now)
-                && self.sealed_state().may_send(&member.address, self.network())
-        };
-        let listed = prepared
-            .or_else(last)
-            .and_then(|point| chain.checkpoint_with_new_voters(point, stays, &[], db))
-            .ok_or(RestartRefusal::NoBlock)?;
-        let voters = listed.voters.unwrap_or_default();
-        self.check_followers(&voters, now)?;
-        Ok(Restart { checkpoint: listed.checkpoint, voters, signatures: BTreeMap::new() })
+        Standstill::find(self, &[], is_forced, now).map_err(Objection::to_released)?.draft(db)
     }
 
     /// Checks that a restart that was drafted earlier, perhaps by another node, is still right.
@@ -85,102 +88,180 @@ impl Node {
         now: Now,
         db: &dyn Reader,
     ) -> Result<(), RestartRefusal> {
-        self.check_stall(is_forced, now)?;
-        let (chain, point) = (self.replica.chain(), restart.checkpoint.point());
+        let standstill = Standstill::find(self, &[], is_forced, now);
+        standstill.map_err(Objection::to_released)?.check(restart, db)
+    }
+}
+
+impl<'a> Standstill<'a> {
+    /// Fails unless a restart is needed, and this node can judge one.
+    pub fn find(
+        node: &'a Node,
+        without: &[Address],
+        is_forced: bool,
+        now: Now,
+    ) -> Result<Standstill<'a>, Objection> {
+        let (replica, consensus) = (&node.replica, node.signing.consensus());
+        let mut standstill = Standstill { node, now, left_out: BTreeSet::new() };
+        let sealed_round = replica.chain().seals().certified().round;
+        if standstill.first_unfinished_round().0 <= sealed_round.0 + UNSEALED_ROUNDS_MIN {
+            return Err(RestartRefusal::NotStalled.into());
+        }
+        if replica.blocks.halt().is_halted() || !node.signing.is_clock_trusted() {
+            return Err(RestartRefusal::NotUpToDate.into());
+        }
+        standstill.left_out.extend(without);
+        // Only members are sent votes.
+        if replica.is_masternode() && consensus.is_voting() {
+            let mute = consensus.absent_voters(now.mono).ok_or(Objection::VotesPending)?;
+            standstill.left_out.extend(mute.iter().map(|key| node.network().address_of(key)));
+        }
+        // A peer can claim anything, so the operator may overrule what rests on that.
+        if !is_forced {
+            standstill.check_that_nobody_seals()?;
+        }
+        Ok(standstill)
+    }
+
+    /// An unsigned restart whose voters are all members that would vote.
+    pub fn draft(&self, db: &dyn Reader) -> Result<Restart, RestartRefusal> {
+        let chain = self.node.replica.chain();
+        let prepared = self.prepared_block(db).filter(|it| !chain.is_main(it, db));
+        let last = || Some(chain.last_before(self.first_unfinished_round(), db)?.point);
+        let point = prepared.or_else(last);
+        let restart = point.and_then(|it| self.draft_at(it, db)).ok_or(RestartRefusal::NoBlock)?;
+        self.check_followers(&restart.voters).map(|()| restart)
+    }
+
+    /// Checks that a restart fits our chain, and that its voters would seal.
+    pub fn check(&self, restart: &Restart, db: &dyn Reader) -> Result<(), RestartRefusal> {
+        let (chain, point) = (self.node.replica.chain(), restart.checkpoint.point());
         let keeps = |prepared: Point| {
             let are_both_main = chain.is_main(&prepared, db) && chain.is_main(&point, db);
             prepared == point || are_both_main && prepared.height < point.height
         };
-        let stays = |it: &Heard| restart.voters.iter().any(|new| new.public_key == it.public_key);
+        let stays = |it: &Heard| has_voter(&restart.voters, &it.public_key);
         let ours = chain.checkpoint_with_new_voters(point, stays, &[], db);
         if ours != Some(restart.to_listed()) || !self.prepared_block(db).is_none_or(keeps) {
             return Err(RestartRefusal::Outdated);
         }
-        self.check_followers(&restart.voters, now)
+        self.check_followers(&restart.voters)
     }
 
-    /// Hands a new restart's checkpoint to the parts that follow listed checkpoints, or halts if
-    /// two restarts contradict each other.
-    pub(super) fn follow_restarts(&mut self, ctx: &mut EventContext) {
-        let Node { restarts, replica, storage, .. } = self;
-        if let Some(checkpoints) = restarts.contradiction() {
-            replica.blocks.halt_on_two_restarts(ctx, checkpoints);
-        }
-        let network = restarts.network();
-        if !Rc::ptr_eq(network, &replica.network)
-            && replica.blocks.set_network(ctx, network, &replica.verifier)
-        {
-            replica.network = network.clone();
-            storage.set_network(network);
-        }
+    /// Like `check`, and also refuses a restart with which its author would take the network over.
+    pub fn check_before_signing(
+        &self,
+        restart: &Restart,
+        db: &dyn Reader,
+    ) -> Result<(), Objection> {
+        self.check(restart, db)?;
+        let ours = self.draft_at(restart.checkpoint.point(), db).ok_or(RestartRefusal::Outdated)?;
+        let (kept, all) = weigh(&ours.voters, |key| has_voter(&restart.voters, key));
+        is_two_thirds(kept, all).then_some(()).ok_or(Objection::LeavesOut { kept, all })
     }
 
-    fn check_stall(&self, is_forced: bool, now: Now) -> Result<(), RestartRefusal> {
-        let (replica, chain) = (&self.replica, self.replica.chain());
-        let unfinished = self.first_unfinished_round(now);
-        if unfinished.0 <= chain.seals().certified().round.0 + UNSEALED_ROUNDS_MIN {
-            return Err(RestartRefusal::NotStalled);
-        }
-        if replica.blocks.halt().is_halted() || !self.signing.is_clock_trusted() {
-            return Err(RestartRefusal::NotUpToDate);
-        }
-        // A peer can claim anything, so the operator may overrule what follows from here on.
-        if is_forced {
-            return Ok(());
+    fn draft_at(&self, point: Point, db: &dyn Reader) -> Option<Restart> {
+        let Standstill { node, .. } = self;
+        let stays = |member: &Heard| {
+            self.would_vote(&member.public_key)
+                && node.sealed_state().may_send(&member.address, node.network())
+        };
+        let listed = node.replica.chain().checkpoint_with_new_voters(point, stays, &[], db)?;
+        let (checkpoint, voters) = (listed.checkpoint, listed.voters?);
+        Some(Restart { checkpoint, voters, signatures: BTreeMap::new() })
+    }
+
+    fn check_that_nobody_seals(&self) -> Result<(), Objection> {
+        let (replica, chain) = (&self.node.replica, self.node.replica.chain());
+        if self.node.trust_facts().missed_restart.is_some() {
+            return Err(Objection::Divided);
         }
         let mut tips = replica.member_peers().filter_map(|peer| peer.tip);
         if chain.is_behind() || tips.any(|tip| tip.seal.index > chain.certified_index()) {
-            return Err(RestartRefusal::NotUpToDate);
+            return Err(RestartRefusal::NotUpToDate.into());
         }
-        let voters = &self.sealed_state().voters;
-        let (running, all) = weigh(voters, |key| self.is_running(key, now));
-        match (is_two_thirds(running, all), is_two_thirds(all - running, all)) {
-            (true, _) => Err(RestartRefusal::VotersPresent),
-            (_, true) => Err(RestartRefusal::MayBeCutOff),
+        let (voting, all) = weigh(&replica.sealed_state().voters, |key| self.would_vote(key));
+        match (is_two_thirds(voting, all), is_two_thirds(all - voting, all)) {
+            (true, _) => Err(RestartRefusal::VotersPresent.into()),
+            (_, true) => Err(RestartRefusal::MayBeCutOff.into()),
             (false, false) => Ok(()),
         }
     }
 
     /// Checks that a quorum of the new voters will follow the restart without their owners' help.
-    fn check_followers(&self, voters: &[Voter], now: Now) -> Result<(), RestartRefusal> {
-        let (peers, versions) = (&self.replica.peers, self.members.versions());
-        let follows = |key: &PublicKey| match peers.with_key(key) {
-            Some(peer) => peer.knows_readers_and_restarts(),
-            None if *key == self.public_key() => true,
-            None => versions.runs_version_since(key, FIRST_WITH_READERS).is_some(),
+    fn check_followers(&self, voters: &[Voter]) -> Result<(), RestartRefusal> {
+        let (node, ours) = (self.node, TrustSummary::of(self.node.network()));
+        let version = if ours.number > 0 { FIRST_WITH_TRUST_LISTS } else { FIRST_WITH_READERS };
+        let follows = |key: &PublicKey| match node.replica.peers.with_key(key) {
+            Some(peer) => {
+                peer.version >= Some(version)
+                    && peer.trust.is_none_or(|theirs| theirs.takes_restarts_of(&ours))
+            }
+            None if *key == node.public_key() => true,
+            None => node.members.versions().runs_version_since(key, version).is_some(),
         };
-        let (ready, all) = weigh(voters, |key| self.is_running(key, now) && follows(key));
+        let (ready, all) = weigh(voters, |key| self.would_vote(key) && follows(key));
         is_two_thirds(ready, all).then_some(()).ok_or(RestartRefusal::TooFewFollow { ready, all })
     }
 
-    /// Whether a member is connected, or has just sent a heartbeat and was not missed since.
-    fn is_running(&self, key: &PublicKey, now: Now) -> bool {
-        let replica = &self.replica;
-        let has_heartbeat = |round: Round| {
+    /// Whether a member runs and signs. A voter shows the latter by not being mute, and another
+    /// member by its heartbeat.
+    fn would_vote(&self, key: &PublicKey) -> bool {
+        let node = self.node;
+        if self.left_out.contains(&node.network().address_of(key)) {
+            return false;
+        }
+        let is_connected = *key == node.public_key() || node.replica.peers.with_key(key).is_some();
+        match self.has_recent_heartbeat(key) {
+            true => is_connected || node.presence().away(key).is_none(),
+            false => is_connected && has_voter(&node.sealed_state().voters, key),
+        }
+    }
+
+    fn has_recent_heartbeat(&self, key: &PublicKey) -> bool {
+        let replica = &self.node.replica;
+        let round = replica.voting_round(self.now);
+        [round, round.previous()].into_iter().any(|round| {
             let statement = Statement { round, sender: *key, subject: Subject::Heartbeat };
             replica.blocks.mempool().contains_key(&TxKey::Statement(statement))
-        };
-        let round = replica.voting_round(now);
-        *key == self.public_key()
-            || replica.peers.with_key(key).is_some()
-            || (has_heartbeat(round) || has_heartbeat(round.previous()))
-                && self.presence().away(key).is_none()
+        })
     }
 
     /// The block on which the voters were about to agree, if we have it.
     fn prepared_block(&self, db: &dyn Reader) -> Option<Point> {
-        let point = self.signing.consensus().prepared_checkpoint()?.point();
-        self.replica.chain().round_of_full(&point, db).map(|_| point)
+        let point = self.node.signing.consensus().prepared_checkpoint()?.point();
+        self.node.replica.chain().round_of_full(&point, db).map(|_| point)
     }
 
-    fn first_unfinished_round(&self, now: Now) -> Round {
-        let round = self.replica.voting_round(now);
-        if now.wall >= self.replica.chain().seals().sealable_at(round) {
+    fn first_unfinished_round(&self) -> Round {
+        let replica = &self.node.replica;
+        let round = replica.voting_round(self.now);
+        if self.now.wall >= replica.chain().seals().sealable_at(round) {
             round.next()
         } else {
             round
         }
     }
+}
+
+impl Objection {
+    fn to_released(self) -> RestartRefusal {
+        match self {
+            Objection::Refused(refusal) => refusal,
+            Objection::VotesPending | Objection::Divided => RestartRefusal::NotUpToDate,
+            Objection::LeavesOut { .. } => RestartRefusal::Outdated,
+        }
+    }
+}
+
+impl From<RestartRefusal> for Objection {
+    fn from(refusal: RestartRefusal) -> Objection {
+        Objection::Refused(refusal)
+    }
+}
+
+fn has_voter(voters: &[Voter], key: &PublicKey) -> bool {
+    voters.iter().any(|voter| voter.public_key == *key)
 }
 
 /// The weight of the voters that pass `counts`, and that of all.

@@ -4,6 +4,7 @@
 //! what the answer has cost.
 
 use super::Node;
+use super::trust::OPERATOR;
 use crate::contract::event::step::Input;
 use crate::contract::event::{Acknowledged, Answer, Event, PeerId, Request, RequestId};
 use crate::contract::event_context::EventContext;
@@ -23,6 +24,9 @@ impl Node {
     pub(super) fn route(&mut self, ctx: &mut EventContext, input: Input) {
         match input {
             Input::Event(event) => self.route_event(ctx, event),
+            Input::Received { peer: OPERATOR, message, .. } => {
+                self.trust.on_frame(ctx, &mut self.replica.peers, OPERATOR, &message)
+            }
             Input::Received { peer, message, bytes } => {
                 if self.replica.peers.charge_extension_frame(ctx, peer, bytes) {
                     self.route_extension(ctx, peer, &message, bytes);
@@ -39,7 +43,7 @@ impl Node {
             }
             Input::RestoredKey(key) => self.signing.set_restored_key(key),
             Input::Readers(list) => self.members.registry.set_readers(&self.replica, &list),
-            Input::Restart(restart) => self.restarts.add(ctx, &self.replica.peers, &restart),
+            Input::Restart(restart) => self.trust.add_restart(ctx, &self.replica.peers, &restart),
             Input::PublicHost(host) => self.connections.set_public_host(host),
             Input::MemberMoved { member, hosts } => {
                 self.connections.on_member_moved(&mut self.replica, member, hosts)
@@ -76,13 +80,12 @@ impl Node {
             ExtensionMessage::Reading(message) => {
                 self.members.registry.on_message(ctx, replica, from, message)
             }
-            ExtensionMessage::Restart(message) => {
-                self.restarts.on_message(ctx, &mut replica.peers, from, message)
+            ExtensionMessage::Restart(_) | ExtensionMessage::Mailbox(_) => {
+                self.trust.on_frame(ctx, &mut replica.peers, from, message)
             }
             ExtensionMessage::Monitor(_)
             | ExtensionMessage::Line(_)
-            | ExtensionMessage::Preferences(_)
-            | ExtensionMessage::Mailbox(_) => {}
+            | ExtensionMessage::Preferences(_) => {}
             ExtensionMessage::Records(list) => {
                 replica.blocks.on_records_pushed(ctx, &mut replica.peers, from, list, bytes)
             }

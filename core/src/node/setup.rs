@@ -58,7 +58,7 @@ impl Setup {
         let (network, key) = (self.network.clone(), self.key.clone());
         let rng = Rng::new(&self.seed).fork("peers");
         let mut peers = Peers::new(network, key, self.verifier.clone(), self.limits, rng);
-        peers.set_entry_points([&self.entry_points[..], &self.network.peers].concat());
+        peers.set_entry_points(self.entry_points.clone());
         peers.set_up_relay(hash("tickets", &[&self.seed.0]), self.is_metered);
         peers
     }

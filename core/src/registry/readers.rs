@@ -70,10 +70,13 @@ impl RegistrySources<'_> {
 }
 
 impl Readers {
-    /// Replaces the readers, and forgets what the former ones have said.
+    /// Replaces the readers. What those have said who stay still counts.
     pub(crate) fn set(&mut self, list: &[LedgerReader]) {
-        let readers = list.iter().cloned().map(Reader::new).collect();
-        *self = Readers { readers, revision: self.revision + 1, ..Readers::default() };
+        let mut former = std::mem::take(&mut self.readers);
+        for named in list {
+            let kept = former.iter().position(|it| it.named == *named).map(|at| former.remove(at));
+            self.readers.push(kept.unwrap_or_else(|| Reader::new(named.clone())));
+        }
     }
 
     pub(crate) fn list(&self) -> impl ExactSizeIterator<Item = &LedgerReader> {

@@ -3,6 +3,7 @@
 use super::health::Reason;
 use super::holder::HolderStatus;
 use super::status::NodeStatus;
+use super::trust::TrustFacts;
 use crate::contract::event::step::RestoreStage;
 use crate::homes::line::LineState;
 use crate::membership::admission::AdmissionProgress;
@@ -20,6 +21,7 @@ pub struct Facts {
     pub(crate) lacks_quorum: bool,
     pub(crate) ports: PortFacts,
     pub(crate) space: SpaceFacts,
+    pub(crate) trust: TrustFacts,
     /// What a key from a backup file waits for.
     pub(crate) restore: Option<RestoreStage>,
 }
@@ -90,6 +92,7 @@ impl Facts {
             lacks_quorum: false,
             ports: PortFacts::default(),
             space: SpaceFacts::default(),
+            trust: TrustFacts::default(),
             restore: None,
         }
     }

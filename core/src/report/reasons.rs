@@ -12,7 +12,7 @@ use super::facts::Facts;
 use super::health::Health::{Halted, StorageFailed, Syncing};
 use super::health::Verdict;
 use super::holder::Stage;
-use super::joining;
+use super::{joining, trust};
 use crate::contract::discovery::Mapping;
 use crate::contract::status::{DiskLimit, Fetching, JumpState, PortStatus, Standing, WrongName};
 use crate::types::clock::{DAY_MS, words};
@@ -258,6 +258,21 @@ const REASONS: &[ReasonKind] = &[
         .when("some voters are silent, and [few more may fail](../use/pow-ledger.md#the-quorum)")
         .alerts()
         .about_network(),
+    warning("trust_divided", "The network's nodes are divided")
+        .when("a trust list has [raced](../operate/trust.md#if-the-nodes-are-divided) with a restart, or with another list")
+        .advice("Keep this board running. The network's maintainers can end this for everybody.")
+        .alerts()
+        .about_network()
+        .check(trust::division),
+    warning("trust_differs", "This board may need a newer join line")
+        .when("most connected members [trust other keys](../operate/trust.md#if-most-keys-are-lost), and no trust list leads there")
+        .advice("Take the line only from the coin's own site. The board keeps its registration.")
+        .link("Paste a join line", "#/settings/line")
+        .alerts()
+        .check(trust::other_keys),
+    suggestion("older_form", "This network lacks some rules for fair shares")
+        .when("the node is a founder or reader of a coin's network of [the older form](network-file.md#the-older-form)")
+        .check(trust::older_form),
     // Membership
     degraded("dropped", "This board is no longer a member")
         .when(

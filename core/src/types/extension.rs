@@ -12,6 +12,7 @@ pub mod reading;
 pub mod relay;
 pub mod reserve;
 pub mod restart;
+pub(crate) mod trust;
 
 use super::codec::{self, CodecError};
 use super::message::{FrameError, body_max, encode_frame};
@@ -62,7 +63,7 @@ pub enum ExtensionMessage {
     /// The sender's verdicts about its own line and power (§21). They are for the driver too.
     Line(Vec<u8>),
     /// The URL of the server at which the sender looks for missing members, or nothing (§26). Only
-    /// the driver reads it.
+    /// the driver reads that. On a public network the frame carries trust lists instead (§2).
     Mailbox(Vec<u8>),
     /// New records of the sender, which it sends to the voters unasked.
     Records(Vec<Tx>),

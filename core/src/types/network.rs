@@ -23,6 +23,7 @@ mod parameter;
 mod profile;
 mod register_command;
 mod rule_set;
+pub(crate) mod trust_list;
 pub(crate) mod trusted;
 
 pub use file::{NetworkError, is_name};
@@ -74,6 +75,7 @@ pub struct Network {
     genesis_rules: Option<genesis_rules::GenesisRules>,
     readers: Vec<LedgerReader>,
     restart_keys: Vec<PublicKey>,
+    trust_list: Option<trust_list::ListMark>,
     register_command: Option<String>,
     address_forms: AddressForms,
     collateral: u64,

@@ -14,6 +14,8 @@ pub(crate) const FIRST_WITH_SWITCH: u32 = pack_version("0.3.0");
 pub(crate) const FIRST_WITH_READERS: u32 = pack_version("0.4.0");
 /// The first version that bans no peer for lacking a chain that it has shown.
 pub(crate) const FIRST_WITHOUT_PROMISE_BANS: u32 = pack_version("0.4.0");
+/// The first version that follows trust lists (§2).
+pub(crate) const FIRST_WITH_TRUST_LISTS: u32 = pack_version("0.5.0");
 
 /// Packs `major.minor.patch` into a number. A suffix such as `-beta` is ignored.
 const fn pack_version(text: &str) -> u32 {

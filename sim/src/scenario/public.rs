@@ -8,6 +8,7 @@
 
 mod coin;
 mod stage;
+mod trust;
 
 use hypernode_core::contract::event::step::Input;
 use hypernode_core::contract::registry_status::{ReaderState, RegistrySource, StuckCause};

@@ -3,11 +3,14 @@
 
 use std::path::Path;
 
+use hypernode_core::internal::trust::list_number;
+use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::network::{Network, NetworkError};
 
 use super::toml_text;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
+use crate::base::text::output::escape_path;
 use crate::documents::ListingDocument;
 
 /// The largest network file in bytes. 4,096 founders and 400 sets of parameters take 1 MiB.
@@ -63,4 +66,25 @@ pub(crate) fn parse(text: &str) -> Result<Network, NetworkError> {
         }
         NetworkError::Value { .. } => error,
     })
+}
+
+/// The text of a node's file with the hosts, readers and restart keys of `given`, or `None` if it
+/// has those already. It keeps its checkpoints, since the node's chain may rest on them.
+pub(crate) fn updated(path: &Path, given: &Network) -> Result<Option<String>, Failure> {
+    let (present, mut merged) = (load_file(path)?, given.clone());
+    if list_number(given) < list_number(&present) {
+        let message = "this join line or file is older than the node's, and may name lost keys";
+        return Err(Failure::new(Exit::Failed, "older_line", message)
+            .action("take the newest one from the coin's own site"));
+    }
+    merged.checkpoints.extend(present.checkpoints.iter().cloned());
+    merged.checkpoints.compact_sort_by_key(|listed| listed.checkpoint.index);
+    merged.checkpoints.dedup();
+    let text = merged.to_toml();
+    Network::parse(&text).map_err(|_| {
+        let message = format!("these checkpoints contradict those in {}", escape_path(path));
+        Failure::new(Exit::Failed, "other_history", message)
+            .action("ask the network's maintainer which are right")
+    })?;
+    Ok((merged != present).then_some(text))
 }

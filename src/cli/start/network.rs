@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::internal::network::{GenesisRules, genesis_rules};
+use hypernode_core::internal::trust::list_number;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::{
     Constants, Founder, LedgerReader, LedgerRules, Listed, Network as Definition, Parameter,
@@ -27,14 +28,17 @@ use line::Line;
 use new::New;
 use restart::Restart;
 use review::Finding;
+use trust::Trust;
 
 mod clock_check;
+mod keeper;
 mod launch_check;
 mod ledger_check;
 pub(super) mod line;
 pub(super) mod new;
 mod restart;
 mod review;
+mod trust;
 
 /// Make a network, show one, or check the file of one.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -54,6 +58,7 @@ pub(crate) enum Action {
     Check(Check),
     Checkpoint(Checkpoint),
     Restart(Restart),
+    Trust(Trust),
 }
 
 /// Show the parameters and founders of a network.
@@ -126,6 +131,8 @@ struct NetworkReport<'a> {
     collateral: Option<u64>,
     readers: &'a [LedgerReader],
     restart_keys: &'a [PublicKey],
+    /// The number of the trust list that the file stands for, or 0. A node may follow a later one.
+    trust_list: u32,
     register_with: Option<&'a str>,
 }
 
@@ -163,6 +170,7 @@ impl Network {
             Action::Check(check) => check.run(global, out),
             Action::Checkpoint(checkpoint) => checkpoint.run(global, out),
             Action::Restart(restart) => restart.run(global, out),
+            Action::Trust(trust) => trust.run(global, out),
         }
     }
 }
@@ -256,6 +264,7 @@ fn report(network: &Definition) -> NetworkReport<'_> {
         collateral: (network.source == Source::Ledger).then(|| network.collateral()),
         readers: network.readers(),
         restart_keys: network.restart_keys(),
+        trust_list: list_number(network),
         register_with: network.register_command(),
     }
 }
@@ -304,6 +313,12 @@ fn print(network: &Definition, out: &mut Output) -> Result<(), Failure> {
     }
     for key in network.restart_keys() {
         out.line(format_args!("restart key  {key}"))?;
+    }
+    if !network.restart_keys().is_empty() {
+        let number = list_number(network);
+        out.line(format_args!(
+            "trust list   {number}; `hypernode network trust` shows the node's newest"
+        ))?;
     }
     if let Some(command) = network.register_command() {
         out.line(format_args!("to register  {command}"))?;

@@ -125,7 +125,7 @@ fn new_configuration(
     let config = layers.file.clone().unwrap_or_else(|| config::FILE.into());
     // A network file in another place may serve other nodes too, so a new network gets its own.
     let beside = config.with_file_name(NETWORK_FILE);
-    if plan == Plan::ListCheckpoint {
+    if plan == Plan::ReplaceNetworkFile {
         return Ok(vec![(layers.network_file().unwrap_or(beside), network)]);
     }
     let key = file::read(&next.join(KEY_FILE), TEXT_BYTES_MAX, "key")?;

@@ -100,6 +100,13 @@ impl Preparer {
         Ok(number)
     }
 
+    fn plan_network_file(&self, text: &str) -> Result<(), ApiError> {
+        write_private(&self.next.join(NETWORK_FILE), text.as_bytes())?;
+        // Older proofs pass only with the old file.
+        self.keep(&[(&self.network_file()?, NETWORK_FILE)])?;
+        Ok(self.next.write_plan(Plan::ReplaceNetworkFile)?)
+    }
+
     fn stop_attempt(&mut self) {
         if let Some(Attempt::Running(_, mut child)) = self.attempt.take() {
             // It may have ended already.
@@ -176,12 +183,21 @@ impl ChangeFiles for Preparer {
     }
 
     fn plan_checkpoint(&mut self, listing: &ListingDocument) -> Result<(), ApiError> {
-        let path = self.network_file()?;
-        let text = network_file::with_checkpoint(&path, listing)?;
-        write_private(&self.next.join(NETWORK_FILE), text.as_bytes())?;
-        // Older proofs pass only with the old file.
-        self.keep(&[(&path, NETWORK_FILE)])?;
-        Ok(self.next.write_plan(Plan::ListCheckpoint)?)
+        self.plan_network_file(&network_file::with_checkpoint(&self.network_file()?, listing)?)
+    }
+
+    fn plan_newer_line(&mut self, text: &str) -> Result<(), ApiError> {
+        let JoinTarget::Public(given) = JoinTarget::parse(text)? else {
+            return Err(ApiError::bad_request("bad_invitation", "this is no join line"));
+        };
+        let updated = network_file::updated(&self.network_file()?, &given)
+            .map_err(|it| ApiError::bad_request("bad_invitation", it.message_and_advice()))?;
+        let text = updated.ok_or_else(|| {
+            let message = "this board has that join line already";
+            ApiError::unprocessable("own_network", message, "leave it running")
+        })?;
+        self.cancel()?;
+        self.plan_network_file(&text)
     }
 
     fn plan_signing_again(&mut self) -> Result<(), ApiError> {

@@ -2,7 +2,6 @@
 //! a backup. Each may be repeated for a node that is complete.
 
 use hypernode_core::types::cold_key::ColdAnswer;
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::host_port::{HostPort, PEERS_MAX};
 use hypernode_core::types::name::Name;
@@ -17,7 +16,7 @@ use crate::base::failure::Failure;
 use crate::base::input::cold_file::ColdKeyFile;
 use crate::base::input::config::{Layers, PORT};
 use crate::base::input::invitation::Invitation;
-use crate::base::input::{file, secret};
+use crate::base::input::{file, network_file, secret};
 use crate::base::text::output::{escape_path, print_stderr};
 use crate::settings::SettingKey;
 use crate::shell::disk::backup_file::Backup;
@@ -170,21 +169,10 @@ fn list_peers(named: Option<HostPort>, stored: &[HostPort]) -> Vec<HostPort> {
     named.iter().chain(stored).take(PEERS_MAX).cloned().collect()
 }
 
-/// Gives an existing node the hosts, readers and restart keys of `given`, and says whether its file
-/// has changed. The node keeps its checkpoints, since its chain may rest on them.
+/// Gives an existing node a newer file of its network, and says whether that has changed anything.
 fn update_network_file(node: &NewNode, given: &Network) -> Result<bool, Failure> {
-    let layers = Layers::read(Some(&node.config))?;
-    let (present, mut merged) = (layers.network()?, given.clone());
-    merged.checkpoints.extend(present.checkpoints.iter().cloned());
-    merged.checkpoints.compact_sort_by_key(|listed| listed.checkpoint.index);
-    merged.checkpoints.dedup();
-    let Some(path) = layers.network_file().filter(|_| merged != present) else { return Ok(false) };
-    let text = merged.to_toml();
-    Network::parse(&text).map_err(|_| {
-        let message = format!("these checkpoints contradict those in {}", escape_path(&path));
-        Failure::new(Exit::Failed, "other_history", message)
-            .action("ask the network's maintainer which are right")
-    })?;
+    let Some(path) = Layers::read(Some(&node.config))?.network_file() else { return Ok(false) };
+    let Some(text) = network_file::updated(&path, given)? else { return Ok(false) };
     let old = path.with_extension("old.toml");
     std::fs::copy(&path, &old).map_err(|error| file::write_failure(&old, &error))?;
     file::replace_keeping_mode(&path, &text)?;

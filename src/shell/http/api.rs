@@ -68,6 +68,7 @@ pub(crate) mod spaces;
 mod stamps;
 mod stream;
 mod tokens;
+mod trust;
 mod updates;
 pub(crate) mod writing;
 

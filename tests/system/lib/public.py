@@ -69,6 +69,7 @@ class Stage:
         self.restart_keys = [network.directory / f"restart-{number}.pem" for number in (1, 2, 3)]
         # The network file and its join line, as they were published.
         self.file, self.line = network.directory / "coin.toml", None
+        self.newest_file = self.file
         self.paid_until, self.sealed_blocks, self.known_seals = -1, [], []
 
     def __enter__(self):
@@ -148,10 +149,10 @@ class Stage:
         for server in self.servers:
             self._start(server)
 
-    def add_holder(self, name, *, is_open=False):
+    def add_holder(self, name, *options, is_open=False):
         """A board joins by the published line. It is not registered yet."""
         board = self.add_empty_board(name, is_open=is_open)
-        self._set_up(board, "join", self.line, "--no-start")
+        self._set_up(board, "join", self.line, "--no-start", *options)
         self._start(board)
         return board
 
@@ -241,7 +242,42 @@ class Stage:
         self._happened("the network is restarted")
         return self.round_at(time.time())
 
+    def replace_server(self, position, name):
+        """A new server takes the place of an old one, as a member and as a reader."""
+        old, new = self.servers[position], self._add_home(name, is_open=True)
+        self._set_up(new, "init", "--network", self.newest_file, "--ledger", self.coin.ledger(old.name))
+        self._start(new)
+        self.register(new)
+        reader = f"{new.get('/v1/status')['public_key']}@{new.public_address}"
+        self.sign_list(self.restart_keys[:2], "--remove", old.public_address, "--add-reader", reader)
+        self.servers[position] = new
+        self.sell(old)
+        both = {self.facts[old].address, self.facts[new].address}
+        wait("the new voter", self.network.rounds(14), lambda: both & self.voters() == {self.facts[new].address})
+        self.cut_power(old)
+
+    def replace_restart_key(self, position, name):
+        """A key is lost, and the other two name its successor."""
+        lost, new = self.restart_keys.pop(position), self.network.directory / name
+        public = json.loads(run(self.network.program, "key", "show", lost, "--json"))["public_key"]
+        lost.unlink()
+        self.sign_list(self.restart_keys, "--remove", public, "--add-key", self._make_key(new))
+        self.restart_keys.insert(position, new)
+
+    def sign_list(self, keys, *changes):
+        """Two keepers sign a trust list, each beside another server."""
+        first, second, *_ = self.honest_readers()
+        number = first.ask("network", "trust")["in_force"] + 1
+        self.newest_file = self.network.directory / f"list-{number}.toml"
+        words = ["network", "trust", "--file", self.newest_file.with_suffix(".json"), "--out", self.newest_file]
+        first.ask(*words, *changes, "--key", keys[0])
+        assert second.ask(*words, "--key", keys[1])["network_file"]
+        self._happened(f"trust list {number} is sent")
+
     # What must hold
+
+    def voters(self):
+        return {it["address"] for it in self.honest_readers()[0].ask("members")["members"] if it["votes"]}
 
     def settle(self, when, rounds=8):
         """Each view of each node has so many rounds to show the truth."""

@@ -27,9 +27,11 @@ const READER_DIAL_GRACE_MS: u64 = 45_000;
 pub(in crate::node) struct RegistryTracker {
     own: OwnReadings,
     readers: Readers,
+    /// Whether the operator has named the readers. That outranks a trust list.
+    are_readers_configured: bool,
     /// When the next visit to a reader begins.
     next_visit_at: Option<Monotonic>,
-    /// When we last had no peer at all, and so could not tell whether the readers run.
+    /// When we last could not tell whether the readers run: we had no peer, or they were new.
     isolated_at: Monotonic,
     /// The last round seal that was compared with what we know.
     compared_seal: Checkpoint,
@@ -46,6 +48,7 @@ impl RegistryTracker {
         RegistryTracker {
             own: OwnReadings::default(),
             readers,
+            are_readers_configured: false,
             next_visit_at: None,
             isolated_at: replica.started_at,
             compared_seal: replica.chain().sealed().checkpoint,
@@ -64,6 +67,19 @@ impl RegistryTracker {
 
     /// Replaces the readers of the network file with those that the operator has named.
     pub(in crate::node) fn set_readers(&mut self, replica: &Replica, list: &[LedgerReader]) {
+        self.are_readers_configured = true;
+        self.replace_readers(replica, list);
+    }
+
+    /// Takes the readers of a new trust list.
+    pub(in crate::node) fn follow_listed_readers(&mut self, replica: &Replica, now: Monotonic) {
+        if !self.are_readers_configured && self.readers.list().ne(replica.network.readers()) {
+            self.replace_readers(replica, replica.network.readers());
+            self.isolated_at = now;
+        }
+    }
+
+    fn replace_readers(&mut self, replica: &Replica, list: &[LedgerReader]) {
         self.readers.set(list);
         self.readers.on_readings(&replica.key.public(), &self.own.all());
     }

@@ -9,6 +9,7 @@ use crate::rules::names::Names;
 use crate::types::address::Address;
 use crate::types::clock::{Height, Monotonic, Now, Timestamp};
 use crate::types::endpoint::Endpoint;
+use crate::types::extension::trust::TrustSummary;
 use crate::types::hash::{BlockHash, Hash};
 use crate::types::key::PublicKey;
 use crate::types::message::{ByeReason, Hello, Tip};
@@ -55,6 +56,10 @@ pub struct Peer {
     pub on_dial_list: bool,
     /// Our IP address, as the peer reports it.
     pub sees_us_at: Option<IpAddr>,
+    /// Whom the peer says that it trusts.
+    pub(crate) trust: Option<TrustSummary>,
+    /// The id of a restart that the peer follows, and that our trust list has voided.
+    pub(crate) void_restart: Option<Hash>,
     pub tip: Option<Tip>,
     /// The peer has all blocks from this height on. `None` if its version does not report that;
     /// such a version can neither jump over old blocks nor help others to.
@@ -126,6 +131,8 @@ impl Peer {
             dials_us: false,
             on_dial_list: false,
             sees_us_at: None,
+            trust: None,
+            void_restart: None,
             tip: None,
             has_blocks_from: None,
             unanswered: 0,

@@ -6,12 +6,11 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::types::checkpoint::{Checkpoint, REGISTRY_MAX, Voter, voters_digest};
-use crate::types::hash::Hash;
+use crate::types::hash::{Hash, hash};
 use crate::types::key::{PublicKey, SecretKey, Signature};
+use crate::types::network::trust_list::{RESTARTS_MAX, list_number};
 use crate::types::network::{Listed, Network, RESTART_KEYS_MAX};
 
-/// The most restarts that a node stores. A later checkpoint has to be listed in the network file.
-pub(crate) const RESTARTS_MAX: usize = 128;
 /// The tag of §1 for the signatures of a restart.
 const SIGNATURE_TAG: &str = "restart";
 
@@ -34,14 +33,15 @@ pub struct Restart {
     pub checkpoint: Checkpoint,
     /// The new voters, sorted by address. The checkpoint holds their digest.
     pub voters: Vec<Voter>,
-    /// The signatures of the checkpoint's id, by public key.
+    /// The signatures of the checkpoint's id and the number of the trust list, by public key.
     pub signatures: BTreeMap<PublicKey, Signature>,
 }
 
 impl Restart {
     /// Adds the signature of a key.
     pub fn sign(&mut self, key: &SecretKey, network: &Network) {
-        let signature = key.sign_tagged(SIGNATURE_TAG, &network.id(), &self.checkpoint.id());
+        let signature =
+            key.sign_tagged(SIGNATURE_TAG, &network.id(), &self.digest_to_sign(network));
         self.signatures.insert(key.public(), signature);
     }
 
@@ -53,7 +53,12 @@ impl Restart {
         }
         let has_signed = |key: &&PublicKey| {
             self.signatures.get(key).is_some_and(|signature| {
-                key.verify_tagged(SIGNATURE_TAG, &network.id(), &self.checkpoint.id(), signature)
+                key.verify_tagged(
+                    SIGNATURE_TAG,
+                    &network.id(),
+                    &self.digest_to_sign(network),
+                    signature,
+                )
             })
         };
         needed - network.restart_keys().iter().filter(has_signed).take(needed).count()
@@ -61,7 +66,7 @@ impl Restart {
 
     /// Whether the voters are those of the checkpoint, and each signature is valid on this network.
     pub fn is_intact(&self, network: &Network) -> bool {
-        let (network_id, id) = (network.id(), self.checkpoint.id());
+        let (network_id, id) = (network.id(), self.digest_to_sign(network));
         voters_digest(&self.voters) == self.checkpoint.voters
             && self
                 .signatures
@@ -72,6 +77,15 @@ impl Restart {
     /// The entry of a network file that has the same effect.
     pub fn to_listed(&self) -> Listed {
         Listed { checkpoint: self.checkpoint, voters: Some(self.voters.clone()), parameters: None }
+    }
+
+    /// A signature counts only under the trust list of its time, so a new list voids a restart that
+    /// was signed and never sent.
+    fn digest_to_sign(&self, network: &Network) -> Hash {
+        match list_number(network) {
+            0 => self.checkpoint.id(),
+            number => hash(SIGNATURE_TAG, &[&self.checkpoint.id().0, &number.to_be_bytes()]),
+        }
     }
 
     /// Whether the restart fits into a frame, and names a voter.

@@ -11,6 +11,7 @@ use toml::value::{Date, Datetime, Offset};
 use super::bounds::{BoundsResult, check_parameters, out_of_bounds_error};
 use super::genesis_rules::GenesisRules;
 use super::listed::{self, LISTED_CHECKPOINTS_MAX, Listed};
+use super::trust_list::ListMark;
 use super::{
     Constants, DEFAULT_COLLATERAL, Founder, LEDGER_DEPTH_PLUS_STEP_MAX, LedgerRules, Network,
     Parameter, Parameters, Profile, RECORD_QUOTA_CEILING, RULES_2_RECORD_BYTES_MAX, SLOTS_MAX,
@@ -72,6 +73,8 @@ struct NetworkFile {
     register_with: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     rules: Option<GenesisRules>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    trust_list: Option<ListMark>,
     #[serde(default)]
     constants: Constants,
     #[serde(default)]
@@ -139,6 +142,7 @@ impl Network {
         // The comments count in both forms, since scripts append them to a new file.
         network.profile = network.profile.or(profile);
         network.read_trusted_keys(text)?;
+        network.trust_list = network.trust_list.or_else(|| ListMark::from_comments(text));
         network.read_register_command(text);
         Ok(network)
     }
@@ -151,6 +155,7 @@ impl Network {
         }
         self.profile.map(Profile::line).unwrap_or_default()
             + &self.trusted_key_lines()
+            + &self.trust_list.as_ref().map(ListMark::to_comment).unwrap_or_default()
             + &self.register_command_line()
             + &text
     }
@@ -190,6 +195,7 @@ impl Network {
             kind: None,
             readers: Vec::new(),
             restart_keys: Vec::new(),
+            trust_list: None,
             register_with: None,
             checkpoint: Vec::new(),
         })
@@ -292,6 +298,7 @@ fn to_file(network: &Network) -> NetworkFile {
             .flat_map(|it| &it.restart_keys)
             .map(ToString::to_string)
             .collect(),
+        trust_list: with_keys.and_then(|it| it.trust_list.clone()),
         register_with: with_keys.and_then(|it| it.register_command.clone()),
         name: network.name.clone(),
         origin: network.clock.origin.0 / 1000,
@@ -354,6 +361,7 @@ fn validate(file: NetworkFile) -> Result<Network, NetworkError> {
         genesis_rules: file.rules,
         readers: Vec::new(),
         restart_keys: Vec::new(),
+        trust_list: file.trust_list,
         register_command: None,
     };
     network.parse_trusted_keys(&file.readers, &file.restart_keys)?;
@@ -389,6 +397,7 @@ fn check_form(file: &NetworkFile) -> BoundsResult {
         (file.kind.is_some(), "kind", "# Rules 2 for: KIND"),
         (!file.readers.is_empty(), "readers", "# Ledger reader: PUBLIC-KEY@HOST"),
         (!file.restart_keys.is_empty(), "restart_keys", "# Restart key: PUBLIC-KEY"),
+        (file.trust_list.is_some(), "trust_list", "# Trust list: NUMBER DIGEST RESTARTS"),
         (file.register_with.is_some(), "register_with", "# Register with: COMMAND"),
     ];
     match keys.into_iter().find(|(is_given, ..)| *is_given && file.rules.is_none()) {

@@ -221,7 +221,7 @@ impl Stage {
     }
 }
 
-fn restart_keys() -> [SecretKey; 3] {
+pub(super) fn restart_keys() -> [SecretKey; 3] {
     [1, 2, 3].map(|byte| SecretKey::from_seed([byte; 32]))
 }
 

@@ -47,8 +47,13 @@ pub(super) fn find_risks(network: &Network) -> Vec<Risk> {
     if !applies_to(network) {
         return Vec::new();
     }
-    let checks = [check_voters, check_endpoints, check_readers, check_restart_keys];
+    let checks = [check_voters, check_endpoints, find_trust_risks];
     checks.iter().flat_map(|check| check(network)).collect()
+}
+
+/// The risks in the choice of readers and restart keys.
+pub(super) fn find_trust_risks(network: &Network) -> Vec<Risk> {
+    check_readers(network).into_iter().chain(check_restart_keys(network)).collect()
 }
 
 /// What is no mistake, but must be known by whoever launches the network.

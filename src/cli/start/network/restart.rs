@@ -1,36 +1,37 @@
 //! `network restart`: names new voters for all nodes at once, with the restart keys
 //! (`docs/operate/restart.md`).
 //!
-//! A running node drafts the restart, the keys sign it, and a node checks it again and spreads it.
-//! The keys may be with several people, so a file can carry it from one to the next. Those who only
-//! sign need no node.
+//! A running node drafts the restart, and the keys sign it. They may be with several people, so a
+//! file can carry it from one to the next. A signed restart halts every node that has sealed since,
+//! so a signature is written only after the keeper's own node has accepted the restart.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_core::internal::trust::list_number;
 use hypernode_core::types::clock::Round;
+use hypernode_core::types::extension::restart;
 use hypernode_core::types::hash::Hash;
-use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::network::Network;
 use serde::Serialize;
 
+use super::keeper::{self, FILE_MODE, FileKind, Keys};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::{api, file, network_file, secret};
+use crate::base::input::{api, file, network_file};
 use crate::base::text::output::{Output, escape_path, print_stderr, shell_quote};
 use crate::cli::global_options::GlobalOptions;
-use crate::documents::{Document, RestartDocument, RestartOrder};
+use crate::documents::keepers::{RestartDocument, RestartOrder, VoteChanges};
 use crate::shell::host::clock::sleep;
 use crate::units::duration::words;
 use crate::units::number::format_count;
 
-/// The file holds a network file, and up to 4,096 voters.
-const FILE_BYTES_MAX: u64 = 16 << 20;
-const FILE_MODE: u32 = 0o644;
+const FILE: FileKind =
+    FileKind { name: "restart", schema: "hypernode.restart/1", code: "bad_restart" };
 
 /// Let a public network go on when a third of its voters are gone. More than half of the restart
-/// keys sign, and all nodes follow by themselves. The members that are running become the voters.
+/// keys sign, and all nodes follow by themselves. The members that run and vote become the voters.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "restart")]
 pub(crate) struct Restart {
@@ -50,6 +51,14 @@ pub(crate) struct Restart {
     /// restart although the old voters might still seal; every node that has such a seal halts
     #[argh(switch)]
     pub force: bool,
+
+    /// leave out this member, although it seems to run; may be given again
+    #[argh(option)]
+    pub without: Vec<String>,
+
+    /// sign on a machine without a node, after your node has checked the file
+    #[argh(switch)]
+    pub unchecked: bool,
 }
 
 #[derive(Serialize)]
@@ -58,6 +67,8 @@ struct RestartReport {
     id: Hash,
     round: Round,
     voters: usize,
+    /// Null unless this run has had a node check the restart.
+    votes: Option<VoteChanges>,
     missing_signatures: usize,
     /// The new network file. Null if the restart was not sent.
     network_file: Option<PathBuf>,
@@ -65,42 +76,29 @@ struct RestartReport {
 
 impl Restart {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let keys = self.key.iter().map(|path| read_key(path)).collect::<Result<Vec<_>, _>>()?;
-        let mut document = match &self.file {
-            Some(path) if file::exists(path)? => read_document(path)?,
-            Some(path) => {
-                print_stderr(format_args!(
-                    "there is no {} yet: asking the node for a new restart",
-                    escape_path(path)
-                ));
-                self.draft(global)?
-            }
+        let keys = Keys::read(&self.key)?;
+        let mut document = match FILE.read(self.file.as_deref())? {
+            Some(document) => self.check(global, document)?,
             None => self.draft(global)?,
         };
-        let network = Network::parse(&document.network).map_err(|error| damaged(&error))?;
-        if !document.restart.is_intact(&network) {
-            let message = "the restart was changed after it was made or signed";
-            return Err(Failure::new(Exit::Damaged, "bad_restart", message)
-                .action("do not sign it; get the file again from whoever made it"));
+        // The changes stay out of the file, since each keeper must learn them from a node.
+        let (network, votes) = (FILE.parse_network(&document.network)?, document.votes.take());
+        for key in keys.among(network.restart_keys(), &network)? {
+            document.restart.sign(key, &network);
         }
-        self.sign(&mut document, &keys, &network)?;
         let missing_signatures = document.restart.missing_signatures(&network);
-        if let Some(path) = &self.file {
-            let json = Document::new("hypernode.restart/1", &document).to_json();
-            file::replace(path, &json, FILE_MODE)?;
-        } else if missing_signatures > 0 && !keys.is_empty() {
-            let message = format!("{missing_signatures} more of the restart keys must sign");
-            return Err(Failure::new(Exit::Failed, "unsigned", message).action(
-                "give --key for each, or collect the signatures with --file restart.json",
-            ));
-        }
         let network_file = match missing_signatures {
             0 => self.submit(global, &document)?,
-            _ => None,
+            _ if self.file.is_some() || self.key.is_empty() => None,
+            missing => return Err(keeper::unsigned(missing, "restart.json")),
         };
+        if let Some(path) = &self.file {
+            FILE.write(path, &document)?;
+        }
         let (checkpoint, voters) = (document.restart.checkpoint, document.restart.voters.len());
         let (index, id, round) = (checkpoint.index, checkpoint.id(), checkpoint.round);
-        let report = RestartReport { index, id, round, voters, missing_signatures, network_file };
+        let report =
+            RestartReport { index, id, round, voters, votes, missing_signatures, network_file };
         match global.json {
             true => out.json("network.restart", &report)?,
             false => self.print(&report, &network, out)?,
@@ -108,12 +106,42 @@ impl Restart {
         Ok(Exit::Done)
     }
 
+    fn order(&self, restart: Option<&restart::Restart>) -> RestartOrder {
+        RestartOrder { restart: restart.cloned(), force: self.force, without: self.without.clone() }
+    }
+
+    /// Has the keeper's node check a file, and returns the restart as that node describes it.
+    fn check(
+        &self,
+        global: &GlobalOptions,
+        given: RestartDocument,
+    ) -> Result<RestartDocument, Failure> {
+        let network = FILE.parse_network(&given.network)?;
+        if !given.restart.is_intact(&network) {
+            return Err(FILE.changed());
+        }
+        let order = self.order(Some(&given.restart));
+        let answer = keeper::ask_own_node::<RestartDocument>(global, "/v1/restart/check", &order)?;
+        let Some(checked) = answer else {
+            FILE.go_on_unchecked(
+                self.unchecked || self.key.is_empty() || list_number(&network) == 0,
+            )?;
+            return Ok(RestartDocument { votes: None, ..given });
+        };
+        if !given.restart.is_intact(&FILE.own_network(&checked.network, &network)?) {
+            let message = "this restart was signed under another trust list than the node's";
+            return Err(Failure::new(Exit::Failed, "outdated", message)
+                .action("delete all copies of its file, and begin again"));
+        }
+        Ok(RestartDocument { restart: given.restart, ..checked })
+    }
+
     /// Asks the node for an unsigned restart. The blocks of the present round will be dropped, so
     /// if it is too late to forge others, this waits until the round can be sealed with them.
     fn draft(&self, global: &GlobalOptions) -> Result<RestartDocument, Failure> {
-        let (node, order) = (global.client()?, RestartOrder { restart: None, force: self.force });
+        let (node, order) = (global.client()?, self.order(None));
         let document: RestartDocument = api::parse(&node.post("/v1/restart", &order)?)?;
-        let clock = Network::parse(&document.network).map_err(|error| damaged(&error))?.clock;
+        let clock = FILE.parse_network(&document.network)?.clock;
         let forging_ms = u64::from(clock.slots) * clock.slot_ms;
         let elapsed_ms = node.status()?.time.since(clock.origin) % clock.round_ms();
         let left_ms = forging_ms.saturating_sub(elapsed_ms);
@@ -126,25 +154,6 @@ impl Restart {
         ));
         sleep(Duration::from_millis(left_ms));
         api::parse(&node.post("/v1/restart", &order)?)
-    }
-
-    fn sign(
-        &self,
-        document: &mut RestartDocument,
-        keys: &[SecretKey],
-        network: &Network,
-    ) -> Result<(), Failure> {
-        for (key, path) in keys.iter().zip(&self.key) {
-            if !network.restart_keys().contains(&key.public()) {
-                let message =
-                    format!("{} is no restart key of {}", escape_path(path), network.name);
-                return Err(Failure::new(Exit::Failed, "not_a_restart_key", message).action(
-                    "compare `hypernode key show` with the lines \"Restart key\" in the network file",
-                ));
-            }
-            document.restart.sign(key, network);
-        }
-        Ok(())
     }
 
     /// Gives the restart to the node, and writes the new network file. Returns its path, or `None`
@@ -163,7 +172,7 @@ impl Restart {
         if !is_written {
             file::check_creatable(&path, "network file")?;
         }
-        let order = RestartOrder { restart: Some(document.restart.clone()), force: self.force };
+        let order = self.order(Some(&document.restart));
         let answer = global.client().and_then(|node| node.post("/v1/restart", &order));
         let is_signing_file = self.file.is_some() && !self.key.is_empty();
         let answer = match answer {
@@ -196,6 +205,16 @@ impl Restart {
         out.line(format_args!(
             "It seals all rounds up to {round} with their rewards, and drops later blocks."
         ))?;
+        if let Some(VoteChanges { gained, lost }) = &report.votes {
+            for (change, voters) in [("loses its vote", lost), ("gains a vote", gained)] {
+                for voter in voters {
+                    out.line(format_args!(
+                        "  {change:14}  {}  weight {}",
+                        voter.address, voter.weight
+                    ))?;
+                }
+            }
+        }
         match (&report.network_file, &self.file) {
             (Some(path), _) => out.line(format_args!(
                 "It is sent, and all nodes follow by themselves. Publish {} as the new network file: proofs, imports and nodes before version 0.4 need it.",
@@ -206,25 +225,10 @@ impl Restart {
                 shell_quote(path)
             )),
             (None, Some(path)) => out.line(format_args!(
-                "It needs {missing}. Pass the file on for `hypernode network restart --file {} --key KEY`. Rounds that end meanwhile are not paid.",
+                "It needs {missing}. Pass the file on for `hypernode network restart --file {} --key KEY`, beside the next keeper's node. Rounds that end meanwhile are not paid.",
                 shell_quote(path)
             )),
             (None, None) => out.line(format_args!("Nothing is sent. It needs {missing}: give --key for each.")),
         }
     }
-}
-
-fn read_key(path: &Path) -> Result<SecretKey, Failure> {
-    secret::read(path).map_err(|it| it.action("name the file of a restart key, with mode 600"))
-}
-
-fn read_document(path: &Path) -> Result<RestartDocument, Failure> {
-    let text = file::read(path, FILE_BYTES_MAX, "restart")?;
-    serde_json::from_slice(text.as_bytes()).map_err(|error| damaged(&error))
-}
-
-fn damaged(error: &dyn std::error::Error) -> Failure {
-    Failure::new(Exit::Damaged, "bad_restart", "the file is cut off, damaged, or no restart")
-        .with_cause(error)
-        .action("give --file a new name, or the file that `hypernode network restart` has written")
 }

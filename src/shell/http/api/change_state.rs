@@ -31,6 +31,8 @@ pub(crate) trait ChangeFiles {
     fn next_data_dir(&self) -> &Path;
     fn plan_start_over(&mut self) -> Result<(), ApiError>;
     fn plan_checkpoint(&mut self, listing: &ListingDocument) -> Result<(), ApiError>;
+    /// Takes a newer join line or file of the present network.
+    fn plan_newer_line(&mut self, text: &str) -> Result<(), ApiError>;
     fn plan_signing_again(&mut self) -> Result<(), ApiError>;
     /// Deletes all that was prepared.
     fn cancel(&mut self) -> Result<(), ApiError>;

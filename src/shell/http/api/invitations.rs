@@ -77,8 +77,9 @@ pub(crate) fn serve_join_line(request: &ApiRequest<'_>) -> ApiResult {
     let address = request.query.text("address")?.as_deref().map(HostPort::typed).transpose();
     let address = address.map_err(ApiError::bad_query)?;
     let engine = request.engine();
+    let (node, mut network) = (engine.node()?, engine.network().clone());
     // Signed restarts would make the join line long, and a new node fetches them from its peers.
-    let (node, mut network) = (engine.node()?, engine.network_file().clone());
+    network.checkpoints.clone_from(&engine.network_file().checkpoints);
     let named = join_line::hosts(&network);
     // An address in our home is of no use to strangers, unless the whole network is in that home.
     let is_local = named.iter().all(HostPort::is_private);

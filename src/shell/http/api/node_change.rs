@@ -49,6 +49,10 @@ struct NodeOrder {
     /// For `start_over`: what `POST /setup` or `POST /setup/restore` takes.
     #[serde(default)]
     wish: Value,
+    /// For `start_over` with a join line of the present network: whether to give up the key, and
+    /// with it the registration. Otherwise the node only takes the line's hosts and trusted keys.
+    #[serde(default)]
+    new_key: bool,
     /// For `go_on_without`: the names or addresses of all who are gone.
     #[serde(default)]
     gone: Vec<String>,
@@ -76,25 +80,22 @@ pub(super) async fn preview(request: &ApiRequest<'_>) -> ApiResult {
         return ok("hypernode.setup_backup/1", open_backup(request.service, wish).await?.0);
     }
     let public = check_target(request, &wish)?;
-    ok("hypernode.setup_preview/1", serde_json::json!({ "public": public }))
+    ok(
+        "hypernode.setup_preview/1",
+        serde_json::json!({ "own_network": is_own_network(request, &public), "public": public }),
+    )
 }
 
 /// Begins a change in place of the one that is under way, or cancels that.
 pub(super) async fn begin(request: &ApiRequest<'_>) -> ApiResult {
-    let NodeOrder { action, password, mut wish, gone } = request.parse_json_body("bad_change")?;
+    let NodeOrder { action, password, wish, new_key, gone } =
+        request.parse_json_body("bad_change")?;
     if !matches!(action, NodeAction::Restart | NodeAction::Cancel | NodeAction::SkipMonitors) {
         check_owner(request, &password).await?;
     }
     let change = &request.service.change;
     let (state, gone) = match action {
-        NodeAction::StartOver => {
-            if wish["file"].is_string() {
-                wish = open_backup(request.service, wish).await?.1;
-            }
-            check_target(request, &wish)?;
-            change.files()?.save_wish(&wish)?;
-            (ChangeState::Working, Vec::new())
-        }
+        NodeAction::StartOver => (take_wish(request, wish, new_key).await?, Vec::new()),
         NodeAction::GoOnWithout => {
             check_recovery(request, &gone).await?;
             change.files()?.cancel()?;
@@ -121,6 +122,27 @@ pub(super) async fn begin(request: &ApiRequest<'_>) -> ApiResult {
     // If the channel is full, the task wakes anyway.
     let _ = change.wake.0.try_send(());
     show(request)
+}
+
+async fn take_wish(
+    request: &ApiRequest<'_>,
+    mut wish: Value,
+    wants_new_key: bool,
+) -> Result<ChangeState, ApiError> {
+    if wish["file"].is_string() {
+        wish = open_backup(request.service, wish).await?.1;
+    }
+    let keeps_key = is_own_network(request, &check_target(request, &wish)?) && !wants_new_key;
+    let mut files = request.service.change.files()?;
+    match wish["join"].as_str().filter(|_| keeps_key) {
+        Some(line) => files.plan_newer_line(line).map(|()| ChangeState::Restarting),
+        None => files.save_wish(&wish).map(|()| ChangeState::Working),
+    }
+}
+
+/// Whether the summary of a public network describes the one that this node is in.
+fn is_own_network(request: &ApiRequest<'_>, summary: &Value) -> bool {
+    summary["id"] == request.engine().network().id().to_string()
 }
 
 async fn open_backup(service: &ApiState, order: Value) -> Result<(Value, Value), ApiError> {

@@ -3,54 +3,141 @@
 
 use hypernode_core::contract::event::Request;
 use hypernode_core::contract::event::step::Input;
-use hypernode_core::node::RestartRefusal;
+use hypernode_core::internal::trust::{Objection, Standstill};
+use hypernode_core::node::{Node, RestartRefusal};
+use hypernode_core::rules::names::Names;
+use hypernode_core::types::address::Address;
+use hypernode_core::types::checkpoint::Voter;
+use hypernode_core::types::extension::restart::Restart;
 use hypernode_core::types::network::Network;
 
 use super::ApiError;
 use super::answer::{ApiResult, ask_core, ok};
 use super::request::ApiRequest;
-use crate::documents::{RestartDocument, RestartOrder};
+use crate::documents::keepers::{RestartDocument, RestartOrder, VoteChanges};
+use crate::documents::{VoterDocument, find_member};
 
 /// Drafts a restart, or takes a signed one and passes it to the core.
 pub(crate) async fn draft_or_submit(request: &ApiRequest<'_>) -> ApiResult {
-    let RestartOrder { restart, force } = request.parse_json_body("bad_restart")?;
-    let is_submitted = restart.is_some();
-    let (outcome, network) = {
+    let order: RestartOrder = request.parse_json_body("bad_restart")?;
+    if let Some(restart) = &order.restart {
+        check_signatures(restart, request.engine().network())?;
+    }
+    let document = examine(request, &order).await?;
+    if let Some(restart) = order.restart {
+        hand_in(request, Input::Restart(Box::new(restart))).await?;
+    }
+    ok("hypernode.restart/1", document)
+}
+
+/// Says whether a keeper should sign a restart, and sends nothing.
+pub(crate) async fn check(request: &ApiRequest<'_>) -> ApiResult {
+    let order = request.parse_json_body("bad_restart")?;
+    ok("hypernode.restart/1", examine(request, &order).await?)
+}
+
+/// Gives the core an input, and returns when its result is on disk.
+pub(super) async fn hand_in(request: &ApiRequest<'_>, input: Input) -> Result<(), ApiError> {
+    request.handle.engine_mut().tell(input);
+    // The core gets the input before this request.
+    ask_core(request.context(), Request::Heartbeat).await.map(drop)
+}
+
+/// Checks the restart of an order, or drafts one if it has none.
+async fn examine(
+    request: &ApiRequest<'_>,
+    order: &RestartOrder,
+) -> Result<RestartDocument, ApiError> {
+    let outcome = {
         let (engine, now) = (request.engine(), request.now());
         let (node, network) = (engine.node()?, engine.network());
-        check_keys(network, restart.as_ref().map_or(0, |it| it.missing_signatures(network)))?;
-        let outcome = engine.read(|db| match restart {
-            Some(it) if network.checkpoints.contains(&it.to_listed()) => Ok(it),
-            Some(it) => node.check_restart(&it, force, now, db).map(|()| it),
-            None => node.draft_restart(force, now, db),
-        })?;
-        (outcome, network.to_toml())
+        require_keys(network)?;
+        let document =
+            |restart, votes| RestartDocument { restart, network: network.to_toml(), votes };
+        if let Some(restart) = order.restart.clone().filter(|it| is_followed(it, network)) {
+            return Ok(document(restart, None));
+        }
+        let without = find_members(node, &order.without)?;
+        engine.read(|db| {
+            let standstill = Standstill::find(node, &without, order.force, now)?;
+            let restart = order.restart.clone().map_or_else(|| standstill.draft(db), Ok)?;
+            match restart.missing_signatures(network) {
+                0 => standstill.check(&restart, db)?,
+                _ => standstill.check_before_signing(&restart, db)?,
+            }
+            let (old, new, names) = (&node.sealed_state().voters, &restart.voters, engine.names());
+            let votes =
+                VoteChanges { gained: only_in(new, old, names), lost: only_in(old, new, names) };
+            Ok(document(restart, Some(votes)))
+        })?
     };
-    if outcome == Err(RestartRefusal::NoBlock) {
+    if let Err(Objection::Refused(RestartRefusal::NoBlock)) = outcome {
         // Too few peers may be left for the jurors to forge.
         ask_core(request.context(), Request::ForgeAlone).await?;
     }
-    let restart = outcome.map_err(refusal_error)?;
-    if is_submitted {
-        request.handle.engine_mut().tell(Input::Restart(Box::new(restart.clone())));
-        // The core gets the restart before this request, so it is on disk when the answer comes.
-        ask_core(request.context(), Request::Heartbeat).await?;
-    }
-    ok("hypernode.restart/1", RestartDocument { restart, network })
+    outcome.map_err(objection_error)
 }
 
-fn check_keys(network: &Network, missing_signatures: usize) -> Result<(), ApiError> {
+fn is_followed(restart: &Restart, network: &Network) -> bool {
+    network.checkpoints.contains(&restart.to_listed())
+}
+
+fn only_in(these: &[Voter], others: &[Voter], names: Names<'_>) -> Vec<VoterDocument> {
+    let is_absent = |voter: &&Voter| others.iter().all(|it| it.public_key != voter.public_key);
+    these.iter().filter(is_absent).map(|voter| VoterDocument::new(voter, None, names)).collect()
+}
+
+fn find_members(node: &Node, named: &[String]) -> Result<Vec<Address>, ApiError> {
+    let find = |who: &String| {
+        find_member(node.sealed_state().members(), who).map(|it| it.address).ok_or_else(|| {
+            let action = "give its address as `hypernode members` shows it";
+            ApiError::unprocessable("no_member", format!("{who:?} is no member"), action)
+        })
+    };
+    named.iter().map(find).collect()
+}
+
+fn require_keys(network: &Network) -> Result<(), ApiError> {
     if network.restart_keys().is_empty() {
         let message = "the network file names no restart keys";
         let action = "each owner who stays has to act: see `hypernode members gone --help`";
         return Err(ApiError::unprocessable("no_restart_keys", message, action));
     }
-    if missing_signatures > 0 {
-        let message = format!("{missing_signatures} more of the restart keys must sign");
+    Ok(())
+}
+
+fn check_signatures(restart: &Restart, network: &Network) -> Result<(), ApiError> {
+    require_keys(network)?;
+    let missing = restart.missing_signatures(network);
+    if missing > 0 {
+        let message = format!("{missing} more of the restart keys must sign");
         let action = "sign it with `hypernode network restart --file FILE --key KEY`";
         return Err(ApiError::unprocessable("unsigned", message, action));
     }
     Ok(())
+}
+
+fn objection_error(objection: Objection) -> ApiError {
+    match objection {
+        Objection::Refused(refusal) => refusal_error(refusal),
+        Objection::VotesPending => ApiError::unavailable(
+            "not_ready",
+            "this node cannot tell yet who votes",
+            "ask again in two slots",
+        ),
+        Objection::Divided => ApiError::unprocessable(
+            "divided",
+            "other nodes follow a restart already, and a second one would halt them",
+            "let a trust list name that one, as `hypernode status` says",
+        ),
+        Objection::LeavesOut { kept, all } => ApiError::unprocessable(
+            "leaves_out",
+            format!(
+                "members with a weight of {all} would vote, and this restart keeps only {kept}"
+            ),
+            "ask its author why; if you agree, name those that it leaves out with --without",
+        ),
+    }
 }
 
 fn refusal_error(refusal: RestartRefusal) -> ApiError {
@@ -64,7 +151,7 @@ fn refusal_error(refusal: RestartRefusal) -> ApiError {
         RestartRefusal::VotersPresent => refuse(
             "not_needed",
             "enough of the voters are running to seal by themselves, and a node that has their seal would halt at a restart",
-            "wait a round; if `hypernode status` shows that they still do not agree, add --force",
+            "wait a round, and ask a member's node, which sees who votes; if they still do not agree, add --force",
         ),
         RestartRefusal::MayBeCutOff => refuse(
             "may_be_cut_off",
@@ -74,9 +161,9 @@ fn refusal_error(refusal: RestartRefusal) -> ApiError {
         RestartRefusal::TooFewFollow { ready, all } => refuse(
             "too_few",
             &format!(
-                "of the new voters' weight of {all}, only {ready} is running version 0.4 or later"
+                "of the new voters' weight of {all}, only {ready} would follow this restart and vote"
             ),
-            "more than two thirds must: ask the others to start or update their nodes",
+            "more than two thirds must: ask the others to start or update their nodes, and to take the newest join line if you have changed keys by hand",
         ),
         RestartRefusal::Outdated => refuse(
             "outdated",

@@ -19,7 +19,7 @@ use super::request::ApiRequest;
 use super::{
     ApiError, AppRoutes, HttpExchange, chain, cold_key, figures, invitations, masternode, members,
     metrics, node_change, overview, records, restart, session, settings, spaces, stamps, stream,
-    tokens, updates,
+    tokens, trust, updates,
 };
 use crate::shell::http::page;
 use Handler::{Async, LongBody, PageFile, Raw, Stream, Sync, WriteRecords};
@@ -176,7 +176,15 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         post("/v1/node/preview", Write, LongBody(|it| Box::pin(node_change::preview(it))))
             .summary("The network that starting over with a text would join"),
         post("/v1/restart", Write, LongBody(|it| Box::pin(restart::draft_or_submit(it))))
-            .summary("Draft a restart, or spread one that the restart keys have signed"),
+            .summary("Draft a restart, trust, or spread one that the restart keys have signed"),
+        post("/v1/restart/check", Write, LongBody(|it| Box::pin(restart::check(it))))
+            .summary("Whether a restart should be signed, and who would gain and lose a vote"),
+        get("/v1/trust", Write, Sync(trust::show))
+            .summary("The trust list that is in force, and a draft of the next"),
+        post("/v1/trust", Write, LongBody(|it| Box::pin(trust::submit(it))))
+            .summary("Spread a trust list that the restart keys have signed"),
+        post("/v1/trust/check", Write, LongBody(|it| Box::pin(async { trust::check(it) })))
+            .summary("Whether a trust list should be signed"),
         get("/", Access::None, PageFile).summary("The page"),
         get("/status", Access::None, PageFile).summary("The status page of the public monitors"),
         get("/page/{file}", Access::None, PageFile).summary("A file of the page"),

@@ -52,8 +52,13 @@ pub fn owner(node: usize) -> String {
 impl Coin {
     /// `ledgers` says which ledger each founder reads, and which the newcomer fay.
     pub fn launch(ledgers: [Option<&str>; 6]) -> Coin {
+        Coin::launch_with(ledgers, "")
+    }
+
+    /// Like [`Coin::launch`], with more lines above the tables of the network file.
+    pub fn launch_with(ledgers: [Option<&str>; 6], lines: &str) -> Coin {
         let settings = format!(
-            "source = \"ledger\"\n[ledger]\ndepth = 2\nstep = 1\nfirst_height = 1\n\
+            "source = \"ledger\"\n{lines}[ledger]\ndepth = 2\nstep = 1\nfirst_height = 1\n\
              controller = \"{CONTROLLER}\"\naddresses = \"all\"\n"
         );
         let mut coin = Coin {

@@ -1,0 +1,217 @@
+//! Stores trust lists, follows their chain from the network file, and passes them on
+//! (`docs/protocol.md` §2).
+//!
+//! A list is stored for one of two reasons. Either the keys that we trust have signed it, and it is
+//! newer than ours. Or our file or a stored list names it as an earlier one. We have no use for
+//! those, but after some years few nodes are left that began with the first file, and a newcomer
+//! with that file needs every list.
+//!
+//! The chain is verified again at each start. So a file that names other keys outranks the lists
+//! that stolen keys have signed.
+
+#[cfg(test)]
+mod tests;
+
+use std::rc::Rc;
+
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
+use crate::contract::pruned;
+use crate::contract::tables::{Overlay, Reader, RowKind};
+use crate::p2p::peers::{Peer, Peers};
+use crate::types::codec;
+use crate::types::extension::trust::{TRUST_LISTS_MAX, TrustMessage, TrustSummary};
+use crate::types::hash::Hash;
+use crate::types::network::trust_list::{ListMark, SignedList, TrustList, list_number};
+use crate::types::network::{Network, Source};
+use crate::types::version::FIRST_WITH_TRUST_LISTS;
+
+/// What a peer is charged for each signature that we check, in bytes.
+pub(super) const SIGNATURE_COST_BYTES: u64 = 16 * 1024;
+/// A key of the database has at most 511 bytes.
+const PART_BYTES: usize = 384;
+
+/// The trust lists that this node holds, and the network that results from them.
+pub(crate) struct TrustLists {
+    /// The digest of the list that the network file stands for.
+    file_digest: Option<Hash>,
+    /// The lists with their digests, by number, and then in the order of their arrival.
+    stored: Vec<(Hash, SignedList)>,
+    /// The network with the newest list in force.
+    network: Rc<Network>,
+    /// The network before that list. `None` if the file is the newest.
+    before: Option<Rc<Network>>,
+    /// Another list with the number of ours, which a peer has shown and the same keys have signed.
+    rival: Option<TrustList>,
+}
+
+impl TrustLists {
+    pub(crate) fn open(file: Rc<Network>, db: &dyn Reader) -> TrustLists {
+        let file_digest = ListMark::of(&file).map(|mark| mark.digest);
+        let mut lists = TrustLists {
+            file_digest,
+            stored: Vec::new(),
+            network: file,
+            before: None,
+            rival: None,
+        };
+        (0..=u8::MAX).map_while(|position| read(db, position)).for_each(|it| lists.insert(it));
+        lists.follow_chain();
+        lists
+    }
+
+    pub(crate) fn network(&self) -> &Rc<Network> {
+        &self.network
+    }
+
+    pub(crate) fn network_before(&self) -> Option<&Network> {
+        self.before.as_deref()
+    }
+
+    pub(crate) fn rival(&self) -> Option<&TrustList> {
+        self.rival.as_ref()
+    }
+
+    /// Tells a new peer whom we trust, and which lists we hold. Call it before the peer is told our
+    /// restarts, which it can check only with these lists.
+    pub(crate) fn greet(&self, ctx: &mut EventContext, peer: &Peer) {
+        if self.network.source == Source::Ledger && knows_lists(peer) {
+            send(ctx, vec![peer.id], &self.announcement());
+        }
+    }
+
+    pub(crate) fn on_message(
+        &mut self,
+        ctx: &mut EventContext,
+        peers: &mut Peers,
+        from: PeerId,
+        message: TrustMessage,
+    ) {
+        match message {
+            TrustMessage::Have(summary, held) => {
+                if let Some(peer) = peers.peer_mut(from) {
+                    peer.trust = Some(summary);
+                }
+                let wanted = self.wanted_of(&held);
+                if !wanted.is_empty() {
+                    send(ctx, vec![from], &TrustMessage::Want(wanted));
+                }
+            }
+            TrustMessage::Want(digests) => {
+                let sent_before = ctx.out.count();
+                for signed in digests.iter().filter_map(|it| self.get(it)).take(self.stored.len()) {
+                    send(ctx, vec![from], &TrustMessage::List(Box::new(signed.clone())));
+                }
+                peers.charge(ctx, from, ctx.out.frame_bytes_from_output(sent_before));
+            }
+            // Signatures that do not count are no offence: the peer's file may name other keys.
+            TrustMessage::List(signed) => {
+                peers.charge(ctx, from, SIGNATURE_COST_BYTES * signed.signatures.len() as u64);
+                self.add(ctx, peers, *signed);
+            }
+        }
+    }
+
+    /// Stores a list if there is a reason to, and tells all peers if it is the newest now.
+    fn add(&mut self, ctx: &mut EventContext, peers: &Peers, signed: SignedList) {
+        let digest = signed.digest();
+        if !self.has_room() || self.get(&digest).is_some() {
+            return;
+        }
+        if !self.missing().any(|it| it == digest) {
+            ctx.budget.spend(signed.signatures.len());
+            if successor(&self.network, &signed).is_none() {
+                return self.note_rival(signed);
+            }
+        }
+        let Ok(position) = u8::try_from(self.stored.len()) else { return };
+        write(&mut ctx.db, position, &signed);
+        self.insert(signed.clone());
+        if self.follow_chain() {
+            let to = Vec::from_iter(peers.ready().filter(|it| knows_lists(it)).map(|it| it.id));
+            // The list goes unasked, so that it arrives before a restart that rests on it.
+            send(ctx, to.clone(), &TrustMessage::List(Box::new(signed)));
+            send(ctx, to, &self.announcement());
+        }
+    }
+
+    /// Which of a peer's lists to ask for. Each comes after the one by which we can check it.
+    fn wanted_of(&self, held: &[(u32, Hash)]) -> Vec<Hash> {
+        let (ours, lacks_earlier) = (list_number(&self.network), self.missing().next().is_some());
+        let unknown = || held.iter().filter(|it| self.has_room() && self.get(&it.1).is_none());
+        let later = unknown().filter(|(number, _)| *number >= ours);
+        let earlier = unknown().filter(|(number, _)| *number < ours && lacks_earlier);
+        later.chain(earlier.rev()).map(|(_, digest)| *digest).collect()
+    }
+
+    /// The digests of the earlier lists that are named, and not stored.
+    fn missing(&self) -> impl Iterator<Item = Hash> {
+        let named = self.stored.iter().filter_map(|(_, signed)| signed.list.previous);
+        named.chain(self.file_digest).filter(|digest| self.get(digest).is_none())
+    }
+
+    /// Returns whether a newer list is in force now.
+    fn follow_chain(&mut self) -> bool {
+        let number_before = list_number(&self.network);
+        for (_, signed) in &self.stored {
+            if let Some(next) = successor(&self.network, signed) {
+                self.before = Some(std::mem::replace(&mut self.network, Rc::new(next)));
+                self.rival = None;
+            }
+        }
+        list_number(&self.network) > number_before
+    }
+
+    fn note_rival(&mut self, signed: SignedList) {
+        let is_other = signed.list.number == list_number(&self.network)
+            && self.stored.iter().all(|(_, held)| held.list != signed.list);
+        if is_other && self.before.as_ref().is_some_and(|it| successor(it, &signed).is_some()) {
+            self.rival = Some(signed.list);
+        }
+    }
+
+    fn announcement(&self) -> TrustMessage {
+        let held = self.stored.iter().map(|(digest, signed)| (signed.list.number, *digest));
+        TrustMessage::Have(TrustSummary::of(&self.network), held.collect())
+    }
+
+    fn has_room(&self) -> bool {
+        !self.network.restart_keys().is_empty() && self.stored.len() < TRUST_LISTS_MAX
+    }
+
+    fn get(&self, digest: &Hash) -> Option<&SignedList> {
+        self.stored.iter().find(|(held, _)| held == digest).map(|(_, signed)| signed)
+    }
+
+    fn insert(&mut self, signed: SignedList) {
+        let at = self.stored.partition_point(|(_, it)| it.list.number <= signed.list.number);
+        self.stored.insert(at, (signed.digest(), signed));
+    }
+}
+
+/// The network with a list in force, if that is newer and signed.
+fn successor(network: &Network, signed: &SignedList) -> Option<Network> {
+    let follows = signed.list.number > list_number(network) && signed.is_signed_for(network);
+    follows.then(|| signed.apply_to(network).ok())?
+}
+
+fn knows_lists(peer: &Peer) -> bool {
+    peer.version >= Some(FIRST_WITH_TRUST_LISTS)
+}
+
+fn write(db: &mut Overlay, position: u8, signed: &SignedList) {
+    for (part, bytes) in (0..=u8::MAX).zip(codec::encode(signed).chunks(PART_BYTES)) {
+        pruned::put(db, RowKind::TrustList, &[&[position, part], bytes].concat(), &0_u64);
+    }
+}
+
+fn read(db: &dyn Reader, position: u8) -> Option<SignedList> {
+    let keys = pruned::rows::<u64>(db, RowKind::TrustList, &[position]).map(|(key, _)| key);
+    let parts = keys.take_while(|key| key.first() == Some(&position));
+    let bytes = Vec::from_iter(parts.flat_map(|key| key.into_iter().skip(2)));
+    codec::decode(&bytes, bytes.len()).ok()
+}
+
+fn send(ctx: &mut EventContext, peers: Vec<PeerId>, message: &TrustMessage) {
+    ctx.out.send_extension(peers, message.to_frame());
+}

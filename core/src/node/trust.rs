@@ -1,0 +1,140 @@
+//! The part of the node that follows the restart keys: trust lists, and restarts
+//! (`docs/protocol.md` §2). Both change the network that the other parts see.
+
+use std::rc::Rc;
+
+use super::{Node, Setup};
+use crate::contract::event::PeerId;
+use crate::contract::event::step::Input;
+use crate::contract::event_context::EventContext;
+use crate::contract::tables::Reader;
+use crate::finality::restarts::Restarts;
+use crate::finality::trust_lists::TrustLists;
+use crate::p2p::peers::{Peer, Peers};
+use crate::report::trust::TrustFacts;
+use crate::types::extension::ExtensionMessage;
+use crate::types::extension::restart::Restart;
+use crate::types::extension::trust::{TrustMessage, TrustSummary};
+use crate::types::host_port::HostPort;
+use crate::types::network::file::begins_with_todays_rules;
+use crate::types::network::trust_list::{SignedList, TrustList};
+use crate::types::network::{Network, Source};
+
+/// The sender of a frame that the operator hands in. Connections are numbered upwards, so none has
+/// this id.
+pub(super) const OPERATOR: PeerId = PeerId(u64::MAX);
+
+/// Owns what the restart keys have signed.
+pub(super) struct Trust {
+    lists: TrustLists,
+    restarts: Restarts,
+    /// The hosts of the configuration and of the network file. A list only adds to them, since
+    /// they may be newer than it.
+    own_entry_points: Vec<HostPort>,
+}
+
+/// The input with which the operator hands in a list. It is ignored unless it is signed.
+pub fn list_input(signed: SignedList) -> Input {
+    let message = Rc::new(TrustMessage::List(Box::new(signed)).to_frame());
+    Input::Received { peer: OPERATOR, message, bytes: 0 }
+}
+
+/// Another signed list with the number of the node's own, if a peer has shown one.
+pub fn rival_list(node: &Node) -> Option<&TrustList> {
+    node.trust.lists.rival()
+}
+
+impl Trust {
+    pub(super) fn open(setup: &Setup, db: &dyn Reader) -> Trust {
+        let lists = TrustLists::open(setup.network.clone(), db);
+        Trust {
+            restarts: Restarts::open(lists.network().clone(), db),
+            lists,
+            own_entry_points: [&setup.entry_points[..], &setup.network.peers].concat(),
+        }
+    }
+
+    /// The network with the newest list in force, and with the checkpoints of the restarts.
+    pub(super) fn network(&self) -> &Rc<Network> {
+        self.restarts.network()
+    }
+
+    pub(super) fn entry_points(&self) -> Vec<HostPort> {
+        let listed = self.network().peers.iter().filter(|it| !self.own_entry_points.contains(it));
+        self.own_entry_points.iter().chain(listed).cloned().collect()
+    }
+
+    pub(super) fn greet(&self, ctx: &mut EventContext, peer: &Peer) {
+        self.lists.greet(ctx, peer);
+        self.restarts.greet(ctx, peer);
+    }
+
+    pub(super) fn add_restart(&mut self, ctx: &mut EventContext, peers: &Peers, restart: &Restart) {
+        self.restarts.add(ctx, peers, restart);
+    }
+
+    pub(super) fn on_frame(
+        &mut self,
+        ctx: &mut EventContext,
+        peers: &mut Peers,
+        from: PeerId,
+        frame: &ExtensionMessage,
+    ) {
+        if let ExtensionMessage::Restart(message) = frame {
+            self.restarts.on_message(ctx, peers, &self.lists, from, message);
+        } else if let Some(message) = TrustMessage::from_frame(frame) {
+            self.lists.on_message(ctx, peers, from, message);
+            self.restarts.follow(ctx, peers, &self.lists);
+        }
+    }
+}
+
+impl Node {
+    /// The network, with the trust list and the checkpoints of the restarts that this node follows.
+    pub fn network(&self) -> &Rc<Network> {
+        &self.replica.network
+    }
+
+    /// Hands a new list or restart to the parts that it concerns, or halts if two restarts
+    /// contradict each other.
+    pub(super) fn follow_trust(&mut self, ctx: &mut EventContext) {
+        let Node { trust, replica, storage, members, .. } = self;
+        if let Some(checkpoints) = trust.restarts.contradiction() {
+            replica.blocks.halt_on_two_restarts(ctx, checkpoints);
+        }
+        let network = trust.network();
+        if Rc::ptr_eq(network, &replica.network) {
+            return;
+        }
+        if network.checkpoints != replica.network.checkpoints {
+            if !replica.blocks.set_network(ctx, network, &replica.verifier) {
+                return;
+            }
+            storage.set_network(network);
+        }
+        replica.network = network.clone();
+        replica.peers.set_entry_points(trust.entry_points());
+        members.registry.follow_listed_readers(replica, ctx.now.mono);
+    }
+
+    pub(super) fn trust_facts(&self) -> TrustFacts {
+        let Node { trust, replica, .. } = self;
+        let (network, key) = (self.network(), self.public_key());
+        if network.source != Source::Ledger {
+            return TrustFacts::default();
+        }
+        let ours = TrustSummary::of(network);
+        let theirs = replica.member_peers().filter_map(|peer| peer.trust);
+        let differing = theirs.filter(|it| it.number >= ours.number && *it != ours).count();
+        let is_maintainer = network.founders.iter().any(|it| it.public_key == key)
+            || network.readers().iter().any(|it| it.key == key);
+        TrustFacts {
+            number: ours.number,
+            unlisted_restart: trust.restarts.unlisted(),
+            missed_restart: trust.restarts.missed(&replica.peers),
+            has_rival: trust.lists.rival().is_some(),
+            is_outnumbered: 2 * differing > replica.member_peers().count(),
+            maintains_older_form: is_maintainer && !begins_with_todays_rules(network),
+        }
+    }
+}

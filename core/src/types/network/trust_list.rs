@@ -1,0 +1,202 @@
+//! A trust list: the readers, restart keys and hosts that replace those of a network file
+//! (`docs/protocol.md` §2).
+//!
+//! Maintainers lose keys and servers over the years, and nobody can ask hundreds of strangers to
+//! edit their files. So the restart keys sign their successors, and nodes follow that chain.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::trusted::labelled_comments;
+use super::{LedgerReader, Network, NetworkError, RESTART_KEYS_MAX};
+use crate::types::codec;
+use crate::types::hash::{Hash, hash};
+use crate::types::host_port::{HostPort, PEERS_MAX};
+use crate::types::key::{PublicKey, SecretKey, Signature};
+
+/// The most restarts that a node stores. A later checkpoint has to be listed in the network file.
+pub(crate) const RESTARTS_MAX: usize = 128;
+/// A list that reunites two lists of one number is signed by the keys of all three.
+pub(crate) const SIGNATURES_MAX: usize = 3 * RESTART_KEYS_MAX;
+/// The tag of §1 for the id and the signatures of a list.
+const TAG: &str = "trust-list";
+const MARK_LABEL: &str = "Trust list";
+
+/// Whom the nodes of a network trust from now on.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TrustList {
+    /// A higher number replaces a lower one. The first network file counts as 0.
+    pub number: u32,
+    /// The digest of the list before. By it a node that began with a later file finds the earlier
+    /// lists, which it needs for peers that have an older file.
+    pub previous: Option<Hash>,
+    pub readers: Vec<LedgerReader>,
+    pub restart_keys: Vec<PublicKey>,
+    /// Hosts at which a node can look for members.
+    pub hosts: Vec<HostPort>,
+    /// The ids of the restarts that hold. Other restarts that were signed before this list are void.
+    pub restarts: BTreeSet<Hash>,
+}
+
+/// A trust list with the signatures of its id, by public key.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SignedList {
+    pub list: TrustList,
+    pub signatures: BTreeMap<PublicKey, Signature>,
+}
+
+/// Which list a network file stands for. Its keys and hosts are in the file's usual places.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ListMark {
+    pub number: u32,
+    pub digest: Hash,
+    #[serde(default)]
+    pub restarts: BTreeSet<Hash>,
+}
+
+/// Why a list cannot be the next one of a network.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ListRefusal {
+    /// The next list must have this number.
+    OtherNumber(u32),
+    /// Newcomers could not follow the restart with this id any more.
+    OmitsRestart(Hash),
+    Invalid(NetworkError),
+}
+
+impl TrustList {
+    /// The next list of a network, without any change.
+    pub fn after(network: &Network) -> TrustList {
+        let mark = ListMark::of(network);
+        let followed = network.checkpoints.iter().filter(|it| it.voters.is_some());
+        let mut restarts = mark.map(|it| it.restarts.clone()).unwrap_or_default();
+        restarts.extend(followed.map(|it| it.checkpoint.id()));
+        TrustList {
+            number: list_number(network).saturating_add(1),
+            previous: mark.map(|it| it.digest),
+            readers: network.readers.clone(),
+            restart_keys: network.restart_keys.clone(),
+            hosts: network.peers.clone(),
+            restarts,
+        }
+    }
+
+    /// What the keys sign, and their keepers compare.
+    pub fn id(&self) -> Hash {
+        hash(TAG, &[&codec::encode(self)])
+    }
+}
+
+impl SignedList {
+    /// Adds the signature of a key.
+    pub fn sign(&mut self, key: &SecretKey, network: &Network) {
+        self.signatures.insert(key.public(), key.sign_tagged(TAG, &network.id(), &self.list.id()));
+    }
+
+    /// Names the list together with its signatures, so that nobody can pass it on without them.
+    pub fn digest(&self) -> Hash {
+        hash("signed-list", &[&codec::encode(self)])
+    }
+
+    /// Whether each signature is valid on this network.
+    pub fn is_intact(&self, network: &Network) -> bool {
+        let id = self.list.id();
+        self.signatures.len() <= SIGNATURES_MAX
+            && self
+                .signatures
+                .iter()
+                .all(|(key, it)| key.verify_tagged(TAG, &network.id(), &id, it))
+    }
+
+    /// How many more of these keys have to sign for a majority. It verifies no signature.
+    pub fn missing_signatures(&self, keys: &[PublicKey]) -> usize {
+        let signed = keys.iter().filter(|key| self.signatures.contains_key(key));
+        (keys.len() / 2 + 1).saturating_sub(signed.count())
+    }
+
+    /// Whether most restart keys of the network have signed, and most of the list's own. The latter
+    /// keeps a mistyped list from locking the maintainers out.
+    pub fn is_signed_for(&self, network: &Network) -> bool {
+        self.missing_signatures(&network.restart_keys) == 0
+            && self.missing_signatures(&self.list.restart_keys) == 0
+            && self.is_intact(network)
+    }
+
+    /// Whether this is the list that a network stands for.
+    pub fn is_in_force_on(&self, network: &Network) -> bool {
+        ListMark::of(network).is_some_and(|mark| mark.digest == self.digest())
+    }
+
+    /// What a keeper's node checks before the list is signed. Peers check only the signatures, or
+    /// they could come to different results.
+    pub fn check(&self, network: &Network) -> Result<(), ListRefusal> {
+        let next = TrustList::after(network);
+        if self.list.number != next.number {
+            return Err(ListRefusal::OtherNumber(next.number));
+        }
+        if let Some(omitted) = next.restarts.difference(&self.list.restarts).next() {
+            return Err(ListRefusal::OmitsRestart(*omitted));
+        }
+        self.apply_to(network).map(drop).map_err(ListRefusal::Invalid)
+    }
+
+    /// The network with this list in force. Fails if no network file could hold that.
+    pub fn apply_to(&self, network: &Network) -> Result<Network, NetworkError> {
+        let TrustList { number, readers, restart_keys, hosts, restarts, .. } = self.list.clone();
+        for (key, count, allowed) in [
+            ("restart_keys", restart_keys.len(), 1..=RESTART_KEYS_MAX),
+            ("hosts", hosts.len(), 0..=PEERS_MAX),
+            ("restarts", restarts.len(), 0..=RESTARTS_MAX),
+        ] {
+            if !allowed.contains(&count) {
+                let why = format!("expected {} to {}, not {count}", allowed.start(), allowed.end());
+                return Err(NetworkError::Value { key, item: None, why });
+            }
+        }
+        let mut network = Network { peers: hosts, ..network.clone() };
+        network.set_readers(readers)?;
+        network.set_restart_keys(restart_keys)?;
+        ListMark { number, digest: self.digest(), restarts }.put_into(&mut network);
+        Ok(network)
+    }
+}
+
+impl ListMark {
+    /// `None` while the network has had no list.
+    pub fn of(network: &Network) -> Option<&ListMark> {
+        network.trust_list.as_ref()
+    }
+
+    /// Says that the network's keys and hosts are those of this list.
+    pub fn put_into(self, network: &mut Network) {
+        network.trust_list = Some(self);
+    }
+
+    /// The comment that stands for the mark in a file of the older form.
+    pub(super) fn to_comment(&self) -> String {
+        let ids = [&self.digest].into_iter().chain(&self.restarts).map(Hash::to_string);
+        format!("# {MARK_LABEL}: {} {}\n", self.number, Vec::from_iter(ids).join(" "))
+    }
+
+    /// Finds that comment. One of another shape is somebody's note.
+    pub(super) fn from_comments(text: &str) -> Option<ListMark> {
+        labelled_comments(text, MARK_LABEL).find_map(|(_, value)| {
+            let mut words = value.split_whitespace();
+            let (number, digest) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+            let mut restarts = BTreeSet::new();
+            for word in words {
+                restarts.insert(word.parse().ok()?);
+            }
+            Some(ListMark { number, digest, restarts })
+        })
+    }
+}
+
+/// The number of the list that is in force, or 0 while the network has had none.
+pub fn list_number(network: &Network) -> u32 {
+    ListMark::of(network).map_or(0, |mark| mark.number)
+}

@@ -1,0 +1,137 @@
+//! What `network restart` and `network trust` share: a keeper's keys, the file that goes from one
+//! keeper to the next, and the rule that each one's own node checks it first.
+
+use std::path::{Path, PathBuf};
+
+use hypernode_core::types::key::{PublicKey, SecretKey};
+use hypernode_core::types::network::Network;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+use crate::base::input::{api, file, secret};
+use crate::base::text::output::{escape_path, print_stderr};
+use crate::cli::global_options::GlobalOptions;
+use crate::documents::Document;
+
+/// The file holds a network file, and up to 4,096 voters.
+const FILE_BYTES_MAX: u64 = 16 << 20;
+pub(super) const FILE_MODE: u32 = 0o644;
+
+/// A kind of file in which signatures are collected.
+pub(super) struct FileKind {
+    pub name: &'static str,
+    pub schema: &'static str,
+    /// The code of the error for a damaged file.
+    pub code: &'static str,
+}
+
+/// The keys that were given, each with the path of its file.
+pub(super) struct Keys<'a>(Vec<(&'a Path, SecretKey)>);
+
+impl FileKind {
+    /// `None` if no file is named, or it does not exist yet.
+    pub(super) fn read<T: DeserializeOwned>(
+        &self,
+        path: Option<&Path>,
+    ) -> Result<Option<T>, Failure> {
+        let Some(path) = path else { return Ok(None) };
+        if !file::exists(path)? {
+            let (path, name) = (escape_path(path), self.name);
+            print_stderr(format_args!("there is no {path} yet: asking the node for a new {name}"));
+            return Ok(None);
+        }
+        let text = file::read(path, FILE_BYTES_MAX, self.name)?;
+        serde_json::from_slice(text.as_bytes()).map(Some).map_err(|error| self.damaged(&error))
+    }
+
+    pub(super) fn write(&self, path: &Path, document: &impl Serialize) -> Result<(), Failure> {
+        file::replace(path, &Document::new(self.schema, document).to_json(), FILE_MODE)
+    }
+
+    pub(super) fn parse_network(&self, text: &str) -> Result<Network, Failure> {
+        Network::parse(text).map_err(|error| self.damaged(&error))
+    }
+
+    /// The network of a node's answer. Fails unless it has the id of the one in the file.
+    pub(super) fn own_network(&self, text: &str, in_file: &Network) -> Result<Network, Failure> {
+        Some(self.parse_network(text)?).filter(|it| it.id() == in_file.id()).ok_or_else(|| {
+            let message = format!("this {} is for another network than the node's", self.name);
+            Failure::new(Exit::Failed, "other_network", message)
+                .action("name its node with --config")
+        })
+    }
+
+    pub(super) fn changed(&self) -> Failure {
+        let message = format!("the {} was changed after it was made or signed", self.name);
+        Failure::new(Exit::Damaged, self.code, message)
+            .action("do not sign it; get the file again from whoever made it")
+    }
+
+    /// Warns that no node has checked the file, or fails if that is not allowed.
+    pub(super) fn go_on_unchecked(&self, is_allowed: bool) -> Result<(), Failure> {
+        let message = format!("no node here can check this {}", self.name);
+        if !is_allowed {
+            return Err(Failure::new(Exit::Failed, "unchecked", message).action(
+                "name your node with --config or --api. For a key that stays offline, first run \
+                 this without --key beside your node, and then sign with --unchecked",
+            ));
+        }
+        print_stderr(format_args!(
+            "warning: {message}. Pass it on only if your own node has shown you the same id"
+        ));
+        Ok(())
+    }
+
+    fn damaged(&self, error: &dyn std::error::Error) -> Failure {
+        let message = format!("the file is cut off, damaged, or no {}", self.name);
+        Failure::new(Exit::Damaged, self.code, message)
+            .with_cause(error)
+            .action("give --file a new name, or the file that this command has written")
+    }
+}
+
+impl<'a> Keys<'a> {
+    pub(super) fn read(paths: &'a [PathBuf]) -> Result<Keys<'a>, Failure> {
+        let read = |path: &'a PathBuf| match secret::read(path) {
+            Ok(key) => Ok((path.as_path(), key)),
+            Err(failure) => Err(failure.action("name the file of a restart key, with mode 600")),
+        };
+        paths.iter().map(read).collect::<Result<_, _>>().map(Keys)
+    }
+
+    /// The secret keys, if each of them is among those that may sign.
+    pub(super) fn among(
+        &self,
+        allowed: &[PublicKey],
+        network: &Network,
+    ) -> Result<impl Iterator<Item = &SecretKey> + use<'_, 'a>, Failure> {
+        if let Some((path, _)) = self.0.iter().find(|(_, key)| !allowed.contains(&key.public())) {
+            let message = format!("{} is no restart key of {}", escape_path(path), network.name);
+            return Err(Failure::new(Exit::Failed, "not_a_restart_key", message)
+                .action("compare `hypernode key show` with what `hypernode network trust` shows"));
+        }
+        Ok(self.0.iter().map(|(_, key)| key))
+    }
+}
+
+/// Has the keeper's node check something. `None` if no node runs, or its version lacks the route.
+pub(super) fn ask_own_node<T: DeserializeOwned>(
+    global: &GlobalOptions,
+    route: &str,
+    body: &impl Serialize,
+) -> Result<Option<T>, Failure> {
+    match global.client().and_then(|node| node.post(route, body)) {
+        Err(failure) if failure.is_not_running() || failure.has_code("not_found") => Ok(None),
+        answer => api::parse(&answer?).map(Some),
+    }
+}
+
+/// The failure when keys have signed, more have to, and no file would keep the signatures.
+pub(super) fn unsigned(missing: usize, example_file: &str) -> Failure {
+    Failure::new(Exit::Failed, "unsigned", format!("{missing} more of the restart keys must sign"))
+        .action(format!(
+            "give --key for each, or collect the signatures with --file {example_file}"
+        ))
+}

@@ -1,0 +1,212 @@
+//! `network trust`: replaces readers, restart keys and hosts on all nodes at once
+//! (`docs/operate/trust.md`).
+//!
+//! A node gives the next list without changes, the options edit it, and the keys sign it. As with a
+//! restart, a file can carry it from one keeper to the next, and each one's node checks it.
+
+mod edit;
+mod text;
+
+use std::path::PathBuf;
+
+use argh::{ArgsInfo, FromArgs};
+use hypernode_core::internal::trust::{TrustList, list_number};
+use hypernode_core::types::hash::Hash;
+use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::network::{LedgerReader, Network};
+use serde::Serialize;
+
+use super::keeper::{self, FILE_MODE, FileKind, Keys};
+use crate::base::exit::Exit;
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::{api, file, network_file};
+use crate::base::text::output::Output;
+use crate::cli::global_options::GlobalOptions;
+use crate::documents::keepers::TrustDocument;
+
+const FILE: FileKind =
+    FileKind { name: "trust list", schema: "hypernode.trust/1", code: "bad_list" };
+
+/// Show or replace the readers, restart keys and hosts of a public network. More than half of the
+/// present restart keys sign, and more than half of the new ones. All nodes follow by themselves.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "trust")]
+pub(crate) struct Trust {
+    /// a new reader, or a reader's new host, as PUBLIC-KEY@HOST; like the next five options, it may
+    /// be given again
+    #[argh(option)]
+    pub add_reader: Vec<LedgerReader>,
+
+    /// the public key of a new restart key
+    #[argh(option)]
+    pub add_key: Vec<String>,
+
+    /// a host at which nodes can look for members
+    #[argh(option)]
+    pub add_host: Vec<String>,
+
+    /// a reader, restart key or host that is to go, by its public key or its host
+    #[argh(option)]
+    pub remove: Vec<String>,
+
+    /// the id of a restart that all nodes are to follow, although this one does not yet
+    #[argh(option)]
+    pub restart: Vec<Hash>,
+
+    /// the file of a restart key that signs. Without a key or --file, only show what would happen
+    #[argh(option)]
+    pub key: Vec<PathBuf>,
+
+    /// collect the signatures in this file, when the keys are in several places
+    #[argh(option)]
+    pub file: Option<PathBuf>,
+
+    /// where to write the new network file; network-list-NUMBER.toml otherwise
+    #[argh(option)]
+    pub out: Option<PathBuf>,
+
+    /// sign on a machine without a node, after your node has checked the file
+    #[argh(switch)]
+    pub unchecked: bool,
+
+    /// if there are two lists with one number, do without the keys and the nodes of the other
+    #[argh(switch)]
+    pub force: bool,
+}
+
+#[derive(Serialize)]
+struct TrustReport {
+    /// The number of the list that was in force before this run, or 0 if there was none.
+    in_force: u32,
+    /// The new list. Without options it has what is in force.
+    list: TrustList,
+    id: Hash,
+    /// How many more signatures it needs at least.
+    missing_signatures: usize,
+    /// The keys whose signatures would help.
+    may_sign: Vec<PublicKey>,
+    warnings: Vec<String>,
+    /// The new network file. Null if the list was not sent.
+    network_file: Option<PathBuf>,
+}
+
+impl Trust {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let keys = Keys::read(&self.key)?;
+        let (mut document, is_checked) = self.check(global, self.read_or_draft(global)?)?;
+        let network = FILE.parse_network(&document.network)?;
+        let groups = self.signing_groups(&document, &network);
+        let is_sent = list_number(&network) == document.next.list.number;
+        if !is_sent {
+            for key in keys.among(&groups.concat(), &network)? {
+                document.next.sign(key, &network);
+            }
+        }
+        let mut report = TrustReport::new(&document, &network, &groups)?;
+        match report.missing_signatures {
+            0 if is_checked => report.network_file = Some(self.submit(global, &document)?),
+            _ if self.file.is_some() || self.key.is_empty() => {}
+            missing => return Err(keeper::unsigned(missing, "list.json")),
+        }
+        if let Some(path) = self.file.as_ref().filter(|_| !is_sent) {
+            FILE.write(path, &document)?;
+        }
+        if global.json {
+            out.json("network.trust", &report)?;
+        } else if self.has_changes() || self.file.is_some() || !self.key.is_empty() {
+            text::print_change(&report, &network, self.file.as_deref(), out)?;
+        } else {
+            text::print_in_force(&report, &network, out)?;
+        }
+        Ok(Exit::Done)
+    }
+
+    fn read_or_draft(&self, global: &GlobalOptions) -> Result<TrustDocument, Failure> {
+        let Some(given) = FILE.read::<TrustDocument>(self.file.as_deref())? else {
+            let mut draft: TrustDocument = global.client()?.fetch_json("/v1/trust")?;
+            return self.edit(&mut draft.next.list).map(|()| draft);
+        };
+        // The next keeper may repeat the first one's whole command.
+        let mut wanted = TrustList::after(&FILE.parse_network(&given.network)?);
+        self.edit(&mut wanted)?;
+        if self.has_changes() && wanted != given.next.list {
+            return Err(Failure::usage("the file holds a list with other changes")
+                .action("sign it with only --file and --key, or give --file a new name"));
+        }
+        Ok(given)
+    }
+
+    /// Has the keeper's node check a list. Returns it beside what that node trusts, and whether
+    /// there is such a node.
+    fn check(
+        &self,
+        global: &GlobalOptions,
+        given: TrustDocument,
+    ) -> Result<(TrustDocument, bool), Failure> {
+        let network = FILE.parse_network(&given.network)?;
+        if !given.next.is_intact(&network) {
+            return Err(FILE.changed());
+        }
+        let answer = keeper::ask_own_node::<TrustDocument>(global, "/v1/trust/check", &given.next)?;
+        let Some(own) = answer else {
+            FILE.go_on_unchecked(self.unchecked || self.key.is_empty())?;
+            return Ok((given, false));
+        };
+        FILE.own_network(&own.network, &network)?;
+        Ok((
+            TrustDocument { network: own.network, rival: own.rival.or(given.rival), ..given },
+            true,
+        ))
+    }
+
+    /// The groups of keys, of each of which more than half must sign.
+    fn signing_groups(&self, document: &TrustDocument, network: &Network) -> Vec<Vec<PublicKey>> {
+        let lists = document.rival.iter().filter(|_| !self.force).chain([&document.next.list]);
+        lists.map(|it| it.restart_keys.clone()).chain([network.restart_keys().to_vec()]).collect()
+    }
+
+    /// Gives the list to the node, writes the new network file, and returns its path.
+    fn submit(&self, global: &GlobalOptions, document: &TrustDocument) -> Result<PathBuf, Failure> {
+        let signed = &document.next;
+        let default = || PathBuf::from(format!("network-list-{}.toml", signed.list.number));
+        let path = self.out.clone().unwrap_or_else(default);
+        let is_written = network_file::load_file(&path).is_ok_and(|it| signed.is_in_force_on(&it));
+        if !is_written {
+            file::check_creatable(&path, "network file")?;
+        }
+        let answer: TrustDocument = api::parse(&global.client()?.post("/v1/trust", signed)?)?;
+        if !is_written {
+            file::create(&path, &answer.network, FILE_MODE, "network file")?;
+        }
+        Ok(path)
+    }
+}
+
+impl TrustReport {
+    fn new(
+        document: &TrustDocument,
+        network: &Network,
+        groups: &[Vec<PublicKey>],
+    ) -> Result<TrustReport, Failure> {
+        let signed = &document.next;
+        let after = signed.apply_to(network).map_err(|error| FILE.changed().with_cause(&error))?;
+        let mut may_sign = Vec::new();
+        for key in groups.iter().filter(|keys| signed.missing_signatures(keys) > 0).flatten() {
+            if !signed.signatures.contains_key(key) && !may_sign.contains(key) {
+                may_sign.push(*key);
+            }
+        }
+        Ok(TrustReport {
+            in_force: list_number(network),
+            list: signed.list.clone(),
+            id: signed.list.id(),
+            missing_signatures: groups
+                .iter()
+                .map(|it| signed.missing_signatures(it))
+                .fold(0, usize::max),
+            may_sign,
+            warnings: text::warnings(&after, document.rival.as_ref()),
+            network_file: None,
+        })
+    }
+}

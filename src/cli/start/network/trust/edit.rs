@@ -1,0 +1,55 @@
+//! Applies the options of `network trust` to a list.
+
+use hypernode_core::internal::trust::TrustList;
+use hypernode_core::types::host_port::HostPort;
+use hypernode_core::types::key::PublicKey;
+
+use super::Trust;
+use crate::base::failure::Failure;
+
+impl Trust {
+    pub(super) fn has_changes(&self) -> bool {
+        let Trust { add_reader, add_key, add_host, remove, restart, .. } = self;
+        add_reader.len() + add_key.len() + add_host.len() + remove.len() + restart.len() > 0
+    }
+
+    pub(super) fn edit(&self, list: &mut TrustList) -> Result<(), Failure> {
+        self.remove.iter().try_for_each(|text| remove(list, text.trim()))?;
+        for reader in &self.add_reader {
+            list.readers.retain(|it| it.key != reader.key);
+            list.readers.push(reader.clone());
+        }
+        for text in &self.add_key {
+            list.restart_keys.push(parse_key(text).ok_or_else(|| {
+                Failure::usage(format!("--add-key: {text:?} is no public key"))
+                    .action("`hypernode key show FILE` prints its 64 hex digits")
+            })?);
+        }
+        for text in &self.add_host {
+            let host = HostPort::typed(text)
+                .map_err(|why| Failure::usage(format!("--add-host: {why}")))?;
+            list.hosts.retain(|it| *it != host);
+            list.hosts.push(host);
+        }
+        list.restarts.extend(&self.restart);
+        Ok(())
+    }
+}
+
+/// Removes all that has this public key or host. A mistyped one must not leave a stolen key in.
+fn remove(list: &mut TrustList, text: &str) -> Result<(), Failure> {
+    let key = parse_key(text.split_once('@').map_or(text, |(key, _)| key));
+    let (host, before) = (HostPort::typed(text).ok(), list.clone());
+    list.readers.retain(|it| Some(it.key) != key && Some(&it.host) != host.as_ref());
+    list.restart_keys.retain(|it| Some(*it) != key);
+    list.hosts.retain(|it| Some(it) != host.as_ref());
+    if *list == before {
+        return Err(Failure::usage(format!("--remove: {text:?} is not on the list"))
+            .action("copy a whole key or host from `hypernode network trust`"));
+    }
+    Ok(())
+}
+
+fn parse_key(text: &str) -> Option<PublicKey> {
+    text.trim().to_ascii_lowercase().parse().ok()
+}

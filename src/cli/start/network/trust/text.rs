@@ -1,0 +1,91 @@
+//! What `network trust` prints: a list, how it differs from the one in force, and the next step.
+
+use std::path::Path;
+
+use hypernode_core::internal::network::begins_with_todays_rules;
+use hypernode_core::internal::trust::TrustList;
+use hypernode_core::types::network::Network;
+
+use super::TrustReport;
+use crate::base::failure::Failure;
+use crate::base::text::output::{Output, escape_path, print_stderr, shell_quote};
+use crate::cli::start::network::launch_check::find_trust_risks;
+use crate::units::number::format_count;
+
+/// What the keepers should know about a network with their new list.
+pub(super) fn warnings(after: &Network, rival: Option<&TrustList>) -> Vec<String> {
+    let risks = find_trust_risks(after).into_iter().map(|it| format!("{}: {}", it.key, it.message));
+    let rival = rival.map(|it| {
+        format!("some nodes have another list {}, so most of its keys must sign too", it.number)
+    });
+    let old_nodes = (!begins_with_todays_rules(after)).then(|| {
+        "nodes before version 0.5 follow neither a trust list nor a restart after it".to_owned()
+    });
+    risks.chain(rival).chain(old_nodes).collect()
+}
+
+pub(super) fn print_in_force(
+    report: &TrustReport,
+    network: &Network,
+    out: &mut Output,
+) -> Result<(), Failure> {
+    match report.in_force {
+        0 => out.line(format_args!("{} has had no trust list. Its file names:", network.name))?,
+        number => out.line(format_args!("Trust list {number} of {} is in force:", network.name))?,
+    }
+    print_rows(report, network, out)
+}
+
+pub(super) fn print_change(
+    report: &TrustReport,
+    network: &Network,
+    file: Option<&Path>,
+    out: &mut Output,
+) -> Result<(), Failure> {
+    let TrustReport { list, id, .. } = report;
+    out.line(format_args!("Trust list {} of {}. Its id is\n{id}", list.number, network.name))?;
+    print_rows(report, network, out)?;
+    if let Some(path) = &report.network_file {
+        return out.line(format_args!(
+            "It is sent, and all nodes follow by themselves.\nPublish {} and the join line that `hypernode invite` prints.",
+            escape_path(path)
+        ));
+    }
+    if report.missing_signatures > 0 {
+        let missing = format_count(report.missing_signatures as u64, "more signature");
+        out.line(format_args!("Nothing is sent. It needs at least {missing} of these keys:"))?;
+        report.may_sign.iter().try_for_each(|key| out.line(format_args!("  {key}")))?;
+    }
+    match (file.map(shell_quote), report.missing_signatures) {
+        (None, _) => out.line("Give --key for each, or collect the signatures with --file list.json."),
+        (Some(file), 0) => out.line(format_args!(
+            "It has all its signatures, but is not sent. Run this where a node runs:\n  hypernode network trust --file {file}"
+        )),
+        (Some(file), _) => out.line(format_args!(
+            "The next keeper runs this beside their own node:\n  hypernode network trust --file {file} --key KEY"
+        )),
+    }
+}
+
+/// Marks what the list adds with `+`, and what it removes with `-`.
+fn print_rows(report: &TrustReport, network: &Network, out: &mut Output) -> Result<(), Failure> {
+    let (old, new) = (rows(&TrustList::after(network)), rows(&report.list));
+    for row in &new {
+        out.line(format_args!("{} {row}", if old.contains(row) { ' ' } else { '+' }))?;
+    }
+    old.iter()
+        .filter(|it| !new.contains(it))
+        .try_for_each(|it| out.line(format_args!("- {it}")))?;
+    out.flush()?;
+    report.warnings.iter().for_each(|it| print_stderr(format_args!("warning: {it}")));
+    Ok(())
+}
+
+fn rows(list: &TrustList) -> Vec<String> {
+    let readers =
+        list.readers.iter().map(|it| format!("reader       {}\n{:15}at {}", it.key, "", it.host));
+    let keys = list.restart_keys.iter().map(|it| format!("restart key  {it}"));
+    let hosts = list.hosts.iter().map(|it| format!("host         {it}"));
+    let restarts = list.restarts.iter().map(|it| format!("restart      {it}"));
+    readers.chain(keys).chain(hosts).chain(restarts).collect()
+}

@@ -1,0 +1,50 @@
+//! What the keepers of the restart keys sign and pass on: restarts and trust lists.
+
+use hypernode_core::internal::trust::{SignedList, TrustList};
+use hypernode_core::types::extension::restart::Restart;
+use serde::{Deserialize, Serialize};
+
+use super::VoterDocument;
+
+/// The body of `POST /v1/restart`.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RestartOrder {
+    /// The signed restart to spread. Without one, the node only makes a draft.
+    pub restart: Option<Restart>,
+    /// Whether to go on although the old voters might still seal.
+    #[serde(default)]
+    pub force: bool,
+    /// Names or addresses of members that get no vote, although they seem to run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub without: Vec<String>,
+}
+
+/// A restart with all that its signers need (`hypernode.restart/1`).
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct RestartDocument {
+    pub restart: Restart,
+    /// The text of the network file, with the restarts that the node has followed so far.
+    pub network: String,
+    /// Absent if the node follows the restart already.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub votes: Option<VoteChanges>,
+}
+
+/// How a restart changes the voters of a node's last seal.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct VoteChanges {
+    pub gained: Vec<VoterDocument>,
+    pub lost: Vec<VoterDocument>,
+}
+
+/// The next trust list, with all that its signers need (`hypernode.trust/1`).
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct TrustDocument {
+    /// A node gives it without changes or signatures.
+    pub next: SignedList,
+    /// The text of the network file, with the list that is in force.
+    pub network: String,
+    /// Another signed list with the number of the one in force, if a peer has shown one.
+    pub rival: Option<TrustList>,
+}

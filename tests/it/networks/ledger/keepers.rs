@@ -1,0 +1,173 @@
+//! The keepers of the restart keys sign trust lists and restarts, each beside their own node.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+
+use hypernode_core::contract::event::step::Input;
+use hypernode_core::internal::trust::list_number;
+use hypernode_core::retention::policy::Keep;
+use hypernode_core::types::key::SecretKey;
+use serde_json::{Value, json};
+
+use super::coin::{Coin, MAIN};
+use crate::harness::mesh::{ANNA, BEN, CLEO, DORA, EVE, FAY, key};
+
+const OFFLINE: &str = "--api none.sock";
+
+fn keeper(number: u8) -> SecretKey {
+    SecretKey::from_seed([200 + number; 32])
+}
+
+/// Anna is the only reader, and ben has a ledger too. The keepers 1 to 3 have the restart keys.
+fn launch() -> Coin {
+    let keys = [1, 2, 3].map(|it| keeper(it).public().to_string());
+    let reader = key(ANNA).public();
+    let lines = format!("readers = [\"{reader}@127.1.0.1\"]\nrestart_keys = {keys:?}\n[rules]\n");
+    let mut coin = Coin::launch_with([Some(MAIN), Some(MAIN), None, None, None, None], &lines);
+    for number in 1..=4 {
+        let path = coin.mesh.folder.path().join(format!("{number}.pem"));
+        fs::write(&path, keeper(number).to_pem()).unwrap();
+        fs::set_permissions(path, Permissions::from_mode(0o600)).unwrap();
+    }
+    coin.pass_seals(2);
+    coin
+}
+
+impl Coin {
+    /// The JSON of a command, also if it fails.
+    fn says(&mut self, node: usize, command: &str) -> Value {
+        let words = Vec::from_iter(command.split(' ').chain(["--json"]));
+        let output = self.mesh.on(node, &words);
+        serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"))
+    }
+
+    #[track_caller]
+    fn refuses(&mut self, node: usize, command: &str, code: &str) {
+        let answer = self.says(node, command);
+        assert_eq!(answer["error"]["code"], code, "{answer}");
+    }
+
+    #[track_caller]
+    fn signs(&mut self, node: usize, command: &str, missing: u64) -> Value {
+        let answer = self.says(node, command);
+        assert_eq!(answer["missing_signatures"], missing, "{answer}");
+        answer
+    }
+
+    /// Runs until just after the start of a later round.
+    fn pass_rounds(&mut self, rounds: u64) {
+        let round = self.mesh.status(ANNA).round.unwrap().0 + rounds;
+        self.pass_until("rounds", |mesh| mesh.status(ANNA).round.unwrap().0 >= round);
+    }
+
+    /// Runs until the seal slot of a round in which seals count as stalled.
+    fn pass_stall(&mut self) {
+        self.pass_rounds(3);
+        self.pass_until("a seal slot", |mesh| mesh.status(ANNA).seal_slot);
+    }
+
+    fn file(&self, name: &str) -> Value {
+        serde_json::from_slice(&fs::read(self.mesh.folder.path().join(name)).unwrap()).unwrap()
+    }
+
+    fn has_reason(&mut self, node: usize, code: &str) -> bool {
+        self.says(node, "status")["reasons"].as_array().unwrap().iter().any(|it| it["code"] == code)
+    }
+}
+
+#[test]
+fn list_replaces_a_reader_and_a_key_on_all_nodes_and_in_the_join_line() {
+    let mut coin = launch();
+    let (lost, new, ben) = (keeper(1).public(), keeper(4).public(), key(BEN).public());
+    let sign = "network trust --file ../list.json --key";
+    let changes =
+        format!("--remove {lost} --add-key {new} --remove 127.1.0.1 --add-reader {ben}@127.1.0.2");
+    coin.refuses(ANNA, &format!("network trust --remove {new}"), "usage");
+    coin.signs(ANNA, &format!("{sign} ../2.pem {changes}"), 1);
+    coin.refuses(BEN, &format!("{sign} ../3.pem {OFFLINE}"), "unchecked");
+    coin.signs(BEN, &format!("{sign} ../4.pem {OFFLINE} --unchecked"), 1);
+    let sent = coin.signs(CLEO, &format!("{sign} ../3.pem"), 0);
+    assert_eq!(coin.signs(CLEO, &format!("{sign} ../3.pem"), 0)["id"], sent["id"], "a repeat");
+
+    coin.mesh.open(FAY, Keep::All);
+    coin.register(FAY, &"6".repeat(56));
+    coin.pass_until_masternode(FAY, true);
+    for node in ANNA..=FAY {
+        let status = coin.mesh.engine(node).node().unwrap().registry_status(coin.mesh.now());
+        assert_eq!(Vec::from_iter(status.unwrap().readers.iter().map(|it| it.key)), [ben]);
+    }
+    coin.refuses(FAY, "network trust --key ../1.pem --key ../2.pem", "not_a_restart_key");
+
+    let line = coin.says(FAY, "invite")["line"].as_str().unwrap().to_owned();
+    coin.says(FAY, &format!("join {line} --no-start --dir ../new"));
+    assert_eq!(coin.says(FAY, "network show --config ../new")["trust_list"], 1);
+    coin.refuses(FAY, "join network.toml --no-start --dir ../new", "older_line");
+}
+
+#[test]
+fn restart_leaves_out_voters_whose_cards_are_copies() {
+    let mut coin = launch();
+    for node in [DORA, EVE] {
+        coin.mesh.close(node);
+        let [state, copy] = ["sign/sign-state", "copy"].map(|it| coin.mesh.dir(node).join(it));
+        fs::copy(&state, &copy).and_then(|_| fs::rename(copy, state)).unwrap();
+        coin.mesh.open(node, Keep::All);
+    }
+    coin.pass_stall();
+    let without = format!("--without {}", coin.mesh.address(CLEO));
+    coin.signs(ANNA, &format!("network restart --file ../coup.json --key ../1.pem {without}"), 1);
+    coin.refuses(BEN, "network restart --file ../coup.json --key ../2.pem", "leaves_out");
+
+    let sent = coin.signs(BEN, "network restart --key ../2.pem --key ../3.pem", 0);
+    let lost = sent["votes"]["lost"].as_array().unwrap();
+    assert_eq!((&sent["voters"], lost.len()), (&json!(3), 2));
+    assert!(lost.iter().any(|it| it["address"] == json!(coin.mesh.address(DORA))));
+    coin.pass_seals(6);
+}
+
+#[test]
+fn restart_that_a_node_refuses_is_not_signed_and_a_list_voids_one_that_is() {
+    let mut coin = launch();
+    [DORA, EVE].iter().for_each(|it| coin.mesh.close(*it));
+    coin.pass_stall();
+    let sign = "network restart --file ../restart.json --key";
+    coin.signs(ANNA, &format!("{sign} ../1.pem"), 1);
+    let half_signed = coin.file("restart.json");
+    [DORA, EVE].iter().for_each(|it| coin.mesh.open(*it, Keep::All));
+    coin.pass_seals(3);
+    coin.refuses(BEN, &format!("{sign} ../2.pem"), "not_stalled");
+    assert_eq!(coin.file("restart.json"), half_signed);
+
+    coin.signs(BEN, &format!("{sign} ../2.pem {OFFLINE}"), 0);
+    coin.signs(BEN, "network trust --key ../1.pem --key ../2.pem", 0);
+    coin.pass_rounds(1);
+    let restart = serde_json::from_value(coin.file("restart.json")["restart"].take()).unwrap();
+    coin.mesh.handle(ANNA, Input::Restart(restart));
+    coin.pass_seals(2);
+    assert_eq!(coin.mesh.engine(ANNA).network().checkpoints, []);
+}
+
+#[test]
+fn list_that_races_with_a_restart_divides_the_nodes_until_the_next_names_it() {
+    let mut coin = launch();
+    [DORA, EVE].iter().for_each(|it| coin.mesh.close(*it));
+    coin.pass_stall();
+    let keys = "--key ../1.pem --key ../2.pem";
+    let restart = coin.signs(ANNA, &format!("network restart {keys}"), 0);
+    coin.signs(CLEO, &format!("network trust {keys}"), 0);
+    coin.pass_stall();
+    assert!((ANNA..=CLEO).all(|node| coin.has_reason(node, "trust_divided")));
+    coin.refuses(CLEO, "network restart", "divided");
+    coin.signs(CLEO, "network trust --file ../list.json", 2);
+    coin.refuses(ANNA, "network trust --file ../list.json --key ../1.pem", "omits_restart");
+
+    let id = restart["id"].as_str().unwrap();
+    coin.signs(CLEO, &format!("network trust --restart {id} {keys}"), 0);
+    coin.mesh.open(DORA, Keep::All);
+    coin.pass_seals(3);
+    for node in ANNA..=DORA {
+        assert!(!coin.has_reason(node, "trust_divided"));
+        assert_eq!(list_number(coin.mesh.engine(node).network()), 2);
+        assert_eq!(coin.mesh.status(node).seal.index, coin.mesh.status(ANNA).seal.index);
+    }
+}
