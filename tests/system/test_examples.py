@@ -16,8 +16,6 @@ from lib.commands import REPOSITORY, attempt, run
 from lib.waiting import wait
 
 PAGE, EXAMPLES = REPOSITORY / "docs/reference/api.md", REPOSITORY / "examples"
-# These have other fields each time: counts by reason, and messages of different kinds.
-VARIED = {"refused_connections", "refused_blocks", "body"}
 COMMAND_AND_ANSWER = re.compile(r"```sh\n(.*?)\n```\n(?:\n```json\n(.*?)\n```\n)?", re.DOTALL)
 
 
@@ -33,7 +31,7 @@ def has_same_shape(shown, found):
     match shown, found:
         case dict(), dict():
             keys = shown.keys()
-            return keys == found.keys() and all(has_same_shape(shown[it], found[it]) for it in keys - VARIED)
+            return keys == found.keys() and all(has_same_shape(shown[it], found[it]) for it in keys)
         case [first, *_], [other, *_]:
             return has_same_shape(first, other)
     return None in (shown, found) or type(shown) is type(found)
@@ -43,7 +41,7 @@ def shorten(value):
     """Cuts lists to one entry, and long hashes to their start."""
     match value:
         case dict():
-            return {key: "/var/lib/hypernode" if key == "data_dir" else shorten(it) for key, it in value.items()}
+            return {key: shorten(it) for key, it in value.items()}
         case [first, *_]:
             return [shorten(first)]
         case str() if re.fullmatch("[0-9a-f]{40,}", value) or len(value) > 400:
@@ -59,16 +57,12 @@ def test_page_names_every_path():
 
 def test_node_answers_as_the_page_shows(node):
     node.run("write", "--topic", "weather", "--wait", "rain")
-    record, digest = node.request("/v1/records/1"), "07" * 32
     wait("the store", 120, lambda: node.run("kv", "put", "door", "shut"))
-    proof = wait("a proof", 120, lambda: node.request("/v1/stamps", {"digest": digest}).get("proof"))
-    variables = [f"SOCKET={node.socket}", f"KEY={digest}", f"DIGEST={digest}", f"PROOF={json.dumps(proof)}"]
-    variables += [f"ID={record['id']}", f"HEIGHT={record['height']}", f"ADDRESS={record['sender_address']}"]
     is_blessing = "BLESS" in os.environ
 
     def renew(example):
         command, shown = example.groups()
-        answer = shorten(json.loads(attempt("env", *variables, "sh", "-c", command).stdout))
+        answer = shorten(json.loads(attempt("env", f"SOCKET={node.socket}", "sh", "-c", command).stdout))
         fields = ",\n".join(f'  "{key}": {json.dumps(it, ensure_ascii=False)}' for key, it in answer.items())
         assert is_blessing or shown and has_same_shape(json.loads(shown), answer), f"{command} answers\n{fields}"
         return f"```sh\n{command}\n```\n\n```json\n{{\n{fields}\n}}\n```\n"
