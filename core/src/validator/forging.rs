@@ -2,6 +2,13 @@
 //! the signature recorded before the block leaves (`docs/protocol.md` §8).
 //!
 //! `slot_schedule.rs` says when to forge, and `rules/validity.rs` what a block may hold.
+//!
+//! A juror waits for missing bodies and for agreeing tips only in the first half of its slot.
+//! Hostile jurors could otherwise stop everybody, by showing headers without bodies, or by giving
+//! each node two different blocks. The price is that a late node may forge on an old tip.
+//!
+//! Why not take a better third block: a juror can sign a better one every second. Why not count
+//! tips of the same slot as equal: nodes that were given no bodies stay a slot behind.
 
 use super::evidence::EvidenceKeeper;
 use crate::blocks::chain::Chain;
@@ -25,8 +32,7 @@ use crate::types::sign::{BlockRecord, SignRecord, SignState};
 use crate::types::tx::{Body, Tx};
 
 /// Up to this part of our slot, and no longer, we wait for the bodies of a better chain, and for
-/// peers to share our tip. A hostile juror can see to it that neither ever happens
-/// (`docs/protocol/08-blocks.md`).
+/// peers to share our tip. A hostile juror can see to it that neither ever happens.
 pub(super) const SYNC_WAIT_SLOT_PERCENT: u64 = 50;
 
 /// The parts of the node that forging reads.
