@@ -4,6 +4,9 @@
 //! Faults at random moments would rarely meet a write that is under way. So each trouble here comes
 //! right after a burst of writes, and its host often returns without a line. `clients.rs` has the
 //! checks.
+//!
+//! These runs never destroy the only copy of a seal, and a lone member's clock is ahead for less
+//! than a slot.
 
 mod clients;
 

@@ -30,7 +30,7 @@
 //!
 //! Not here: what a sign state allows ([`SignState::admit`]), its file
 //! (`shell/disk/sign_state_file.rs`), and which messages and records are searched, which the node
-//! decides. Read first: `docs/protocol/13-storage.md`, which lists the states and what ends each.
+//! decides. Read first: `docs/operate/sign-state.md`, which lists the states and what ends each.
 
 #[cfg(test)]
 mod tests;

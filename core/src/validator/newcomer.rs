@@ -10,6 +10,34 @@
 //! peer can keep the newest ones back. The sealed state is complete after a jump, too, and carries
 //! the voters' signatures. What remains to be shown is that no later round was sealed before this
 //! node started, since the key could have voted after that seal. [`NewcomerSeal`] says how.
+//!
+//! A *new* sign state without any signature becomes proven without listening if all of this holds:
+//!
+//! 1. The node has caught up with all known seals, trusts its clock, and is connected to a member.
+//! 2. Its newest round seal S lists the key as registered. The key is no voter in S, is not among
+//!    those heard, and has no figures, penalty or record. The unsealed blocks and the mempool have
+//!    no recent heartbeat of it.
+//! 3. No later round was sealed before the node started. That is so if the node has been listening
+//!    since the round of S or longer, because a later round cannot have been sealed then. Otherwise
+//!    the node asks the voters as for a fresh read (§20), and a quorum must name no index above its
+//!    own.
+//!
+//! The node waits until the slot of its start is over, and closes all slots before the present one.
+//!
+//! **Why it cannot sign twice.** Only voters sign votes, and a key becomes a voter only through a
+//! round seal that lists it. By 2 and 3, the key was no voter on any seal that was still open at
+//! the start. So all its earlier votes are for indices that are decided, and a node never votes on
+//! an index whose certificate it holds. Earlier blocks are in slots up to that of the start, and
+//! those are closed. To sign a heartbeat or a ballot twice is no offence, and no record number is
+//! used twice, since the key has no record.
+//!
+//! Lying peers can show an old seal and keep later ones back, but then 3 fails: that seal's round
+//! is before the start, and every quorum has an honest voter that names a later index. The rule
+//! reads no old block, so it also holds after pruning or a jump, and for a key that was dropped and
+//! admitted again.
+//!
+//! The argument assumes what listening does: the clock is right to within a round, and less than a
+//! third of the voters lie.
 
 use crate::blocks::chain::Chain;
 use crate::blocks::mempool::Mempool;

@@ -4,6 +4,35 @@
 //! network file a founder is the only member, so it would hear nothing, and then sign seal 1 a second
 //! time. Nor is one member enough, since another may hold a later seal. So the node asks all members,
 //! unless the others have sealed a round without it.
+//!
+//! The sign state is written before the key, as *missing*. So a node that has lost `restore.json`,
+//! or an older release, signs nothing. With that file, the state becomes *proven* in one of two
+//! ways, and `sign-state wait` shortens neither.
+//!
+//! **The others have sealed without it.** The node holds the seal of a round that began after its
+//! start, and has listened as usual. A voter votes on index i + 1 only when it holds seal i. So all
+//! votes of the old card are for decided indices, on which no node votes again.
+//!
+//! **All have answered.** All of this holds:
+//!
+//! 1. Each other member of the node's newest seal has been connected for two full rounds, unless
+//!    the owner has declared it gone. At least one is connected. The count begins again whenever a
+//!    member comes or goes.
+//! 2. The node has adopted the newest seal that any of them shows, and that seal is no older than
+//!    the backup's.
+//! 3. In each of those rounds the node has asked them for their votes on the next seal. Its own
+//!    votes among them, and their lock, are in the sign state.
+//! 4. If the key is a quorum alone, the owner has confirmed that these are all members.
+//!
+//! The members come from the fetched chain, so the age of the backup does not matter. Let n be the
+//! node's newest seal. If the key is no quorum alone, a seal n + 2 needs the vote of another voter
+//! who holds seal n + 1, and by 1 and 2 there is none. A key that is a quorum alone may have
+//! admitted cleo while ben was off. Then ben's chain looks complete, and only the owner knows
+//! better, which is the reason for 4. So no member holds a seal above n, and by 3 the node goes on
+//! after its last known vote on n + 1.
+//!
+//! In both ways, all slots up to the round in which listening began are closed, so no block is
+//! signed twice. Record numbers are protected as after any lost database.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,10 @@
 //! Drives the store's lease timers, and writes the calls that expire leases. Every server does
 //! this, and the first call to be sealed takes effect.
+//!
+//! One member's word is enough, since any member may revoke a lease anyway.
+//!
+//! Keep-alives are sealed writes. To confirm them beside the chain would spare the card, but would
+//! need quorums that survive changes of members and lost outboxes.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,5 +1,12 @@
 //! The chain as a program. A call is its genesis, a transaction, or from the switch on a request
 //! for an empty block.
+//!
+//! Each transaction is an Ethereum block of its own. So its receipt does not depend on later
+//! transactions, and no member gets to choose where a block ends. A call can also add an empty
+//! block. It names the parent, so members that ask at once add only one.
+//!
+//! Unlike the node, this program is built to unwind on a panic, so a panic in revm fails only one
+//! transaction. The memory that a transaction may use is bounded only by its gas limit.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -3,6 +3,9 @@
 //! The leaves are plain rows, so a read needs no walk. Only branches have rows of their own, found
 //! by their path. An extension is part of the branch below it. A change rewrites the branches above
 //! its key, so it costs the depth of the trie.
+//!
+//! We do not use alloy-trie for this, because it hashes all keys in order, and leaves the storing
+//! of branches to its user.
 
 use alloy_primitives::{B256, keccak256};
 use alloy_rlp::{EMPTY_STRING_CODE, Encodable, Header};

@@ -1,5 +1,5 @@
 //! A key-value store with the semantics of etcd 3.5: revisions, ranges, transactions, leases and
-//! compaction (`docs/internals/store-and-evm.md`).
+//! compaction. `rows.rs` explains how it is stored, and `timers.rs` how leases end.
 //!
 //! [`Store`] is the program. Its calls and results are etcd's own [`messages`], in protobuf.
 

@@ -3,6 +3,8 @@
 //! Only the present version of a key is found by its name. The history is in the order of
 //! revisions, as watches read it, and each change has the version before it. So an older revision
 //! is the present one with the later changes taken back.
+//!
+//! A watch therefore needs to remember only its next revision, and a slow client costs no memory.
 
 use hypernode_runner::{Fault, Row, State};
 use prost::Message;

@@ -4,6 +4,9 @@
 //! writes the root of its state there. If more than a third of the weight has written one other
 //! root, an honest member is among them, and our space stops. If more than two thirds have written
 //! ours, we tell the node that we hold the snapshot.
+//!
+//! A space that has stopped is rebuilt at its next start. If it then differs again at the same
+//! mark, it stays stopped.
 
 use std::cell::RefCell;
 use std::path::Path;

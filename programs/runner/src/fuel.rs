@@ -9,6 +9,9 @@
 //! quota of records already limits how many bytes a member writes, but a call of twenty bytes can
 //! count a million keys. Both budgets refill by block time and are part of the state, so all
 //! members refuse the same calls.
+//!
+//! One budget would not do. It must be large enough for the puts of fast machines, and a member
+//! could then keep a board busy all day with a few short calls.
 
 use std::cell::Cell;
 

@@ -8,6 +8,11 @@
 //! Any member can read the next number of a range, and could write a call with it. So a gateway
 //! signs its groups, and from the switch on a range that has seen a signature takes no group
 //! without one.
+//!
+//! The owner that a group names is a hash of the gateway's key, so nobody else can give the range a
+//! key. If a member has used numbers of a range before it had its key, the first signed group takes
+//! them back. Its calls may then run a second time, which that member could also have caused by
+//! writing them itself.
 
 use std::collections::BTreeMap;
 

@@ -3,6 +3,16 @@
 //! It has one tree. A key begins with its area; in the area of the chain follow the height, the
 //! kind of row, and the hash of the block. So the rows of one height come together: which block is
 //! on the best chain, all headers, all bodies. Only one height is in memory at a time.
+//!
+//! Each line of the old chain is a JSON object with a `kind`:
+//!
+//! - `network` has `schema`, and the old `id`.
+//! - `seal` has `certificate`, `registry` and `voters`. The last two are null if they are those of
+//!   the seal `registry_at` or `voters_at`.
+//! - `block` has `height`, `hash`, `header`, `signature`, `messages`, and whether it is on the
+//!   `best` chain.
+//! - `row` is the node's other bookkeeping: `table`, and `key` and `value` in hex.
+//! - `damaged` is what could not be read.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -12,6 +12,15 @@
 //!
 //! Reads go through a memory map: a disk that fails under a read ends the process (SIGBUS), and
 //! whoever supervises it starts it again. Nothing here decides what to store: the core does.
+//!
+//! LMDB has some limits that matter here:
+//!
+//! - On a full disk a commit fails with EIO or ENOSPC. A bulk delete then fails too, but deleting
+//!   one key at a time works.
+//! - A process can open each path only once. A second reader in the same thread needs
+//!   `read_txn_without_tls`.
+//! - The file format differs between 32-bit and 64-bit systems, and on 32 bits a map can have about
+//!   1 GiB at most.
 
 #![allow(
     unsafe_code,

@@ -20,6 +20,11 @@
 //!
 //! Not here: what may be signed ([`SignState::admit`]), and the bytes of a page
 //! (`sign_state_file/page.rs`).
+//!
+//! The sign state is overwritten in place, in pages of 4 KiB that were allocated in advance. So a
+//! signature costs one page for each of its two copies. The usual alternatives cost more: writing a
+//! temporary file and renaming it is safe only if the directory is flushed too, and ext4 flushes a
+//! file that is truncated and rewritten.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;

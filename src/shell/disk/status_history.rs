@@ -1,5 +1,4 @@
-//! The history of a node's status: one row for each hour of the last year
-//! (`docs/internals/storage.md`).
+//! The history of a node's status: one row for each hour of the last year.
 //!
 //! The file is a ring buffer with one entry for each hour. Nothing is flushed: a power cut may lose
 //! the newest row, and a checksum detects a torn one.

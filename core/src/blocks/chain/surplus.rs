@@ -33,6 +33,9 @@
 //!
 //! If enough other voters agree on a block before it has its vouchers, it comes in another way
 //! (`sync/ancestors.rs`).
+//!
+//! Why not one voucher per member and slot: replaying abandoned blocks would use up honest members'
+//! rights.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

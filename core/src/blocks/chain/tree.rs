@@ -12,6 +12,10 @@
 //! Anybody can make headers, so their number is bounded in two ways. `trim` drops the tips of the
 //! lightest chains when there are too many. `evict_old_blocks` forgets blocks that are old and
 //! full: those can be read back at any time.
+//!
+//! `trim` drops the tips of connected members last. It never drops the fork of a prepare quorum,
+//! the chain fetched last, or the latest child of our tip, so that heavier headers without bodies
+//! cannot stop our chain.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;

@@ -19,6 +19,10 @@
 //!
 //! The step of a late view (§19) is fetched in the same way. It must be here within the view, so
 //! its proposer is asked first, and the body follows from whoever has sent the header.
+//!
+//! Why not announce the fork: the receiver could not tell it from a flood. Why not `want headers`:
+//! its answers cannot be checked before the last. A block that is only proposed gets no such
+//! treatment, since one proposer could invent any fork.
 
 use std::rc::Rc;
 

@@ -19,6 +19,9 @@
 //! random, because weights and failure scores can both be made to look good. We need the headers of
 //! its chain first. `headers.rs` fetches them, and `Lottery` sees to it that each member gets a
 //! turn there.
+//!
+//! Why not ask each peer only for its own chain: a single target spreads a long catch-up over many
+//! peers, and lets the prepared block come first.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

@@ -15,6 +15,9 @@
 //!
 //! Headers up to a certified block are fetched with the same request, but checked in another way
 //! (`segments.rs`).
+//!
+//! Why not always wait for the bodies: one withheld body would hold up all headers. Why not a share
+//! of the tree per member: an honest chain may exceed it.
 
 use std::collections::VecDeque;
 use std::rc::Rc;

@@ -1,4 +1,15 @@
 //! The verdicts that a node keeps: its own, and those that its friends have reported.
+//!
+//! The verdicts correct the result of the logs in this order:
+//!
+//! 1. An undecided member was present if the other one admits `line_down` or `power_off`.
+//! 2. A member that was alone was present during its `moved`, and for five minutes after its
+//!    `power_off`, while its router starts. A `moved` of more than five minutes counts only if this
+//!    node was alone or out too.
+//! 3. An `off` without a witness begins when the member's verdict does.
+//! 4. A member was cut off during its `line_down`.
+//! 5. Where nothing else is known, a member was out while it was `unreachable`, unless its own
+//!    verdicts explain at least half of that time.
 
 use serde::{Deserialize, Serialize};
 

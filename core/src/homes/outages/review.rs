@@ -12,6 +12,11 @@
 //!
 //! A member that reached nobody is not always to blame: the only member that it was connected with
 //! may have failed. See [`OutageLogReview::attribute_isolation`].
+//!
+//! On a network with a ledger, nobody may have looked for a member. So its presence counts only up
+//! to its last sign of life, and only for as long as the rounds in which it was heard (§16) and the
+//! unsealed time since; the newest presence is kept. Above 100 members, a log leaves out the
+//! inactive ones that its writer has neither met nor missed.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -24,6 +24,10 @@
 //!
 //! Members also tell each other whether their ports are open. So they know whom to ask, and whether
 //! a silent member has any way to reach them.
+//!
+//! Votes and fresh reads need the relayed connection, so blocks and snapshots are fetched from
+//! direct peers first. On a slow line a vote can still wait behind what was queued for the same
+//! peer.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,7 +1,14 @@
-//! The files that the monitors keep beside the database (`docs/internals/storage.md`).
+//! The files that the monitors keep beside the database.
 //!
 //! The chain has the definitions. These files hold only what it must not have, or what changes too
 //! often. Each is replaced as a whole, so a power cut leaves the old one or the new one.
+//!
+//! - `secrets.json` has the headers and ping secrets of this member's monitors.
+//! - `state` has open incidents, what owners were told, the last reports of jobs, and the latest
+//!   sums.
+//! - `history` has the sums of each hour and day, and the last probes.
+//!
+//! `state` and `history` are postcard, behind 32 bytes of checksum.
 
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};

@@ -21,6 +21,15 @@
 //!
 //! An entry is `length (4) ‖ checksum (16) ‖ rows`, and a row is `key length (4) ‖ tree key ‖ value
 //! length (4) ‖ stored value`. Lengths are big-endian.
+//!
+//! A value length of `0xffffffff` deletes the row. Each of these hashes is cut to 16 bytes:
+//!
+//! - The id is `H("journal", salt ‖ number of the database's last transaction as u64)`. The *salt*
+//!   is 16 random bytes in the database, which each start replaces and a clean stop deletes.
+//! - A checksum is `H("journal entry", previous checksum ‖ rows)`. For the first entry, the id
+//!   stands in for the previous checksum.
+//! - A flush mark is `tag ‖ end of the last flushed entry (4) ‖ H("journal mark", tag ‖ that end)`,
+//!   and its tag is `H("journal mark", id)`.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};

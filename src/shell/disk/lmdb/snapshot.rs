@@ -2,6 +2,10 @@
 //!
 //! It holds a shared lock on the file. By that the node knows to leave LMDB's table of readers
 //! alone. It reads the journal anew for each transaction, and so sees all that the node has stored.
+//!
+//! As long as it reads, LMDB cannot reuse free pages, so the node pauses pruning. The node may also
+//! commit and overwrite the journal during a replay. So the reader then checks that its transaction
+//! is still the newest, and otherwise starts again.
 
 use std::borrow::Cow;
 use std::fs::File;

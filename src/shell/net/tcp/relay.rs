@@ -3,6 +3,10 @@
 //! The core decides for whom we do that, and gives both members a ticket. Each dials our port and
 //! sends the ticket in place of a preamble. When both are there, each gets one byte, and from then
 //! on what the other sends. They do their own handshake, so we see only ciphertext.
+//!
+//! Why the relayed bytes get TCP connections of their own: inside the members' connections with the
+//! relay, a large answer for one pair would delay the votes of all, and would need a second kind of
+//! flow control.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
