@@ -4,6 +4,9 @@
     .ci/full homes                                                        all of them, side by side
 
 Only Anna's port is open. SINCE and SPAN stand for the true times. `lib/home_story.py` says what else must hold.
+
+The phones subscribe to a real ntfy server, so the test needs `micromamba`, or `ntfy` on the path. Unlike a real
+Raspberry Pi, a board knows the time at once after a power cut, and has lost no unsynced write.
 """
 
 import pytest

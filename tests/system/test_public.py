@@ -3,6 +3,12 @@
     tests/system/run test_public.py -k by_the_page [--from-disk] [--pictures=DIRECTORY]
 
 --size is the number of boards in `by_the_page`, and of all nodes in `memory`. `lib/public.py` has the stage.
+
+The story `memory` allows a board 20 MiB among 40 nodes, and needs the optimised program. For the story `release`,
+`HYPERNODE_0_3_0` names that program if it is built already.
+
+Run one story at a time on a small machine. Nodes that get too little CPU miss their short slots and stop sealing, and
+the test reports that as faults.
 """
 
 import os

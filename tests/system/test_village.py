@@ -4,6 +4,11 @@
     tests/system/run test_village.py --defaults -k five       with the slots that users get, about 35 minutes
 
 `lib/village.py` says what must hold after each step.
+
+The village leaves out delay and loss on the lines, IPv6, mail, systemd, and two outages at once. It founds its
+network with `--clock local`, and keeps blocks for only a minute, so that pruning begins.
+
+A new text of `hypernode watch` counts as false until `lib/messages.py` says when it is true.
 """
 
 import time
