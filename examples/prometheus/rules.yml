@@ -51,7 +51,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has missed {{ $value }} slots lately"
-          description: Run `hypernode duties` on it for the reason, and look that up in docs/operate/status.md.
+          description: Run `hypernode duties` on it for the reason. See docs/operate/status.md.
 
       - alert: HypernodeDiskNearlyFull
         # 1 GiB, below which `hypernode check` warns too.
