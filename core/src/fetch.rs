@@ -1,5 +1,5 @@
 //! Fetching blocks from peers, and serving theirs. It owns our requests for headers and bodies, and
-//! the queue of requests that peers have sent us.
+//! the queue of work that peers have given us.
 //!
 //! May import: `types`, `rules`, `contract`, `p2p`, `blocks`, `finality`.
 

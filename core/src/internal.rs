@@ -5,9 +5,10 @@
 //! this one. A new question to the node is a function of such an item, like `Facts::gather`,
 //! because a public method of `Node` would be promised.
 //!
-//! May import: `types`, `contract`, `registry`, `homes`, `report`, `node`.
+//! May import: `types`, `contract`, `registry`, `fetch`, `homes`, `report`, `node`.
 
 pub use crate::contract::event::Answer::Voted as Acknowledged;
+pub use crate::fetch::serve::queue::WAITING_FRAMES_BYTES;
 pub use crate::node::outage_view::OutageView;
 pub use crate::node::turns::TurnView;
 pub use crate::types::allowance::Allowance;

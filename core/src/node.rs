@@ -22,7 +22,8 @@
 //!
 //! 1. The clocks are compared. If the input is only a wake and no part has work, that is all. If a
 //!    new round has begun, `begin_round` prepares for it.
-//! 2. `node/routing.rs` hands the input to its part.
+//! 2. `node/routing.rs` hands the input to its part. A frame may first have to wait for its turn
+//!    (`node/metering.rs`).
 //! 3. `settle` lets every part do what has become possible, so that no part has to wake another. It
 //!    is skipped after a ping, announcement or vote that leaves no work, as most inputs are.
 //! 4. The outputs are returned in order, and [`Node::next_wake`] says when to call again at the
@@ -42,6 +43,7 @@ mod facts;
 mod hostile;
 mod joining;
 mod members;
+mod metering;
 mod old_peers;
 pub(crate) mod outage_view;
 mod peer_status;
@@ -65,7 +67,7 @@ use crate::contract::event::step::{Input, Output};
 use crate::contract::event::{Event, Outbox, PeerId, Request, RequestId};
 use crate::contract::event_context::{EventContext, SignatureBudget};
 use crate::contract::tables::{Overlay, Reader};
-use crate::fetch::serve::RequestQueue;
+use crate::fetch::serve::queue::WorkQueue;
 use crate::finality::restarts::Restarts;
 use crate::p2p::peers::Peer;
 use crate::retention::policy::Retention;
@@ -111,8 +113,8 @@ pub struct Node {
     joining: Joining,
     turns: TurnLog,
     restarts: Restarts,
-    /// Requests of peers that wait for their turn to be answered.
-    requests: RequestQueue,
+    /// The requests and frames of peers that wait for their turn.
+    work: WorkQueue,
     /// When all members were last greeted, and `Peers::tip_count` at that time.
     last_greeting: (Monotonic, u64),
     /// When the driver must call again. Invariant: `next_wake <= quiet_until`.
@@ -140,7 +142,7 @@ impl Node {
             turns: TurnLog::new(&replica, now.wall),
             restarts,
             replica,
-            requests: RequestQueue::default(),
+            work: WorkQueue::default(),
             last_greeting: (now.mono, 0),
             next_wake: now.mono,
             quiet_until: now.mono,
@@ -243,6 +245,7 @@ impl Node {
             self.replica.peers.change_marker(now),
             *self.signing.sign_state(),
             self.records.reads().due(),
+            self.work.delayed_frames(),
         )
     }
 
@@ -250,6 +253,7 @@ impl Node {
     /// on it. Nothing is signed before double-sign protection has seen all that the input has
     /// brought.
     fn settle(&mut self, ctx: &mut EventContext) {
+        self.handle_next_frame(ctx);
         self.follow_restarts(ctx);
         self.settle_blocks(ctx);
         let confirmed_index = self.records.reads().first_confirmed_index();
@@ -262,6 +266,7 @@ impl Node {
         self.settle_duties(ctx);
         self.storage.settle(ctx, &mut self.replica, self.members.versions(), self.reserve.level());
         self.records.settle_reads(ctx, &self.replica, &self.signing);
+        self.charge_wasted_signatures(ctx);
         self.answer_next_request(ctx);
         self.settle_peers(ctx);
     }
@@ -280,7 +285,7 @@ impl Node {
             self.records.due(replica, &self.signing, now),
             self.members.due(replica, self.storage.record_index(), now.mono),
             self.joining.due(),
-            self.requests.due(),
+            self.work.due(),
         ];
         parts.into_iter().flatten().fold(replica.peers.due(), Monotonic::min).max(now.mono)
     }
@@ -379,7 +384,7 @@ impl Node {
             let peer = closed.peer.id;
             availability.on_disconnected(ctx.now, &closed);
             signing.on_disconnected(peer);
-            self.requests.on_disconnected(peer);
+            self.work.on_disconnected(peer);
             storage.on_disconnected(peer);
             members.registry.on_disconnected(peer);
             let owes_answer = replica.blocks.on_disconnected(ctx.now.mono, peer);
@@ -441,8 +446,9 @@ impl Node {
         }
     }
 
-    /// Tells a peer that has proven its key where our chain begins and ends, and which messages
-    /// wait for a block. A member also gets addresses, our votes and a life sign.
+    /// Tells a peer that has proven its key where our chain begins and ends. A member also gets the
+    /// ids of waiting messages, addresses, our votes and a life sign. A stranger's greeting must
+    /// stay short, because it does not wait for the budget.
     fn greet(&mut self, ctx: &mut EventContext, peer: PeerId) {
         if let Some(peer) = self.replica.peers.get(peer) {
             self.restarts.greet(ctx, peer);

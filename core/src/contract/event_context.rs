@@ -2,7 +2,7 @@
 //! the time, the database with what was written so far, the effects so far, and how many signatures
 //! may still be verified.
 
-use super::event::Outbox;
+use super::event::{Outbox, PeerId};
 use super::tables::Overlay;
 use crate::types::clock::Now;
 use crate::types::key::{SecretKey, Verifier};
@@ -45,9 +45,11 @@ pub(crate) const SIGNATURES_PER_EVENT_MAX: usize = 64;
 /// [`SignatureConsumer`], and leaves what it could not verify for the next event, which follows at
 /// once. Each leaves a few signatures to those after it: whoever floods us with messages slows
 /// votes down, and does not stop them.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct SignatureBudget {
-    left: usize,
+    spent: usize,
+    /// The peers whose certificates have proven invalid, each with the signatures that this took.
+    wasted: Vec<(PeerId, usize)>,
 }
 
 /// The parts of the node that verify signatures, in the order of their turns in an event. The
@@ -71,20 +73,29 @@ pub enum SignatureConsumer {
     Votes = 0,
 }
 
-impl Default for SignatureBudget {
-    fn default() -> SignatureBudget {
-        SignatureBudget { left: SIGNATURES_PER_EVENT_MAX }
-    }
-}
-
 impl SignatureBudget {
     /// How many signatures this consumer may verify now.
     pub fn left_for(&self, consumer: SignatureConsumer) -> usize {
-        self.left.saturating_sub(consumer as usize)
+        SIGNATURES_PER_EVENT_MAX.saturating_sub(self.spent).saturating_sub(consumer as usize)
     }
 
     /// Deducts `count` verified signatures from the budget.
     pub fn spend(&mut self, count: usize) {
-        self.left = self.left.saturating_sub(count);
+        self.spent = self.spent.saturating_add(count);
+    }
+
+    /// How many signatures the event has verified so far.
+    pub(crate) fn spent(&self) -> usize {
+        self.spent
+    }
+
+    /// Notes that a peer's certificate has proven invalid after `count` signatures, of which
+    /// earlier events may have verified some. The peer is charged for them.
+    pub(crate) fn note_wasted(&mut self, peer: PeerId, count: usize) {
+        self.wasted.push((peer, count));
+    }
+
+    pub(crate) fn take_wasted(&mut self) -> Vec<(PeerId, usize)> {
+        std::mem::take(&mut self.wasted)
     }
 }

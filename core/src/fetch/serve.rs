@@ -1,7 +1,7 @@
 //! Answers to peers that fetch: where our chain leaves theirs, headers, bodies, seals, states.
 //! Reads only, within limits.
 
-mod queue;
+pub(crate) mod queue;
 
 use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
@@ -13,8 +13,6 @@ use crate::types::codec;
 use crate::types::message::{ANCESTORS_MAX, Message, SEALS_BYTES_MAX, SEALS_MAX, STATE_PART_BYTES};
 use crate::types::point::Point;
 use crate::types::seal::Seal;
-
-pub(crate) use queue::{RequestQueue, answer_cost};
 
 /// Bytes of bodies in one answer: half of what a frame may hold, since the last body may be as
 /// large as the rest.

@@ -252,11 +252,11 @@ impl Blocks {
         self.round.replace(round)
     }
 
-    /// Sends a new peer our tip and, if we are a member, the ids of the messages that wait for a
-    /// block.
+    /// Sends a new peer our tip and, if both of us are members, the ids of the messages that wait
+    /// for a block. A stranger could draw half a megabyte of them with each new connection.
     pub(super) fn greet(&mut self, ctx: &mut EventContext, peers: &Peers, peer: PeerId) {
         ctx.out.send(peer, Message::Tip(self.own_tip(ctx.now)));
-        if self.is_masternode(peers) {
+        if self.is_masternode(peers) && peers.get(peer).is_some_and(|it| it.masternode) {
             self.relay.announce_mempool(ctx, peer, &self.mempool);
         }
         self.sync.wake();

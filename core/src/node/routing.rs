@@ -1,9 +1,9 @@
 //! Hands each input to the part of the node that it is for.
 //!
-//! Requests of peers first wait for their turn (`fetch/serve/queue.rs`). The peer is then charged
-//! what the answer has cost.
+//! The frames of peers first pass `node/metering.rs`, where they may have to wait for their turn.
 
 use super::Node;
+use super::metering::Frame;
 use crate::contract::event::step::Input;
 use crate::contract::event::{Acknowledged, Answer, Event, PeerId, Request, RequestId};
 use crate::contract::event_context::EventContext;
@@ -15,17 +15,13 @@ use crate::types::message::Message;
 use crate::types::message::past::PastQuestion;
 use crate::types::message::space::SpaceMessage;
 
-/// What a request to join is charged, in bytes. Checking its two signatures takes a board as long
-/// as sending this much.
-const JOIN_REQUEST_COST_BYTES: u64 = 32 * 1024;
-
 impl Node {
     pub(super) fn route(&mut self, ctx: &mut EventContext, input: Input) {
         match input {
             Input::Event(event) => self.route_event(ctx, event),
             Input::Received { peer, message, bytes } => {
                 if self.replica.peers.charge_extension_frame(ctx, peer, bytes) {
-                    self.route_extension(ctx, peer, &message, bytes);
+                    self.on_frame(ctx, peer, &Frame::Extension(message), bytes);
                 }
             }
             Input::Relayed { peer, ticket, channel } => {
@@ -53,7 +49,7 @@ impl Node {
         }
     }
 
-    fn route_extension(
+    pub(super) fn route_extension(
         &mut self,
         ctx: &mut EventContext,
         from: PeerId,
@@ -102,7 +98,7 @@ impl Node {
             }
             Event::Received { peer, message, bytes } => {
                 if replica.peers.spend(ctx, peer, &message, bytes) {
-                    self.route_message(ctx, peer, &message, bytes);
+                    self.on_frame(ctx, peer, &Frame::Message(message), bytes);
                 }
             }
             Event::Disconnected { peer, fault } => {
@@ -162,7 +158,7 @@ impl Node {
     }
 
     #[allow(clippy::too_many_lines, reason = "one table with a row for each kind of message")]
-    fn route_message(
+    pub(super) fn route_message(
         &mut self,
         ctx: &mut EventContext,
         from: PeerId,
@@ -171,9 +167,6 @@ impl Node {
     ) {
         let Node { replica, storage, signing, connections, availability, records, members, .. } =
             self;
-        if !signing.scan_for_own_signatures(ctx, replica, from, message) {
-            return;
-        }
         match message {
             Message::Hello(hello) => {
                 if replica.peers.hello(ctx, from, hello, &replica.blocks.chain().sealed().state) {
@@ -270,7 +263,7 @@ impl Node {
             Message::WantVotes { .. } | Message::WantAncestors { .. } | Message::Space(_)
         );
         if peer.masternode || !is_for_members {
-            self.requests.add(peer, request.clone());
+            self.work.add_request(peer, request.clone());
         }
     }
 
@@ -280,7 +273,7 @@ impl Node {
     fn on_messages_wanted(&mut self, ctx: &mut EventContext, from: PeerId, request: &Message) {
         let is_masternode = self.replica.is_masternode_peer(from);
         if is_masternode
-            && !self.requests.has_tx_requests(from)
+            && !self.work.has_tx_requests(from)
             && self.members.may_read(&self.replica, from)
         {
             if let Message::Want(ids) = request {
@@ -294,27 +287,14 @@ impl Node {
         }
     }
 
-    /// Answers the request whose turn it is. Each event answers only one, so that a vote or a block
-    /// never waits for more than one answer.
-    pub(super) fn answer_next_request(&mut self, ctx: &mut EventContext) {
-        let Some((to, request)) = self.requests.next(ctx.now.mono) else { return };
-        if let Some(refusal) =
-            access_denied_answer(&request).filter(|_| !self.members.may_read(&self.replica, to))
-        {
-            ctx.out.send(to, refusal);
-            return self.requests.charge(to, serve::answer_cost(Default::default(), 0));
-        }
-        ctx.db.take_reads();
-        let unread_bytes = self.serve(ctx, to, &request);
-        self.requests.charge(to, serve::answer_cost(ctx.db.take_reads(), unread_bytes));
-    }
-
-    /// Answers a request. Returns its cost in bytes apart from database reads, such as for data
-    /// that is sent from memory.
-    fn serve(&mut self, ctx: &mut EventContext, to: PeerId, request: &Message) -> u64 {
+    /// Answers a request whose turn has come.
+    pub(super) fn serve(&mut self, ctx: &mut EventContext, to: PeerId, request: &Message) {
         let replica = &mut self.replica;
-        let sent_before = ctx.out.count();
-        let mut unread_bytes = 0;
+        if let Some(refusal) =
+            access_denied_answer(request).filter(|_| !self.members.may_read(replica, to))
+        {
+            return ctx.out.send(to, refusal);
+        }
         match request {
             Message::Find { request, locator } => {
                 ctx.out.send(to, serve::common_point(&ctx.db, *request, locator, replica.chain()));
@@ -324,7 +304,6 @@ impl Node {
             }
             Message::WantAncestors { request, of } => {
                 ctx.out.send(to, serve::ancestors(&ctx.db, *request, of, replica.chain()));
-                unread_bytes = ctx.out.frame_bytes_from_output(sent_before);
             }
             Message::WantBodies { request, points } => {
                 ctx.out.send(to, serve::bodies(&ctx.db, *request, points))
@@ -338,11 +317,9 @@ impl Node {
             }
             Message::WantVotes { .. } => {
                 self.signing.serve_votes(ctx, replica, to, request);
-                unread_bytes = ctx.out.frame_bytes_from_output(sent_before);
             }
             Message::Want(ids) => {
                 replica.blocks.serve_messages(ctx, to, ids);
-                unread_bytes = ctx.out.frame_bytes_from_output(sent_before);
             }
             Message::Space(message) => self.serve_snapshot_part(ctx, to, message),
             Message::Cold(message) => {
@@ -355,18 +332,14 @@ impl Node {
                     message,
                 );
                 answer.into_iter().for_each(|it| ctx.out.send(to, Message::Cold(it)));
-                unread_bytes = JOIN_REQUEST_COST_BYTES;
             }
             Message::Join(request) => {
                 let book = self.connections.address_book();
                 self.joining.answer_join(ctx, replica, book, to, request);
-                unread_bytes =
-                    ctx.out.frame_bytes_from_output(sent_before) + JOIN_REQUEST_COST_BYTES;
             }
             // Only requests are queued.
             _ => {}
         }
-        unread_bytes
     }
 
     fn serve_snapshot_part(&self, ctx: &mut EventContext, to: PeerId, message: &SpaceMessage) {

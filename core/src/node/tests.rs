@@ -9,6 +9,7 @@ mod equivocations;
 mod health;
 mod prepared_fork;
 mod sealing;
+mod strangers;
 mod withheld_bodies;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

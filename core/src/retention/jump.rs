@@ -289,7 +289,8 @@ impl Jump {
                 }
                 Err(failure) => {
                     self.drop_failed_peer(attempt, peers, peer, now, 1);
-                    if failure == SearchFailure::Invalid {
+                    if let SearchFailure::Invalid { checked_signatures } = failure {
+                        ctx.budget.note_wasted(peer, checked_signatures);
                         peers.ban(ctx, peer, ByeReason::Invalid);
                     }
                 }

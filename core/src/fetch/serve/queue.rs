@@ -1,165 +1,274 @@
-//! Requests that wait for their answer, and who is answered next (`docs/protocol.md` §11).
+//! The work that peers have given us, and whose turn is next (`docs/protocol.md` §11).
 //!
 //! The problem: a request of some bytes can make a node read thousands of rows and send a megabyte.
 //! When each request is answered at once, one stranger keeps a board so busy that it neither forges
 //! nor votes; and a limit for each connection does not help against ten strangers.
 //!
-//! 1. All members share one budget for reading and sending (`COST_BUDGETS_PER_SECOND`), and all
-//!    strangers share one that is a tenth as large. An answer is charged afterwards, when its cost
-//!    is known.
-//! 2. While nothing is left, requests wait. Nobody is closed for asking too much: an honest node
-//!    that fetches the whole chain always asks as fast as it is answered.
+//! 1. The peers of each [`Group`] share one budget for reading, sending and verifying. Work is
+//!    charged afterwards, when its cost is known.
+//! 2. While nothing is left, work waits. Nobody is closed for asking too much: an honest node that
+//!    fetches the whole chain always asks as fast as it is answered.
 //! 3. The waiting peer that has cost least so far is next, so expensive requests starve nobody.
-//! 4. A peer has one waiting request of each kind, and ten for messages. A newer one takes the
-//!    place of the oldest, since a node that asks again has given up on the one before. So the
-//!    queue is bounded by the number of connections.
+//!    The work of one peer is done in the order of its arrival.
+//! 4. A peer has one waiting request of each kind, and ten for messages. A newer one evicts the
+//!    oldest, since a node that asks again has given up on the one before.
+//! 5. No other frame is dropped, because later ones may depend on it. If such frames take too much
+//!    memory, a connection is closed.
+//!
+//! `node/metering.rs` decides what has to wait here, and measures the cost.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use crate::blocks::relay::OPEN_REQUESTS_PER_PEER_MAX;
 use crate::contract::event::PeerId;
-use crate::contract::tables::ReadStats;
 use crate::p2p::peers::Peer;
 use crate::types::clock::Monotonic;
 use crate::types::message::Message;
 
-/// The budgets per second of all members and of all strangers. That of strangers is about two
-/// answers with 512 headers, or 600 KB of bodies.
-const COST_BUDGETS_PER_SECOND: [i64; 2] = [3_000, 300];
-/// Reading this many rows costs one unit of the budget.
-const ROWS_PER_COST_UNIT: u64 = 16;
-const BYTES_PER_COST_UNIT: u64 = 2_048;
+/// The most memory that the waiting frames of all groups take.
+pub const WAITING_FRAMES_BYTES: usize = COST_BUDGETS_PER_SECOND.len() * GROUP_FRAME_BYTES_MAX;
 
-/// The requests of peers that we have not answered yet, scheduled fairly by cost.
-#[derive(Debug)]
-pub(crate) struct RequestQueue {
-    /// The members, then the strangers. A peer is in at most one group.
-    members_and_strangers: [PeerBudgetGroup; 2],
+/// All costs are counted in bytes sent. This is the *unit* of the protocol's text.
+pub(crate) const COST_UNIT: u64 = 2_048;
+/// The budget of each [`Group`]. That of strangers is about two answers with 512 headers.
+const COST_BUDGETS_PER_SECOND: [u64; 3] = [3_000 * COST_UNIT, 300 * COST_UNIT, 300 * COST_UNIT];
+/// A peer that is new or was idle may cost this much before it takes turns with the busy ones. That
+/// is enough for a board's visit to a reader.
+const HEAD_START: u64 = 32 * COST_UNIT;
+/// The most memory for the waiting frames of one group. The longest frame has 2 MiB.
+const GROUP_FRAME_BYTES_MAX: usize = 3 * 1024 * 1024;
+/// A group can save up its budget for this long.
+const SECOND_US: u64 = 1_000_000;
+
+/// The peers that share a budget, in the order in which they are served.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Group {
+    Members,
+    /// The strangers that we have dialled. A node that was long offline catches up from these, so
+    /// those who dial in must not be able to use up their budget.
+    DialledStrangers,
+    InboundStrangers,
 }
 
-/// Peers that share an allowance.
-#[derive(Debug)]
-struct PeerBudgetGroup {
-    units_per_second: i64,
-    /// Thousandths of a unit that may be spent now. Negative after an expensive answer.
-    credit_milliunits: i64,
-    refilled_at: Monotonic,
-    peers: BTreeMap<PeerId, PeerRequests>,
-    /// The total cost of the peer that was served last. A newcomer starts at this cost, or it would
-    /// go first until it had cost as much as peers that have been here for hours.
-    new_peer_starting_cost: u64,
+/// Something that waits for a peer's turn.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Work {
+    /// A request that the peer repeats if it gets no answer.
+    Request(Box<Message>),
+    /// Any other frame. It waits encoded, so that we know how much memory it takes.
+    Frame(Box<[u8]>),
 }
 
-/// The requests of one peer, the oldest first, and what its answers have cost.
+/// The work for peers that we have not done yet, scheduled fairly by cost.
+#[derive(Debug)]
+pub(crate) struct WorkQueue {
+    /// One for each [`Group`]. A peer is in at most one of them.
+    groups: [GroupQueue; 3],
+    /// How many frames have had to wait since the start.
+    delayed_frames: u64,
+}
+
+/// The budget of one group, and the work of its peers.
 #[derive(Debug, Default)]
-struct PeerRequests {
-    waiting: Vec<Message>,
-    total_served_cost: u64,
+struct GroupQueue {
+    budget_per_second: u64,
+    /// When all that the group has spent is earned again. It counts microseconds, since the cost of
+    /// most frames is earned in less than a millisecond.
+    full_at_us: u64,
+    peers: BTreeMap<PeerId, PeerQueue>,
+    /// A peer that begins to wait counts as having cost at least this much. Otherwise it would go
+    /// first until it had cost as much as peers that have been busy for hours.
+    starting_cost: u64,
 }
 
-/// What an answer costs: what was read for it, and bytes that were sent without being read.
-pub(crate) fn answer_cost(reads: ReadStats, unread_bytes: u64) -> u64 {
-    1 + reads.rows / ROWS_PER_COST_UNIT + (reads.bytes + unread_bytes) / BYTES_PER_COST_UNIT
+/// The work for one peer, the oldest first, and what the peer has cost.
+#[derive(Debug, Default)]
+struct PeerQueue {
+    waiting: VecDeque<Work>,
+    /// Invariant: the sum of [`Work::frame_bytes`] over `waiting`.
+    frame_bytes: usize,
+    total_cost: u64,
 }
 
-impl Default for RequestQueue {
-    fn default() -> RequestQueue {
-        RequestQueue { members_and_strangers: COST_BUDGETS_PER_SECOND.map(PeerBudgetGroup::new) }
+impl Group {
+    pub(crate) fn of(peer: &Peer) -> Group {
+        match (peer.masternode, peer.dialled) {
+            (true, _) => Group::Members,
+            (false, true) => Group::DialledStrangers,
+            (false, false) => Group::InboundStrangers,
+        }
     }
 }
 
-impl RequestQueue {
+impl Work {
+    fn request(&self) -> Option<&Message> {
+        if let Work::Request(request) = self { Some(request) } else { None }
+    }
+
+    /// The memory that a frame takes, with 64 bytes for its place in the queue and the allocator.
+    fn frame_bytes(&self) -> usize {
+        if let Work::Frame(frame) = self { frame.len() + 64 } else { 0 }
+    }
+}
+
+impl Default for WorkQueue {
+    fn default() -> WorkQueue {
+        let group = |budget_per_second| GroupQueue { budget_per_second, ..GroupQueue::default() };
+        WorkQueue { groups: COST_BUDGETS_PER_SECOND.map(group), delayed_frames: 0 }
+    }
+}
+
+impl WorkQueue {
     /// Queues a request. If the peer has too many of that kind, its oldest is dropped.
-    pub(crate) fn add(&mut self, peer: &Peer, request: Message) {
-        let [members, strangers] = &mut self.members_and_strangers;
-        let (group, other) =
-            if peer.masternode { (members, strangers) } else { (strangers, members) };
-        if let Some(moved) = other.peers.remove(&peer.id) {
-            // The peer has become a member, or has ceased to be one.
-            group.peers.insert(peer.id, PeerRequests { total_served_cost: 0, ..moved });
-        }
-        let starting_cost = group.new_peer_starting_cost;
-        let requests = group.peers.entry(peer.id).or_default();
-        if requests.waiting.is_empty() || requests.total_served_cost == 0 {
-            requests.total_served_cost = requests.total_served_cost.max(starting_cost);
-        }
+    pub(crate) fn add_request(&mut self, peer: &Peer, request: Message) {
+        let waiting = &mut self.enter(peer).waiting;
         let most = if matches!(request, Message::Want(_)) { OPEN_REQUESTS_PER_PEER_MAX } else { 1 };
-        let alike = |other: &Message| other.kind() == request.kind();
-        if requests.waiting.iter().filter(|other| alike(other)).count() >= most {
-            if let Some(oldest) = requests.waiting.iter().position(alike) {
-                requests.waiting.remove(oldest);
+        let alike = |other: &Work| other.request().is_some_and(|it| it.kind() == request.kind());
+        if waiting.iter().filter(|other| alike(other)).count() >= most {
+            if let Some(oldest) = waiting.iter().position(alike) {
+                waiting.remove(oldest);
             }
         }
-        requests.waiting.push(request);
+        waiting.push_back(Work::Request(Box::new(request)));
+    }
+
+    /// Queues an encoded frame. Returns the peers whose work was dropped to make room. The caller
+    /// must close their connections.
+    pub(crate) fn add_frame(&mut self, peer: &Peer, frame: Vec<u8>) -> Vec<PeerId> {
+        self.delayed_frames += 1;
+        let (queue, work) = (self.enter(peer), Work::Frame(frame.into()));
+        queue.frame_bytes += work.frame_bytes();
+        queue.waiting.push_back(work);
+        let group = &mut self.groups[Group::of(peer) as usize];
+        std::iter::from_fn(|| group.evict_if_full()).collect()
+    }
+
+    /// Whether a frame of this peer may be handled without waiting. A member's frame waits only
+    /// behind those that it has sent while we took it for a stranger.
+    pub(crate) fn admit(&mut self, peer: &Peer, now: Monotonic) -> bool {
+        let queue = self.enter(peer);
+        if peer.masternode {
+            return queue.frame_bytes == 0;
+        }
+        let group = &self.groups[Group::of(peer) as usize];
+        group.waiting_peers().next().is_none() && group.has_budget_at() <= now
     }
 
     /// Whether a peer waits for messages: later requests for messages wait, too, since they are
     /// answered in their order.
     pub(crate) fn has_tx_requests(&self, peer: PeerId) -> bool {
-        let peers = self.members_and_strangers.iter().filter_map(|group| group.peers.get(&peer));
-        peers
-            .flat_map(|requests| &requests.waiting)
-            .any(|request| matches!(request, Message::Want(_)))
+        let is_want = |work: &Work| matches!(work.request(), Some(Message::Want(_)));
+        let queue = self.groups.iter().find_map(|group| group.peers.get(&peer));
+        queue.is_some_and(|queue| queue.waiting.iter().any(is_want))
     }
 
-    /// The request to be answered now; `charge` must follow.
-    pub(crate) fn next(&mut self, now: Monotonic) -> Option<(PeerId, Message)> {
-        self.members_and_strangers.iter_mut().find_map(|group| group.next(now))
+    /// Takes work whose turn has come, if it is of the wanted sort. `charge` must follow.
+    pub(crate) fn next(
+        &mut self,
+        now: Monotonic,
+        is_wanted: fn(&Work) -> bool,
+    ) -> Option<(PeerId, Work)> {
+        self.groups.iter_mut().find_map(|group| group.next(now, is_wanted))
     }
 
-    /// Charges the cost of an answer to the peer and to its group's budget.
-    pub(crate) fn charge(&mut self, peer: PeerId, cost: u64) {
-        for group in &mut self.members_and_strangers {
-            if let Some(requests) = group.peers.get_mut(&peer) {
-                requests.total_served_cost = requests.total_served_cost.saturating_add(cost);
-                group.credit_milliunits -= 1_000 * i64::try_from(cost).unwrap_or(i64::MAX / 1_000);
-            }
+    /// Charges a peer and its group. A peer that has left counts as an inbound stranger.
+    pub(crate) fn charge(&mut self, peer: PeerId, now: Monotonic, cost: u64) {
+        let position = self.groups.iter().position(|group| group.peers.contains_key(&peer));
+        let group = &mut self.groups[position.unwrap_or(Group::InboundStrangers as usize)];
+        group.spend(now, cost);
+        if let Some(queue) = group.peers.get_mut(&peer) {
+            let with_head_start = queue.total_cost.saturating_sub(HEAD_START);
+            group.starting_cost = group.starting_cost.max(with_head_start);
+            queue.total_cost = queue.total_cost.saturating_add(cost);
         }
+    }
+
+    /// Charges a group for work that could not wait. Half a second of debt is the limit for that,
+    /// so that a burst of new connections does not hold up the waiting work for long.
+    pub(crate) fn charge_urgent(&mut self, group: Group, now: Monotonic, cost: u64) {
+        let group = &mut self.groups[group as usize];
+        if group.has_budget_at() < now.plus(500) {
+            group.spend(now, cost);
+        }
+    }
+
+    pub(crate) fn delayed_frames(&self) -> u64 {
+        self.delayed_frames
     }
 
     pub(crate) fn on_disconnected(&mut self, peer: PeerId) {
-        self.members_and_strangers.iter_mut().for_each(|group| _ = group.peers.remove(&peer));
+        self.groups.iter_mut().for_each(|group| _ = group.remove(peer));
     }
 
-    /// When the next request may be answered.
+    /// When the next waiting work may be done.
     pub(crate) fn due(&self) -> Option<Monotonic> {
-        self.members_and_strangers.iter().filter_map(PeerBudgetGroup::due).min()
+        let busy = self.groups.iter().filter(|group| group.waiting_peers().next().is_some());
+        busy.map(GroupQueue::has_budget_at).min()
+    }
+
+    /// Returns a peer's queue, after moving it if the peer has become a member or ceased to be one.
+    fn enter(&mut self, peer: &Peer) -> &mut PeerQueue {
+        let own = Group::of(peer) as usize;
+        let mut others = self.groups.iter_mut().enumerate().filter(|(at, _)| *at != own);
+        let moved = others.find_map(|(_, group)| group.remove(peer.id));
+        let GroupQueue { peers, starting_cost, .. } = &mut self.groups[own];
+        let new = || PeerQueue { total_cost: *starting_cost, ..moved.unwrap_or_default() };
+        let queue = peers.entry(peer.id).or_insert_with(new);
+        if queue.waiting.is_empty() {
+            queue.total_cost = queue.total_cost.max(*starting_cost);
+        }
+        queue
     }
 }
 
-impl PeerBudgetGroup {
-    fn new(units_per_second: i64) -> PeerBudgetGroup {
-        let credit_milliunits = 1_000 * units_per_second;
-        let (refilled_at, peers) = (Monotonic(0), BTreeMap::new());
-        PeerBudgetGroup {
-            units_per_second,
-            credit_milliunits,
-            refilled_at,
-            peers,
-            new_peer_starting_cost: 0,
-        }
+impl GroupQueue {
+    fn waiting_peers(&self) -> impl Iterator<Item = (&PeerId, &PeerQueue)> {
+        self.peers.iter().filter(|(_, queue)| !queue.waiting.is_empty())
     }
 
-    fn next(&mut self, now: Monotonic) -> Option<(PeerId, Message)> {
-        let waiting = self.peers.iter_mut().filter(|(_, requests)| !requests.waiting.is_empty());
-        let (peer, requests) = waiting.min_by_key(|(_, requests)| requests.total_served_cost)?;
-        let passed = i64::try_from(now.since(self.refilled_at)).unwrap_or(i64::MAX);
-        let most = 1_000 * self.units_per_second;
-        let earned = passed.saturating_mul(self.units_per_second);
-        self.credit_milliunits = self.credit_milliunits.saturating_add(earned).min(most);
-        self.refilled_at = now;
-        if self.credit_milliunits <= 0 {
+    /// The time from which the group is out of debt.
+    fn has_budget_at(&self) -> Monotonic {
+        Monotonic(self.full_at_us.saturating_sub(SECOND_US).div_ceil(1_000))
+    }
+
+    fn spend(&mut self, now: Monotonic, cost: u64) {
+        let cost_us = cost.saturating_mul(SECOND_US).div_ceil(self.budget_per_second);
+        self.full_at_us = self.full_at_us.max(now.0.saturating_mul(1_000)).saturating_add(cost_us);
+    }
+
+    fn next(&mut self, now: Monotonic, is_wanted: fn(&Work) -> bool) -> Option<(PeerId, Work)> {
+        let (&peer, queue) = self.waiting_peers().min_by_key(|(_, queue)| queue.total_cost)?;
+        if now < self.has_budget_at() || !queue.waiting.front().is_some_and(is_wanted) {
             return None;
         }
-        self.new_peer_starting_cost = requests.total_served_cost;
-        Some((*peer, requests.waiting.remove(0)))
+        let queue = self.peers.get_mut(&peer)?;
+        let work = queue.waiting.pop_front()?;
+        queue.frame_bytes -= work.frame_bytes();
+        if queue.waiting.is_empty() {
+            queue.waiting.shrink_to_fit();
+        }
+        Some((peer, work))
     }
 
-    fn due(&self) -> Option<Monotonic> {
-        self.peers.values().any(|requests| !requests.waiting.is_empty()).then(|| {
-            let lacking = u64::try_from(1 - self.credit_milliunits.min(1)).unwrap_or(0);
-            self.refilled_at.plus(lacking.div_ceil(self.units_per_second.unsigned_abs()))
-        })
+    /// Removes a peer. Those that come later start with a share of what it has cost, or peers that
+    /// reconnect after each answer would always go before one that stays.
+    fn remove(&mut self, peer: PeerId) -> Option<PeerQueue> {
+        let queue = self.peers.remove(&peer)?;
+        let sharers = self.waiting_peers().count() as u64 + 1;
+        self.starting_cost += queue.total_cost.saturating_sub(self.starting_cost) / sharers;
+        Some(queue)
+    }
+
+    /// If the waiting frames take too much memory, removes the peer that has cost most among those
+    /// that take more than an equal share.
+    fn evict_if_full(&mut self) -> Option<PeerId> {
+        if self.peers.values().map(|it| it.frame_bytes).sum::<usize>() <= GROUP_FRAME_BYTES_MAX {
+            return None;
+        }
+        let share = GROUP_FRAME_BYTES_MAX / self.peers.len();
+        let large = self.peers.iter().filter(|(_, queue)| queue.frame_bytes > share);
+        let (&peer, _) = large.max_by_key(|(_, queue)| (queue.total_cost, queue.frame_bytes))?;
+        self.remove(peer).map(|_| peer)
     }
 }
 

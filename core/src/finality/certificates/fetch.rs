@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::{AddSealResult, Certificates, Conflict, SealError, SealRelation};
 use crate::contract::event::PeerId;
-use crate::contract::event_context::{EventContext, SignatureConsumer};
+use crate::contract::event_context::{EventContext, SIGNATURES_PER_EVENT_MAX, SignatureConsumer};
 use crate::contract::pruned;
 use crate::contract::tables::{self, Table};
 use crate::finality::backoff::Backoff;
@@ -423,10 +423,12 @@ impl Certificates {
     /// far.
     fn on_invalid_seal(
         &mut self,
-        ctx: &EventContext,
+        ctx: &mut EventContext,
         peers: &mut Peers,
         page: &SealPage,
     ) -> Option<(PeerId, ByeReason)> {
+        // A batch may have been checked ahead, too.
+        ctx.budget.note_wasted(page.from, page.verified_signatures + SIGNATURES_PER_EVENT_MAX);
         self.fetch.penalize_and_back_off(peers, page.from, ctx.now.mono);
         if page.has_common_seal {
             return Some((page.from, ByeReason::Invalid));

@@ -11,7 +11,7 @@ use crate::types::key::PublicKey;
 
 /// How many frames a masternode may send in a burst, and how many more per second. That is far more
 /// than an honest one sends at the start of a round of 4,096 members, and far too few to overload a
-/// small computer. `fetch/serve/queue.rs` limits the cost of our answers.
+/// small computer. `node/metering.rs` limits the work that the frames cause.
 const FRAME_BURST_MAX: u64 = 5_000;
 const FRAMES_PER_SECOND: u64 = 1_000;
 /// A stranger's initial budget and refill rate are a masternode's divided by this. Its maximum is

@@ -41,7 +41,7 @@ pub(crate) enum SearchFailure {
     /// The peer has nothing that follows from our root. It may be on another chain.
     Unconnected,
     /// The peer has sent a certificate that is invalid on every chain.
-    Invalid,
+    Invalid { checked_signatures: usize },
 }
 
 impl SealChainSearch {
@@ -155,7 +155,7 @@ impl SealChainSearch {
             )
         });
         ctx.budget.spend(most - left);
-        if !verified.map_err(|_| SearchFailure::Invalid)? {
+        if !verified.map_err(|_| SearchFailure::Invalid { checked_signatures: done })? {
             self.link_being_verified = Some((link, done));
             return Ok(false);
         }
