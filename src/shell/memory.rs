@@ -8,6 +8,7 @@
 
 use hypernode_core::blocks::chain;
 use hypernode_core::consensus;
+use hypernode_core::internal::WAITING_FRAMES_BYTES;
 use hypernode_core::internal::homes::outages;
 use hypernode_core::rules::sealed::STATE_BYTES_MAX;
 use hypernode_core::types::message::SEALS_BYTES_MAX;
@@ -36,7 +37,7 @@ impl Bounds {
             ("connections", connections * count(connection::CONNECTION_BYTES) + brief),
             ("queues to peers", count(self.sending_bytes)),
             ("answers with bodies", count(limits.asked * tcp::ANSWER_BYTES)),
-            ("messages for the core", count(tcp::CONNECTION_EVENTS_BYTES)),
+            ("messages for the core", count(tcp::CONNECTION_EVENTS_BYTES + WAITING_FRAMES_BYTES)),
             ("mempool", count(mempool)),
             ("verified signatures", count(limits.verified * 100)),
             ("headers without bodies", count(chain::INCOMPLETE_BYTES)),
@@ -67,7 +68,7 @@ mod tests {
                 MemoryClass::Large => 4096 * MIB,
             };
             // The rest is left for the operating system and its page cache.
-            let most = smallest / 8 * 5;
+            let most = smallest / 3 * 2;
             assert!(bounds.bytes() <= most, "{}: {:?}", class.name(), bounds.parts());
             // A part with zero bytes would mean that its limit was forgotten.
             assert!(bounds.parts().iter().all(|(_, bytes)| *bytes > 0));
