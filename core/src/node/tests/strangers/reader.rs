@@ -116,21 +116,18 @@ impl Reader {
     pub(super) fn step(&mut self, input: Input) {
         let now = now(&self.builder.network, self.now_ms);
         for output in self.node.step(now, input, Vec::new(), &self.disk) {
-            match output {
-                Output::Effect(Effect::Persist(batch)) => self.disk.write(batch),
-                Output::Effect(Effect::Send { peers, message }) => {
-                    if let Message::WantSeals { request, .. } = *message {
-                        self.seal_request = Some((peers[0], request));
-                    }
-                    self.record(&peers, &message.to_frame());
+            if let Output::Effect(Effect::Persist(batch)) = output {
+                self.disk.write(batch);
+            } else if let Output::Effect(Effect::Send { peers, message }) = output {
+                if let Message::WantSeals { request, .. } = *message {
+                    self.seal_request = Some((peers[0], request));
                 }
-                Output::Send { peers, message } => {
-                    if let ExtensionMessage::Reading(ReadingMessage::Readings(list)) = &*message {
-                        self.registry = list.last().expect("the ledger is fresh").registry;
-                    }
-                    self.record(&peers, &message.to_frame());
+                self.record(&peers, &message.to_frame());
+            } else if let Output::Send { peers, message } = output {
+                if let ExtensionMessage::Reading(ReadingMessage::Readings(list)) = &*message {
+                    self.registry = list.last().expect("the ledger is fresh").registry;
                 }
-                _ => {}
+                self.record(&peers, &message.to_frame());
             }
         }
     }
