@@ -13,7 +13,7 @@
 
 use std::rc::Rc;
 
-use super::trust_lists::{SIGNATURE_COST_BYTES, TrustLists};
+use super::trust_lists::{SIGNATURE_COST_BYTES, TrustLists, charge_member};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::pruned;
@@ -124,15 +124,19 @@ impl Restarts {
                 let read = |position| pruned::get(&ctx.db, RowKind::Restart, &row_key(position));
                 if let Some(restart) = position.and_then(read) {
                     send(ctx, vec![from], RestartMessage::Restart(restart));
-                    peers.charge(ctx, from, ctx.out.frame_bytes_from_output(sent_before));
+                    charge_member(ctx, peers, from, ctx.out.frame_bytes_from_output(sent_before));
                 }
             }
             // Signatures that do not count are no offence: the peer's file may name other keys.
             RestartMessage::Restart(restart) => {
-                if peers.charge(ctx, from, SIGNATURE_COST_BYTES * restart.signatures.len() as u64) {
-                    self.add(ctx, peers, restart);
-                    self.note_if_void(ctx, peers.peer_mut(from), lists, restart);
-                }
+                charge_member(
+                    ctx,
+                    peers,
+                    from,
+                    SIGNATURE_COST_BYTES * restart.signatures.len() as u64,
+                );
+                self.add(ctx, peers, restart);
+                self.note_if_void(ctx, peers.peer_mut(from), lists, restart);
             }
         }
     }

@@ -102,11 +102,16 @@ impl TrustLists {
                 for signed in digests.iter().filter_map(|it| self.get(it)).take(self.stored.len()) {
                     send(ctx, vec![from], &TrustMessage::List(Box::new(signed.clone())));
                 }
-                peers.charge(ctx, from, ctx.out.frame_bytes_from_output(sent_before));
+                charge_member(ctx, peers, from, ctx.out.frame_bytes_from_output(sent_before));
             }
             // Signatures that do not count are no offence: the peer's file may name other keys.
             TrustMessage::List(signed) => {
-                peers.charge(ctx, from, SIGNATURE_COST_BYTES * signed.signatures.len() as u64);
+                charge_member(
+                    ctx,
+                    peers,
+                    from,
+                    SIGNATURE_COST_BYTES * signed.signatures.len() as u64,
+                );
                 self.add(ctx, peers, *signed);
             }
         }
@@ -193,6 +198,14 @@ impl TrustLists {
 fn successor(network: &Network, signed: &SignedList) -> Option<Network> {
     let follows = signed.list.number > list_number(network) && signed.is_signed_for(network);
     follows.then(|| signed.apply_to(network).ok())?
+}
+
+/// Charges the connection of a member. Strangers wait for their shared budget instead, so that a
+/// node that was long offline can fetch all lists and restarts at once.
+pub(super) fn charge_member(ctx: &mut EventContext, peers: &mut Peers, peer: PeerId, bytes: u64) {
+    if peers.get(peer).is_some_and(|it| it.masternode) {
+        peers.charge(ctx, peer, bytes);
+    }
 }
 
 fn knows_lists(peer: &Peer) -> bool {

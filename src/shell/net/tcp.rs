@@ -47,7 +47,7 @@ pub use socket::bind;
 
 /// The most connection events that may queue for the driver. When the queue is full, reading
 /// pauses.
-const CONNECTION_EVENTS_MAX: usize = 64;
+const CONNECTION_EVENTS_MAX: usize = 32;
 /// The memory budget of the queued connection events. The largest unsolicited message is a quorum.
 pub const CONNECTION_EVENTS_BYTES: usize = CONNECTION_EVENTS_MAX * QUORUM_BYTES_MAX;
 /// The most memory that a response with block bodies uses, raw and decoded.
