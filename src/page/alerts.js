@@ -2,7 +2,7 @@
 
 import { ask } from "./api.js";
 import { interval, list, moment, shortName } from "./format.js";
-import { every, useAction, useAnswer } from "./live.js";
+import { useAction, usePolled } from "./live.js";
 import { QrCode } from "./qr.js";
 import { Field, IfWriting, Outcome, submitting } from "./tools.js";
 import { Card, Copyable, Problem, html, sentence, useEffect, useRef, useState } from "./ui.js";
@@ -93,7 +93,7 @@ function WhoTells({
 function TestAndMute({ overview }) {
   const { isBusy, error, run } = useAction();
   const [test, setTest] = useState(/** @type {{before: number, at: number} | null} */ (null));
-  const { answer } = useAnswer("v1/watch", `${every(overview, 2)} ${isBusy}`);
+  const { answer } = usePolled("v1/watch", 2, isBusy);
   const isSent = test && answer?.last_test?.at > test.before;
   const [tone, text] = !test
     ? []
@@ -107,7 +107,7 @@ function TestAndMute({ overview }) {
   const mute = (/** @type {number} */ mute_until) => ask("v1/watch", { mute_until });
   const until = answer?.muted_until;
   return html`
-    <${IfWriting} overview=${overview}>
+    <${IfWriting}>
       <button id="test" class="primary" aria-disabled=${isBusy} onClick=${send}>Send a test</button>
       <${Outcome} tone=${tone} text=${text} />
       <form id="mute" class="fields" onSubmit=${submitting(run, ({ hours }) => mute(until ? 0 : overview.time + hours * 3600_000))}>
@@ -190,16 +190,10 @@ function TimeZone({ settings: { time_zone, system_time_zone, configured }, chang
 
 /** @param {{overview: Overview}} props */
 export function Alerts({ overview }) {
-  const [saves, setSaves] = useState(0);
   const status = useRef(/** @type {HTMLElement | null} */ (null));
-  const version = `${every(overview, 3)} ${saves}`;
-  const { answer: settings, error } = useAnswer("v1/settings", version);
-  const senders = useAnswer("v1/status", version).answer?.alerts;
-  /** @param {object} values */
-  async function change(values) {
-    await ask("v1/settings", values);
-    setSaves(saves + 1);
-  }
+  const { answer: settings, error, refresh, refreshes: saves } = usePolled("v1/settings", 3);
+  const senders = usePolled("v1/status", 3, saves).answer?.alerts;
+  const change = (/** @type {object} */ values) => ask("v1/settings", values).then(refresh);
   // Switching alerts off ends those to the second contact too.
   const hasSecond = settings?.second_contact && !settings.configured.includes("second_contact");
   const save = (/** @type {string} */ contact) =>
@@ -207,7 +201,7 @@ export function Alerts({ overview }) {
   const contact = settings?.contact ?? settings?.second_contact;
   // The button that was pressed is gone, so the keyboard goes on from the new contact.
   useEffect(() => void (saves && status.current?.focus()), [contact]);
-  const choose = html`<${IfWriting} overview=${overview}><${Choose} contact=${contact} save=${save} /><//>`;
+  const choose = html`<${IfWriting}><${Choose} contact=${contact} save=${save} /><//>`;
   return html`<${Card} id="alerts" title="Alerts">
     <${Problem} error=${error} />
     <div role="status" tabindex="-1" ref=${status}>

@@ -2,7 +2,7 @@
 
 import { ask } from "./api.js";
 import { list, moment } from "./format.js";
-import { every, useAction, useAnswer } from "./live.js";
+import { useAction, usePolled } from "./live.js";
 import { Confirm, Field, IfWriting, Outcome, download, submitting } from "./tools.js";
 import { Card, Problem, html, useState } from "./ui.js";
 
@@ -37,7 +37,7 @@ export function Backup({ overview }) {
   const [made, setMade] = useState(/** @type {{name: string, file: string} | null} */ (null));
   const [asksEarlier, setAsksEarlier] = useState(false);
   const { isBusy, error, run } = useAction();
-  const { answer, error: unread } = useAnswer("v1/backup", every(overview, 2));
+  const { answer, error: unread } = usePolled("v1/backup", 2);
   /** @param {Record<string, string>} values */
   async function make(values) {
     const { file } = await ask("v1/backup", values).catch((failure) => {
@@ -67,7 +67,7 @@ export function Backup({ overview }) {
     <p>If the card dies, one small file brings back your place, your monitors and your alerts. Choose <i>Restore</i> on the new card's page.</p>
     <${Outcome} ...${answer && !isBusy && !error ? describe(answer) : {}} />
     ${answer?.has_separate_cold_key && html`<p class="soft small">Your cold key is in a file of its own. Keep that too, in case this board is stolen.</p>`}
-    <${IfWriting} overview=${overview}>${saved ?? form}<//>
+    <${IfWriting}>${saved ?? form}<//>
     <${Problem} error=${error ?? unread} />
   <//>`;
 }
@@ -75,7 +75,7 @@ export function Backup({ overview }) {
 /** What a restored board needs of its owner before it signs. @param {{overview: Overview}} props */
 export function Restoring({ overview }) {
   const isAsked = overview.access === "write" && overview.reasons.some((it) => it.code === "restoring");
-  const { answer } = useAnswer(isAsked ? "v1/restore" : null, every(overview, 2));
+  const { answer } = usePolled(isAsked ? "v1/restore" : null, 2);
   const { isBusy, error, run } = useAction();
   const { stage, answered = [], missing = [] } = answer ?? {};
   const goOn = () => run(() => ask("v1/restore", { gone: missing }));

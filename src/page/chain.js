@@ -2,7 +2,7 @@
 // `/blocks/HEIGHT` (a list, from that height down), `/block/HEIGHT`, `/seal/INDEX` and `/message/HEIGHT/ID`.
 
 import { count, number, shorten, when } from "./format.js";
-import { useAnswer, withChain } from "./live.js";
+import { useChain } from "./live.js";
 import { Card, Problem, html } from "./ui.js";
 
 /** @import { Header, Message, Overview, Seal } from "./types.js" */
@@ -55,7 +55,7 @@ function table(titles, rows) {
 function Blocks({ overview, top }) {
   const range =
     top === null ? `count=${LISTED}` : `start=${Math.max(1, top - LISTED + 1)}&count=${Math.min(top, LISTED)}`;
-  const { answer, error } = useAnswer(`v1/headers?${range}`, withChain(overview));
+  const { answer, error } = useChain(`v1/headers?${range}`);
   /** @type {ForgedHeader[]} */
   const all = answer?.headers ?? [];
   // Genesis has no forger.
@@ -84,7 +84,7 @@ function Blocks({ overview, top }) {
 
 /** @param {{overview: Overview, height: number}} props */
 function Block({ overview, height }) {
-  const { answer, error } = useAnswer(`v1/blocks/${height}`, withChain(overview));
+  const { answer, error } = useChain(`v1/blocks/${height}`);
   /** @type {(ForgedHeader & {messages: Message[]}) | null} */
   const block = answer;
   const aside = steps(height > 1 && `/block/${height - 1}`, height < overview.height && `/block/${height + 1}`);
@@ -116,7 +116,7 @@ function Block({ overview, height }) {
 
 /** @param {{overview: Overview, index: number}} props */
 function OneSeal({ overview, index }) {
-  const { answer, error } = useAnswer(`v1/seals/${index}`, withChain(overview));
+  const { answer, error } = useChain(`v1/seals/${index}`);
   /** @type {Seal | null} */
   const seal = answer;
   const aside = steps(index > 0 && `/seal/${index - 1}`, index < (overview.seal?.index ?? 0) && `/seal/${index + 1}`);
@@ -149,7 +149,7 @@ function OneSeal({ overview, index }) {
 
 /** @param {{overview: Overview, height: number, id: string}} props */
 function OneMessage({ overview, height, id }) {
-  const { answer, error } = useAnswer(`v1/txs/${id}?from=${height}`, withChain(overview));
+  const { answer, error } = useChain(`v1/txs/${id}?from=${height}`);
   /** @type {(Message & {height: number}) | null} */
   const message = answer?.found ?? null;
   const record = message?.body.record;

@@ -2,7 +2,7 @@
 
 import { ask } from "./api.js";
 import { byName, count, duration, number, percent, shortName } from "./format.js";
-import { every, useAnswer } from "./live.js";
+import { usePolled } from "./live.js";
 import { Field } from "./tools.js";
 import { Card, Problem, html, useRef, useState } from "./ui.js";
 
@@ -90,8 +90,8 @@ function Member({ row, now, onFollow }) {
 
 /** The names and addresses that the owner follows. `change` takes some of them away, and adds others. @param {Overview} overview */
 function useFollowing(overview) {
-  const [{ changes, error }, setState] = useState({ changes: 0, error: null });
-  const settings = useAnswer("v1/settings", `${every(overview, 20)} ${changes}`).answer;
+  const [error, setError] = useState(null);
+  const { answer: settings, refresh, refreshes: changes } = usePolled("v1/settings", 20);
   // The node takes the whole list, so a change must wait for the one before it.
   const queue = useRef(Promise.resolve());
   /** @param {string[]} removed @param {string[]} added */
@@ -101,11 +101,8 @@ function useFollowing(overview) {
       .then((/** @type {{follow: string[]}} */ { follow }) =>
         ask("v1/settings", { follow: [...follow.filter((it) => !removed.includes(it)), ...added] }),
       )
-      .then(
-        () => null,
-        (failure) => failure,
-      )
-      .then((error) => setState((old) => ({ changes: old.changes + 1, error })));
+      .then(() => setError(null), setError)
+      .then(refresh);
   }
   const canChange = overview.access === "write" && settings?.configured.includes("follow") === false;
   return { settings, canChange, change, changes, error };
@@ -115,7 +112,7 @@ function useFollowing(overview) {
 export function Directory({ overview }) {
   const [view, setView] = useState({ search: "", filter: "All", order: "Name", limit: PAGE_ROWS });
   const { settings, canChange, change, changes, error: unsaved } = useFollowing(overview);
-  const { answer, error } = useAnswer("v1/members", `${every(overview, 20)} ${overview.member_count} ${changes}`);
+  const { answer, error } = usePolled("v1/members", 20, overview.member_count, changes);
   const all = answer ? toRows(answer) : [];
   const found = all
     .filter((it) => FILTERS[view.filter](it) && matches(it, view.search))

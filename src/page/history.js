@@ -1,11 +1,11 @@
 // The plots of this node: what each one shows, and for which time.
 
 import { bytes, count, delay, duration, number, percent } from "./format.js";
-import { every, useAnswer } from "./live.js";
+import { usePolled } from "./live.js";
 import { Plot } from "./plot.js";
 import { Problem, html, useState } from "./ui.js";
 
-/** @import { Overview, Row, Status } from "./types.js" */
+/** @import { Row, Status } from "./types.js" */
 /** @typedef {(rows: Row[]) => number | null} Measure one value for the rows of one step */
 
 const HOUR_MS = 3600_000;
@@ -92,10 +92,9 @@ function Totals({ rows }) {
   return html`<dl class="card totals">${totals.map(([name, value]) => html`<div><dt>${name}</dt><dd>${value}</dd></div>`)}</dl>`;
 }
 
-/** @param {{overview: Overview}} props */
-function Database({ overview }) {
+function Database() {
   /** @type {Required<Status> | null} */
-  const status = useAnswer("v1/status", every(overview, 10)).answer;
+  const status = usePolled("v1/status", 10).answer;
   if (!status?.disk || !status.kept) return null;
   const { disk, kept } = status;
   const growth = disk.growth_bytes_per_day;
@@ -109,11 +108,10 @@ function Database({ overview }) {
   return html`<dl id="storage" class="card totals">${facts.map(([name, value]) => html`<div><dt>${name}</dt><dd>${value}</dd></div>`)}</dl>`;
 }
 
-/** @param {{overview: Overview}} props */
-export function History({ overview }) {
+export function History() {
   const [range, setRange] = useState(RANGES[0]);
   const isRecent = range === RANGES[0];
-  const { answer, error } = useAnswer(`v1/history?hours=${range.hours}`, every(overview, isRecent ? 10 : 300));
+  const { answer, error } = usePolled(`v1/history?hours=${range.hours}`, isRecent ? 10 : 300);
   /** @type {Row[]} */
   const rows = (isRecent ? answer?.recent : answer?.hours) ?? [];
   // Many points of ten seconds make a restless line.
@@ -137,7 +135,7 @@ export function History({ overview }) {
           return html`<${Plot} ...${plot} lines=${Object.keys(lines)} samples=${samples} step=${step} />`;
         })}
         <${Totals} rows=${rows} />
-        <${Database} overview=${overview} />
+        <${Database} />
       </div>`
     }
   `;

@@ -4,7 +4,7 @@ import { remember, remembered } from "./api.js";
 import { Restoring } from "./backup.js";
 import { count } from "./format.js";
 import { Health, joinCode } from "./health.js";
-import { every, useAnswer } from "./live.js";
+import { usePolled } from "./live.js";
 import { LogIn } from "./login.js";
 import { Members } from "./members.js";
 import { MonitorList, NoMonitors, countStates } from "./monitor-list.js";
@@ -24,15 +24,15 @@ const STEPS_HIDDEN = "hypernode.steps-hidden";
  */
 export function useFacts(overview, votes) {
   /** @param {string} path @param {number} seconds */
-  const usePolled = (path, seconds) =>
-    useAnswer(overview.access === "none" ? null : path, `${every(overview, seconds)} ${votes}`).answer ?? undefined;
+  const useFact = (path, seconds) =>
+    usePolled(overview.access === "none" ? null : path, seconds, votes).answer ?? undefined;
   return {
-    status: usePolled("v1/status", 3),
+    status: useFact("v1/status", 3),
     // With hundreds of members this answer is large, and nobody there waits for a vote to get in.
-    membership: usePolled("v1/members", overview.public ? 60 : 3),
-    monitors: usePolled("v1/monitors", 5)?.monitors,
-    backup: usePolled("v1/backup", 10),
-    update: usePolled("v1/update", 60),
+    membership: useFact("v1/members", overview.public ? 60 : 3),
+    monitors: useFact("v1/monitors", 5)?.monitors,
+    backup: useFact("v1/backup", 10),
+    update: useFact("v1/update", 60),
   };
 }
 
@@ -80,7 +80,7 @@ export function Home({ live, overview }) {
   const jump = isGuest
     ? ["login", "Log in"]
     : needs.total > 0 && ["needs", `${count(needs.total, "thing")} ${needs.total === 1 ? "needs" : "need"} you`];
-  const logIn = isGuest && html`<${LogIn} key="login" overview=${overview} />`;
+  const logIn = isGuest && html`<${LogIn} key="login" />`;
   const homes = html`<${Members} key="homes" overview=${overview} />`;
   const monitors =
     facts.monitors && html`<${OwnMonitors} key="monitors" monitors=${facts.monitors} overview=${overview} />`;

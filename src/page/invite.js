@@ -2,7 +2,7 @@
 
 import { ask } from "./api.js";
 import { list, moment } from "./format.js";
-import { every, useAction, useAnswer } from "./live.js";
+import { useAction, usePolled } from "./live.js";
 import { QrCode } from "./qr.js";
 import { Confirm, Field, IfWriting, Outcome, submitting } from "./tools.js";
 import { Card, Copyable, Problem, html, useState } from "./ui.js";
@@ -67,9 +67,9 @@ function Router({ port: { state, number, local_ip, router_ip, is_mapped }, isPub
 
 /** The router's steps alone, for a public network. @param {{overview: Overview}} props */
 export function RouterCard({ overview }) {
-  const { answer, error } = useAnswer(overview.access === "write" ? "v1/invitations" : null, every(overview, 3));
+  const { answer, error } = usePolled(overview.access === "write" ? "v1/invitations" : null, 3);
   return html`<${Card} id="port" title="Your router">
-    <${IfWriting} overview=${overview}>${answer?.port && html`<${Router} port=${answer.port} isPublic />`}<//>
+    <${IfWriting}>${answer?.port && html`<${Router} port=${answer.port} isPublic />`}<//>
     <${Problem} error=${error} />
   <//>`;
 }
@@ -90,10 +90,7 @@ export function Invite({ overview }) {
   const [isRevoked, setRevoked] = useState(false);
   const { isBusy, error, run } = useAction();
   const revoking = useAction();
-  const listed = useAnswer(
-    overview.access === "write" ? "v1/invitations" : null,
-    `${every(overview, 3)} ${isBusy} ${revoking.isBusy}`,
-  );
+  const listed = usePolled(overview.access === "write" ? "v1/invitations" : null, 3, isBusy, revoking.isBusy);
   /** @type {{invitations: Open[], port?: Port}} */
   const { invitations, port } = listed.answer ?? { invitations: [] };
   /** @param {Record<string, string>} values */
@@ -116,7 +113,7 @@ export function Invite({ overview }) {
       <div class="stack" aria-live="polite">
         ${made ? html`<${Line} key=${made.invitation} made=${made} network=${overview.network} />` : html`<p>With an invitation, a friend's board can ask to join. The members then decide.</p>`}
       </div>
-      <${IfWriting} overview=${overview}>
+      <${IfWriting}>
         <form class="stack" onSubmit=${submitting(run, invite)}>
           <button class=${made ? "" : "primary"} aria-disabled=${isBusy}>${made ? "Make another invitation" : "Make an invitation"}</button>
           <${Problem} error=${error} />

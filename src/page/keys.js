@@ -2,7 +2,7 @@
 
 import { ask } from "./api.js";
 import { count, number, shorten } from "./format.js";
-import { every, useAction, useAnswer, withChain } from "./live.js";
+import { useAction, usePolled } from "./live.js";
 import { Confirm, Outcome, submitting, typed } from "./tools.js";
 import { Card, Problem, html, sentence, useState } from "./ui.js";
 
@@ -51,10 +51,7 @@ function Keys({ overview }) {
   const [deleted, setDeleted] = useState("");
   const action = useAction();
   const query = new URLSearchParams({ prefix, limit: `${SHOWN}`, stale: "1" });
-  const { answer, error } = useAnswer(
-    `v1/kv?${query}`,
-    `${withChain(overview)} ${every(overview, 3)} ${action.isBusy}`,
-  );
+  const { answer, error } = usePolled(`v1/kv?${query}`, 3, overview.height, overview.seal?.index, action.isBusy);
   // With `if_revision`, a value that somebody has written meanwhile is not deleted unseen.
   const remove = (/** @type {Key} */ it) =>
     action.run(async () => {
@@ -100,9 +97,8 @@ function compared({ root }) {
   return `Root ${root.hash.slice(0, 8)} at block ${number(root.height)}: the same at ${root.agree.join(", ") || "no member"}.${others}`;
 }
 
-/** @param {{overview: Overview}} props */
-function Spaces({ overview }) {
-  const { answer, error } = useAnswer("v1/spaces", every(overview, 3));
+function Spaces() {
+  const { answer, error } = usePolled("v1/spaces", 3);
   /** @type {Space[]} */
   const spaces = answer?.spaces ?? [];
   return html`<${Card} id="spaces" title="Key spaces">
@@ -124,6 +120,6 @@ function Spaces({ overview }) {
 export function Store({ overview }) {
   return html`<div class="columns">
     <div><${Keys} overview=${overview} /></div>
-    <div><${Spaces} overview=${overview} /></div>
+    <div><${Spaces} /></div>
   </div>`;
 }

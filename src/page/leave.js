@@ -1,7 +1,7 @@
 // Leaving the network, which is a vote to drop this node.
 
 import { ask } from "./api.js";
-import { every, useAction, useAnswer } from "./live.js";
+import { useAction, usePolled } from "./live.js";
 import { Confirm, IfWriting, Outcome } from "./tools.js";
 import { Card, Problem, html, sentence } from "./ui.js";
 
@@ -20,7 +20,7 @@ const STAGES = {
 /** @param {{overview: Overview}} props */
 export function Leave({ overview }) {
   const { isBusy, error, run } = useAction();
-  const { answer, error: unread } = useAnswer("v1/members", every(overview, 3));
+  const { answer, error: unread } = usePolled("v1/members", 3);
   const { leaving, network } = overview;
   /** @type {{address: string, votes: boolean}[]} */
   const members = answer?.members ?? [];
@@ -38,7 +38,7 @@ export function Leave({ overview }) {
     ${leaving === "asked" && warning}
     ${
       (!obstacle || leaving === "asked") &&
-      html`<${IfWriting} overview=${overview}>
+      html`<${IfWriting}>
         ${
           leaving === "asked"
             ? html`<button id="stay" aria-disabled=${isBusy} onClick=${() => vote(false)}>Stay after all</button>`

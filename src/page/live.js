@@ -4,7 +4,7 @@
 // height or the minute. So a hidden tab, or a node that is down, gets no other requests.
 
 import { ask, session } from "./api.js";
-import { useEffect, useRef, useState } from "./ui.js";
+import { createContext, useContext, useEffect, useRef, useState } from "./ui.js";
 
 /** @import { Failure } from "./api.js" */
 /** @import { Overview } from "./types.js" */
@@ -12,6 +12,8 @@ import { useEffect, useRef, useState } from "./ui.js";
 export const POLL_MS = 1000;
 /** An overview of this age says nothing about the present, for example after the computer has slept. */
 const OLD_MS = 4000;
+/** Gives the last overview to all views. @type {ReturnType<typeof createContext<Overview>>} */
+export const OverviewContext = createContext();
 
 /**
  * @typedef {object} Live
@@ -102,11 +104,19 @@ export function every(overview, seconds) {
 }
 
 /**
- * A `version` for `useAnswer` that changes with each block and each seal.
- * @param {Overview} overview
+ * The answer to a GET, which is repeated every so many seconds, when one of `inputs` changes, and on `refresh`.
+ * @param {string | null} path @param {number} seconds @param {unknown[]} inputs
  */
-export function withChain(overview) {
-  return `${overview.height} ${overview.seal?.index} ${every(overview, 30)}`;
+export function usePolled(path, seconds, ...inputs) {
+  const [refreshes, setRefreshes] = useState(0);
+  const version = [every(useContext(OverviewContext), seconds), refreshes, ...inputs].join();
+  return { ...useAnswer(path, version), refreshes, refresh: () => setRefreshes((it) => it + 1) };
+}
+
+/** The answer to a GET, which is repeated with each block and each seal. @param {string | null} path */
+export function useChain(path) {
+  const { height, seal } = useContext(OverviewContext);
+  return usePolled(path, 30, height, seal?.index);
 }
 
 /** What a button does. `run` ignores a second press while the first is under way, and keeps the failure. */

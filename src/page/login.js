@@ -2,7 +2,7 @@
 
 import { ask, setToken } from "./api.js";
 import { duration } from "./format.js";
-import { every, useAction, useAnswer } from "./live.js";
+import { useAction, usePolled } from "./live.js";
 import { Field, submitting } from "./tools.js";
 import { Card, Problem, html, useRef, useState } from "./ui.js";
 
@@ -39,10 +39,8 @@ function PasswordForm({ path, button, onDone, children }) {
   </form>`;
 }
 
-/** @param {Overview} overview @returns {Login | null} */
-function useLogin(overview) {
-  return useAnswer("login", every(overview, 5)).answer;
-}
+/** @returns {Login | null} */
+const useLogin = () => usePolled("login", 5).answer;
 
 function HowToClaim() {
   return html`<p class="soft">
@@ -83,17 +81,14 @@ export function LoginCard({ login }) {
   return html`<${Card} id="login" title=${title}><${LoginForm} login=${login} /><//>`;
 }
 
-/**
- * Stands in the place of what only the owner may see.
- * @param {{overview: Overview}} props
- */
-export function LogIn({ overview }) {
-  return html`<${LoginCard} login=${useLogin(overview)} />`;
+/** Stands in the place of what only the owner may see. */
+export function LogIn() {
+  return html`<${LoginCard} login=${useLogin()} />`;
 }
 
 /** @param {{overview: Overview}} props */
 export function Password({ overview }) {
-  const login = useLogin(overview);
+  const login = useLogin();
   const [isChanged, setChanged] = useState(false);
   function content() {
     if (!login) return null;

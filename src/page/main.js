@@ -9,7 +9,7 @@ import { Health } from "./health.js";
 import { History } from "./history.js";
 import { Home } from "./home.js";
 import { Store } from "./keys.js";
-import { useOverview } from "./live.js";
+import { OverviewContext, useOverview } from "./live.js";
 import { LogIn } from "./login.js";
 import { MasternodeHome } from "./masternode.js";
 import { Monitors } from "./monitors.js";
@@ -91,7 +91,7 @@ function Page({ route, token }) {
   useEffect(() => void (overview?.access === "write" && adoptTimeZone()), [overview?.access]);
 
   const network = overview && html`<span class="soft">on ${overview.network}</span>`;
-  return html`
+  return html`<${OverviewContext.Provider} value=${overview}>
     <${Header} title=${html`<span class="clipped">${name} ${network}</span>`}>
       ${
         overview &&
@@ -111,7 +111,7 @@ function Page({ route, token }) {
       }
     <//>
     ${overview && html`<footer>hypernode ${overview.version}${overview.access === "read" && " · this login can only look"}</footer>`}
-  `;
+  <//>`;
 }
 
 /** @param {{tab: Tab, view: string, route: string[], live: import("./live.js").Live, overview: Overview}} props */

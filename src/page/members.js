@@ -1,7 +1,7 @@
 // The homes, that is the members, each with its state, its ping, and its last 30 days.
 
 import { byName, count, day, delay, duration, moment, percent } from "./format.js";
-import { every, useAnswer } from "./live.js";
+import { usePolled } from "./live.js";
 import { Card, html } from "./ui.js";
 
 /** @import { Days, Member, Overview, Past } from "./types.js" */
@@ -92,10 +92,7 @@ export function Members({ overview }) {
   const isOffline = overview.reasons.some((it) => it.code === "line_down");
   const mayRemove = members.some((it) => it.own && it.votes);
   /** @type {Days | null} */
-  const month = useAnswer(
-    "overview/days",
-    `${every(overview, 30)} ${total} ${up} ${away} ${overview.seal?.index ? 1 : 0}`,
-  ).answer;
+  const month = usePolled("overview/days", 30, total, up, away, overview.seal?.index ? 1 : 0).answer;
   const aside =
     members.length > 0 &&
     html`<span class="soft small">${!isOffline && `${up} of ${members.length} up · `}last 30 days</span>`;

@@ -4,7 +4,7 @@ import { ask } from "./api.js";
 import { LastQuestion } from "./change.js";
 import { hasVote } from "./decisions.js";
 import { list } from "./format.js";
-import { every, useAction, useAnswer } from "./live.js";
+import { useAction, usePolled } from "./live.js";
 import { Confirm } from "./tools.js";
 import { Card, Problem, html, useState } from "./ui.js";
 
@@ -68,7 +68,7 @@ function Row({ member, membership, vote }) {
 /** @param {{overview: Overview}} props */
 export function ManageMembers({ overview }) {
   const { isBusy, error, run } = useAction();
-  const { answer, error: unread } = useAnswer("v1/members", `${every(overview, 3)} ${isBusy}`);
+  const { answer, error: unread } = usePolled("v1/members", 3, isBusy);
   if (!answer) return html`<${Problem} error=${unread} />`;
   /** @type {Membership} */
   const { members, leaving, own } = answer;

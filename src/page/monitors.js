@@ -2,7 +2,7 @@
 
 import { ask } from "./api.js";
 import { delay, duration, interval, moment, when } from "./format.js";
-import { every, useAction, useAnswer } from "./live.js";
+import { useAction, usePolled } from "./live.js";
 import { MonitorFile } from "./monitor-file.js";
 import { MonitorForm } from "./monitor-form.js";
 import { Incidents, MonitorList, NoMonitors, Past, countStates, inOwnWords, linkTo } from "./monitor-list.js";
@@ -34,7 +34,7 @@ export function Monitors({ overview, route }) {
  * @param {{overview: Overview}} props
  */
 function MonitorCards({ overview }) {
-  const { answer, error } = useAnswer("v1/monitors", every(overview, 5));
+  const { answer, error } = usePolled("v1/monitors", 5);
   /** @type {Monitor[]} */
   const all = answer?.monitors ?? [];
   const [own, others] = [all.filter((it) => it.own), all.filter((it) => !it.own)];
@@ -166,8 +166,7 @@ function Homes({ homes, now, isPublic }) {
 
 /** @param {{overview: Overview, path: string, isChanging: boolean}} props */
 function Details({ overview, path, isChanging }) {
-  const [changes, setChanges] = useState(0);
-  const { answer, error } = useAnswer(path, `${changes} ${every(overview, 2)}`);
+  const { answer, error, refresh } = usePolled(path, 2);
   const head = html`<a class="back" href="#/monitors">← All monitors</a><${Problem} error=${error} />`;
   if (!answer || error?.status === 404) return head;
   /** @type {Monitor} */
@@ -183,7 +182,7 @@ function Details({ overview, path, isChanging }) {
         <${Facts} monitor=${monitor} />
         ${canChange && !monitor.target && !monitor.ping_path && html`<p class="soft small">The job's URL still works, but this board has no copy of it. Under Change you can replace it.</p>`}
         <${Past} monitor=${monitor} now=${now} hasHours />
-        ${canChange && html`<${Buttons} monitor=${monitor} onChange=${() => setChanges(changes + 1)} />`}
+        ${canChange && html`<${Buttons} monitor=${monitor} onChange=${refresh} />`}
       <//>
       ${
         samples.length > 1 &&

@@ -8,6 +8,7 @@ import { moment } from "./format.js";
 import { Details } from "./health.js";
 import { Card, Problem, html, sentence, useState } from "./ui.js";
 
+/** @import { Send } from "./decisions.js" */
 /** @import { Membership, Monitor, Overview, Status, Updates } from "./types.js" */
 /** @typedef {{status?: Status, membership?: Membership, monitors?: Monitor[], update?: Updates, backup?: import("./backup.js").LastBackup}} Facts */
 /** @typedef {ReturnType<typeof advise>} Need */
@@ -80,7 +81,7 @@ export function findNeeds(overview, { status, update, membership, backup }, asks
   };
 }
 
-/** @param {{need: Need, send: import("./decisions.js").Send}} props */
+/** @param {{need: Need, send: Send}} props */
 function Row({ need: { code, title, text, link, detail }, send }) {
   return html`<li data-need=${code}>
     <p><b>${title}</b></p>
@@ -95,18 +96,12 @@ function Row({ need: { code, title, text, link, detail }, send }) {
 export function Needs({ overview, needs: { tasks, tips, total }, membership, onVote }) {
   // Not `useAction`, which would ignore a quick second vote.
   const [error, setError] = useState(null);
-  /** @type {import("./decisions.js").Send} */
-  const send =
-    overview.access === "write"
-      ? (path, body) =>
-          ask(path, body)
-            .then(
-              () => null,
-              (it) => it,
-            )
-            .then(setError)
-            .then(onVote)
-      : null;
+  /** @type {Send} */
+  const post = (path, body) =>
+    ask(path, body)
+      .then(() => setError(null), setError)
+      .then(onVote);
+  const send = overview.access === "write" ? post : null;
   const rows = (/** @type {Need[]} */ some) =>
     html`<ul class="rows">${some.map((it) => html`<${Row} need=${it} send=${send} />`)}</ul>`;
   const aside = html`<span role="status">${total > 0 && html`<span class="tag urgent">${total} open</span>`}</span>`;

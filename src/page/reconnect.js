@@ -2,7 +2,7 @@
 
 import { ask } from "./api.js";
 import { list } from "./format.js";
-import { every, useAction, useAnswer } from "./live.js";
+import { useAction, usePolled } from "./live.js";
 import { Field, IfWriting, Outcome, submitting } from "./tools.js";
 import { Card, Copyable, Problem, html, sentence, useState } from "./ui.js";
 
@@ -92,14 +92,10 @@ function Lines({ state: { missing }, send }) {
 
 /** @param {{overview: import("./types.js").Overview}} props */
 export function Reconnect({ overview }) {
-  const [changes, setChanges] = useState(0);
-  const { answer: state, error } = useAnswer(
-    overview.access === "write" ? "v1/reconnect" : null,
-    `${every(overview, 3)} ${changes}`,
-  );
-  const send = (/** @type {object} */ change) => ask("v1/reconnect", change).finally(() => setChanges(changes + 1));
+  const { answer: state, error, refresh } = usePolled(overview.access === "write" ? "v1/reconnect" : null, 3);
+  const send = (/** @type {object} */ change) => ask("v1/reconnect", change).finally(refresh);
   const fault = overview.reasons.find((it) => it.code === "wrong_name")?.text;
-  return html`<${IfWriting} overview=${overview}>
+  return html`<${IfWriting}>
     <${Problem} error=${error} />
     ${
       state &&

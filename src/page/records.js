@@ -2,7 +2,7 @@
 
 import { ask } from "./api.js";
 import { count, number, shorten, when } from "./format.js";
-import { useAction, useAnswer, withChain } from "./live.js";
+import { useAction, useChain } from "./live.js";
 import { Field, submitting, typed } from "./tools.js";
 import { Card, Problem, html, useRef, useState } from "./ui.js";
 
@@ -38,7 +38,7 @@ function Write({ overview }) {
   // A text that is sent again after a lost answer keeps its key, so the node writes it only once.
   const attempt = useRef({ text: "", key: "" });
   /** @type {Written | null} */
-  const followed = useAnswer(written && `v1/records/${written.number}`, withChain(overview)).answer ?? written;
+  const followed = useChain(written && `v1/records/${written.number}`).answer ?? written;
   const size = new TextEncoder().encode(content).length;
 
   async function write() {
@@ -137,7 +137,7 @@ export function Records({ overview }) {
   // Records of programs are shown only for the topic that the reader has chosen.
   const [topic, setTopic] = useState(/** @type {string | null} */ (null));
   const which = topic === null ? "programs=0" : `topic=${encodeURIComponent(topic)}`;
-  const { answer, error } = useAnswer(`v1/records?last=${shown}&${which}`, withChain(overview));
+  const { answer, error } = useChain(`v1/records?last=${shown}&${which}`);
   /** @type {string[]} */
   const hidden = answer?.hidden_topics ?? [];
   const none = answer?.older

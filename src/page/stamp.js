@@ -7,7 +7,6 @@ import { POLL_MS, useAction } from "./live.js";
 import { Field, IfWriting, download, submitting } from "./tools.js";
 import { Card, Problem, html, useEffect, useRef, useState } from "./ui.js";
 
-/** @import { Overview } from "./types.js" */
 /** @typedef {{hash: (file: File) => Promise<string>, wait: () => Promise<void>}} Steps they throw if the user has cancelled */
 
 /** The node takes a request of 512 KiB. */
@@ -108,13 +107,12 @@ async function verify({ file, proof, pasted }, steps) {
     </p>`;
 }
 
-/** @param {{overview: Overview}} props */
-export function Stamp({ overview }) {
+export function Stamp() {
   const file = html`<${Field} type="file" name="file" label="The file" required />`;
   return html`
     <${Card} id="stamp" title="Stamp a file">
       <p>Get a proof that you have a file today. The file stays on this device: the members see only its fingerprint.</p>
-      <${IfWriting} overview=${overview}><${FileForm} button="Stamp it" work=${stamp}>${file}<//><//>
+      <${IfWriting}><${FileForm} button="Stamp it" work=${stamp}>${file}<//><//>
     <//>
     <${Card} id="verify" title="Check a proof">
       <${FileForm} button="Check it" work=${verify}>

@@ -1,8 +1,7 @@
 // The parts that all forms share.
 
-import { html, useRef, useState } from "./ui.js";
-
-/** @import { Overview } from "./types.js" */
+import { OverviewContext } from "./live.js";
+import { html, useContext, useRef, useState } from "./ui.js";
 
 /** @param {{label: string}} props the others are attributes of the input */
 export function Field({ label, ...attributes }) {
@@ -46,9 +45,9 @@ export function Outcome({ tone = "idle", text }) {
   return html`<div class="outcome" role="status">${text && html`<p class="note ${tone}">${text}</p>`}</div>`;
 }
 
-/** @param {{overview: Overview, children: unknown}} props */
-export function IfWriting({ overview, children }) {
-  return overview.access === "write"
+/** @param {{children: unknown}} props */
+export function IfWriting({ children }) {
+  return useContext(OverviewContext).access === "write"
     ? children
     : html`<p class="soft small">Your login can only look, and cannot do this.</p>`;
 }

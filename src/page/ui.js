@@ -2,7 +2,7 @@
 
 import { html, render, useLayoutEffect, useRef, useState } from "./vendor/standalone.module.js";
 
-export { html, useEffect, useLayoutEffect, useRef, useState } from "./vendor/standalone.module.js";
+export * from "./vendor/standalone.module.js";
 
 /** Draws the whole page, or updates it. @param {object} tree */
 export function renderPage(tree) {

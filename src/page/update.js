@@ -2,7 +2,7 @@
 
 import { ask } from "./api.js";
 import { duration, moment } from "./format.js";
-import { every, useAction, useAnswer } from "./live.js";
+import { useAction, usePolled } from "./live.js";
 import { Publishers } from "./publishers.js";
 import { IfWriting, Outcome } from "./tools.js";
 import { Card, Problem, html, sentence } from "./ui.js";
@@ -36,7 +36,7 @@ function state({ installing, waiting, allowed, policy, checked_at, problem, reje
 /** @param {{overview: Overview}} props */
 export function Update({ overview }) {
   const { isBusy, error, run } = useAction();
-  const { answer, error: unread } = useAnswer("v1/update", `${every(overview, 3)} ${isBusy}`);
+  const { answer, error: unread } = usePolled("v1/update", 3, isBusy);
   const { waiting, allowed, installing, rejected, problem, policy, checked_at, automatic, publishers } = answer ?? {};
   const isTrusting = publishers?.state === "trusted";
   // What root has set comes before the page's switch.
@@ -51,7 +51,7 @@ export function Update({ overview }) {
     ${
       (waiting?.can_allow || isAllowed) &&
       !installing &&
-      html`<${IfWriting} overview=${overview}>
+      html`<${IfWriting}>
         <button class=${isAllowed ? "" : "primary"} aria-disabled=${isBusy} onClick=${toggle}>${isAllowed ? "Take that back" : "Allow the update"}</button>
       <//>`
     }
@@ -60,7 +60,7 @@ export function Update({ overview }) {
     <${Publishers} ...${publishers} />
     ${
       canSwitch &&
-      html`<${IfWriting} overview=${overview}>
+      html`<${IfWriting}>
         <button id="switch-updates" aria-disabled=${isBusy} onClick=${flip}>Switch automatic updates ${automatic ? "off" : "on"}</button>
       <//>`
     }
