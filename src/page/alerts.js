@@ -2,9 +2,9 @@
 
 import { ask } from "./api.js";
 import { interval, list, moment, shortName } from "./format.js";
-import { useAction, usePolled } from "./live.js";
+import { usePolled } from "./live.js";
 import { QrCode } from "./qr.js";
-import { Field, IfWriting, Outcome, submitting } from "./tools.js";
+import { Field, IfWriting, Outcome, useControls } from "./tools.js";
 import { Card, Copyable, Problem, html, sentence, useEffect, useRef, useState } from "./ui.js";
 
 /** @import { Overview } from "./types.js" */
@@ -30,11 +30,16 @@ export async function adoptTimeZone() {
 /** Only the server of a web address is shown, since its path is a secret. */
 const shownPart = (/** @type {string} */ contact) => contact.replace(/^mailto:|^https?:\/\/([^/]+).*/, "$1");
 
-/** The board would refuse a phone number in words about URLs. @param {string} contact */
-function refusePhoneNumber(contact) {
-  if (/^[\s+(]*\d[\d\s()/-]+$/.test(contact))
-    throw new Error("A board cannot call or text a phone number. The button above sets up the free app ntfy instead.");
-  return contact;
+/** The action of a form with a contact. @param {string} field @param {(contact: string) => Promise<void>} save */
+function savePasted(field, save) {
+  return (/** @type {Record<string, string>} */ { [field]: contact }) => {
+    // The board would refuse a phone number in words about URLs.
+    if (/^[\s+(]*\d[\d\s()/-]+$/.test(contact))
+      throw new Error(
+        "A board cannot call or text a phone number. The button above sets up the free app ntfy instead.",
+      );
+    return save(contact);
+  };
 }
 
 /** The name is the topic's only secret, so it has 100 random bits. */
@@ -91,7 +96,7 @@ function WhoTells({
 
 /** @param {{overview: Overview}} props */
 function TestAndMute({ overview }) {
-  const { isBusy, error, run } = useAction();
+  const { Form, Button, problem, isBusy } = useControls();
   const [test, setTest] = useState(/** @type {{before: number, at: number} | null} */ (null));
   const { answer } = usePolled("v1/watch", 2, isBusy);
   const isSent = test && answer?.last_test?.at > test.before;
@@ -102,41 +107,42 @@ function TestAndMute({ overview }) {
       : overview.time < test.at + TEST_WAIT_MS
         ? ["idle", "Sending a test. If a board cannot, the next one tries a minute later."]
         : ["bad", "No board could send the test. Check the address, and try again."];
-  const send = () =>
-    run(async () => setTest({ before: (await ask("v1/watch", { test: true })).last_test?.at ?? 0, at: overview.time }));
-  const mute = (/** @type {number} */ mute_until) => ask("v1/watch", { mute_until });
+  const send = async () =>
+    setTest({ before: (await ask("v1/watch", { test: true })).last_test?.at ?? 0, at: overview.time });
   const until = answer?.muted_until;
+  /** @param {{hours: number}} values */
+  const toggleMute = ({ hours }) => ask("v1/watch", { mute_until: until ? 0 : overview.time + hours * 3600_000 });
   return html`
     <${IfWriting}>
-      <button id="test" class="primary" aria-disabled=${isBusy} onClick=${send}>Send a test</button>
+      <${Button} id="test" class="primary" action=${send}>Send a test<//>
       <${Outcome} tone=${tone} text=${text} />
-      <form id="mute" class="fields" onSubmit=${submitting(run, ({ hours }) => mute(until ? 0 : overview.time + hours * 3600_000))}>
-        <button aria-disabled=${isBusy}>${until ? "Unmute" : "Mute for"}</button>
+      <${Form} id="mute" class="fields" action=${toggleMute}>
+        <${Button}>${until ? "Unmute" : "Mute for"}<//>
         ${
           !until &&
           html`<select name="hours" aria-label="How long to mute">
             ${[1, 4, 24, 168].map((hours) => html`<option value=${hours}>${interval(hours * 3600)}</option>`)}
           </select>`
         }
-      </form>
+      <//>
     <//>
     <${Outcome} tone="warn" text=${until && `Muted until ${moment(until)}. What is still wrong then is sent to you.`} />
-    <${Problem} error=${error} />
+    ${problem}
   `;
 }
 
 /** @param {{contact: string | null, save: (contact: string) => Promise<void>}} props */
 function Choose({ contact, save }) {
-  const { isBusy, error, run } = useAction();
+  const { Form, Button, problem, run } = useControls();
   return html`
-    <button id="new-topic" class=${contact ? "" : "primary"} aria-disabled=${isBusy} onClick=${() => run(() => save(newTopic()))}>
+    <${Button} id="new-topic" class=${contact ? "" : "primary"} action=${() => save(newTopic())}>
       ${contact ? "Make a new ntfy topic" : "Get alerts on my phone"}
-    </button>
-    <form id="contact" class="stack" onSubmit=${submitting(run, (values) => save(refusePhoneNumber(values.contact)))}>
+    <//>
+    <${Form} id="contact" action=${savePasted("contact", save)}>
       <${Field} name="contact" required inputmode="url" label="Or paste a mail address, or an address of ntfy, Discord, Slack, Telegram or Gotify" />
-      <${Problem} error=${error} />
-      <button aria-disabled=${isBusy}>Save</button>
-    </form>
+      ${problem}
+      <${Button}>Save<//>
+    <//>
     <p class="soft small">Up to three members learn the address, so that their boards can write to you. Mail needs a board with a mail account.</p>
     ${contact && html`<button id="no-alerts" onClick=${() => run(() => save(""))}>Switch alerts off</button>`}
   `;
@@ -144,7 +150,7 @@ function Choose({ contact, save }) {
 
 /** @param {{settings: any, change: (settings: object) => Promise<void>}} props */
 function SecondContact({ settings: { second_contact: contact, second_contact_note: note, configured }, change }) {
-  const { isBusy, error, run } = useAction();
+  const { Form, Button, problem } = useControls();
   const save = (/** @type {string} */ second_contact) => change({ second_contact });
   return html`<details id="second">
     <summary class="opens">${contact ? `Second contact: ${shownPart(contact)}` : "Add a second contact"}</summary>
@@ -156,34 +162,34 @@ function SecondContact({ settings: { second_contact: contact, second_contact_not
         configured.includes("second_contact")
           ? html`<p class="soft small">This is fixed in the board's configuration.</p>`
           : contact
-            ? html`<button id="no-second" aria-disabled=${isBusy} onClick=${() => run(() => save(""))}>Remove it</button>`
-            : html`<button id="second-topic" aria-disabled=${isBusy} onClick=${() => run(() => save(newTopic()))}>Make an ntfy topic for it</button>
-                <form id="second-contact" class="stack" onSubmit=${submitting(run, (values) => save(refusePhoneNumber(values.second)))}>
+            ? html`<${Button} id="no-second" action=${() => save("")}>Remove it<//>`
+            : html`<${Button} id="second-topic" action=${() => save(newTopic())}>Make an ntfy topic for it<//>
+                <${Form} id="second-contact" action=${savePasted("second", save)}>
                   <${Field} name="second" required inputmode="url" label="Or paste its address" />
-                  <button aria-disabled=${isBusy}>Add</button>
-                </form>`
+                  <${Button}>Add<//>
+                <//>`
       }
-      <${Problem} error=${error} />
+      ${problem}
     </div>
   </details>`;
 }
 
 /** @param {{settings: any, change: (settings: object) => Promise<void>}} props */
 function TimeZone({ settings: { time_zone, system_time_zone, configured }, change }) {
-  const { isBusy, error, run } = useAction();
+  const { Form, Button, problem } = useControls();
   const zone = time_zone ?? system_time_zone;
-  const save = (/** @type {string} */ name) => change({ time_zone: name });
+  const save = (/** @type {{zone: string}} */ values) => change({ time_zone: values.zone });
   const names = new Set([zone, BROWSER_ZONE, ...(Intl.supportedValuesOf?.("timeZone") ?? [])]);
   return html`<details id="zone">
     <summary class="opens">Times in alerts: ${zone}</summary>
     ${
       configured.includes("time_zone")
         ? html`<p class="soft small">This is fixed in the board's configuration.</p>`
-        : html`<form class="stack" key=${zone} onSubmit=${submitting(run, (values) => save(values.zone))}>
+        : html`<${Form} key=${zone} action=${save}>
             <select name="zone" aria-label="Time zone">${[...names].map((name) => html`<option value=${name}>${name}</option>`)}</select>
-            <${Problem} error=${error} />
-            <button aria-disabled=${isBusy}>Use this zone</button>
-          </form>`
+            ${problem}
+            <${Button}>Use this zone<//>
+          <//>`
     }
   </details>`;
 }

@@ -2,8 +2,8 @@
 
 import { ask } from "./api.js";
 import { list, moment } from "./format.js";
-import { useAction, usePolled } from "./live.js";
-import { Confirm, Field, IfWriting, Outcome, download, submitting } from "./tools.js";
+import { usePolled } from "./live.js";
+import { Confirm, Field, IfWriting, Outcome, download, useControls } from "./tools.js";
 import { Card, Problem, html, useState } from "./ui.js";
 
 /** @import { Overview } from "./types.js" */
@@ -36,7 +36,7 @@ function describe(backup) {
 export function Backup({ overview }) {
   const [made, setMade] = useState(/** @type {{name: string, file: string} | null} */ (null));
   const [asksEarlier, setAsksEarlier] = useState(false);
-  const { isBusy, error, run } = useAction();
+  const { Form, Button, isBusy, error } = useControls();
   const { answer, error: unread } = usePolled("v1/backup", 2);
   /** @param {Record<string, string>} values */
   async function make(values) {
@@ -48,7 +48,7 @@ export function Backup({ overview }) {
     download(name, file);
     setMade({ name, file });
   }
-  const form = html`<form class="stack" onSubmit=${submitting(run, make)}>
+  const form = html`<${Form} action=${make}>
     <input hidden autocomplete="username" value="hypernode" />
     <${Field} type="password" name="password" autocomplete="current-password" required label="The password of this page" />
     <p class="soft small">It also locks the file. Without it, nobody can restore the backup.</p>
@@ -57,8 +57,8 @@ export function Backup({ overview }) {
       html`<${Field} type="password" name="earlier_password" label="The password of your last backup" />
         <p class="soft small">If you have forgotten it, leave this empty. The backup then helps after a dead card, but not after a theft.</p>`
     }
-    <button class="primary" aria-disabled=${isBusy}>${isBusy ? "Locking the file…" : "Download a backup"}</button>
-  </form>`;
+    <${Button} class="primary">${isBusy ? "Locking the file…" : "Download a backup"}<//>
+  <//>`;
   const saved =
     made &&
     html`<p>Check that <b>${made.name}</b> is among your downloads, and keep a copy in another place.</p>
@@ -76,9 +76,9 @@ export function Backup({ overview }) {
 export function Restoring({ overview }) {
   const isAsked = overview.access === "write" && overview.reasons.some((it) => it.code === "restoring");
   const { answer } = usePolled(isAsked ? "v1/restore" : null, 2);
-  const { isBusy, error, run } = useAction();
+  const { Button, problem, run } = useControls();
   const { stage, answered = [], missing = [] } = answer ?? {};
-  const goOn = () => run(() => ask("v1/restore", { gone: missing }));
+  const goOn = () => ask("v1/restore", { gone: missing });
   const startOver = html`<a class="button" href="#/settings/start-over/found">Start a new network with your monitors</a>`;
   /** @type {Record<string, unknown>} */
   const bodies = {
@@ -87,14 +87,11 @@ export function Restoring({ overview }) {
     seal_lost: html`<p>The backup is newer than what ${list(answered)} can show. Have every other member switch their board on. If there is no other, this network cannot go on.</p>
       <div class="fields">${startOver}</div>`,
     members_missing: html`<p>Waiting for <b>${list(missing)}</b>. Ask them to switch their board on. Your monitors run meanwhile.</p>
-      <div class="fields"><${Confirm} text="They are gone for good" yes="Go on without them" onYes=${goOn}>
+      <div class="fields"><${Confirm} text="They are gone for good" yes="Go on without them" onYes=${() => run(goOn)}>
         <p>Do this only if nobody but ${list(answered)} is left. A board that comes back later may know more than they do, and would then have to start over.</p>
       <//></div>`,
     unconfirmed: html`<p>This board has heard from <b>${list(answered)}</b>. Is that everybody? If a member is not named here, have them switch their board on first.</p>
-      <div class="fields"><button id="all-here" class="primary" aria-disabled=${isBusy} onClick=${goOn}>Yes, that is everybody</button></div>`,
+      <div class="fields"><${Button} id="all-here" class="primary" action=${goOn}>Yes, that is everybody<//></div>`,
   };
-  return (
-    bodies[stage] &&
-    html`<${Card} id="restoring" title="Back to your network">${bodies[stage]}<${Problem} error=${error} /><//>`
-  );
+  return bodies[stage] && html`<${Card} id="restoring" title="Back to your network">${bodies[stage]}${problem}<//>`;
 }

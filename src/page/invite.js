@@ -4,7 +4,7 @@ import { ask } from "./api.js";
 import { list, moment } from "./format.js";
 import { useAction, usePolled } from "./live.js";
 import { QrCode } from "./qr.js";
-import { Confirm, Field, IfWriting, Outcome, submitting } from "./tools.js";
+import { Confirm, Field, IfWriting, Outcome, useControls } from "./tools.js";
 import { Card, Copyable, Problem, html, useState } from "./ui.js";
 
 /** @import { Invitation, Overview } from "./types.js" */
@@ -88,7 +88,7 @@ function Row({ open, revoke }) {
 export function Invite({ overview }) {
   const [made, setMade] = useState(/** @type {Invitation & {key: string} | null} */ (null));
   const [isRevoked, setRevoked] = useState(false);
-  const { isBusy, error, run } = useAction();
+  const { Form, Button, problem, isBusy, error } = useControls();
   const revoking = useAction();
   const listed = usePolled(overview.access === "write" ? "v1/invitations" : null, 3, isBusy, revoking.isBusy);
   /** @type {{invitations: Open[], port?: Port}} */
@@ -114,14 +114,14 @@ export function Invite({ overview }) {
         ${made ? html`<${Line} key=${made.invitation} made=${made} network=${overview.network} />` : html`<p>With an invitation, a friend's board can ask to join. The members then decide.</p>`}
       </div>
       <${IfWriting}>
-        <form class="stack" onSubmit=${submitting(run, invite)}>
-          <button class=${made ? "" : "primary"} aria-disabled=${isBusy}>${made ? "Make another invitation" : "Make an invitation"}</button>
-          <${Problem} error=${error} />
+        <${Form} action=${invite}>
+          <${Button} class=${made ? "" : "primary"}>${made ? "Make another invitation" : "Make an invitation"}<//>
+          ${problem}
           <details open=${made?.is_private || !!error}>
             <summary class="opens">Name your public address</summary>
             <${Field} name="address" inputmode="url" placeholder="anna.example.org" label="Your home's name or IP address on the internet, as your router shows it" />
           </details>
-        </form>
+        <//>
       <//>
     <//>
     ${port && html`<${Card} id="port" title="Your router"><${Router} port=${port} /><//>`}

@@ -3,7 +3,7 @@
 import { ask } from "./api.js";
 import { count, number, shorten } from "./format.js";
 import { useAction, usePolled } from "./live.js";
-import { Confirm, Outcome, submitting, typed } from "./tools.js";
+import { Confirm, Outcome, typed, useControls } from "./tools.js";
 import { Card, Problem, html, sentence, useState } from "./ui.js";
 
 /** @import { Key, Overview, Space } from "./types.js" */
@@ -26,23 +26,23 @@ function valueOf({ value, value_base64 }) {
 
 function Put() {
   const [revision, setRevision] = useState(0);
-  const { isBusy, error, run } = useAction();
+  const { Form, Button, problem } = useControls();
   /** @param {object} entry */
   async function put(entry) {
     setRevision(0);
     setRevision((await ask("v1/kv/put", entry)).revision);
   }
-  return html`<form onSubmit=${submitting(run, put)}>
+  return html`<${Form} class="" action=${put}>
     <div class="fields">
       <input name="key" required aria-label="Key" placeholder="Key" autocapitalize="none" />
       <input name="value" aria-label="Value" placeholder="Value" autocapitalize="none" />
-      <button class="primary" aria-disabled=${isBusy}>Put</button>
+      <${Button} class="primary">Put<//>
     </div>
     <p class="soft small" role="status">
       ${revision ? `Written in revision ${number(revision)}.` : "Every member can read and change every key."}
     </p>
-    <${Problem} error=${error} />
-  </form>`;
+    ${problem}
+  <//>`;
 }
 
 /** @param {{overview: Overview}} props */

@@ -1,8 +1,8 @@
 // Leaving the network, which is a vote to drop this node.
 
 import { ask } from "./api.js";
-import { useAction, usePolled } from "./live.js";
-import { Confirm, IfWriting, Outcome } from "./tools.js";
+import { usePolled } from "./live.js";
+import { Confirm, IfWriting, Outcome, useControls } from "./tools.js";
 import { Card, Problem, html, sentence } from "./ui.js";
 
 /** @import { Overview } from "./types.js" */
@@ -19,7 +19,7 @@ const STAGES = {
 
 /** @param {{overview: Overview}} props */
 export function Leave({ overview }) {
-  const { isBusy, error, run } = useAction();
+  const { Button, error, run } = useControls();
   const { answer, error: unread } = usePolled("v1/members", 3);
   const { leaving, network } = overview;
   /** @type {{address: string, votes: boolean}[]} */
@@ -41,7 +41,7 @@ export function Leave({ overview }) {
       html`<${IfWriting}>
         ${
           leaving === "asked"
-            ? html`<button id="stay" aria-disabled=${isBusy} onClick=${() => vote(false)}>Stay after all</button>`
+            ? html`<${Button} id="stay" onClick=${() => vote(false)}>Stay after all<//>`
             : !leaving &&
               html`<${Confirm} text="Leave…" yes="Yes, leave for good" onYes=${() => vote(true)}>
                 <p><b>Leave ${network}?</b> Once the others have agreed, you cannot undo it.</p>${warning}

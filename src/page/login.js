@@ -2,9 +2,9 @@
 
 import { ask, setToken } from "./api.js";
 import { duration } from "./format.js";
-import { useAction, usePolled } from "./live.js";
-import { Field, submitting } from "./tools.js";
-import { Card, Problem, html, useRef, useState } from "./ui.js";
+import { usePolled } from "./live.js";
+import { Field, useControls } from "./tools.js";
+import { Card, html, useState } from "./ui.js";
 
 /** @import { Login, Overview } from "./types.js" */
 
@@ -24,19 +24,19 @@ function PasswordField({ name, label, isNew = false }) {
  * @param {{path: string, button: string, onDone?: () => void, children: unknown}} props
  */
 function PasswordForm({ path, button, onDone, children }) {
-  const { isBusy, error, run } = useAction();
-  const form = useRef(/** @type {HTMLFormElement | null} */ (null));
-  const submit = submitting(run, async (values) => {
+  const { Form, Button, problem } = useControls();
+  /** @param {object} values @param {HTMLFormElement} form */
+  async function submit(values, form) {
     setToken((await ask(path, values)).token);
-    form.current?.reset();
+    form.reset();
     onDone?.();
-  });
-  return html`<form class="stack" ref=${form} onSubmit=${submit}>
+  }
+  return html`<${Form} action=${submit}>
     <input hidden autocomplete="username" value="hypernode" />
     ${children}
-    <${Problem} error=${error} />
-    <div class="fields"><button class="primary" aria-disabled=${isBusy}>${button}</button></div>
-  </form>`;
+    ${problem}
+    <div class="fields"><${Button} class="primary">${button}<//></div>
+  <//>`;
 }
 
 /** @returns {Login | null} */

@@ -1,8 +1,8 @@
 // This member's monitors as one file: to download, to edit in place, or to replace by another.
 
 import { ask } from "./api.js";
-import { useAction, useAnswer } from "./live.js";
-import { Outcome, download, submitting, typed } from "./tools.js";
+import { useAnswer } from "./live.js";
+import { Outcome, download, typed, useControls } from "./tools.js";
 import { Card, Problem, html, useRef, useState } from "./ui.js";
 
 /** @typedef {{name: string, outcome: string, note: string | null}} Imported */
@@ -22,7 +22,7 @@ export function MonitorFile() {
   const present = useAnswer(PATH, "");
   const [edited, setEdited] = useState(/** @type {string | null} */ (null));
   const [imported, setImported] = useState(/** @type {Imported[]} */ ([]));
-  const { isBusy, error, run } = useAction();
+  const { Form, Button, error } = useControls();
   const chooser = useRef(/** @type {HTMLElement | null} */ (null));
   const text = edited ?? present.answer?.text ?? "";
   const wrongLine = text.split("\n")[Number(error?.message.match(/^line (\d+)/)?.[1]) - 1];
@@ -43,11 +43,11 @@ export function MonitorFile() {
   }
   return html`<a class="back" href="#/monitors">← All monitors</a>
     <${Card} id="monitor-form" title="Your monitors as a file">
-      <form class="stack" onSubmit=${submitting(run, save)}>
+      <${Form} action=${save}>
         <label class="flag"><input type="checkbox" name="secrets" />Include the secret URLs of jobs</label>
         <div class="fields"><button name="export">Export</button></div>
-      </form>
-      <form class="stack" onSubmit=${submitting(run, send)}>
+      <//>
+      <${Form} action=${send}>
         <label>Edit them here, or choose a file
           <textarea name="text" rows="14" autocapitalize="none" spellcheck=${false} value=${text} onInput=${typed(setEdited)} /></label>
         <label class="flag"><input type="checkbox" name="remove_others" />Remove my monitors that the file lacks</label>
@@ -55,10 +55,10 @@ export function MonitorFile() {
         ${wrongLine && html`<code class="content">${wrongLine}</code>`}
         <${Result} monitors=${imported} />
         <div class="fields">
-          <button class="primary" aria-disabled=${isBusy}>Import</button>
+          <${Button} class="primary">Import<//>
           <button type="button" onClick=${() => chooser.current?.click()}>Choose a file</button>
           <input type="file" hidden ref=${chooser} onChange=${read} />
         </div>
-      </form>
+      <//>
     <//>`;
 }

@@ -3,10 +3,9 @@
 
 import { ask } from "./api.js";
 import { interval } from "./format.js";
-import { useAction } from "./live.js";
 import { linkTo } from "./monitor-list.js";
-import { Switch, submitting } from "./tools.js";
-import { Card, Problem, html, useState } from "./ui.js";
+import { Switch, useControls } from "./tools.js";
+import { Card, html, useState } from "./ui.js";
 
 /** @import { Monitor } from "./types.js" */
 /** @typedef {Record<string, any>} Values by the keys of `POST /v1/monitors` */
@@ -134,7 +133,7 @@ function Fields({ values, set, isNew }) {
  */
 export function MonitorForm({ monitor }) {
   const [edits, setEdits] = useState(/** @type {Values} */ (monitor ? {} : { kind: "http" }));
-  const { isBusy, error, run } = useAction();
+  const { Form, Button, problem } = useControls();
   /** @type {Values} */
   const values = { ...(monitor ? valuesOf(monitor) : DEFAULTS), ...edits };
   /** @param {string} key @param {unknown} value */
@@ -163,16 +162,16 @@ export function MonitorForm({ monitor }) {
   }
   return html`<${Card} id="monitor-form" title=${monitor ? `Change ${monitor.name}` : "Add a monitor"}>
     ${!monitor && html`<${Switch} label="What to watch" options=${KINDS} chosen=${values.kind} onChoose=${choose} />`}
-    <form class="stack" onSubmit=${submitting(run, save)}>
+    <${Form} action=${save}>
       <${Fields} key=${values.kind} values=${values} set=${set} isNew=${!monitor} />
       <p class="soft small">
         Every member can read this monitor, even after you remove it. If the network is not private, so can anybody with its network file.
       </p>
-      <${Problem} error=${error} />
+      ${problem}
       <div class="fields">
-        <button class="primary" aria-disabled=${isBusy}>${monitor ? "Save" : "Add"}</button>
+        <${Button} class="primary">${monitor ? "Save" : "Add"}<//>
         <a class="button" href=${monitor ? linkTo(monitor) : "#/monitors"}>Cancel</a>
       </div>
-    </form>
+    <//>
   <//>`;
 }

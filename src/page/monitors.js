@@ -2,12 +2,12 @@
 
 import { ask } from "./api.js";
 import { delay, duration, interval, moment, when } from "./format.js";
-import { useAction, usePolled } from "./live.js";
+import { usePolled } from "./live.js";
 import { MonitorFile } from "./monitor-file.js";
 import { MonitorForm } from "./monitor-form.js";
 import { Incidents, MonitorList, NoMonitors, Past, countStates, inOwnWords, linkTo } from "./monitor-list.js";
 import { Plot } from "./plot.js";
-import { typed } from "./tools.js";
+import { typed, useControls } from "./tools.js";
 import { Card, Copyable, Problem, html, sentence, useState } from "./ui.js";
 
 /** @import { Monitor, Overview } from "./types.js" */
@@ -87,27 +87,26 @@ function MonitorCards({ overview }) {
 /** @param {{monitor: Monitor, onChange: () => void}} props */
 function Buttons({ monitor, onChange }) {
   const { name, paused, public: isPublic } = monitor.definition;
-  const { isBusy, error, run } = useAction();
+  const { Button, problem, run } = useControls();
   const [isRemoving, setRemoving] = useState(false);
   /** @param {string} action */
-  const send = (action, fields = {}) =>
-    run(async () => {
-      await ask("v1/monitors", { action, name, ...fields });
-      if (action === "remove") location.replace("#/monitors");
-      else onChange();
-    });
+  async function send(action, fields = {}) {
+    await ask("v1/monitors", { action, name, ...fields });
+    if (action === "remove") location.replace("#/monitors");
+    else onChange();
+  }
   const seemsAtHome = monitor.state !== "up" && monitor.homes.some((it) => it.reason?.includes("private address"));
   return html`<div class="fields">
-      ${seemsAtHome && html`<button class="primary" aria-disabled=${isBusy} onClick=${() => send("change", { home: true })}>It is in my home</button>`}
+      ${seemsAtHome && html`<${Button} class="primary" action=${() => send("change", { home: true })}>It is in my home<//>`}
       <a class="button" href="${linkTo(monitor)}/change">Change</a>
-      <button name="pause" aria-disabled=${isBusy} onClick=${() => send(paused ? "resume" : "pause")}>${paused ? "Resume" : "Pause"}</button>
-      <button name="public" aria-disabled=${isBusy} onClick=${() => send("change", { public: !isPublic })}>
+      <${Button} name="pause" action=${() => send(paused ? "resume" : "pause")}>${paused ? "Resume" : "Pause"}<//>
+      <${Button} name="public" action=${() => send("change", { public: !isPublic })}>
         ${isPublic ? "Take off the status page" : "Make public"}
-      </button>
-      <button name="remove" class=${isRemoving ? "danger" : "over"} aria-disabled=${isBusy} onBlur=${() => setRemoving(false)}
-        onClick=${() => (isRemoving ? send("remove") : setRemoving(true))}>${isRemoving ? "Really remove" : "Remove"}</button>
+      <//>
+      <${Button} name="remove" class=${isRemoving ? "danger" : "over"} onBlur=${() => setRemoving(false)}
+        onClick=${() => (isRemoving ? run(() => send("remove")) : setRemoving(true))}>${isRemoving ? "Really remove" : "Remove"}<//>
     </div>
-    <${Problem} error=${error} />`;
+    ${problem}`;
 }
 
 /** @param {{monitor: Monitor}} props */

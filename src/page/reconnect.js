@@ -2,8 +2,8 @@
 
 import { ask } from "./api.js";
 import { list } from "./format.js";
-import { useAction, usePolled } from "./live.js";
-import { Field, IfWriting, Outcome, submitting } from "./tools.js";
+import { usePolled } from "./live.js";
+import { Field, IfWriting, Outcome, useControls } from "./tools.js";
 import { Card, Copyable, Problem, html, sentence, useState } from "./ui.js";
 
 /**
@@ -16,20 +16,20 @@ const CONFIGURED = "The board's configuration sets this, so the page cannot chan
 
 /** @param {Props} props */
 function Mailbox({ state: { mailbox, mailbox_error, configured }, send }) {
-  const { isBusy, error, run } = useAction();
+  const { Form, Button, problem } = useControls();
   const server = mailbox === "off" ? null : mailbox;
   /** @param {string} value @param {string} text */
   const button = (value, text) =>
-    html`<button class=${value === "on" ? "primary" : ""} aria-disabled=${isBusy} onClick=${() => run(() => send({ mailbox: value }))}>${text}</button>`;
+    html`<${Button} class=${value === "on" ? "primary" : ""} action=${() => send({ mailbox: value })}>${text}<//>`;
   const controls = html`<div class="fields">
       ${server ? button("off", "Turn it off") : button("on", "Turn it on")} ${!mailbox && button("off", "No, thanks")}
     </div>
     <details>
       <summary class="opens">Use your own ntfy server</summary>
-      <form class="stack" onSubmit=${submitting(run, send)}>
+      <${Form} action=${send}>
         <${Field} name="mailbox" required inputmode="url" placeholder="https://ntfy.example.org" label="A server outside your homes. All members need the same one" />
-        <button aria-disabled=${isBusy}>Use this server</button>
-      </form>
+        <${Button}>Use this server<//>
+      <//>
     </details>`;
   return html`<${Card} id="mailbox" title="Mailbox" aside=${html`<span class="tag" role="status">${server ? "On" : "Off"}</span>`}>
     <p>A router can get a new internet address at any time. If all homes use the mailbox, they find each other again in about a minute.</p>
@@ -38,54 +38,55 @@ function Mailbox({ state: { mailbox, mailbox_error, configured }, send }) {
     </p>
     <${Outcome} tone="warn" text=${mailbox_error && `The mailbox cannot be used at the moment (${mailbox_error}). The board tries again by itself.`} />
     ${configured.includes("mailbox") ? html`<p class="soft small">${CONFIGURED}</p>` : controls}
-    <${Problem} error=${error} />
+    ${problem}
   <//>`;
 }
 
 /** @param {Props & {fault?: string}} props */
 function Name({ state: { name, configured }, send, fault }) {
-  const { isBusy, error, run } = useAction();
-  const form = html`<form class="stack" onSubmit=${submitting(run, send)}>
+  const { Form, Button, problem, run } = useControls();
+  const form = html`<${Form} action=${send}>
     <${Field} name="name" required inputmode="url" placeholder="anna.example.org" label="Your home's name on the internet" />
     <div class="fields">
-      <button aria-disabled=${isBusy}>Save the name</button>
+      <${Button}>Save the name<//>
       ${name && html`<button type="button" onClick=${() => run(() => send({ name: "" }))}>Remove it</button>`}
     </div>
-  </form>`;
+  <//>`;
   return html`<${Card} id="dns-name" title="A name for your home">
     <p>Most routers can keep a name that follows their address: look for <i>dynamic DNS</i>. If the home with the open port has one, nobody needs the mailbox.</p>
     <${Outcome} tone=${fault ? "warn" : "idle"} text=${name && (fault ? sentence(fault) : `Members and new invitations use ${name}.`)} />
     ${configured.includes("name") ? html`<p class="soft small">${CONFIGURED}</p>` : form}
-    <${Problem} error=${error} />
+    ${problem}
+  <//>`;
+}
+
+/** @param {{button: string, send: Props["send"], onAnswer: (state: State) => void}} props the others go to `Field` */
+function NoteForm({ button, send, onAnswer, ...field }) {
+  const { Form, Button, problem } = useControls();
+  return html`<${Form} action=${(/** @type {object} */ values) => send(values).then(onAnswer)}>
+    <${Field} ...${field} /><${Button}>${button}<//>${problem}
   <//>`;
 }
 
 /** @param {Props} props */
 function Lines({ state: { missing }, send }) {
   const [made, setMade] = useState(/** @type {State | null} */ (null));
-  const [dialled, setDialled] = useState("");
-  const [making, pasting] = [useAction(), useAction()];
+  const [{ dialling: dialled }, setPasted] = useState({ dialling: "" });
   const isFound = !missing.includes(dialled);
   const progress = isFound
     ? `This board reaches ${dialled}.`
     : `Calling ${dialled}. If this takes more than a minute, send ${dialled} your note instead.`;
   return html`<${Card} id="lines" title="If you have lost each other">
     <p>${missing.length > 0 && `This board does not reach ${list(missing)}. `}The member with the open port makes an address note and sends it to the others, who paste it here.</p>
-    <form class="stack" onSubmit=${submitting(making.run, (it) => send(it).then(setMade))}>
-      <${Field} name="line_to" inputmode="url" label="Your internet address. If you leave it empty, the board asks Cloudflare or Nextcloud once" />
-      <button aria-disabled=${making.isBusy}>Make my address note</button>
-      <${Problem} error=${making.error} />
-    </form>
+    <${NoteForm} button="Make my address note" send=${send} onAnswer=${setMade}
+      name="line_to" inputmode="url" label="Your internet address. If you leave it empty, the board asks Cloudflare or Nextcloud once" />
     ${
       made &&
       html`<p>It leads to ${list(made.hosts)}. If your router shows another address, enter that above.</p>
         <${Copyable} label="Your address note" rows=${8} text=${`Paste this on your board's page, under Settings, New addresses: ${made.line}`} />`
     }
-    <form class="stack" onSubmit=${submitting(pasting.run, async (it) => setDialled((await send(it)).dialling))}>
-      <${Field} name="paste" required placeholder="hnat1…" label="The address note of another member" />
-      <button aria-disabled=${pasting.isBusy}>Connect</button>
-      <${Problem} error=${pasting.error} />
-    </form>
+    <${NoteForm} button="Connect" send=${send} onAnswer=${setPasted}
+      name="paste" required placeholder="hnat1…" label="The address note of another member" />
     <${Outcome} tone=${isFound ? "good" : "idle"} text=${dialled && progress} />
   <//>`;
 }

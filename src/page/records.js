@@ -2,8 +2,8 @@
 
 import { ask } from "./api.js";
 import { count, number, shorten, when } from "./format.js";
-import { useAction, useChain } from "./live.js";
-import { Field, submitting, typed } from "./tools.js";
+import { useChain } from "./live.js";
+import { Field, typed, useControls } from "./tools.js";
 import { Card, Problem, html, useRef, useState } from "./ui.js";
 
 /** @import { Overview, Written } from "./types.js" */
@@ -34,7 +34,7 @@ function Write({ overview }) {
   const [content, setContent] = useState("");
   const [topic, setTopic] = useState("");
   const [written, setWritten] = useState(/** @type {Written | null} */ (null));
-  const { isBusy, error, run } = useAction();
+  const { Form, Button, problem } = useControls();
   // A text that is sent again after a lost answer keeps its key, so the node writes it only once.
   const attempt = useRef({ text: "", key: "" });
   /** @type {Written | null} */
@@ -50,20 +50,20 @@ function Write({ overview }) {
     attempt.current = { text: "", key: "" };
     setContent((now) => (now === content ? "" : now));
   }
-  return html`<form onSubmit=${submitting(run, write)}>
+  return html`<${Form} class="" action=${write}>
     <textarea name="content" rows="2" required aria-label="Text of a new record" placeholder="Write a record…" value=${content}
       onInput=${typed(setContent)} />
     <div class="fields">
       <input name="topic" aria-label="Topic, optional" placeholder="Topic (optional)" autocapitalize="none" value=${topic}
         onInput=${typed(setTopic)} />
-      <button class="primary" aria-disabled=${isBusy}>Write</button>
+      <${Button} class="primary">Write<//>
     </div>
     <p class="spread soft small">
       <span role="status">${followed ? `Your record ${progress(followed)}.` : "A record is not secret, and can never be deleted."}</span>
       ${size > overview.text_max * 0.8 && html`<span class=${size > overview.text_max ? "over" : ""}>${number(size)} of ${number(overview.text_max)} bytes</span>`}
     </p>
-    <${Problem} error=${error} />
-  </form>`;
+    ${problem}
+  <//>`;
 }
 
 /** @param {{records: Written[]}} props */
@@ -104,7 +104,7 @@ async function searchOlder({ query, words, records, place }) {
 
 /** @param {{overview: Overview, found: Found | null, setFound: (found: Found | null) => void}} props */
 function Search({ overview, found, setFound }) {
-  const { isBusy, error, run } = useAction();
+  const { Form, Button, problem, isBusy, error } = useControls();
   /** @param {Record<string, string>} values */
   async function search({ words, prefix, sender }) {
     const given = Object.entries({ prefix: prefix.trim(), sender: sender.trim(), programs: prefix.trim() ? "" : "0" });
@@ -115,18 +115,18 @@ function Search({ overview, found, setFound }) {
   return html`
     <details id="search" onToggle=${() => setFound(null)}>
       <summary class="opens">${found ? "Close the search" : "Search"}</summary>
-      <form class="stack" role="search" onSubmit=${submitting(run, search)}>
+      <${Form} role="search" action=${search}>
         <${Field} type="search" name="words" label="Words in the text" />
         <div class="fields"><${Field} name="prefix" label="Topic begins with" /><${Field} name="sender" label="Written by" list="senders" /></div>
         <datalist id="senders">${overview.members.map(({ name }) => html`<option value=${name} />`)}</datalist>
         <div class="fields">
-          <button aria-disabled=${isBusy}>Search</button><span class="soft small" role="status">${isBusy ? "Searching…" : !error && summary}</span>
+          <${Button}>Search<//><span class="soft small" role="status">${isBusy ? "Searching…" : !error && summary}</span>
         </div>
-        <${Problem} error=${error} />
-      </form>
+        ${problem}
+      <//>
     </details>
     ${found && html`<${Rows} records=${found.records} />`}
-    ${found?.place && html`<button id="older" aria-disabled=${isBusy} onClick=${() => run(() => searchOlder(found).then(setFound))}>Search older records</button>`}
+    ${found?.place && html`<${Button} id="older" action=${() => searchOlder(found).then(setFound)}>Search older records<//>`}
   `;
 }
 

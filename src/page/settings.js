@@ -6,12 +6,12 @@ import { Backup } from "./backup.js";
 import { Restart, StartOver } from "./change.js";
 import { Invite, RouterCard } from "./invite.js";
 import { Leave } from "./leave.js";
-import { useAction } from "./live.js";
 import { Password } from "./login.js";
 import { ManageMembers } from "./membership.js";
 import { Reconnect } from "./reconnect.js";
 import { Unregister } from "./registration.js";
-import { Problem, html } from "./ui.js";
+import { useControls } from "./tools.js";
+import { html } from "./ui.js";
 import { Update } from "./update.js";
 
 const BACKUP = { id: "backup", title: "Backup", about: "One file for the day the card dies", card: Backup };
@@ -47,7 +47,7 @@ export function Settings({ overview, route: [id, tab] }) {
   const sections = overview.public ? PUBLIC_SECTIONS : SECTIONS;
   const chosen = sections.find((it) => it.id === id);
   const shown = chosen ?? ALERTS;
-  const { isBusy, error, run } = useAction();
+  const { Button, problem } = useControls();
   return html`<div class="settings ${chosen ? "chosen" : ""}">
     <nav class="card menu" aria-label="Settings">
       ${sections.map(
@@ -55,8 +55,8 @@ export function Settings({ overview, route: [id, tab] }) {
           <b>${it.title}</b><span class="soft small">${it.about}</span>
         </a>`,
       )}
-      <button id="logout" aria-disabled=${isBusy} onClick=${() => run(logOut)}>Log out</button>
-      <${Problem} error=${error} />
+      <${Button} id="logout" action=${logOut}>Log out<//>
+      ${problem}
     </nav>
     <div class="view">
       <a class="back" href="#/settings">← Settings</a>

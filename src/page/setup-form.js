@@ -2,8 +2,7 @@
 
 import { ask } from "./api.js";
 import { count } from "./format.js";
-import { useAction } from "./live.js";
-import { Field, Switch, submitting, typed } from "./tools.js";
+import { Field, Switch, typed, useControls } from "./tools.js";
 import { Card, Problem, html, useEffect, useRef, useState } from "./ui.js";
 
 /** @typedef {{code?: string, message?: string, action?: string}} Refusal */
@@ -148,13 +147,13 @@ export function SetupForm({ host, tab, failure, onSend, restoreForm, previewPath
   const [name, setName] = useState(host && !DEFAULT_HOST.test(host) ? host : "");
   const [network, setNetwork] = useState("");
   const { text, preview, setText, loadPreview } = useJoinText(previewPath);
-  const { isBusy, error, run } = useAction();
+  const { Form, Button, isBusy, error } = useControls();
   // A failure is shown only until the owner pastes another text or chooses the other mode.
   const [sent, setSent] = useState({ mode, text });
   const lastFailure = !isBusy && sent.mode === mode && sent.text === text ? (error ?? failure) : null;
   const isJoining = mode === "join";
   const publicNetwork = isJoining && preview?.public;
-  const problem = (isJoining && preview?.error) || lastFailure;
+  const refusal = (isJoining && preview?.error) || lastFailure;
 
   /** @param {Record<string, string>} values */
   async function send({ mailbox }) {
@@ -179,14 +178,14 @@ export function SetupForm({ host, tab, failure, onSend, restoreForm, previewPath
   // The problem stands above the button, where a phone's keyboard does not hide it.
   return html`<${Card} id="choice" title="Choose a network">
     ${modes}
-    <form class="stack" onSubmit=${submitting(run, send)}>
+    <${Form} action=${send}>
       ${isJoining ? html`<${JoinField} text=${text} onChange=${setText} />` : networkField}
       ${publicNetwork ? html`<${NetworkPreview} ...${publicNetwork} />` : nameField}
       ${!publicNetwork && html`<${MailboxConsent} />`}
-      <${Problem} error=${problem && explain(problem)} />
-      <button id="send" class="primary" aria-disabled=${isBusy}>
+      <${Problem} error=${refusal && explain(refusal)} />
+      <${Button} id="send" class="primary">
         ${publicNetwork ? `Join ${publicNetwork.network}` : isJoining ? "Ask to join" : "Start the network"}
-      </button>
-    </form>
+      <//>
+    <//>
   <//>`;
 }

@@ -2,9 +2,8 @@
 
 import { ask } from "./api.js";
 import { count, list, moment } from "./format.js";
-import { useAction } from "./live.js";
 import { FileButton, browserSettings } from "./setup-form.js";
-import { Field, submitting, typed } from "./tools.js";
+import { Field, typed, useControls } from "./tools.js";
 import { Problem, html, useState } from "./ui.js";
 
 /** @import { Refusal, Wish } from "./setup-form.js" */
@@ -58,7 +57,7 @@ export function RestoreForm({ failure, onSend, previewPath = "setup/restore" }) 
     /** @type {{file: string, unread?: Refusal, isTried?: boolean, summary?: Summary}} */ ({ file: "" }),
   );
   const [password, setPassword] = useState("");
-  const { isBusy, error, run } = useAction();
+  const { Form, Button, isBusy, error } = useControls();
   const { file, unread, isTried, summary } = chosen;
   const isColdKey = COLD_KEY.test(file);
   const isOpen = isColdKey || summary;
@@ -73,7 +72,7 @@ export function RestoreForm({ failure, onSend, previewPath = "setup/restore" }) 
   }
   /** @param {string} file @param {Refusal} [unread] */
   const onRead = (file, unread) => setChosen({ file, unread });
-  return html`<form id="restore" class="stack" onSubmit=${submitting(run, send)}>
+  return html`<${Form} id="restore" action=${send}>
     <${FileButton} kind="backup" onRead=${onRead}>${file ? "Choose another file" : "Choose your backup file"}<//>
     ${file && !isOpen && html`<${Field} id="backup-password" type="password" required value=${password} onInput=${typed(setPassword)} label="The password of the old board's page" />`}
     ${isColdKey && html`<p class="note warn">This is a cold key. It shuts your old board out, and gives this one its place. Set up your alerts again afterwards.</p>`}
@@ -86,6 +85,6 @@ export function RestoreForm({ failure, onSend, previewPath = "setup/restore" }) 
       </details>`
     }
     <${Problem} error=${unread ?? (isTried && !isBusy ? (error ?? failure) : null)} />
-    ${file && html`<button id="send" class="primary" aria-disabled=${isBusy}>${isOpen ? "Restore" : "Open the backup"}</button>`}
-  </form>`;
+    ${file && html`<${Button} id="send" class="primary">${isOpen ? "Restore" : "Open the backup"}<//>`}
+  <//>`;
 }

@@ -2,11 +2,11 @@
 // When the node answers in place of the setup, it loads the node's page, which finds the same token.
 
 import { ask, session, takeTokenFromAddress } from "./api.js";
-import { useAction } from "./live.js";
 import { LoginCard } from "./login.js";
 import { Publishers } from "./publishers.js";
 import { SetupForm } from "./setup-form.js";
 import { RestoreForm } from "./setup-restore.js";
+import { useControls } from "./tools.js";
 import { Card, Header, Main, Problem, html, renderPage, sentence, useState } from "./ui.js";
 
 /** @import { Failure } from "./api.js" */
@@ -88,15 +88,15 @@ function describe({ state, code = "" }, isHandover) {
 }
 
 function OwnClock() {
-  const { isBusy, error, run } = useAction();
+  const { Button, problem } = useControls();
   return html`<p class="soft">
       The board's clock agrees with this device's, so you can do without a time server. Then every member has to keep
       their clock right, and this cannot be changed later.
     </p>
-    <${Problem} error=${error} />
-    <button id="use-own-clock" aria-disabled=${isBusy} onClick=${() => run(() => send({ ...sent, local_clock: true }))}>
+    ${problem}
+    <${Button} id="use-own-clock" action=${() => send({ ...sent, local_clock: true })}>
       Do without a time server
-    </button>`;
+    <//>`;
 }
 
 /** @param {{progress: Progress, isHandover: boolean, onChange: () => void}} props */

@@ -3,8 +3,8 @@
 import { Failure, ask } from "./api.js";
 import { hashFile } from "./blake2b.js";
 import { moment, number } from "./format.js";
-import { POLL_MS, useAction } from "./live.js";
-import { Field, IfWriting, download, submitting } from "./tools.js";
+import { POLL_MS } from "./live.js";
+import { Field, IfWriting, download, useControls } from "./tools.js";
 import { Card, Problem, html, useEffect, useRef, useState } from "./ui.js";
 
 /** @typedef {{hash: (file: File) => Promise<string>, wait: () => Promise<void>}} Steps they throw if the user has cancelled */
@@ -25,7 +25,7 @@ function unreadable(file, error) {
  * @param {{button: string, work: (values: any, steps: Steps) => Promise<unknown>, children: unknown}} props `work` returns what to show
  */
 function FileForm({ button, work, children }) {
-  const { isBusy, error, run } = useAction();
+  const { Form, Button, isBusy, error } = useControls();
   const [shown, show] = useState(/** @type {unknown} */ (null));
   const isCancelled = useRef(false);
   const cancel = () => void (isCancelled.current = true);
@@ -57,15 +57,15 @@ function FileForm({ button, work, children }) {
     }
   }
   // A result must not stand beside another file than its own.
-  return html`<form class="stack" onSubmit=${submitting(run, start)} onInput=${() => (cancel(), show(""))}>
+  return html`<${Form} action=${start} onInput=${() => (cancel(), show(""))}>
     ${children}
     <div class="fields">
-      <button class=${shown && !isBusy ? "" : "primary"} aria-disabled=${isBusy}>${button}</button>
+      <${Button} class=${shown && !isBusy ? "" : "primary"}>${button}<//>
       ${isBusy && html`<button type="button" onClick=${cancel}>Cancel</button>`}
     </div>
     <div class="stack outcome" role="status">${shown}</div>
     <${Problem} error=${isCancelled.current ? null : error} />
-  </form>`;
+  <//>`;
 }
 
 /** @param {{file: File}} values @param {Steps} steps */

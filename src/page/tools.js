@@ -1,7 +1,7 @@
 // The parts that all forms share.
 
-import { OverviewContext } from "./live.js";
-import { html, useContext, useRef, useState } from "./ui.js";
+import { OverviewContext, useAction } from "./live.js";
+import { Problem, html, useContext, useRef, useState } from "./ui.js";
 
 /** @param {{label: string}} props the others are attributes of the input */
 export function Field({ label, ...attributes }) {
@@ -27,14 +27,30 @@ export function typed(set) {
 
 /**
  * An `onSubmit` that runs an action with the values of the form's fields.
- * @param {(action: () => Promise<void>) => void} run @param {(values: Record<string, any>) => Promise<void>} action
+ * @param {(action: () => Promise<void>) => void} run
+ * @param {(values: Record<string, any>, form: HTMLFormElement) => Promise<void>} action
  */
 export function submitting(run, action) {
   return (/** @type {Event & {target: HTMLFormElement}} */ event) => {
     event.preventDefault();
     const values = Object.fromEntries(new FormData(event.target));
-    run(() => action(values));
+    run(() => action(values, event.target));
   };
+}
+
+/** `useAction` with a `Form` and a `Button` that run their `action` through it. `problem` shows its error. */
+export function useControls() {
+  const state = useAction();
+  const latest = Object.assign(useRef(state).current, state);
+  // The components are made once, since Preact would replace the elements of new ones, and lose what was typed.
+  const [controls] = useState({
+    /** @param {{action: (values: object) => Promise<void>}} props */
+    Form: ({ action, ...rest }) => html`<form class="stack" onSubmit=${submitting(latest.run, action)} ...${rest} />`,
+    /** @param {{action?: () => Promise<void>}} props */
+    Button: ({ action, ...rest }) =>
+      html`<button aria-disabled=${latest.isBusy} onClick=${() => action && latest.run(action)} ...${rest} />`,
+  });
+  return { ...state, ...controls, problem: html`<${Problem} error=${state.error} />` };
 }
 
 /**

@@ -2,9 +2,9 @@
 
 import { ask } from "./api.js";
 import { duration, moment } from "./format.js";
-import { useAction, usePolled } from "./live.js";
+import { usePolled } from "./live.js";
 import { Publishers } from "./publishers.js";
-import { IfWriting, Outcome } from "./tools.js";
+import { IfWriting, Outcome, useControls } from "./tools.js";
 import { Card, Problem, html, sentence } from "./ui.js";
 
 /** @import { Overview } from "./types.js" */
@@ -35,16 +35,16 @@ function state({ installing, waiting, allowed, policy, checked_at, problem, reje
 
 /** @param {{overview: Overview}} props */
 export function Update({ overview }) {
-  const { isBusy, error, run } = useAction();
+  const { Button, isBusy, error } = useControls();
   const { answer, error: unread } = usePolled("v1/update", 3, isBusy);
   const { waiting, allowed, installing, rejected, problem, policy, checked_at, automatic, publishers } = answer ?? {};
   const isTrusting = publishers?.state === "trusted";
   // What root has set comes before the page's switch.
   const canSwitch = isTrusting && (policy ? policy === "auto" : !problem);
   const [tone, text] = isTrusting ? state(answer, overview.time) : [];
-  const flip = () => run(() => ask("v1/update/automatic", { automatic: !automatic }));
+  const flip = () => ask("v1/update/automatic", { automatic: !automatic });
   const isAllowed = waiting && allowed === waiting.version;
-  const toggle = () => run(() => ask("v1/update", { allow: isAllowed ? null : waiting.version }));
+  const toggle = () => ask("v1/update", { allow: isAllowed ? null : waiting.version });
   return html`<${Card} id="update" title="Updates">
     <p>This board runs version <b>${overview.version}</b>. ${isTrusting && POLICIES[canSwitch ? (automatic ? "auto" : "notify") : policy]}</p>
     <${Outcome} tone=${tone} text=${text} />
@@ -52,7 +52,7 @@ export function Update({ overview }) {
       (waiting?.can_allow || isAllowed) &&
       !installing &&
       html`<${IfWriting}>
-        <button class=${isAllowed ? "" : "primary"} aria-disabled=${isBusy} onClick=${toggle}>${isAllowed ? "Take that back" : "Allow the update"}</button>
+        <${Button} class=${isAllowed ? "" : "primary"} action=${toggle}>${isAllowed ? "Take that back" : "Allow the update"}<//>
       <//>`
     }
     ${waiting && problem && html`<p class="note bad">${sentence(problem)}</p>`}
@@ -61,7 +61,7 @@ export function Update({ overview }) {
     ${
       canSwitch &&
       html`<${IfWriting}>
-        <button id="switch-updates" aria-disabled=${isBusy} onClick=${flip}>Switch automatic updates ${automatic ? "off" : "on"}</button>
+        <${Button} id="switch-updates" action=${flip}>Switch automatic updates ${automatic ? "off" : "on"}<//>
       <//>`
     }
     ${checked_at && html`<p class="soft small">Last checked on ${moment(checked_at)}.</p>`}
