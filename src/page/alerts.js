@@ -5,7 +5,7 @@ import { interval, list, moment, shortName } from "./format.js";
 import { usePolled } from "./live.js";
 import { QrCode } from "./qr.js";
 import { Field, IfWriting, Outcome, useControls } from "./tools.js";
-import { Card, Copyable, Problem, html, sentence, useEffect, useRef, useState } from "./ui.js";
+import { Card, Copyable, Fold, Problem, caution, hint, html, sentence, useEffect, useRef, useState } from "./ui.js";
 
 /** @import { Overview } from "./types.js" */
 /** @typedef {{watchers: string[], cannot_send: string[], is_sending: boolean, error: string | null}} Senders */
@@ -56,8 +56,7 @@ function Subscribe({ contact, isNew, id = "subscribe" }) {
   const [, server, topic] = contact.match(NTFY) ?? [];
   return (
     topic &&
-    html`<details id=${id} open=${isNew}>
-      <summary class="opens">Set up a phone</summary>
+    html`<${Fold} id=${id} open=${isNew} title="Set up a phone">
       <ol class="todo">
         <li>Install the free app <b>ntfy</b> from your phone's app store.</li>
         <li>
@@ -69,9 +68,9 @@ function Subscribe({ contact, isNew, id = "subscribe" }) {
           On Android, <a href="ntfy://${server}/${topic}">this link</a> does that.
         </li>
       </ol>
-      <p class="soft small">For another phone, scan this:</p>
+      ${hint("For another phone, scan this:")}
       <${QrCode} text=${contact} label="QR code of your topic" />
-    </details>`
+    <//>`
   );
 }
 
@@ -143,7 +142,7 @@ function Choose({ contact, save }) {
       ${problem}
       <${Button}>Save<//>
     <//>
-    <p class="soft small">Up to three members learn the address, so that their boards can write to you. Mail needs a board with a mail account.</p>
+    ${hint("Up to three members learn the address, so that their boards can write to you. Mail needs a board with a mail account.")}
     ${contact && html`<button id="no-alerts" onClick=${() => run(() => save(""))}>Switch alerts off</button>`}
   `;
 }
@@ -152,15 +151,14 @@ function Choose({ contact, save }) {
 function SecondContact({ settings: { second_contact: contact, second_contact_note: note, configured }, change }) {
   const { Form, Button, problem } = useControls();
   const save = (/** @type {string} */ second_contact) => change({ second_contact });
-  return html`<details id="second">
-    <summary class="opens">${contact ? `Second contact: ${shownPart(contact)}` : "Add a second contact"}</summary>
+  return html`<${Fold} id="second" title=${contact ? `Second contact: ${shownPart(contact)}` : "Add a second contact"}>
     <div class="stack">
-      <p class="soft small">It gets all your alerts too: another person, or another way to reach you.</p>
-      ${note && html`<p class="note warn">${sentence(note)}</p>`}
+      ${hint("It gets all your alerts too: another person, or another way to reach you.")}
+      ${caution(note)}
       ${contact && html`<${Subscribe} id="subscribe-second" contact=${contact} isNew=${true} />`}
       ${
         configured.includes("second_contact")
-          ? html`<p class="soft small">This is fixed in the board's configuration.</p>`
+          ? hint("This is fixed in the board's configuration.")
           : contact
             ? html`<${Button} id="no-second" action=${() => save("")}>Remove it<//>`
             : html`<${Button} id="second-topic" action=${() => save(newTopic())}>Make an ntfy topic for it<//>
@@ -171,7 +169,7 @@ function SecondContact({ settings: { second_contact: contact, second_contact_not
       }
       ${problem}
     </div>
-  </details>`;
+  <//>`;
 }
 
 /** @param {{settings: any, change: (settings: object) => Promise<void>}} props */
@@ -180,18 +178,17 @@ function TimeZone({ settings: { time_zone, system_time_zone, configured }, chang
   const zone = time_zone ?? system_time_zone;
   const save = (/** @type {{zone: string}} */ values) => change({ time_zone: values.zone });
   const names = new Set([zone, BROWSER_ZONE, ...(Intl.supportedValuesOf?.("timeZone") ?? [])]);
-  return html`<details id="zone">
-    <summary class="opens">Times in alerts: ${zone}</summary>
+  return html`<${Fold} id="zone" title="Times in alerts: ${zone}">
     ${
       configured.includes("time_zone")
-        ? html`<p class="soft small">This is fixed in the board's configuration.</p>`
+        ? hint("This is fixed in the board's configuration.")
         : html`<${Form} key=${zone} action=${save}>
             <select name="zone" aria-label="Time zone">${[...names].map((name) => html`<option value=${name}>${name}</option>`)}</select>
             ${problem}
             <${Button}>Use this zone<//>
           <//>`
     }
-  </details>`;
+  <//>`;
 }
 
 /** @param {{overview: Overview}} props */
@@ -225,7 +222,7 @@ export function Alerts({ overview }) {
     ${
       contact &&
       html`<div class="stack" key=${contact}>
-        ${settings.contact_note && html`<p class="note warn">${sentence(settings.contact_note)}</p>`}
+        ${caution(settings.contact_note)}
         ${overview.access === "write" && html`<${Subscribe} contact=${contact} isNew=${saves > 0} />`}
         <${TestAndMute} overview=${overview} />
         ${senders && html`<dl class="cases"><${WhoTells} senders=${senders} overview=${overview} /></dl>`}
@@ -233,10 +230,10 @@ export function Alerts({ overview }) {
     }
     ${
       settings?.configured.includes("contact")
-        ? html`<p class="soft small">This is fixed in the board's configuration, so the page cannot change it.</p>`
+        ? hint("This is fixed in the board's configuration, so the page cannot change it.")
         : contact
           ? overview.access === "write" &&
-            html`<details id="change" key="change ${contact}"><summary class="opens">Change where alerts go</summary><div class="stack">${choose}</div></details>`
+            html`<${Fold} id="change" key="change ${contact}" title="Change where alerts go"><div class="stack">${choose}</div><//>`
           : settings && choose
     }
     ${contact && overview.access === "write" && html`<${SecondContact} settings=${settings} change=${change} /><${TimeZone} settings=${settings} change=${change} />`}

@@ -4,7 +4,7 @@ import { ask } from "./api.js";
 import { list, moment } from "./format.js";
 import { usePolled } from "./live.js";
 import { Confirm, Field, IfWriting, Outcome, download, useControls } from "./tools.js";
-import { Card, Problem, html, useState } from "./ui.js";
+import { Card, Problem, hint, html, useState } from "./ui.js";
 
 /** @import { Overview } from "./types.js" */
 /** @typedef {{made_at: number | null, outdated: string[], has_separate_cold_key: boolean}} LastBackup */
@@ -51,11 +51,11 @@ export function Backup({ overview }) {
   const form = html`<${Form} action=${make}>
     <input hidden autocomplete="username" value="hypernode" />
     <${Field} type="password" name="password" autocomplete="current-password" required label="The password of this page" />
-    <p class="soft small">It also locks the file. Without it, nobody can restore the backup.</p>
+    ${hint("It also locks the file. Without it, nobody can restore the backup.")}
     ${
       asksEarlier &&
       html`<${Field} type="password" name="earlier_password" label="The password of your last backup" />
-        <p class="soft small">If you have forgotten it, leave this empty. The backup then helps after a dead card, but not after a theft.</p>`
+        ${hint("If you have forgotten it, leave this empty. The backup then helps after a dead card, but not after a theft.")}`
     }
     <${Button} class="primary">${isBusy ? "Locking the file…" : "Download a backup"}<//>
   <//>`;
@@ -66,7 +66,7 @@ export function Backup({ overview }) {
   return html`<${Card} id="backup" title="Backup">
     <p>If the card dies, one small file brings back your place, your monitors and your alerts. Choose <i>Restore</i> on the new card's page.</p>
     <${Outcome} ...${answer && !isBusy && !error ? describe(answer) : {}} />
-    ${answer?.has_separate_cold_key && html`<p class="soft small">Your cold key is in a file of its own. Keep that too, in case this board is stolen.</p>`}
+    ${answer?.has_separate_cold_key && hint("Your cold key is in a file of its own. Keep that too, in case this board is stolen.")}
     <${IfWriting}>${saved ?? form}<//>
     <${Problem} error=${error ?? unread} />
   <//>`;

@@ -3,7 +3,7 @@
 
 import { count, number, shorten, when } from "./format.js";
 import { useChain } from "./live.js";
-import { Card, Problem, html } from "./ui.js";
+import { Card, Problem, html, softText } from "./ui.js";
 
 /** @import { Header, Message, Overview, Seal } from "./types.js" */
 /** @typedef {{[K in keyof Header]: K extends "forger_name" ? Header[K] : NonNullable<Header[K]>}} ForgedHeader any but genesis */
@@ -66,7 +66,7 @@ function Blocks({ overview, top }) {
   return html`<${Card} id="blocks" title="Blocks" aside=${steps(oldest > 1 && `/blocks/${oldest - 1}`, newer)}>
     ${seal && html`<p class="soft">${sealLink(seal.index)} is the newest, and covers all blocks up to ${number(seal.height)}.</p>`}
     <${Problem} error=${error} />
-    ${answer && headers.length === 0 && html`<p class="soft">There are no blocks here yet.</p>`}
+    ${answer && headers.length === 0 && softText("There are no blocks here yet.")}
     ${
       headers.length > 0 &&
       table(
@@ -155,7 +155,7 @@ function OneMessage({ overview, height, id }) {
   const record = message?.body.record;
   return html`<${Card} id="message" title="Message">
     <${Problem} error=${error} />
-    ${answer && !message && html`<p class="soft">No block has this message. Its block may have been replaced before it was sealed.</p>`}
+    ${answer && !message && softText("No block has this message. Its block may have been replaced before it was sealed.")}
     ${
       message &&
       facts({

@@ -1,7 +1,7 @@
 // Requests to join and open decisions, with the buttons to vote.
 
 import { list, number } from "./format.js";
-import { html, sentence, useState } from "./ui.js";
+import { caution, hint, html, useState } from "./ui.js";
 
 /** @import { Decision, JoinRequest, Membership } from "./types.js" */
 /** @typedef {((path: string, body: object) => void) | null} Send null if the token cannot write */
@@ -34,11 +34,6 @@ function replacing(name) {
   return `A member is called ${name} already, and would be replaced. Ask ${name} whether the page of their new board shows this key.`;
 }
 
-/** @param {string | false | null | undefined} warning */
-function note(warning) {
-  return warning ? [html`<p class="note warn">${sentence(warning)}</p>`] : [];
-}
-
 /**
  * The button that casts or takes back a vote. If there is a warning, casting it takes a second press.
  * @param {{text: string, decision: object, voted: boolean, hasWarning: boolean, send: NonNullable<Send>}} props
@@ -68,12 +63,12 @@ function Request({ request: { name, public_key, invited_by, voted }, decision, i
   const isVoter = hasVote(membership);
   const isInviter = membership.members.some((it) => it.address === membership.own && it.name === invited_by);
   const voters = membership.members.filter((it) => it.votes).map((it) => it.name ?? it.address);
-  const warnings = [isTaken && replacing(name), decision?.warning].flatMap(note);
+  const warnings = [isTaken && replacing(name), decision?.warning].filter(Boolean).map(caution);
   return html`<li data-name=${name}>
     <p><b>${name}</b> asks to join</p>
     <details class="soft small" open=${isTaken}><summary>Invited by ${invited_by} · <span class="opens">Show the key</span></summary><code>${public_key}</code></details>
     ${decision && html`<${Tally} decision=${decision} />`}
-    ${isVoter ? warnings : html`<p class="soft small">You have no vote. It is up to ${list(voters)}.</p>`}
+    ${isVoter ? warnings : hint(`You have no vote. It is up to ${list(voters)}.`)}
     ${
       send &&
       html`<div class="fields">
@@ -86,7 +81,7 @@ function Request({ request: { name, public_key, invited_by, voted }, decision, i
 
 /** @param {{decision: Decision, send: Send}} props */
 function Open({ decision, send }) {
-  const warnings = [decision.replaces && replacing(decision.name), decision.warning].flatMap(note);
+  const warnings = [decision.replaces && replacing(decision.name), decision.warning].filter(Boolean).map(caution);
   return html`<li>
     <p><b>${title(decision)}</b></p>
     ${decision.kind === "admit" && html`<p class="soft small">Key <code>${decision.decision?.admit?.public_key ?? decision.subject}</code></p>`}

@@ -4,7 +4,7 @@ import { ask } from "./api.js";
 import { byName, count, duration, number, percent, shortName } from "./format.js";
 import { usePolled } from "./live.js";
 import { Field } from "./tools.js";
-import { Card, Problem, html, useRef, useState } from "./ui.js";
+import { Card, Problem, caption, html, useRef, useState } from "./ui.js";
 
 /** @import { Listed, Overview } from "./types.js" */
 /** @typedef {Omit<Listed, "state"> & {state: keyof STATES, name: string, isOwn: boolean, isLeaving: boolean}} Row */
@@ -131,8 +131,7 @@ export function Directory({ overview }) {
     html`<label>${label}<select name=${name} onChange=${choose}>${Object.keys(choices).map((it) => html`<option value=${it}>${it}</option>`)}</select></label>`;
   const toggle = (/** @type {Row} */ row) => () => change([row.name, row.address], row.followed ? [] : [row.address]);
   const aside =
-    answer &&
-    html`<span class="soft small">${number(all.filter((it) => it.state === "up").length)} of ${number(all.length)} up</span>`;
+    answer && caption(`${number(all.filter((it) => it.state === "up").length)} of ${number(all.length)} up`);
   return html`<${Card} id="directory" title="Members" aside=${aside}>
     <p class="soft small">
       You get alerts only about your own board, and about the members that you follow.

@@ -3,7 +3,7 @@
 import { advise } from "./advice.js";
 import { session } from "./api.js";
 import { count, list, when } from "./format.js";
-import { Icon, html, sentence } from "./ui.js";
+import { Fold, Icon, html, sentence, softText } from "./ui.js";
 import { Ways, isEverybodyUp } from "./ways.js";
 
 /** @import { Live } from "./live.js" */
@@ -187,7 +187,7 @@ export function Health({ live, monitors, onlyTrouble, children }) {
 export function Details({ texts }) {
   return (
     texts.length > 0 &&
-    html`<details class="soft small"><summary class="opens">Technical details</summary>${texts.map((it) => html`<p>${sentence(it)}</p>`)}</details>`
+    html`<${Fold} class="soft small" title="Technical details">${texts.map((it) => html`<p>${sentence(it)}</p>`)}<//>`
   );
 }
 
@@ -198,7 +198,7 @@ export function Banner({ tone, title, lines, details = [], link, children }) {
     <${Icon} path=${SIGNS[tone]} />
     <div>
       <p class="title" role="status">${title}</p>
-      ${lines.map((line) => html`<p class="soft">${sentence(line)}</p>`)}
+      ${lines.map((line) => softText(sentence(line)))}
       ${link && html`<p><a href=${link[1]}>${link[0]}</a></p>`}
       <${Details} texts=${details} />
       ${children}

@@ -5,7 +5,7 @@ import { list, moment } from "./format.js";
 import { useAction, usePolled } from "./live.js";
 import { QrCode } from "./qr.js";
 import { Confirm, Field, IfWriting, Outcome, useControls } from "./tools.js";
-import { Card, Copyable, Problem, html, useState } from "./ui.js";
+import { Card, Copyable, Fold, Problem, caption, html, useState } from "./ui.js";
 
 /** @import { Invitation, Overview } from "./types.js" */
 /** @typedef {{state: string | null, number: number, local_ip: string | null, router_ip: string | null, is_mapped: boolean}} Port */
@@ -32,7 +32,7 @@ function Line({ made: { invitation, key, until, is_private, endpoints }, network
     }
     <${Copyable} label="The invitation" rows=${4} text=${text} />
     <div class="fields">${share}</div>
-    <details id="line-code"><summary class="opens">Show it as a QR code</summary><${QrCode} text=${invitation} label="QR code of the invitation" /></details>
+    <${Fold} id="line-code" title="Show it as a QR code"><${QrCode} text=${invitation} label="QR code of the invitation" /><//>
   `;
 }
 
@@ -53,8 +53,7 @@ function Router({ port: { state, number, local_ip, router_ip, is_mapped }, isPub
     ? "It earns its share with a closed port too, but each open one makes the network harder to break."
     : "One member with an open port is enough.";
   return html`<p class=${state ? "note warn" : ""}>${why} ${need}</p>
-    <details id="router" open=${!!state}>
-      <summary class="opens">How to open the port</summary>
+    <${Fold} id="router" open=${!!state} title="How to open the port">
       <ol class="todo">
         <li>Log in to your router${router_ip && html` at <a href="http://${router_ip}" target="_blank" rel="noreferrer">${router_ip}</a>`}. Its password is often on its label.</li>
         <li>Find <i>port forwarding</i>, also called <i>port sharing</i> or <i>virtual server</i>.</li>
@@ -62,7 +61,7 @@ function Router({ port: { state, number, local_ip, router_ip, is_mapped }, isPub
         <li>Let the router always give this board the same address.</li>
       </ol>
       <p class="soft small">Or switch on UPnP there, and the board opens the port itself. A FRITZ!Box needs that for each device: under <i>Internet, Permit Access</i>, choose this board and tick <i>Permit independent port sharing</i>.</p>
-    </details>`;
+    <//>`;
 }
 
 /** The router's steps alone, for a public network. @param {{overview: Overview}} props */
@@ -77,7 +76,7 @@ export function RouterCard({ overview }) {
 /** @param {{open: Open, revoke: (open: Open) => void}} props */
 function Row({ open, revoke }) {
   return html`<li class="item">
-    <p>${open.used_by ? html`Used by <b>${open.used_by}</b>` : "Not used yet"}<br /><span class="soft small">No. ${open.key.slice(0, 4)}, until ${moment(open.until * 1000)}</span></p>
+    <p>${open.used_by ? html`Used by <b>${open.used_by}</b>` : "Not used yet"}<br />${caption(`No. ${open.key.slice(0, 4)}, until ${moment(open.until * 1000)}`)}</p>
     <${Confirm} text="Revoke" label="Revoke no. ${open.key.slice(0, 4)}" yes="Revoke it" onYes=${() => revoke(open)}>
       <p>${open.used_by ? `This ends the request of ${open.used_by}.` : "Nobody can join with it then."}</p>
     <//>
@@ -117,10 +116,9 @@ export function Invite({ overview }) {
         <${Form} action=${invite}>
           <${Button} class=${made ? "" : "primary"}>${made ? "Make another invitation" : "Make an invitation"}<//>
           ${problem}
-          <details open=${made?.is_private || !!error}>
-            <summary class="opens">Name your public address</summary>
+          <${Fold} open=${made?.is_private || !!error} title="Name your public address">
             <${Field} name="address" inputmode="url" placeholder="anna.example.org" label="Your home's name or IP address on the internet, as your router shows it" />
-          </details>
+          <//>
         <//>
       <//>
     <//>

@@ -4,7 +4,7 @@ import { ask } from "./api.js";
 import { count, number, shorten } from "./format.js";
 import { useAction, usePolled } from "./live.js";
 import { Confirm, Outcome, typed, useControls } from "./tools.js";
-import { Card, Problem, html, sentence, useState } from "./ui.js";
+import { Card, Problem, caption, caution, hint, html, softText, useState } from "./ui.js";
 
 /** @import { Key, Overview, Space } from "./types.js" */
 
@@ -61,8 +61,7 @@ function Keys({ overview }) {
     });
   /** @type {Key[]} */
   const keys = answer?.keys ?? [];
-  const aside =
-    answer && html`<span class="soft small">${count(answer.count, "key")}, revision ${number(answer.revision)}</span>`;
+  const aside = answer && caption(`${count(answer.count, "key")}, revision ${number(answer.revision)}`);
   return html`<${Card} id="keys" title="Keys" aside=${aside}>
     ${overview.access === "write" && html`<${Put} />`}
     <div class="fields">
@@ -71,7 +70,7 @@ function Keys({ overview }) {
     </div>
     <${Outcome} text=${action.isBusy ? "Deleting…" : deleted && `Deleted ${shorten(deleted, 60)}.`} />
     <${Problem} error=${action.error ?? error} />
-    ${answer?.count === 0 && html`<p class="soft">${prefix ? "No key begins with this." : "There are no keys."}</p>`}
+    ${answer?.count === 0 && softText(prefix ? "No key begins with this." : "There are no keys.")}
     <ul class="rows">
       ${keys.map(
         (key) => html`<li class="item" key="${nameOf(key)} ${key.revision}">
@@ -86,7 +85,7 @@ function Keys({ overview }) {
         </li>`,
       )}
     </ul>
-    ${answer?.count > keys.length && html`<p class="soft small">These are the first. Type more of a key to see others.</p>`}
+    ${answer?.count > keys.length && hint("These are the first. Type more of a key to see others.")}
   <//>`;
 }
 
@@ -103,13 +102,13 @@ function Spaces() {
   const spaces = answer?.spaces ?? [];
   return html`<${Card} id="spaces" title="Key spaces">
     <${Problem} error=${error} />
-    ${answer && spaces.length === 0 && html`<p class="soft">None runs on this node.</p>`}
+    ${answer && spaces.length === 0 && softText("None runs on this node.")}
     <ul class="rows">
       ${spaces.map(
         (space) => html`<li key=${space.topic}>
-          <p class="spread"><b>${space.topic} ${PHASES[space.phase]}</b><span class="soft small">block ${number(space.height)}</span></p>
-          ${space.reason && html`<p class="note warn">${sentence(space.reason)}</p>`}
-          <p class="soft small">${compared(space)}</p>
+          <p class="spread"><b>${space.topic} ${PHASES[space.phase]}</b>${caption(`block ${number(space.height)}`)}</p>
+          ${caution(space.reason)}
+          ${hint(compared(space))}
         </li>`,
       )}
     </ul>

@@ -3,7 +3,7 @@
 import { ask } from "./api.js";
 import { usePolled } from "./live.js";
 import { Confirm, IfWriting, Outcome, useControls } from "./tools.js";
-import { Card, Problem, html, sentence } from "./ui.js";
+import { Card, Problem, caution, html } from "./ui.js";
 
 /** @import { Overview } from "./types.js" */
 
@@ -31,7 +31,7 @@ export function Leave({ overview }) {
   const [tone, text] = leaving ? STAGES[leaving] : ["idle", answer && obstacle];
   const vote = (/** @type {boolean} */ isFor) =>
     run(() => ask("v1/votes", { decision: { drop: { member: answer.own } }, for: isFor }));
-  const warning = answer?.leave_warning && html`<p class="note warn">${sentence(answer.leave_warning)}</p>`;
+  const warning = caution(answer?.leave_warning);
   return html`<${Card} id="leave" title="Leave the network">
     <p>Your monitors and alerts end, and what you have written stays with the others. To come back, you need a new invitation.</p>
     <${Outcome} tone=${tone} text=${text} />

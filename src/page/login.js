@@ -4,7 +4,7 @@ import { ask, setToken } from "./api.js";
 import { duration } from "./format.js";
 import { usePolled } from "./live.js";
 import { Field, useControls } from "./tools.js";
-import { Card, html, useState } from "./ui.js";
+import { Card, Fold, html, softText, useState } from "./ui.js";
 
 /** @import { Login, Overview } from "./types.js" */
 
@@ -48,7 +48,7 @@ function HowToClaim() {
       file <code>rpi-preseed.toml</code> on the card, and create that file if it is not there:
     </p>
     <pre class="note idle">${"[hypernode]\nreset_password = true"}</pre>
-    <p class="soft">Start the board, and choose a password here within an hour.</p>
+    ${softText("Start the board, and choose a password here within an hour.")}
     <p class="soft">
       In a terminal, <code>sudo hypernode page --reset-password</code> does the same,
       and <code>hypernode page</code> prints a link that logs you in.
@@ -68,10 +68,10 @@ function LoginForm({ login: { has_password, claim_seconds_left: seconds } }) {
       <${HowToClaim} />`;
   }
   return html`<${PasswordForm} path=${isClaim ? "claim" : "login"} button=${isClaim ? "Set the password" : "Log in"}>
-      ${isClaim && html`<p class="soft">Whoever sets the password first owns this board. You have ${duration(seconds * 1000)} for that.</p>`}
+      ${isClaim && softText(`Whoever sets the password first owns this board. You have ${duration(seconds * 1000)} for that.`)}
       <${PasswordField} name="password" label=${isClaim ? "New password" : "Password of this board"} isNew=${isClaim} />
     <//>
-    ${!isClaim && html`<details class="small"><summary class="opens">Forgot the password?</summary><${HowToClaim} /></details>`}`;
+    ${!isClaim && html`<${Fold} class="small" title="Forgot the password?"><${HowToClaim} /><//>`}`;
 }
 
 /** @param {{login: Login | null}} props */
@@ -93,9 +93,9 @@ export function Password({ overview }) {
   function content() {
     if (!login) return null;
     if (login.claim_seconds_left !== null || !login.has_password) return html`<${LoginForm} login=${login} />`;
-    if (overview.access !== "write") return html`<p class="soft">This login can only look.</p>`;
+    if (overview.access !== "write") return softText("This login can only look.");
     return html`<${PasswordForm} path="v1/password" button="Change the password" onDone=${() => setChanged(true)}>
-      <p class="soft">A new password logs out all other browsers that have used the old one. Login links and tokens of programs stay valid.</p>
+      ${softText("A new password logs out all other browsers that have used the old one. Login links and tokens of programs stay valid.")}
       <${PasswordField} name="old_password" label="Present password" />
       <${PasswordField} name="password" label="New password" isNew />
     <//>`;

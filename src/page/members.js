@@ -2,7 +2,7 @@
 
 import { byName, count, day, delay, duration, moment, percent } from "./format.js";
 import { usePolled } from "./live.js";
-import { Card, html } from "./ui.js";
+import { Card, hint, html, legend, softText } from "./ui.js";
 
 /** @import { Days, Member, Overview, Past } from "./types.js" */
 
@@ -73,7 +73,10 @@ function Month({ past, days, isAway }) {
     </div>
     ${
       outages === 0
-        ? html`<p class="spread soft small"><span>${present}${ping}</span><span>${past.undecided > 0 ? `contact lost ${count(past.undecided, "time")}` : isKnown && !isAway && "no outages"}</span></p>`
+        ? legend(
+            `${present}${ping}`,
+            past.undecided > 0 ? `contact lost ${count(past.undecided, "time")}` : isKnown && !isAway && "no outages",
+          )
         : html`<details class="soft small">
             <summary class="spread"><span>${present}${ping}</span><span class="opens">${outages < 10 ? count(outages, "outage") : "last 10 outages"}</span></summary>
             <ul>
@@ -113,12 +116,8 @@ export function Members({ overview }) {
         </li>`;
       })}
     </ul>
-    ${members.length === 0 && html`<p class="soft">The board cannot list any members at present.</p>`}
-    ${
-      members.length > 0 &&
-      total > members.length &&
-      html`<p class="soft small">These are ${members.length} of ${total}.</p>`
-    }
+    ${members.length === 0 && softText("The board cannot list any members at present.")}
+    ${members.length > 0 && total > members.length && hint(`These are ${members.length} of ${total}.`)}
     ${overview.access === "write" && total > 1 && html`<p class="spread"><a href="#/settings/invite">Invite a friend</a>${mayRemove && html`<a href="#/settings/members">Remove a member</a>`}</p>`}
     ${overview.access === "write" && total === 1 && html`<p class="spread"><a href="#/settings/invite">Invite a friend</a><a href="#/settings/start-over">Join a friend</a></p>`}
   <//>`;

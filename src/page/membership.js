@@ -6,7 +6,7 @@ import { hasVote } from "./decisions.js";
 import { list } from "./format.js";
 import { useAction, usePolled } from "./live.js";
 import { Confirm } from "./tools.js";
-import { Card, Problem, html, useState } from "./ui.js";
+import { Card, Problem, caution, hint, html, softText, useState } from "./ui.js";
 
 /** @import { Listed, Membership, Overview } from "./types.js" */
 /** @typedef {Pick<Listed, "name" | "address" | "state" | "votes" | "weight">} Seat */
@@ -30,7 +30,7 @@ function GoOn({ absent, isNew }) {
     <//>`;
   return html`<${Card} id="go-on" title="Is a board gone for good?">
     <p>Without ${list(absent.map(title))}, nothing new can be saved, and nobody can join or be removed.</p>
-    <p class="soft">After a power cut or a dead line, just wait. If a card has died, its owner can restore their backup. Otherwise this board can go on, with all its monitors and records.</p>
+    ${softText("After a power cut or a dead line, just wait. If a card has died, its owner can restore their backup. Otherwise this board can go on, with all its monitors and records.")}
     ${absent.length > 1 && absent.map((it) => html`<label class="flag"><input type="checkbox" value=${title(it)} checked=${gone.includes(it.address)} onChange=${() => toggle(it.address)} /> ${title(it)} is gone for good</label>`)}
     ${
       chosen.length > 0 &&
@@ -59,7 +59,7 @@ function Row({ member, membership, vote }) {
         ? html`<button onClick=${() => vote(member, false)}>Take my vote back</button>`
         : html`<${Confirm} text="Remove…" label="Remove ${name}" yes="Yes, remove ${name}" onYes=${() => vote(member, true)}>
             <p>The monitors and alerts of ${name} end. Coming back takes a new invitation. ${voters > 1 && "More than two thirds of the voters have to agree."}</p>
-            ${member.votes && voters <= 4 && html`<p class="note warn">With fewer than four voters, all of them have to run.</p>`}
+            ${member.votes && voters <= 4 && caution("With fewer than four voters, all of them have to run.")}
           <//>`)
     }
   </li>`;
@@ -83,7 +83,7 @@ export function ManageMembers({ overview }) {
     <${Card} id="membership" title="The other members">
       ${others.length === 0 && html`<p>There are none. <a href="#/settings/invite">Invite a friend</a>, or <a href="#/settings/start-over">join one</a>.</p>`}
       <ul class="rows">${others.map((it) => html`<${Row} key=${it.address} member=${it} membership=${answer} vote=${mayAct && !isStalled && hasVote(answer) && vote} />`)}</ul>
-      ${!hasVote(answer) && html`<p class="soft small">Only members with a vote can remove somebody. Everybody gets one once four boards run.</p>`}
+      ${!hasVote(answer) && hint("Only members with a vote can remove somebody. Everybody gets one once four boards run.")}
       <${Problem} error=${error ?? unread} />
     <//>`;
 }

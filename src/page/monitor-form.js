@@ -5,7 +5,7 @@ import { ask } from "./api.js";
 import { interval } from "./format.js";
 import { linkTo } from "./monitor-list.js";
 import { Switch, useControls } from "./tools.js";
-import { Card, html, useState } from "./ui.js";
+import { Card, Fold, hint, html, softText, useState } from "./ui.js";
 
 /** @import { Monitor } from "./types.js" */
 /** @typedef {Record<string, any>} Values by the keys of `POST /v1/monitors` */
@@ -79,14 +79,14 @@ function Fields({ values, set, isNew }) {
     !!values.maintenance && !values.cron && zone,
   ];
   if (kind === "job") {
-    return html`<p class="soft">A job, such as a backup, calls a URL whenever it has run. You are told if it is late.</p>
+    return html`${softText("A job, such as a backup, calls a URL whenever it has run. You are told if it is late.")}
       ${name}
       ${text("cron", "Its cron line (optional)", { placeholder: "30 2 * * *" })}
       ${values.cron ? zone : choice("every_seconds", "It runs every", [...SECONDS, 7 * DAY, 31 * DAY, 366 * DAY])}
       ${choice("grace_seconds", "It may be late by", SECONDS)}
       ${isPublic}
       ${!isNew && flag("new_secret", "Replace its URL; the old one stops working")}
-      <details><summary class="opens">More options</summary>${downAfter}${quiet}</details>`;
+      <${Fold} title="More options">${downAfter}${quiet}<//>`;
   }
   return html`${name}
     ${text("target", KINDS[kind].label, { required: true, inputmode: "url", placeholder: KINDS[kind].example })}
@@ -100,8 +100,7 @@ function Fields({ values, set, isNew }) {
     ${choice("every_seconds", "Probe every", SECONDS)}
     ${downAfter}
     ${isPublic}
-    <details>
-      <summary class="opens">More options</summary>
+    <${Fold} title="More options">
       ${quiet}
       ${choice("timeout_seconds", "Wait for an answer for", [2, 5, 10, 25])}
       ${kind === "dns" && text("server", "Name server (optional)")}
@@ -124,7 +123,7 @@ function Fields({ values, set, isNew }) {
         ]
       }
       ${flag("home", "Probe only from this board (automatic for private addresses)")}
-    </details>`;
+    <//>`;
 }
 
 /**
@@ -164,9 +163,7 @@ export function MonitorForm({ monitor }) {
     ${!monitor && html`<${Switch} label="What to watch" options=${KINDS} chosen=${values.kind} onChoose=${choose} />`}
     <${Form} action=${save}>
       <${Fields} key=${values.kind} values=${values} set=${set} isNew=${!monitor} />
-      <p class="soft small">
-        Every member can read this monitor, even after you remove it. If the network is not private, so can anybody with its network file.
-      </p>
+      ${hint("Every member can read this monitor, even after you remove it. If the network is not private, so can anybody with its network file.")}
       ${problem}
       <div class="fields">
         <${Button} class="primary">${monitor ? "Save" : "Add"}<//>

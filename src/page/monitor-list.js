@@ -1,7 +1,7 @@
 // The list of monitors and its parts. They ask the node nothing, so any view can show them.
 
 import { byName, count, day, delay, duration, moment, percent } from "./format.js";
-import { html, sentence } from "./ui.js";
+import { Fold, html, legend, sentence, softText } from "./ui.js";
 
 /** @import { Incident, Monitor, MonitorSummary, Period } from "./types.js" */
 
@@ -58,7 +58,7 @@ function Bar({ periods, unit, now }) {
   });
   return html`<div class="uptime">
     <div class="bar" aria-hidden="true">${columns}</div>
-    <p class="spread soft small"><span>${uptime(periods, now)}</span><span>last ${count(periods.length, unit)}</span></p>
+    ${legend(uptime(periods, now), `last ${count(periods.length, unit)}`)}
   </div>`;
 }
 
@@ -76,7 +76,7 @@ export function Past({ monitor: { probes, hours, days }, now, hasHours }) {
   const caption = probes.length > 1 ? `last ${probes.length} results` : probes.length ? "last result" : "no result yet";
   return html`<div class="uptime">
     <div class="bar probes" aria-hidden="true">${columns}</div>
-    <p class="spread soft small"><span>${days.some((it) => it.up_seconds + it.down_seconds) && uptime(days, now)}</span><span>${caption}</span></p>
+    ${legend(days.some((it) => it.up_seconds + it.down_seconds) && uptime(days, now), caption)}
   </div>`;
 }
 
@@ -97,8 +97,10 @@ function Sparkline({ monitor: { times, state } }) {
 /** Stands in for an empty list of the owner's monitors. @param {{overview: import("./types.js").Overview}} props */
 export function NoMonitors({ overview }) {
   if (overview.reasons.some((it) => it.code === "restoring"))
-    return html`<p class="soft">Any monitors that you had come back when this board has caught up with its network.</p>`;
-  return html`<p class="soft">None yet. The ${overview.public ? "members" : "homes"} can watch a website, a device or a nightly job for you, and tell you when it fails.</p>`;
+    return softText("Any monitors that you had come back when this board has caught up with its network.");
+  return softText(
+    `None yet. The ${overview.public ? "members" : "homes"} can watch a website, a device or a nightly job for you, and tell you when it fails.`,
+  );
 }
 
 /** @param {{incidents: Incident[], now: number}} props */
@@ -138,7 +140,7 @@ function Row({ monitor, now }) {
     ${
       !full &&
       incidents.length > 0 &&
-      html`<details class="small"><summary class="opens">Latest incidents</summary><${Incidents} incidents=${incidents} now=${now} /></details>`
+      html`<${Fold} class="small" title="Latest incidents"><${Incidents} incidents=${incidents} now=${now} /><//>`
     }
   </li>`;
 }

@@ -8,7 +8,7 @@ import { MonitorForm } from "./monitor-form.js";
 import { Incidents, MonitorList, NoMonitors, Past, countStates, inOwnWords, linkTo } from "./monitor-list.js";
 import { Plot } from "./plot.js";
 import { typed, useControls } from "./tools.js";
-import { Card, Copyable, Problem, html, sentence, useState } from "./ui.js";
+import { Card, Copyable, Problem, caption, caution, hint, html, sentence, softText, useState } from "./ui.js";
 
 /** @import { Monitor, Overview } from "./types.js" */
 
@@ -44,11 +44,10 @@ function MonitorCards({ overview }) {
     const found = some.filter((it) =>
       `${it.name} ${it.member} ${it.target}`.toLowerCase().includes(wanted.trim().toLowerCase()),
     );
-    if (some.length > 0 && found.length === 0)
-      return html`<p class="soft">None of these has that name, owner or target.</p>`;
+    if (some.length > 0 && found.length === 0) return softText("None of these has that name, owner or target.");
     return html`<${MonitorList} monitors=${found} now=${overview.time} />`;
   }
-  const aside = (/** @type {Monitor[]} */ some) => html`<span class="soft small">${countStates(some)}</span>`;
+  const aside = (/** @type {Monitor[]} */ some) => caption(countStates(some));
   return html`<${Problem} error=${error} />
     ${
       answer &&
@@ -62,7 +61,9 @@ function MonitorCards({ overview }) {
           ${
             own.length > 0 &&
             !answer.is_probing &&
-            html`<p class="note warn">This board makes no probes, because its alert service does not run. If this lasts, restart the board.</p>`
+            caution(
+              "This board makes no probes, because its alert service does not run. If this lasts, restart the board.",
+            )
           }
           ${
             own.length > 0 &&
@@ -154,7 +155,7 @@ function Homes({ homes, now, isPublic }) {
   const rows = homes.map(
     ({ member, state, at, time_ms, reason }) => html`<li>
       <p class="spread">
-        <span><b>${member}</b> ${at && html`<span class="soft small">${duration(now - at)} ago</span>`}</span>
+        <span><b>${member}</b> ${at && caption(`${duration(now - at)} ago`)}</span>
         <span class="state ${state}">${state}${state === "up" && time_ms !== null && ` · ${delay(time_ms)}`}</span>
       </p>
       ${reason && html`<p class="content soft small">${sentence(reason)}</p>`}
@@ -179,7 +180,7 @@ function Details({ overview, path, isChanging }) {
     <div>
       <${Card} id="monitor" title=${monitor.name}>
         <${Facts} monitor=${monitor} />
-        ${canChange && !monitor.target && !monitor.ping_path && html`<p class="soft small">The job's URL still works, but this board has no copy of it. Under Change you can replace it.</p>`}
+        ${canChange && !monitor.target && !monitor.ping_path && hint("The job's URL still works, but this board has no copy of it. Under Change you can replace it.")}
         <${Past} monitor=${monitor} now=${now} hasHours />
         ${canChange && html`<${Buttons} monitor=${monitor} onChange=${refresh} />`}
       <//>
@@ -192,7 +193,7 @@ function Details({ overview, path, isChanging }) {
     <div>
       ${homes.length > 0 && html`<${Homes} homes=${homes} now=${now} isPublic=${overview.public} />`}
       <${Card} id="incidents" title="Incidents">
-        ${incidents.length > 0 ? html`<${Incidents} incidents=${incidents} now=${now} />` : html`<p class="soft">None so far.</p>`}
+        ${incidents.length > 0 ? html`<${Incidents} incidents=${incidents} now=${now} />` : softText("None so far.")}
       <//>
     </div>
   </div>`;

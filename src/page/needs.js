@@ -6,7 +6,7 @@ import { backupNeeds } from "./backup.js";
 import { Decisions, UpgradeVote, hasVote, openVotes } from "./decisions.js";
 import { moment } from "./format.js";
 import { Details } from "./health.js";
-import { Card, Problem, html, sentence, useState } from "./ui.js";
+import { Card, Problem, hint, html, sentence, softText, useState } from "./ui.js";
 
 /** @import { Send } from "./decisions.js" */
 /** @import { Membership, Monitor, Overview, Status, Updates } from "./types.js" */
@@ -85,7 +85,7 @@ export function findNeeds(overview, { status, update, membership, backup }, asks
 function Row({ need: { code, title, text, link, detail }, send }) {
   return html`<li data-need=${code}>
     <p><b>${title}</b></p>
-    <p class="soft small">${sentence(text)}</p>
+    ${hint(sentence(text))}
     <${Details} texts=${detail ? [detail] : []} />
     ${link && html`<div class="fields"><a class="button" href=${link[1]}>${link[0]}</a></div>`}
     ${code === "upgrade_ready" && send && html`<${UpgradeVote} send=${send} />`}
@@ -106,7 +106,7 @@ export function Needs({ overview, needs: { tasks, tips, total }, membership, onV
     html`<ul class="rows">${some.map((it) => html`<${Row} need=${it} send=${send} />`)}</ul>`;
   const aside = html`<span role="status">${total > 0 && html`<span class="tag urgent">${total} open</span>`}</span>`;
   return html`<${Card} id="needs" title="Needs you" aside=${aside}>
-    ${total === 0 && html`<p class="soft">Nothing to do at the moment.</p>`}
+    ${total === 0 && softText("Nothing to do at the moment.")}
     ${membership && html`<${Decisions} membership=${membership} send=${send} />`}
     <${Problem} error=${error} />
     ${rows(tasks)}

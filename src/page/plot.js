@@ -1,7 +1,7 @@
 // A plot of one or two values over time. The pointer and the arrow keys choose the time whose values it shows.
 
 import { moment, when } from "./format.js";
-import { Card, html, useState } from "./ui.js";
+import { Card, caption, html, legend, useState } from "./ui.js";
 
 /** @typedef {{at: number, values: (number | null)[]}} Sample */
 
@@ -74,18 +74,18 @@ export function Plot({ id, title, lines, samples, step, base, format }) {
       return html`<path class="area" d="${path}V100H${x(part[0].at)}z" /><path class="curve" d=${path} />`;
     });
 
-  return html`<${Card} id=${id} title=${title} aside=${chosen !== null && html`<span class="soft small">${when(samples[index].at)}</span>`}>
+  return html`<${Card} id=${id} title=${title} aside=${chosen !== null && caption(when(samples[index].at))}>
     <p class="values">${lines.map((name, line) => html`<span class="line-${line}"><b>${texts[line]}</b> ${name}</span>`)}</p>
     <div class="plot" tabindex="0" role="slider" aria-label="${title} over time" aria-valuemin="0" aria-valuemax=${last}
       aria-valuenow=${index} aria-valuetext="${moment(samples[index].at)}: ${lines.map((name, line) => `${texts[line]} ${name}`).join(", ")}"
       onPointerMove=${point} onPointerLeave=${() => choose(null)} onKeyDown=${press} onBlur=${() => choose(null)}>
-      <span class="soft small">${format(top)}</span>
+      ${caption(format(top))}
       <svg viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true">
         <path class="grid" d="M0 0h100M0 50h100M0 100h100" />
         ${lines.map((_, line) => html`<g class="line-${line}">${draw(line)}</g>`)}
         ${chosen !== null && html`<path class="cursor" d="M${x(samples[index].at)} 0v100" />`}
       </svg>
     </div>
-    <p class="spread soft small"><span>${when(from)}</span><span>${when(to)}</span></p>
+    ${legend(when(from), when(to))}
   <//>`;
 }

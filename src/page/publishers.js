@@ -1,6 +1,6 @@
 // Whose updates this board installs, or why it gets none.
 
-import { html } from "./ui.js";
+import { Fold, html } from "./ui.js";
 
 /** @type {Record<string, unknown>} */
 const NO_UPDATES = {
@@ -17,8 +17,7 @@ export function Publishers({ state, signers = [] }) {
   const names = signers.map(({ name, key }) => name ?? `key ${key.slice(0, 12)}…`).join(", ");
   const due = signers.length > 1 && `${Math.floor(signers.length / 2) + 1} of these publishers: `;
   return html`<p>This board accepts updates that are signed by ${due}<b>${names}</b>.</p>
-    <details class="small">
-      <summary class="opens">Public keys</summary>
+    <${Fold} class="small" title="Public keys">
       ${signers.map(({ key }) => html`<p><code>${key}</code></p>`)}
-    </details>`;
+    <//>`;
 }

@@ -4,7 +4,7 @@ import { ask } from "./api.js";
 import { list } from "./format.js";
 import { usePolled } from "./live.js";
 import { Field, IfWriting, Outcome, useControls } from "./tools.js";
-import { Card, Copyable, Problem, html, sentence, useState } from "./ui.js";
+import { Card, Copyable, Fold, Problem, hint, html, sentence, useState } from "./ui.js";
 
 /**
  * @typedef {{mailbox: string | null, mailbox_error: string | null, name: string | null, configured: string[],
@@ -24,20 +24,17 @@ function Mailbox({ state: { mailbox, mailbox_error, configured }, send }) {
   const controls = html`<div class="fields">
       ${server ? button("off", "Turn it off") : button("on", "Turn it on")} ${!mailbox && button("off", "No, thanks")}
     </div>
-    <details>
-      <summary class="opens">Use your own ntfy server</summary>
+    <${Fold} title="Use your own ntfy server">
       <${Form} action=${send}>
         <${Field} name="mailbox" required inputmode="url" placeholder="https://ntfy.example.org" label="A server outside your homes. All members need the same one" />
         <${Button}>Use this server<//>
       <//>
-    </details>`;
+    <//>`;
   return html`<${Card} id="mailbox" title="Mailbox" aside=${html`<span class="tag" role="status">${server ? "On" : "Off"}</span>`}>
     <p>A router can get a new internet address at any time. If all homes use the mailbox, they find each other again in about a minute.</p>
-    <p class="soft small">
-      Only while a home is missing, this board leaves its address at ${server ? new URL(server).host : "ntfy.sh"}, encrypted. It asks Cloudflare or Nextcloud what that address is, also when you invite somebody. They see your address, and nothing of your monitors.
-    </p>
+    ${hint(`Only while a home is missing, this board leaves its address at ${server ? new URL(server).host : "ntfy.sh"}, encrypted. It asks Cloudflare or Nextcloud what that address is, also when you invite somebody. They see your address, and nothing of your monitors.`)}
     <${Outcome} tone="warn" text=${mailbox_error && `The mailbox cannot be used at the moment (${mailbox_error}). The board tries again by itself.`} />
-    ${configured.includes("mailbox") ? html`<p class="soft small">${CONFIGURED}</p>` : controls}
+    ${configured.includes("mailbox") ? hint(CONFIGURED) : controls}
     ${problem}
   <//>`;
 }
@@ -55,7 +52,7 @@ function Name({ state: { name, configured }, send, fault }) {
   return html`<${Card} id="dns-name" title="A name for your home">
     <p>Most routers can keep a name that follows their address: look for <i>dynamic DNS</i>. If the home with the open port has one, nobody needs the mailbox.</p>
     <${Outcome} tone=${fault ? "warn" : "idle"} text=${name && (fault ? sentence(fault) : `Members and new invitations use ${name}.`)} />
-    ${configured.includes("name") ? html`<p class="soft small">${CONFIGURED}</p>` : form}
+    ${configured.includes("name") ? hint(CONFIGURED) : form}
     ${problem}
   <//>`;
 }

@@ -4,7 +4,7 @@ import { ask } from "./api.js";
 import { count, number, shorten, when } from "./format.js";
 import { useChain } from "./live.js";
 import { Field, typed, useControls } from "./tools.js";
-import { Card, Problem, html, useRef, useState } from "./ui.js";
+import { Card, Problem, html, softText, useRef, useState } from "./ui.js";
 
 /** @import { Overview, Written } from "./types.js" */
 /** @typedef {{query: string, words: string[], records: Written[], place: string | null}} Found `place` is null at the oldest record */
@@ -168,7 +168,7 @@ export function Records({ overview }) {
         Only records of ${topic}. <button class="quiet" onClick=${() => setTopic(null)}>Back to what members wrote</button>
       </p>`
     }
-    ${!found && answer && records.length === 0 && html`<p class="soft">${none}</p>`}
+    ${!found && answer && records.length === 0 && softText(none)}
     ${!found && html`<${Rows} records=${records} />`}
   <//>`;
 }

@@ -11,7 +11,7 @@ import { ManageMembers } from "./membership.js";
 import { Reconnect } from "./reconnect.js";
 import { Unregister } from "./registration.js";
 import { useControls } from "./tools.js";
-import { html } from "./ui.js";
+import { caption, html } from "./ui.js";
 import { Update } from "./update.js";
 
 const BACKUP = { id: "backup", title: "Backup", about: "One file for the day the card dies", card: Backup };
@@ -52,7 +52,7 @@ export function Settings({ overview, route: [id, tab] }) {
     <nav class="card menu" aria-label="Settings">
       ${sections.map(
         (it) => html`<a href="#/settings/${it.id}" aria-current=${it === shown ? "page" : null}>
-          <b>${it.title}</b><span class="soft small">${it.about}</span>
+          <b>${it.title}</b>${caption(it.about)}
         </a>`,
       )}
       <${Button} id="logout" action=${logOut}>Log out<//>

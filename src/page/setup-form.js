@@ -3,7 +3,7 @@
 import { ask } from "./api.js";
 import { count } from "./format.js";
 import { Field, Switch, typed, useControls } from "./tools.js";
-import { Card, Problem, html, useEffect, useRef, useState } from "./ui.js";
+import { Card, Problem, caption, hint, html, useEffect, useRef, useState } from "./ui.js";
 
 /** @typedef {{code?: string, message?: string, action?: string}} Refusal */
 /** @typedef {{join?: string, network?: string, name?: string, local_clock?: boolean, mailbox?: boolean, time_zone?: string} & Restore} Wish */
@@ -108,7 +108,7 @@ function MailboxConsent() {
   return html`<label class="choice">
     <input type="checkbox" name="mailbox" defaultChecked />
     <span>Find the other homes again when an internet address changes
-      <span class="soft small">Only while a home is missing, this board leaves its address, encrypted, in a mailbox at ntfy.sh. It asks Cloudflare or Nextcloud what that address is, also when you invite somebody. They see your address, and nothing of your monitors.</span>
+      ${caption("Only while a home is missing, this board leaves its address, encrypted, in a mailbox at ntfy.sh. It asks Cloudflare or Nextcloud what that address is, also when you invite somebody. They see your address, and nothing of your monitors.")}
     </span>
   </label>`;
 }
@@ -132,9 +132,7 @@ function NetworkPreview({ network, id, collateral, trust, warnings }) {
       </details>`,
     )}
     ${warnings.length > 0 && html`<p class="note warn">${warnings.join(" ")}</p>`}
-    <p class="soft small">
-      A node needs a collateral of ${count(collateral, "coin")}. Joining moves no coins. The next page shows how to register.
-    </p>
+    ${hint(`A node needs a collateral of ${count(collateral, "coin")}. Joining moves no coins. The next page shows how to register.`)}
   </section>`;
 }
 

@@ -4,7 +4,7 @@ import { ask } from "./api.js";
 import { count, list, moment } from "./format.js";
 import { FileButton, browserSettings } from "./setup-form.js";
 import { Field, typed, useControls } from "./tools.js";
-import { Problem, html, useState } from "./ui.js";
+import { Problem, caption, caution, html, useState } from "./ui.js";
 
 /** @import { Refusal, Wish } from "./setup-form.js" */
 /** @typedef {{network: string, is_public: boolean, name: string | null, made_at: number, others: string[], monitors: number, has_cold_key: boolean}} Summary */
@@ -45,7 +45,7 @@ function Ways({ summary }) {
       <h3 id="ways-title">Which is true?</h3>
       ${waysFor(summary).map(
         ([way, title, text]) => html`<label class="choice">
-          <input type="radio" name="way" value=${way} required /><span><b>${title}</b><span class="soft small">${text}</span></span>
+          <input type="radio" name="way" value=${way} required /><span><b>${title}</b>${caption(text)}</span>
         </label>`,
       )}
     </div>`;
@@ -75,7 +75,7 @@ export function RestoreForm({ failure, onSend, previewPath = "setup/restore" }) 
   return html`<${Form} id="restore" action=${send}>
     <${FileButton} kind="backup" onRead=${onRead}>${file ? "Choose another file" : "Choose your backup file"}<//>
     ${file && !isOpen && html`<${Field} id="backup-password" type="password" required value=${password} onInput=${typed(setPassword)} label="The password of the old board's page" />`}
-    ${isColdKey && html`<p class="note warn">This is a cold key. It shuts your old board out, and gives this one its place. Set up your alerts again afterwards.</p>`}
+    ${isColdKey && caution("This is a cold key. It shuts your old board out, and gives this one its place. Set up your alerts again afterwards.")}
     ${summary && html`<${Ways} summary=${summary} />`}
     ${
       isOpen &&

@@ -7,7 +7,7 @@ import { Publishers } from "./publishers.js";
 import { SetupForm } from "./setup-form.js";
 import { RestoreForm } from "./setup-restore.js";
 import { useControls } from "./tools.js";
-import { Card, Header, Main, Problem, html, renderPage, sentence, useState } from "./ui.js";
+import { Card, Fold, Header, Main, Problem, hint, html, renderPage, sentence, softText, useState } from "./ui.js";
 
 /** @import { Failure } from "./api.js" */
 /** @import { Wish } from "./setup-form.js" */
@@ -103,12 +103,11 @@ function OwnClock() {
 function ProgressCard({ progress, isHandover, onChange }) {
   const [title, text] = describe(progress, isHandover);
   const isWaiting = progress.state === "waiting" && !isHandover;
-  const details = html`<details class="small">
-    <summary class="opens">Details</summary>
-    <p class="soft">${sentence(progress.message ?? "")}</p>
-  </details>`;
+  const details = html`<${Fold} class="small" title="Details">
+    ${softText(sentence(progress.message ?? ""))}
+  <//>`;
   return html`<section id="progress" class="card">
-    <div role="status"><h2 id="progress-title">${title}</h2><p class="soft">${text}</p></div>
+    <div role="status"><h2 id="progress-title">${title}</h2>${softText(text)}</div>
     <progress aria-labelledby="progress-title" />
     ${isWaiting && (progress.code === "clock" ? board.isClockRight && sent && html`<${OwnClock} />` : details)}
     ${isWaiting && html`<button id="change" onClick=${onChange}>Choose another way</button>`}
@@ -146,7 +145,7 @@ function SetupPage({ host, login, progress, publishers, error, answeredAt }) {
         step === "form" &&
         html`<${Card} id="update" title="Updates">
           <${Publishers} ...${publishers} />
-          ${publishers?.state === "trusted" && html`<p class="soft small">It installs them by itself, unless you switch that off in Settings.</p>`}
+          ${publishers?.state === "trusted" && hint("It installs them by itself, unless you switch that off in Settings.")}
         <//>`
       }
       ${step === "progress" && html`<${ProgressCard} progress=${progress} isHandover=${isHandover} onChange=${() => setChanging(true)} />`}

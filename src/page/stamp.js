@@ -5,7 +5,7 @@ import { hashFile } from "./blake2b.js";
 import { moment, number } from "./format.js";
 import { POLL_MS } from "./live.js";
 import { Field, IfWriting, download, useControls } from "./tools.js";
-import { Card, Problem, html, useEffect, useRef, useState } from "./ui.js";
+import { Card, Fold, Problem, hint, html, useEffect, useRef, useState } from "./ui.js";
 
 /** @typedef {{hash: (file: File) => Promise<string>, wait: () => Promise<void>}} Steps they throw if the user has cancelled */
 
@@ -77,7 +77,7 @@ async function stamp({ file }, steps) {
     if (sealed) {
       return html`<p class="note good"><b>${file.name}</b> is stamped: it existed on ${moment(timestamp)}.</p>
         <button type="button" class="primary" onClick=${() => download(`${file.name}.proof`, proof)}>Download the proof</button>
-        <p class="soft small">Keep it with the file. It fits only this exact version.</p>`;
+        ${hint("Keep it with the file. It fits only this exact version.")}`;
     }
     await steps.wait();
   }
@@ -118,10 +118,9 @@ export function Stamp() {
       <${FileForm} button="Check it" work=${verify}>
         ${file}
         <${Field} type="file" name="proof" label="Its proof" />
-        <details>
-          <summary class="opens">Or paste the proof</summary>
+        <${Fold} title="Or paste the proof">
           <textarea name="pasted" class="line" rows="3" aria-label="The text of the proof" />
-        </details>
+        <//>
       <//>
     <//>
   `;

@@ -4,7 +4,7 @@ import { ask } from "./api.js";
 import { count, when } from "./format.js";
 import { Banner } from "./health.js";
 import { MonitorList, countStates } from "./monitor-list.js";
-import { Card, Header, html, renderPage } from "./ui.js";
+import { Card, Header, caption, html, renderPage } from "./ui.js";
 
 const POLL_MS = 10000;
 
@@ -48,7 +48,7 @@ function draw() {
       ${
         monitors.length > 0 &&
         html`<div class="view ${isOld ? "old" : ""}">
-          <${Card} id="monitors" title="Services" aside=${html`<span class="soft small">${countStates(monitors)}</span>`}>
+          <${Card} id="monitors" title="Services" aside=${caption(countStates(monitors))}>
             <${MonitorList} monitors=${monitors} now=${receivedAt} />
           <//>
         </div>`

@@ -1,7 +1,7 @@
 // Lists whose entries are ticked off from the node's state: the progress of a join, and a member's next steps.
 
 import { duration, list } from "./format.js";
-import { Card, Icon, html } from "./ui.js";
+import { Card, Icon, hint, html } from "./ui.js";
 
 /** @import { Facts } from "./needs.js" */
 /** @import { Admission, Overview } from "./types.js" */
@@ -15,7 +15,7 @@ export function Checklist({ steps }) {
         ${isDone ? html`<span class="mark" role="img" aria-label="Done"><${Icon} path="M6 12.5l4 4L18 8" /></span>` : html`<span class="mark">${index + 1}</span>`}
         <div>
           <p><b>${href && !isDone ? html`<a href=${href}>${title}</a>` : title}</b></p>
-          ${about && html`<p class="soft small">${about}</p>`}
+          ${about && hint(about)}
           ${body && html`<div class="body">${body}</div>`}
         </div>
       </li>`,

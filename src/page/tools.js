@@ -1,7 +1,7 @@
 // The parts that all forms share.
 
 import { OverviewContext, useAction } from "./live.js";
-import { Problem, html, useContext, useRef, useState } from "./ui.js";
+import { Problem, hint, html, useContext, useRef, useState } from "./ui.js";
 
 /** @param {{label: string}} props the others are attributes of the input */
 export function Field({ label, ...attributes }) {
@@ -65,7 +65,7 @@ export function Outcome({ tone = "idle", text }) {
 export function IfWriting({ children }) {
   return useContext(OverviewContext).access === "write"
     ? children
-    : html`<p class="soft small">Your login can only look, and cannot do this.</p>`;
+    : hint("Your login can only look, and cannot do this.");
 }
 
 /**

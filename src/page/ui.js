@@ -49,6 +49,26 @@ export function Icon({ path }) {
   return html`<svg class="icon" viewBox="0 0 24 24" aria-hidden="true"><path d=${path} /></svg>`;
 }
 
+/** A part that opens when its title is pressed. @param {{title: string, children: unknown}} props */
+export function Fold({ title, children, ...attributes }) {
+  return html`<details ...${attributes}><summary class="opens">${title}</summary>${children}</details>`;
+}
+
+/** A grey paragraph. @param {unknown} text */
+export const softText = (text) => html`<p class="soft">${text}</p>`;
+
+/** A paragraph of small print. @param {unknown} text */
+export const hint = (text) => html`<p class="soft small">${text}</p>`;
+
+/** Small print within a line. @param {unknown} text */
+export const caption = (text) => html`<span class="soft small">${text}</span>`;
+
+/** The line below a chart. @param {unknown} left @param {unknown} right */
+export const legend = (left, right) => html`<p class="spread soft small"><span>${left}</span><span>${right}</span></p>`;
+
+/** A warning, if there is one. @param {string | false | null} [text] */
+export const caution = (text) => text && html`<p class="note warn">${sentence(text)}</p>`;
+
 /** The commands whose answer the first screen has. */
 const LOOKS = /`hypernode (status|members|peers|check)`/;
 

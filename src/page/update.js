@@ -5,7 +5,7 @@ import { duration, moment } from "./format.js";
 import { usePolled } from "./live.js";
 import { Publishers } from "./publishers.js";
 import { IfWriting, Outcome, useControls } from "./tools.js";
-import { Card, Problem, html, sentence } from "./ui.js";
+import { Card, Problem, hint, html, sentence } from "./ui.js";
 
 /** @import { Overview } from "./types.js" */
 
@@ -64,7 +64,7 @@ export function Update({ overview }) {
         <${Button} id="switch-updates" action=${flip}>Switch automatic updates ${automatic ? "off" : "on"}<//>
       <//>`
     }
-    ${checked_at && html`<p class="soft small">Last checked on ${moment(checked_at)}.</p>`}
+    ${checked_at && hint(`Last checked on ${moment(checked_at)}.`)}
     <${Problem} error=${error ?? unread} />
   <//>`;
 }
