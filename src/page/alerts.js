@@ -1,7 +1,7 @@
 // Where the owner is told about trouble: setting the contact, testing it, and muting it.
 
 import { ask } from "./api.js";
-import { interval, list, moment, shortName } from "./format.js";
+import { BROWSER_ZONE, interval, list, moment, shortName } from "./format.js";
 import { usePolled } from "./live.js";
 import { QrCode } from "./qr.js";
 import { Field, IfWriting, Outcome, useControls } from "./tools.js";
@@ -10,11 +10,10 @@ import { Card, Copyable, Fold, Problem, caution, hint, html, sentence, useEffect
 /** @import { Overview } from "./types.js" */
 /** @typedef {{watchers: string[], cannot_send: string[], is_sending: boolean, error: string | null}} Senders */
 
+const CONFIGURED = "This is fixed in the board's configuration.";
 const NTFY = /^https:\/\/(ntfy\.[^/]+)\/([\w-]+)$/;
 /** If one board cannot send a test, the next of three tries a minute later. */
 const TEST_WAIT_MS = 200_000;
-
-const BROWSER_ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone;
 
 /** Gives the board this browser's time zone, unless it has one. A journey must not change it. */
 export async function adoptTimeZone() {
@@ -155,10 +154,10 @@ function SecondContact({ settings: { second_contact: contact, second_contact_not
     <div class="stack">
       ${hint("It gets all your alerts too: another person, or another way to reach you.")}
       ${caution(note)}
-      ${contact && html`<${Subscribe} id="subscribe-second" contact=${contact} isNew=${true} />`}
+      ${contact && html`<${Subscribe} id="subscribe-second" contact=${contact} isNew />`}
       ${
         configured.includes("second_contact")
-          ? hint("This is fixed in the board's configuration.")
+          ? hint(CONFIGURED)
           : contact
             ? html`<${Button} id="no-second" action=${() => save("")}>Remove it<//>`
             : html`<${Button} id="second-topic" action=${() => save(newTopic())}>Make an ntfy topic for it<//>
@@ -181,7 +180,7 @@ function TimeZone({ settings: { time_zone, system_time_zone, configured }, chang
   return html`<${Fold} id="zone" title="Times in alerts: ${zone}">
     ${
       configured.includes("time_zone")
-        ? hint("This is fixed in the board's configuration.")
+        ? hint(CONFIGURED)
         : html`<${Form} key=${zone} action=${save}>
             <select name="zone" aria-label="Time zone">${[...names].map((name) => html`<option value=${name}>${name}</option>`)}</select>
             ${problem}
@@ -204,26 +203,23 @@ export function Alerts({ overview }) {
   const contact = settings?.contact ?? settings?.second_contact;
   // The button that was pressed is gone, so the keyboard goes on from the new contact.
   useEffect(() => void (saves && status.current?.focus()), [contact]);
+  const canWrite = overview.access === "write";
+  function describeContact() {
+    if (contact && !canWrite) return "Alerts are set up. This login may not see where they go.";
+    if (contact) return html`Alerts go to <b>${shownPart(contact)}</b>.`;
+    return overview.public
+      ? "Nobody tells you yet when this board is down, or its registration ends."
+      : "Nobody tells you yet when a monitor, a friend's board or this one is down.";
+  }
   const choose = html`<${IfWriting}><${Choose} contact=${contact} save=${save} /><//>`;
   return html`<${Card} id="alerts" title="Alerts">
     <${Problem} error=${error} />
-    <div role="status" tabindex="-1" ref=${status}>
-      ${
-        settings &&
-        (contact && overview.access !== "write"
-          ? "Alerts are set up. This login may not see where they go."
-          : contact
-            ? html`Alerts go to <b>${shownPart(contact)}</b>.`
-            : overview.public
-              ? "Nobody tells you yet when this board is down, or its registration ends."
-              : "Nobody tells you yet when a monitor, a friend's board or this one is down.")
-      }
-    </div>
+    <div role="status" tabindex="-1" ref=${status}>${settings && describeContact()}</div>
     ${
       contact &&
       html`<div class="stack" key=${contact}>
         ${caution(settings.contact_note)}
-        ${overview.access === "write" && html`<${Subscribe} contact=${contact} isNew=${saves > 0} />`}
+        ${canWrite && html`<${Subscribe} contact=${contact} isNew=${saves > 0} />`}
         <${TestAndMute} overview=${overview} />
         ${senders && html`<dl class="cases"><${WhoTells} senders=${senders} overview=${overview} /></dl>`}
       </div>`
@@ -232,10 +228,10 @@ export function Alerts({ overview }) {
       settings?.configured.includes("contact")
         ? hint("This is fixed in the board's configuration, so the page cannot change it.")
         : contact
-          ? overview.access === "write" &&
+          ? canWrite &&
             html`<${Fold} id="change" key="change ${contact}" title="Change where alerts go"><div class="stack">${choose}</div><//>`
           : settings && choose
     }
-    ${contact && overview.access === "write" && html`<${SecondContact} settings=${settings} change=${change} /><${TimeZone} settings=${settings} change=${change} />`}
+    ${contact && canWrite && html`<${SecondContact} settings=${settings} change=${change} /><${TimeZone} settings=${settings} change=${change} />`}
   <//>`;
 }

@@ -10,26 +10,14 @@ import { Card, Problem, hint, html, useState } from "./ui.js";
 /** @typedef {{made_at: number | null, outdated: string[], has_separate_cold_key: boolean}} LastBackup */
 
 /** @param {LastBackup} backup */
-const changes = ({ outdated }) => `Since it was made, the ${list(outdated)} changed.`;
-
-/**
- * The row of "Needs you" for a backup that is missing or old.
- * @param {LastBackup | undefined} backup @param {boolean} asksForFirst false while the next steps do that
- * @returns {import("./needs.js").Need[]}
- */
-export function backupNeeds(backup, asksForFirst) {
-  const row = { code: "backup", link: /** @type {[string, string]} */ (["Download a backup", "#/settings/backup"]) };
-  if (backup?.outdated.length) return [{ ...row, title: "Your backup is out of date", text: changes(backup) }];
-  if (!backup || backup.made_at || !asksForFirst) return [];
-  return [{ ...row, kind: "tip", title: "You have no backup", text: "If the card dies, you have to start again." }];
-}
+export const describeChanges = ({ outdated }) => `Since it was made, the ${list(outdated)} changed.`;
 
 /** @param {LastBackup} backup */
 function describe(backup) {
   if (!backup.made_at) return { tone: "idle", text: "You have no backup yet." };
   const last = `Your last backup (${moment(backup.made_at)})`;
   if (backup.outdated.length === 0) return { tone: "good", text: `${last} is up to date.` };
-  return { tone: "warn", text: `${last} is out of date. ${changes(backup)}` };
+  return { tone: "warn", text: `${last} is out of date. ${describeChanges(backup)}` };
 }
 
 /** @param {{overview: Overview}} props */

@@ -45,6 +45,7 @@ function facts(entries) {
 
 /** @param {string[]} titles @param {unknown[][]} rows */
 function table(titles, rows) {
+  if (rows.length === 0) return null;
   return html`<table>
     <thead><tr>${titles.map((title) => html`<th scope="col">${title}</th>`)}</tr></thead>
     <tbody>${rows.map((row) => html`<tr>${row.map((cell) => html`<td>${cell}</td>`)}</tr>`)}</tbody>
@@ -63,116 +64,109 @@ function Blocks({ overview, top }) {
   const oldest = headers.at(-1)?.height ?? 0;
   const newer = top !== null && (top + LISTED < overview.height ? `/blocks/${top + LISTED}` : "");
   const { seal } = overview;
+  const rows = headers.map((it) => [
+    blockLink(it.height),
+    it.forger_name ?? shorten(it.forger_address, 12),
+    when(it.timestamp),
+    finality(it.height, overview),
+  ]);
   return html`<${Card} id="blocks" title="Blocks" aside=${steps(oldest > 1 && `/blocks/${oldest - 1}`, newer)}>
     ${seal && html`<p class="soft">${sealLink(seal.index)} is the newest, and covers all blocks up to ${number(seal.height)}.</p>`}
     <${Problem} error=${error} />
     ${answer && headers.length === 0 && softText("There are no blocks here yet.")}
-    ${
-      headers.length > 0 &&
-      table(
-        ["Block", "Forged by", "Time", "State"],
-        headers.map((it) => [
-          blockLink(it.height),
-          it.forger_name ?? shorten(it.forger_address, 12),
-          when(it.timestamp),
-          finality(it.height, overview),
-        ]),
-      )
-    }
+    ${table(["Block", "Forged by", "Time", "State"], rows)}
   <//>`;
+}
+
+/** @param {ForgedHeader & {messages: Message[]}} block @param {Overview} overview */
+function describeBlock(block, overview) {
+  const { height, messages } = block;
+  const rows = messages.map((it) => [
+    html`<a href="#/chain/message/${height}/${it.id}"><code>${it.id.slice(0, 8)}</code></a>`,
+    it.kind,
+    it.sender_name ?? shorten(it.sender_address, 12),
+  ]);
+  return [
+    facts({
+      State: finality(height, overview),
+      "Forged by": block.forger_name ?? block.forger_address,
+      Time: `${when(block.timestamp)}, in slot ${block.slot} of round ${number(block.round)}`,
+      "Builds on": [blockLink(height - 1), " and ", sealLink(block.seal.index)],
+      Hash: html`<code>${block.hash}</code>`,
+    }),
+    html`<h3>${count(rows.length, "message")}</h3>`,
+    table(["Message", "Kind", "From"], rows),
+  ];
 }
 
 /** @param {{overview: Overview, height: number}} props */
 function Block({ overview, height }) {
   const { answer, error } = useChain(`v1/blocks/${height}`);
-  /** @type {(ForgedHeader & {messages: Message[]}) | null} */
-  const block = answer;
   const aside = steps(height > 1 && `/block/${height - 1}`, height < overview.height && `/block/${height + 1}`);
   return html`<${Card} id="block" title="Block ${number(height)}" aside=${aside}>
     <${Problem} error=${error} />
-    ${
-      block && [
-        facts({
-          State: finality(height, overview),
-          "Forged by": block.forger_name ?? block.forger_address,
-          Time: `${when(block.timestamp)}, in slot ${block.slot} of round ${number(block.round)}`,
-          "Builds on": [blockLink(height - 1), " and ", sealLink(block.seal.index)],
-          Hash: html`<code>${block.hash}</code>`,
-        }),
-        html`<h3>${count(block.messages.length, "message")}</h3>`,
-        block.messages.length > 0 &&
-          table(
-            ["Message", "Kind", "From"],
-            block.messages.map((it) => [
-              html`<a href="#/chain/message/${height}/${it.id}"><code>${it.id.slice(0, 8)}</code></a>`,
-              it.kind,
-              it.sender_name ?? shorten(it.sender_address, 12),
-            ]),
-          ),
-      ]
-    }
+    ${answer && describeBlock(answer, overview)}
   <//>`;
+}
+
+/** @param {Seal} seal */
+function describeSeal(seal) {
+  const rows = seal.voters.map((it) => [
+    it.name ?? shorten(it.address, 12),
+    it.weight,
+    it.signed ? "in the seal" : html`<span class="soft">not in the seal</span>`,
+  ]);
+  return [
+    facts({
+      Round: number(seal.round),
+      "Seals up to": blockLink(seal.height),
+      Kind: seal.quick ? "quick: it makes a block final" : "round: it also settles members, votes and figures",
+      "Signed by": seal.certificate
+        ? `${seal.certificate.percent} % of the voters, by weight`
+        : "nobody: it comes from the network file",
+      Id: html`<code>${seal.id}</code>`,
+    }),
+    table(["Voter", "Weight", "Signature"], rows),
+  ];
 }
 
 /** @param {{overview: Overview, index: number}} props */
 function OneSeal({ overview, index }) {
   const { answer, error } = useChain(`v1/seals/${index}`);
-  /** @type {Seal | null} */
-  const seal = answer;
   const aside = steps(index > 0 && `/seal/${index - 1}`, index < (overview.seal?.index ?? 0) && `/seal/${index + 1}`);
   return html`<${Card} id="seal" title="Seal ${number(index)}" aside=${aside}>
     <${Problem} error=${error} />
-    ${
-      seal && [
-        facts({
-          Round: number(seal.round),
-          "Seals up to": blockLink(seal.height),
-          Kind: seal.quick ? "quick: it makes a block final" : "round: it also settles members, votes and figures",
-          "Signed by": seal.certificate
-            ? `${seal.certificate.percent} % of the voters, by weight`
-            : "nobody: it comes from the network file",
-          Id: html`<code>${seal.id}</code>`,
-        }),
-        seal.voters.length > 0 &&
-          table(
-            ["Voter", "Weight", "Signature"],
-            seal.voters.map((it) => [
-              it.name ?? shorten(it.address, 12),
-              it.weight,
-              it.signed ? "in the seal" : html`<span class="soft">not in the seal</span>`,
-            ]),
-          ),
-      ]
-    }
+    ${answer && describeSeal(answer)}
   <//>`;
+}
+
+/** @param {Message & {height: number}} message @param {Overview} overview */
+function describeMessage(message, overview) {
+  const { record } = message.body;
+  return facts({
+    Kind: message.kind,
+    From: message.sender_name ?? message.sender_address,
+    In: [blockLink(message.height), ", ", finality(message.height, overview)],
+    ...(record
+      ? {
+          Number: record.number,
+          Topic: record.topic || "none",
+          Text: html`<p class="content" dir="auto">${record.content}</p>`,
+        }
+      : { Body: html`<pre>${JSON.stringify(message.body[message.kind] ?? message.body, null, 2)}</pre>` }),
+    Id: html`<code>${message.id}</code>`,
+    Signature: html`<code>${message.signature}</code>`,
+  });
 }
 
 /** @param {{overview: Overview, height: number, id: string}} props */
 function OneMessage({ overview, height, id }) {
   const { answer, error } = useChain(`v1/txs/${id}?from=${height}`);
-  /** @type {(Message & {height: number}) | null} */
-  const message = answer?.found ?? null;
-  const record = message?.body.record;
+  const message = answer?.found;
   return html`<${Card} id="message" title="Message">
     <${Problem} error=${error} />
     ${answer && !message && softText("No block has this message. Its block may have been replaced before it was sealed.")}
-    ${
-      message &&
-      facts({
-        Kind: message.kind,
-        From: message.sender_name ?? message.sender_address,
-        In: [blockLink(message.height), ", ", finality(message.height, overview)],
-        ...(record
-          ? {
-              Number: record.number,
-              Topic: record.topic || "none",
-              Text: html`<p class="content" dir="auto">${record.content}</p>`,
-            }
-          : { Body: html`<pre>${JSON.stringify(message.body[message.kind] ?? message.body, null, 2)}</pre>` }),
-        Id: html`<code>${message.id}</code>`,
-        Signature: html`<code>${message.signature}</code>`,
-      })
-    }
+    ${message && describeMessage(message, overview)}
   <//>`;
 }
 

@@ -1,6 +1,6 @@
 // Requests to join and open decisions, with the buttons to vote.
 
-import { list, number } from "./format.js";
+import { isOrAre, list, number } from "./format.js";
 import { caution, hint, html, useState } from "./ui.js";
 
 /** @import { Decision, JoinRequest, Membership } from "./types.js" */
@@ -36,9 +36,9 @@ function replacing(name) {
 
 /**
  * The button that casts or takes back a vote. If there is a warning, casting it takes a second press.
- * @param {{text: string, decision: object, voted: boolean, hasWarning: boolean, send: NonNullable<Send>}} props
+ * @param {{text: string, decision: object, voted?: boolean, hasWarning?: boolean, send: NonNullable<Send>}} props
  */
-function Vote({ text, decision, voted, hasWarning, send }) {
+function Vote({ text, decision, voted, hasWarning = false, send }) {
   const [isWarned, setWarned] = useState(false);
   function press() {
     const mustConfirm = hasWarning && !voted && !isWarned;
@@ -54,15 +54,19 @@ function Vote({ text, decision, voted, hasWarning, send }) {
 function Tally({ decision: { percent, needed, yes } }) {
   return html`
     <div class="tally" aria-hidden="true"><span style=${{ width: `${percent}%` }} /><i style=${{ left: `${needed}%` }} /></div>
-    <p class="soft small">${list(yes)} ${yes.length === 1 ? "is" : "are"} for it: ${percent}\u00a0% of the votes, and it needs ${needed}\u00a0%.${percent >= needed && " That is enough: it takes effect soon."}</p>
+    <p class="soft small">${list(yes)} ${isOrAre(yes.length)} for it: ${percent}\u00a0% of the votes, and it needs ${needed}\u00a0%.${percent >= needed && " That is enough: it takes effect soon."}</p>
   `;
 }
 
-/** @param {{request: JoinRequest, decision?: Decision, isTaken: boolean, membership: Membership, send: Send}} props */
-function Request({ request: { name, public_key, invited_by, voted }, decision, isTaken, membership, send }) {
+/** @param {{request: JoinRequest, membership: Membership, send: Send}} props */
+function Request({ request, membership, send }) {
+  const { name, public_key, invited_by, voted } = request;
+  const { members, decisions, own } = membership;
+  const decision = decisions.find((it) => admits(it, request));
+  const isTaken = members.some((it) => it.name === name);
   const isVoter = hasVote(membership);
-  const isInviter = membership.members.some((it) => it.address === membership.own && it.name === invited_by);
-  const voters = membership.members.filter((it) => it.votes).map((it) => it.name ?? it.address);
+  const isInviter = members.some((it) => it.address === own && it.name === invited_by);
+  const voters = members.filter((it) => it.votes).map((it) => it.name ?? it.address);
   const warnings = [isTaken && replacing(name), decision?.warning].filter(Boolean).map(caution);
   return html`<li data-name=${name}>
     <p><b>${name}</b> asks to join</p>
@@ -124,19 +128,15 @@ export function openVotes(membership) {
 export function UpgradeVote({ send }) {
   const decision = { upgrade: { force: false } };
   return html`<div class="fields">
-    <${Vote} text="Vote for it" decision=${decision} voted=${false} hasWarning=${false} send=${send} />
+    <${Vote} text="Vote for it" decision=${decision} send=${send} />
     <button onClick=${() => send("v1/votes", { decision, for: false })}>No, thanks</button>
   </div>`;
 }
 
 /** @param {{membership: Membership, send: Send}} props */
 export function Decisions({ membership, send }) {
-  const { members, requests, decisions } = membership;
   return html`<ul class="rows" id="decisions">
-    ${requests.map(
-      (request) => html`<${Request} key=${request.public_key} request=${request} membership=${membership} send=${send}
-        decision=${decisions.find((decision) => admits(decision, request))} isTaken=${members.some(({ name }) => name === request.name)} />`,
-    )}
+    ${membership.requests.map((it) => html`<${Request} key=${it.public_key} request=${it} membership=${membership} send=${send} />`)}
     ${otherDecisions(membership).map((it) => html`<${Open} key="${title(it)} ${it.subject}" decision=${it} send=${(it.voted || hasVote(membership)) && send} />`)}
   </ul>`;
 }

@@ -118,12 +118,8 @@ export function Directory({ overview }) {
     .filter((it) => FILTERS[view.filter](it) && matches(it, view.search))
     .sort((a, b) => ORDERS[view.order](a, b) || byName(a, b));
   /** @type {string[]} */
-  const gone =
-    (answer &&
-      settings?.follow.filter(
-        (/** @type {string} */ it) => !all.some((row) => row.name === it || row.address === it),
-      )) ??
-    [];
+  const followed = (answer && settings?.follow) ?? [];
+  const gone = followed.filter((it) => !all.some((row) => row.name === it || row.address === it));
   const choose = (/** @type {{target: HTMLInputElement}} */ { target }) =>
     setView((old) => ({ ...old, [target.name]: target.value, limit: PAGE_ROWS }));
   /** @param {string} label @param {string} name @param {object} choices */

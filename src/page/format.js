@@ -1,6 +1,7 @@
 // Numbers, times and lists as people read them.
 
 const LOCALE = "en-GB";
+export const BROWSER_ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone;
 
 /** @param {number} value */
 export function number(value) {
@@ -115,3 +116,9 @@ export function shortName(title) {
 export function byName(a, b) {
   return a.name.localeCompare(b.name, LOCALE, { numeric: true });
 }
+
+/** @param {number} amount */
+export const isOrAre = (amount) => (amount === 1 ? "is" : "are");
+
+/** How long an alert waits, if that is set. @param {number | null} [seconds] */
+export const after = (seconds) => (seconds === 0 ? "at once" : seconds ? `after ${interval(seconds)}` : "");

@@ -2,7 +2,7 @@
 
 import { advise } from "./advice.js";
 import { session } from "./api.js";
-import { count, list, when } from "./format.js";
+import { count, isOrAre, list, when } from "./format.js";
 import { Fold, Icon, html, sentence, softText } from "./ui.js";
 import { Ways, isEverybodyUp } from "./ways.js";
 
@@ -18,17 +18,15 @@ const TONES = { starting: "idle", syncing: "idle", halted: "bad", storage_failed
 /** @type {Record<string, Summary>} */
 const LEAVING = {
   asked: {
-    tone: "idle",
-    title: "You have asked to leave",
-    lines: ["Keep this board running until the others have agreed."],
+    ...say("idle", "You have asked to leave", "Keep this board running until the others have agreed."),
     link: ["See who has", "#/settings/leave"],
   },
-  still_needed: {
-    tone: "idle",
-    title: "You have almost left",
-    lines: ["The others still need this board's vote. Keep it running a little longer."],
-  },
-  left: { tone: "idle", title: "This board has left the network", lines: ["You can switch it off."] },
+  still_needed: say(
+    "idle",
+    "You have almost left",
+    "The others still need this board's vote. Keep it running a little longer.",
+  ),
+  left: say("idle", "This board has left the network", "You can switch it off."),
 };
 /** The advice for these reasons guesses at a cause, so it is left out when the board knows the cause. */
 const FOLLOW_FROM_SILENCE = [
@@ -54,25 +52,24 @@ export function joinCode(overview) {
   return overview.reasons.find((reason) => reason.kind === "joining" || reason.kind === "rejected")?.code;
 }
 
-/** @param {string[]} names */
-const are = (names) => `${list(names)} ${names.length === 1 ? "is" : "are"}`;
+/** @param {Summary["tone"]} tone @param {string} title @param {string[]} lines @returns {Summary} */
+export function say(tone, title, ...lines) {
+  return { tone, title, lines };
+}
 
 /** @param {Live} live @returns {Summary | null} */
 function connection({ overview, receivedAt, isFresh, error }) {
-  if (!error)
-    return overview && isFresh
-      ? null
-      : { tone: "idle", title: "Asking the board…", lines: ["Waiting for its answer."] };
+  if (!error) return overview && isFresh ? null : say("idle", "Asking the board…", "Waiting for its answer.");
   if (error.status === 0 && Date.now() - session.changedAt < RESTART_MS)
-    return { tone: "idle", title: "The board is restarting", lines: ["This page goes on by itself."] };
+    return say("idle", "The board is restarting", "This page goes on by itself.");
   const old = overview ? [`What you see below is from ${when(receivedAt)}. The page keeps trying.`] : [];
-  if (error.status !== 0)
-    return { tone: "bad", title: "The board refuses to answer", lines: [error.message, error.action, ...old] };
-  return {
-    tone: "bad",
-    title: "The board does not answer",
-    lines: ["Check that it has power, and that this device is in the same network.", ...old],
-  };
+  if (error.status !== 0) return say("bad", "The board refuses to answer", error.message, error.action, ...old);
+  return say(
+    "bad",
+    "The board does not answer",
+    "Check that it has power, and that this device is in the same network.",
+    ...old,
+  );
 }
 
 /** @param {Overview} overview @returns {Summary | null} */
@@ -108,66 +105,48 @@ function ownTrouble(overview) {
 
 /** @param {Overview} overview @param {Monitor[] | undefined} monitors @returns {Summary} */
 function surroundings(overview, monitors) {
-  const { reasons, tasks } = overview;
   // That a stranger is away is no trouble of this board's owner.
   const members = overview.public ? [] : overview.members;
-  const hints = reasons.map(advise);
-  const lines = hints.filter((it) => it.kind === "progress" || it.kind === "cause").map((it) => it.text);
-  const own = (/** @type {string} */ state) =>
-    monitors?.filter((it) => it.own && it.state === state).map((it) => it.name) ?? [];
-  const [down, unwatched, up] = [own("down"), own("unknown"), own("up")];
+  const [down, unwatched, up] = ["down", "unknown", "up"].map(
+    (state) => monitors?.filter((it) => it.own && it.state === state).map((it) => it.name) ?? [],
+  );
   const unknown = members.filter((it) => it.unknown).map((it) => it.name);
   const away = members.filter((it) => it.state === "away" && !it.unknown).map((it) => it.name);
+  const whoIsAway = `${list(away)} ${isOrAre(away.length)} away`;
   if (down.length > 0) {
     const title = down.length === 1 ? `${down[0]} is down` : `${down.length} of your monitors are down`;
-    return {
-      tone: "bad",
-      title,
-      lines: [away.length > 0 ? `Also, ${are(away)} away.` : "This board itself is well.", ...lines],
-    };
+    return say("bad", title, away.length > 0 ? `Also, ${whoIsAway}.` : "This board itself is well.");
   }
-  const warning = hints.find((it) => it.kind === "warning");
-  if (warning) return { tone: "warn", title: warning.title, lines: [warning.text, ...lines] };
-  const broken = tasks.filter((task) => task.down !== null);
-  if (broken.length > 0) {
-    const details = broken.map((task) => `The task ${task.name} is down: ${task.down}`);
-    return {
-      tone: "warn",
-      title: "A part of this board is down",
-      lines: ["If this lasts, restart the board.", ...lines],
-      details,
-    };
-  }
-  if (unknown.length > 0) return { tone: "warn", title: `This board gets no answer from ${list(unknown)}`, lines };
+  const warning = overview.reasons.map(advise).find((it) => it.kind === "warning");
+  if (warning) return say("warn", warning.title, warning.text);
+  const details = overview.tasks
+    .filter((it) => it.down !== null)
+    .map((it) => `The task ${it.name} is down: ${it.down}`);
+  if (details.length > 0)
+    return { ...say("warn", "A part of this board is down", "If this lasts, restart the board."), details };
+  if (unknown.length > 0) return say("warn", `This board gets no answer from ${list(unknown)}`);
   if (away.length > 0) {
-    const advice = `This board is well. Ask ${away.length === 1 ? "the owner" : "their owners"} to check power and internet.`;
-    return { tone: "warn", title: `${are(away)} away`, lines: [advice, ...lines] };
+    const owners = away.length === 1 ? "the owner" : "their owners";
+    return say("warn", whoIsAway, `This board is well. Ask ${owners} to check power and internet.`);
   }
   if (overview.public) {
     const running = `Nodes that are up: ${overview.members_up} of ${overview.member_count}.`;
     const isMember = overview.members.some((it) => it.own);
-    return {
-      tone: isMember ? "good" : "idle",
-      title: isMember ? "All is well" : "This board is not a member",
-      lines: [running, ...lines],
-    };
+    return isMember ? say("good", "All is well", running) : say("idle", "This board is not a member", running);
   }
+  const title = monitors ? "All is well" : "The network is well";
+  if (monitors && members.length === 1 && up.length === 0)
+    return say("good", title, "Your board runs, and is the only home so far.");
   const homes = members.filter((it) => it.state === "up" || (it.state === "new" && it.own)).length;
-  if (!monitors)
-    return {
-      tone: "good",
-      title: "The network is well",
-      lines: [`${count(homes, "home")} ${homes === 1 ? "is" : "are"} up.`, ...lines],
-    };
-  if (members.length === 1 && up.length === 0)
-    return { tone: "good", title: "All is well", lines: ["Your board runs, and is the only home so far.", ...lines] };
   const counts = [count(homes, "home"), ...(up.length > 0 ? [count(up.length, "monitor")] : [])];
   const unsure = unwatched.length > 0 ? ` Nothing is known yet of ${list(unwatched)}.` : "";
-  return {
-    tone: "good",
-    title: "All is well",
-    lines: [`${list(counts)} ${homes + up.length === 1 ? "is" : "are"} up.${unsure}`, ...lines],
-  };
+  return say("good", title, `${list(counts)} ${isOrAre(homes + up.length)} up.${unsure}`);
+}
+
+/** @param {Summary} summary @param {Overview} overview */
+function addProgress(summary, { reasons }) {
+  const news = reasons.filter((it) => it.kind === "progress" || it.kind === "cause");
+  return { ...summary, lines: [...summary.lines, ...news.map((it) => advise(it).text)] };
 }
 
 /**
@@ -178,7 +157,7 @@ export function Health({ live, monitors, onlyTrouble, children }) {
   const { overview } = live;
   const trouble = connection(live) ?? (overview && ownTrouble(overview));
   if (onlyTrouble && overview && (!trouble || trouble.tone === "idle")) return null;
-  return html`<${Banner} ...${trouble ?? (overview && surroundings(overview, monitors))}>
+  return html`<${Banner} ...${trouble ?? (overview && addProgress(surroundings(overview, monitors), overview))}>
     ${overview && !live.error && html`<${Ways} overview=${overview} />`}${children}
   <//>`;
 }

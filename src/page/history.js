@@ -43,27 +43,20 @@ function sealDelay(rows) {
 const rate = (/** @type {number} */ value) => `${bytes(value)}/s`;
 const load = (/** @type {number} */ msPerSecond) => `${Number((msPerSecond / 10).toFixed(2))} %`;
 
-/** @type {{id: string, title: string, format: (value: number) => string, base: number, lines: Record<string, Measure>}[]} */
+/** @type {{id: string, title: string, format: (value: number) => string, base?: number, lines: Record<string, Measure>}[]} */
 const PLOTS = [
   { id: "cpu", title: "CPU", format: load, base: 1000, lines: { "of one core": perSecond("cpu_ms") } },
-  { id: "memory", title: "Memory", format: bytes, base: 1024, lines: { "in use": newest("memory_bytes") } },
+  { id: "memory", title: "Memory", format: bytes, lines: { "in use": newest("memory_bytes") } },
   { id: "delay", title: "Seal delay", format: delay, base: 1000, lines: { "after the last slot": sealDelay } },
   {
     id: "traffic",
     title: "Traffic",
     format: rate,
-    base: 1024,
     lines: { in: perSecond("received_bytes"), out: perSecond("sent_bytes") },
   },
-  {
-    id: "written",
-    title: "Bytes written",
-    format: rate,
-    base: 1024,
-    lines: { "to the disk": perSecond("written_bytes") },
-  },
-  { id: "database", title: "Database", format: bytes, base: 1024, lines: { "in use": newest("database_bytes") } },
-  { id: "disk", title: "Disk", format: bytes, base: 1024, lines: { free: newest("disk_free_bytes") } },
+  { id: "written", title: "Bytes written", format: rate, lines: { "to the disk": perSecond("written_bytes") } },
+  { id: "database", title: "Database", format: bytes, lines: { "in use": newest("database_bytes") } },
+  { id: "disk", title: "Disk", format: bytes, lines: { free: newest("disk_free_bytes") } },
 ];
 
 /** The rows of each step. @param {Row[]} rows @param {number} step */

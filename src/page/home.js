@@ -96,12 +96,8 @@ export function Home({ live, overview }) {
       html`<${Joining} code=${code} admission=${facts.status?.admission} ownKey=${facts.status?.public_key} now=${overview.time} />`;
     if (isOutside) return [[joining], [logIn]];
     if (isAlone && stepsCard) return [[stepsCard], [needsCard, homes, monitors]];
-    return logIn || needsCard || stepsCard
-      ? [
-          [homes, monitors],
-          [logIn, needsCard, stepsCard],
-        ]
-      : [[homes], [monitors]];
+    const tasks = [logIn, needsCard, stepsCard];
+    return tasks.some(Boolean) ? [[homes, monitors], tasks] : [[homes], [monitors]];
   }
   return html`
     <${Health} live=${live} monitors=${facts.monitors}>

@@ -59,7 +59,16 @@ function Keys({ overview }) {
       await ask("v1/kv/delete", { key: it.key, key_base64: it.key_base64, if_revision: it.revision });
       setDeleted(nameOf(it));
     });
-  /** @type {Key[]} */
+  const row = (/** @type {Key} */ key) => html`<li class="item" key="${nameOf(key)} ${key.revision}">
+    <div>
+      <p class="content small" dir="auto"><b>${nameOf(key)}</b> <span class="soft">revision\u00a0${number(key.revision)}</span></p>
+      <p class="content" dir="auto">${valueOf(key)}</p>
+    </div>
+    ${
+      overview.access === "write" &&
+      html`<${Confirm} text="Delete" label="Delete ${nameOf(key)}" yes="Delete it" onYes=${() => remove(key)}><p>Delete this key for all members?</p><//>`
+    }
+  </li>`;
   const keys = answer?.keys ?? [];
   const aside = answer && caption(`${count(answer.count, "key")}, revision ${number(answer.revision)}`);
   return html`<${Card} id="keys" title="Keys" aside=${aside}>
@@ -71,20 +80,7 @@ function Keys({ overview }) {
     <${Outcome} text=${action.isBusy ? "Deleting…" : deleted && `Deleted ${shorten(deleted, 60)}.`} />
     <${Problem} error=${action.error ?? error} />
     ${answer?.count === 0 && softText(prefix ? "No key begins with this." : "There are no keys.")}
-    <ul class="rows">
-      ${keys.map(
-        (key) => html`<li class="item" key="${nameOf(key)} ${key.revision}">
-          <div>
-            <p class="content small" dir="auto"><b>${nameOf(key)}</b> <span class="soft">revision\u00a0${number(key.revision)}</span></p>
-            <p class="content" dir="auto">${valueOf(key)}</p>
-          </div>
-          ${
-            overview.access === "write" &&
-            html`<${Confirm} text="Delete" label="Delete ${nameOf(key)}" yes="Delete it" onYes=${() => remove(key)}><p>Delete this key for all members?</p><//>`
-          }
-        </li>`,
-      )}
-    </ul>
+    <ul class="rows">${keys.map(row)}</ul>
     ${answer?.count > keys.length && hint("These are the first. Type more of a key to see others.")}
   <//>`;
 }
@@ -98,20 +94,15 @@ function compared({ root }) {
 
 function Spaces() {
   const { answer, error } = usePolled("v1/spaces", 3);
-  /** @type {Space[]} */
-  const spaces = answer?.spaces ?? [];
+  const row = (/** @type {Space} */ space) => html`<li key=${space.topic}>
+    <p class="spread"><b>${space.topic} ${PHASES[space.phase]}</b>${caption(`block ${number(space.height)}`)}</p>
+    ${caution(space.reason)}
+    ${hint(compared(space))}
+  </li>`;
   return html`<${Card} id="spaces" title="Key spaces">
     <${Problem} error=${error} />
-    ${answer && spaces.length === 0 && softText("None runs on this node.")}
-    <ul class="rows">
-      ${spaces.map(
-        (space) => html`<li key=${space.topic}>
-          <p class="spread"><b>${space.topic} ${PHASES[space.phase]}</b>${caption(`block ${number(space.height)}`)}</p>
-          ${caution(space.reason)}
-          ${hint(compared(space))}
-        </li>`,
-      )}
-    </ul>
+    ${answer?.spaces.length === 0 && softText("None runs on this node.")}
+    <ul class="rows">${answer?.spaces.map(row)}</ul>
   <//>`;
 }
 

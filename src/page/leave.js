@@ -32,24 +32,17 @@ export function Leave({ overview }) {
   const vote = (/** @type {boolean} */ isFor) =>
     run(() => ask("v1/votes", { decision: { drop: { member: answer.own } }, for: isFor }));
   const warning = caution(answer?.leave_warning);
+  const isAsked = leaving === "asked";
+  const stay = html`<${Button} id="stay" onClick=${() => vote(false)}>Stay after all<//>`;
+  const leave = html`<${Confirm} text="Leave…" yes="Yes, leave for good" onYes=${() => vote(true)}>
+    <p><b>Leave ${network}?</b> Once the others have agreed, you cannot undo it.</p>${warning}
+  <//>`;
   return html`<${Card} id="leave" title="Leave the network">
     <p>Your monitors and alerts end, and what you have written stays with the others. To come back, you need a new invitation.</p>
     <${Outcome} tone=${tone} text=${text} />
-    ${leaving === "asked" && warning}
-    ${
-      (!obstacle || leaving === "asked") &&
-      html`<${IfWriting}>
-        ${
-          leaving === "asked"
-            ? html`<${Button} id="stay" onClick=${() => vote(false)}>Stay after all<//>`
-            : !leaving &&
-              html`<${Confirm} text="Leave…" yes="Yes, leave for good" onYes=${() => vote(true)}>
-                <p><b>Leave ${network}?</b> Once the others have agreed, you cannot undo it.</p>${warning}
-              <//>`
-        }
-      <//>`
-    }
-    ${answer && (obstacle || leaving === "asked") && html`<div class="fields"><a class="button" href="#/settings/start-over">Start over instead</a></div>`}
+    ${isAsked && warning}
+    ${(isAsked || !obstacle) && html`<${IfWriting}>${isAsked ? stay : !leaving && leave}<//>`}
+    ${answer && (obstacle || isAsked) && html`<div class="fields"><a class="button" href="#/settings/start-over">Start over instead</a></div>`}
     <${Problem} error=${error ?? unread} />
   <//>`;
 }

@@ -11,9 +11,9 @@ const SLOW = 65535;
 
 /** @param {Member} member @param {number} now */
 function state(member, now) {
-  if (member.unknown) return member.since === null ? "unknown" : `unknown for ${duration(now - member.since * 1000)}`;
-  if (member.state === "away")
-    return member.since === null ? "away" : `away for ${duration(now - member.since * 1000)}`;
+  const length = member.since === null ? "" : ` for ${duration(now - member.since * 1000)}`;
+  if (member.unknown) return `unknown${length}`;
+  if (member.state === "away") return `away${length}`;
   if (member.state === "new" && member.own) return "just joined";
   if (member.state !== "up") return member.state === "new" ? "not heard yet" : member.state;
   if (member.own) return "up";
@@ -79,12 +79,27 @@ function Month({ past, days, isAway }) {
           )
         : html`<details class="soft small">
             <summary class="spread"><span>${present}${ping}</span><span class="opens">${outages < 10 ? count(outages, "outage") : "last 10 outages"}</span></summary>
-            <ul>
-              ${past.outages.map((outage) => html`<${Outage} outage=${outage} />`)}
-            </ul>
+            <ul>${past.outages.map((outage) => html`<${Outage} outage=${outage} />`)}</ul>
           </details>`
     }
   `;
+}
+
+/** @param {Member} member @param {Days | null} month @param {number} now */
+function row(member, month, now) {
+  const { name, own, votes, unknown, silent } = member;
+  const past = month?.members.find((it) => it.name === name);
+  return html`<li key=${name} data-name=${name}>
+    <p class="spread">
+      <span>
+        <b>${name}</b>
+        ${own && html` <span class="tag">yours</span>`}
+        ${!votes && html` <span class="tag">no vote</span>`}
+      </span>
+      <span class="state ${unknown || (silent && member.state === "up") ? "soft" : member.state}">${state(member, now)}</span>
+    </p>
+    ${month && past && html`<${Month} past=${past} days=${month.days} isAway=${member.state === "away"} />`}
+  </li>`;
 }
 
 /** @param {{overview: Overview}} props */
@@ -94,31 +109,18 @@ export function Members({ overview }) {
   const away = members.filter((it) => it.state === "away").length;
   const isOffline = overview.reasons.some((it) => it.code === "line_down");
   const mayRemove = members.some((it) => it.own && it.votes);
-  /** @type {Days | null} */
   const month = usePolled("overview/days", 30, total, up, away, overview.seal?.index ? 1 : 0).answer;
   const aside =
     members.length > 0 &&
     html`<span class="soft small">${!isOffline && `${up} of ${members.length} up · `}last 30 days</span>`;
+  const link =
+    total === 1
+      ? html`<a href="#/settings/start-over">Join a friend</a>`
+      : mayRemove && html`<a href="#/settings/members">Remove a member</a>`;
   return html`<${Card} id="members" title="Homes" aside=${aside}>
-    <ul class="rows">
-      ${[...members].sort(byName).map((member) => {
-        const past = month?.members.find(({ name }) => name === member.name);
-        return html`<li key=${member.name} data-name=${member.name}>
-          <p class="spread">
-            <span>
-              <b>${member.name}</b>
-              ${member.own && html` <span class="tag">yours</span>`}
-              ${!member.votes && html` <span class="tag">no vote</span>`}
-            </span>
-            <span class="state ${member.unknown || (member.silent && member.state === "up") ? "soft" : member.state}">${state(member, overview.time)}</span>
-          </p>
-          ${month && past && html`<${Month} past=${past} days=${month.days} isAway=${member.state === "away"} />`}
-        </li>`;
-      })}
-    </ul>
+    <ul class="rows">${[...members].sort(byName).map((it) => row(it, month, overview.time))}</ul>
     ${members.length === 0 && softText("The board cannot list any members at present.")}
     ${members.length > 0 && total > members.length && hint(`These are ${members.length} of ${total}.`)}
-    ${overview.access === "write" && total > 1 && html`<p class="spread"><a href="#/settings/invite">Invite a friend</a>${mayRemove && html`<a href="#/settings/members">Remove a member</a>`}</p>`}
-    ${overview.access === "write" && total === 1 && html`<p class="spread"><a href="#/settings/invite">Invite a friend</a><a href="#/settings/start-over">Join a friend</a></p>`}
+    ${overview.access === "write" && total > 0 && html`<p class="spread"><a href="#/settings/invite">Invite a friend</a>${link}</p>`}
   <//>`;
 }

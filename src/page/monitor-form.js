@@ -2,9 +2,9 @@
 // defaults, and keeps what the page cannot read, such as headers.
 
 import { ask } from "./api.js";
-import { interval } from "./format.js";
+import { BROWSER_ZONE, after, interval } from "./format.js";
 import { linkTo } from "./monitor-list.js";
-import { Switch, useControls } from "./tools.js";
+import { Field, Switch, useControls } from "./tools.js";
 import { Card, Fold, hint, html, softText, useState } from "./ui.js";
 
 /** @import { Monitor } from "./types.js" */
@@ -21,7 +21,6 @@ const KINDS = {
 const DAY = 86400;
 const SECONDS = [30, 60, 300, 900, 3600, 6 * 3600, DAY];
 const PATIENCE = ["", 0, 60, 120, 180, 300, 600, 900, 1800, 3600, 6 * 3600, DAY];
-const OWN_ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone;
 const DEFAULTS = { every_seconds: 60, timeout_seconds: 10, status: "200-299", certificate_days: 14, record: "A" };
 
 /** @param {Monitor} monitor @returns {Values} */
@@ -50,9 +49,8 @@ function controls(values, set) {
   const on = (key, read) => (/** @type {{target: HTMLInputElement}} */ event) => set(key, read(event.target));
   return {
     /** @param {string} key @param {string} label */
-    text: (key, label, attributes = {}, tag = "input") => html`<label>${label}
-      <${tag} name=${key} value=${values[key] ?? ""} onInput=${on(key, (it) => it.value)} autocapitalize="none" autocomplete="off"
-        spellcheck=${false} ...${attributes} /></label>`,
+    text: (key, label, attributes = {}) =>
+      html`<${Field} label=${label} name=${key} value=${values[key] ?? ""} onInput=${on(key, (it) => it.value)} ...${attributes} />`,
     /** @param {string} key @param {string} label */
     flag: (key, label) => html`<label class="flag">
       <input type="checkbox" name=${key} checked=${!!values[key]} onChange=${on(key, (it) => it.checked)} />${label}</label>`,
@@ -70,9 +68,8 @@ function Fields({ values, set, isNew }) {
   const { kind } = values;
   const name = isNew && text("name", "Name", { required: true, maxlength: 100 });
   const isPublic = flag("public", "Show it on the status page, which needs no login");
-  const after = (/** @type {number} */ seconds) => (seconds ? `after ${interval(seconds)}` : "at once");
   const downAfter = choice("down_after", "Tell me that it is down", PATIENCE, after);
-  const zone = text("time_zone", "Time zone", { placeholder: OWN_ZONE });
+  const zone = text("time_zone", "Time zone", { placeholder: BROWSER_ZONE });
   const quiet = [
     choice("up_after", "Tell me that it is up again", PATIENCE, after),
     text("maintenance", "Maintenance, without alarms (optional)", { placeholder: "Sun 03:00-04:00" }),
@@ -112,12 +109,10 @@ function Fields({ values, set, isNew }) {
           choice("certificate_days", "Warn before the certificate ends", [0, 3, 7, 14, 30], (days) =>
             days ? interval(days * DAY) : "never",
           ),
-          text(
-            "headers",
-            "Headers, one a line. They stay on this board, so only it probes.",
-            { placeholder: "Name: value" },
-            "textarea",
-          ),
+          text("headers", "Headers, one a line. They stay on this board, so only it probes.", {
+            placeholder: "Name: value",
+            tag: "textarea",
+          }),
           values.has_headers && flag("drops_headers", "Remove the stored headers, which are not shown here"),
           flag("insecure", "Accept any certificate"),
         ]
@@ -153,7 +148,8 @@ export function MonitorForm({ monitor }) {
     for (const key of ["down_after", "up_after"])
       if (typeof request[key] === "number") request[key] = `${request[key]}s`;
     if (values.cron?.trim()) delete request.every_seconds;
-    request.time_zone = values.cron?.trim() || values.maintenance?.trim() ? values.time_zone || OWN_ZONE : undefined;
+    request.time_zone =
+      values.cron?.trim() || values.maintenance?.trim() ? values.time_zone || BROWSER_ZONE : undefined;
     if (request.target) request.kind = values.kind;
     if (!monitor && !request.home) delete request.home;
     Object.assign(request, { action: monitor ? "change" : "add", name: values.name.trim() });

@@ -73,10 +73,10 @@ export function Past({ monitor: { probes, hours, days }, now, hasHours }) {
     ([at, isUp]) =>
       html`<span title="${moment(at)}: ${isUp ? "up" : "down"}"><i class=${isUp ? "good" : "bad"} /></span>`,
   );
-  const caption = probes.length > 1 ? `last ${probes.length} results` : probes.length ? "last result" : "no result yet";
+  const extent = probes.length > 1 ? `last ${probes.length} results` : probes.length ? "last result" : "no result yet";
   return html`<div class="uptime">
     <div class="bar probes" aria-hidden="true">${columns}</div>
-    ${legend(days.some((it) => it.up_seconds + it.down_seconds) && uptime(days, now), caption)}
+    ${legend(days.some((it) => it.up_seconds + it.down_seconds) && uptime(days, now), extent)}
   </div>`;
 }
 

@@ -1,7 +1,7 @@
 // The views under `#/monitors`: the list, `/add`, `/file`, `/MEMBER/NAME` and `/MEMBER/NAME/change`.
 
 import { ask } from "./api.js";
-import { delay, duration, interval, moment, when } from "./format.js";
+import { after, delay, duration, interval, moment, when } from "./format.js";
 import { usePolled } from "./live.js";
 import { MonitorFile } from "./monitor-file.js";
 import { MonitorForm } from "./monitor-form.js";
@@ -14,6 +14,8 @@ import { Card, Copyable, Problem, caption, caution, hint, html, sentence, softTe
 
 /** More than so many get a search field. */
 const FEW_MONITORS = 10;
+const NO_PROBES =
+  "This board makes no probes, because its alert service does not run. If this lasts, restart the board.";
 const TONES = { up: "good", down: "bad", unknown: "idle", paused: "idle" };
 
 /** @param {{overview: Overview, route: string[]}} props */
@@ -24,9 +26,8 @@ export function Monitors({ overview, route }) {
     return html`<${Details} key=${route.join()} overview=${overview} path=${path} isChanging=${action === "change"} />`;
   }
   if (member === "file" && overview.access === "write") return html`<${MonitorFile} />`;
-  return member === "add" && overview.access === "write"
-    ? html`<${MonitorForm} />`
-    : html`<${MonitorCards} overview=${overview} />`;
+  if (member === "add" && overview.access === "write") return html`<${MonitorForm} />`;
+  return html`<${MonitorCards} overview=${overview} />`;
 }
 
 /**
@@ -47,42 +48,24 @@ function MonitorCards({ overview }) {
     if (some.length > 0 && found.length === 0) return softText("None of these has that name, owner or target.");
     return html`<${MonitorList} monitors=${found} now=${overview.time} />`;
   }
-  const aside = (/** @type {Monitor[]} */ some) => caption(countStates(some));
-  return html`<${Problem} error=${error} />
-    ${
-      answer &&
-      html`<div class="view ${error ? "old" : ""}">
-        <${Card} id="monitors" title="Your monitors" aside=${aside(own)}>
-          ${own.length === 0 && html`<${NoMonitors} overview=${overview} />`}
-          <p class="spread">
-            ${overview.access === "write" && html`<a class="button primary" href="#/monitors/add">Add a monitor</a><a href="#/monitors/file">Export or import</a>`}
-            ${all.some((it) => it.definition.public) && html`<a href="status">Status page</a>`}
-          </p>
-          ${
-            own.length > 0 &&
-            !answer.is_probing &&
-            caution(
-              "This board makes no probes, because its alert service does not run. If this lasts, restart the board.",
-            )
-          }
-          ${
-            own.length > 0 &&
-            !answer.has_contact &&
-            html`<p class="note warn">Nobody tells you when a monitor fails. <a href="#/settings/alerts">Set up alerts</a></p>`
-          }
-          ${
-            (all.length > FEW_MONITORS || wanted) &&
-            html`<input type="search" name="find" aria-label="Find a monitor" placeholder="Find a monitor…" value=${wanted}
-              onInput=${typed(setWanted)} />`
-          }
-          ${listed(own)}
-        <//>
-        ${
-          others.length > 0 &&
-          html`<${Card} id="others" title="Other members' monitors" aside=${aside(others)}>${listed(others)}<//>`
-        }
-      </div>`
-    }`;
+  const problem = html`<${Problem} error=${error} />`;
+  if (!answer) return problem;
+  const noContact = html`<p class="note warn">Nobody tells you when a monitor fails. <a href="#/settings/alerts">Set up alerts</a></p>`;
+  const search = html`<input type="search" name="find" aria-label="Find a monitor" placeholder="Find a monitor…"
+    value=${wanted} onInput=${typed(setWanted)} />`;
+  return html`${problem}<div class="view ${error ? "old" : ""}">
+    <${Card} id="monitors" title="Your monitors" aside=${caption(countStates(own))}>
+      ${own.length === 0 && html`<${NoMonitors} overview=${overview} />`}
+      <p class="spread">
+        ${overview.access === "write" && html`<a class="button primary" href="#/monitors/add">Add a monitor</a><a href="#/monitors/file">Export or import</a>`}
+        ${all.some((it) => it.definition.public) && html`<a href="status">Status page</a>`}
+      </p>
+      ${own.length > 0 && [!answer.is_probing && caution(NO_PROBES), !answer.has_contact && noContact]}
+      ${(all.length > FEW_MONITORS || wanted) && search}
+      ${listed(own)}
+    <//>
+    ${others.length > 0 && html`<${Card} id="others" title="Other members' monitors" aside=${caption(countStates(others))}>${listed(others)}<//>`}
+  </div>`;
 }
 
 /** @param {{monitor: Monitor, onChange: () => void}} props */
@@ -116,8 +99,6 @@ function Facts({ monitor }) {
   const { check, timing } = definition;
   const inZone = (/** @type {string | null | undefined} */ times) =>
     times && `${times} (${timing?.time_zone ?? "UTC"})`;
-  const after = (/** @type {number | null | undefined} */ seconds) =>
-    seconds === 0 ? "at once" : seconds && `after ${interval(seconds)}`;
   const isJob = check.kind === "job";
   const facts = {
     Target: monitor.target,

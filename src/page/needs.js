@@ -2,7 +2,7 @@
 
 import { advise } from "./advice.js";
 import { ask } from "./api.js";
-import { backupNeeds } from "./backup.js";
+import { describeChanges } from "./backup.js";
 import { Decisions, UpgradeVote, hasVote, openVotes } from "./decisions.js";
 import { moment } from "./format.js";
 import { Details } from "./health.js";
@@ -13,50 +13,47 @@ import { Card, Problem, hint, html, sentence, softText, useState } from "./ui.js
 /** @typedef {{status?: Status, membership?: Membership, monitors?: Monitor[], update?: Updates, backup?: import("./backup.js").LastBackup}} Facts */
 /** @typedef {ReturnType<typeof advise>} Need */
 
-/** @param {Facts["status"]} status @param {boolean} asksForContact @returns {Need[]} */
+const TIP = /** @type {const} */ ({ kind: "tip" });
+
+/**
+ * Makes the needs whose button leads to one card of the settings.
+ * @type {(code: string, button: string) => (title: string, text: string, more?: Partial<Need>) => Need[]}
+ */
+const needAt = (code, button) => (title, text, more) => [
+  { code, title, text, link: [button, `#/settings/${code}`], ...more },
+];
+
+/** @param {Facts["status"]} status @param {boolean} asksForContact */
 function alertNeeds(status, asksForContact) {
   if (!status?.alerts) return [];
   const { contact, muted_until, watchers, is_sending, error } = status.alerts;
-  /** @type {(title: string, text: string, button: string, more?: Partial<Need>) => Need[]} */
-  const need = (title, text, button, more) => [
-    { code: "alerts", title, text, link: [button, "#/settings/alerts"], ...more },
-  ];
-  if (!contact)
-    return asksForContact
-      ? need("You get no alerts", "Nobody can tell you when something fails.", "Set up alerts")
-      : [];
-  if (error)
-    return need("An alert could not be sent", "Check the address, and send a test.", "See alerts", { detail: error });
+  const need = needAt("alerts", contact ? "See alerts" : "Set up alerts");
+  if (!contact) return asksForContact ? need("You get no alerts", "Nobody can tell you when something fails.") : [];
+  if (error) return need("An alert could not be sent", "Check the address, and send a test.", { detail: error });
   if (!is_sending && watchers.length === 0)
     return need(
       "No board sends your alerts",
       "The program that sends them runs neither here nor on another member's board.",
-      "See alerts",
     );
-  return muted_until
-    ? need("Alerts are muted", `You get none until ${moment(muted_until)}.`, "See alerts", { kind: "tip" })
-    : [];
+  return muted_until ? need("Alerts are muted", `You get none until ${moment(muted_until)}.`, TIP) : [];
 }
 
-/** @param {Facts["update"]} update @returns {Need[]} */
+/** @param {Facts["update"]} update */
 function updateNeeds(update) {
   const version = update?.waiting?.can_allow && update.waiting.version;
-  /** @type {[string, string]} */
-  const link = ["See the update", "#/settings/update"];
+  const need = needAt("update", "See the update");
   // A version that only waits for its turn needs nobody.
   if (version && version !== update.allowed && !(update.policy === "auto" && update.automatic))
-    return [{ code: "update", title: `Version ${version} is ready`, text: "It is installed when you allow it.", link }];
-  return update?.problem
-    ? [
-        {
-          code: "update",
-          title: "The last search for updates failed",
-          text: "The board tries again by itself.",
-          link,
-          kind: "tip",
-        },
-      ]
-    : [];
+    return need(`Version ${version} is ready`, "It is installed when you allow it.");
+  return update?.problem ? need("The last search for updates failed", "The board tries again by itself.", TIP) : [];
+}
+
+/** @param {Facts["backup"]} backup @param {boolean} asksForFirst false while the next steps do that */
+function backupNeeds(backup, asksForFirst) {
+  const need = needAt("backup", "Download a backup");
+  if (backup?.outdated.length) return need("Your backup is out of date", describeChanges(backup));
+  if (!backup || backup.made_at || !asksForFirst) return [];
+  return need("You have no backup", "If the card dies, you have to start again.", TIP);
 }
 
 /**

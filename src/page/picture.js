@@ -47,22 +47,6 @@ function play(layer, traffic, places, now) {
   }
 }
 
-/** @param {{name: string, at: Point, radius: number, marks: string, isNamed: boolean, hasSigned: boolean}} props */
-function Disc({ name, at, radius, marks, isNamed, hasSigned }) {
-  const initials = name.match(/\d{1,2}$/)?.[0] ?? name[0].toUpperCase();
-  return html`<g class="disc ${marks}" transform="translate(${at.x} ${at.y})">
-    <title>${name}</title>
-    <circle class="halo" r=${radius * 1.4} />
-    <circle class="body" r=${radius} />
-    ${
-      isNamed &&
-      html`<text class="initials" dy="0.35em">${initials}</text>
-        <text class="name" y=${at.y < -1 ? -radius - 10 : radius + 19}>${shorten(name, 14)}</text>
-        ${hasSigned && html`<path class="seal" d=${SHAPES.seal} transform="translate(${radius * 0.75} ${radius * -0.75}) scale(0.85)" />`}`
-    }
-  </g>`;
-}
-
 /** @param {{overview: Overview}} props */
 export function Picture({ overview }) {
   const [isStill, setStill] = useState(() => matchMedia("(prefers-reduced-motion: reduce)").matches);
@@ -79,9 +63,19 @@ export function Picture({ overview }) {
   const juror = round?.slots.find((slot) => slot.starts_at <= time && time < slot.starts_at + overview.slot_ms)?.juror;
   const isNamed = others.length <= NAMED_MAX;
   /** @param {string} name @param {Point} at @param {string} marks @param {number} radius */
-  const disc = (name, at, marks, radius) =>
-    html`<${Disc} key=${name} name=${name} at=${at} radius=${radius} marks="${marks} ${name === juror ? "juror" : ""}"
-      isNamed=${isNamed || at === MIDDLE} hasSigned=${round?.final && overview.signers.includes(name)} />`;
+  function disc(name, at, marks, radius) {
+    const initials = name.match(/\d{1,2}$/)?.[0] ?? name[0].toUpperCase();
+    const hasSigned = round?.final && overview.signers.includes(name);
+    const labels = html`<text class="initials" dy="0.35em">${initials}</text>
+      <text class="name" y=${at.y < -1 ? -radius - 10 : radius + 19}>${shorten(name, 14)}</text>
+      ${hasSigned && html`<path class="seal" d=${SHAPES.seal} transform="translate(${radius * 0.75} ${radius * -0.75}) scale(0.85)" />`}`;
+    return html`<g key=${name} class="disc ${marks} ${name === juror ? "juror" : ""}" transform="translate(${at.x} ${at.y})">
+      <title>${name}</title>
+      <circle class="halo" r=${radius * 1.4} />
+      <circle class="body" r=${radius} />
+      ${(isNamed || at === MIDDLE) && labels}
+    </g>`;
+  }
   const connected = others.filter((member) => member.connected).length;
   return html`<figure id="picture">
     <svg viewBox="-200 -132 400 264" role="img" aria-label="This node is connected to ${connected} of ${others.length} other members">

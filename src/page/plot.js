@@ -38,10 +38,10 @@ function parts(samples, line, step) {
 
 /**
  * `samples` has at least one entry, the oldest first. `lines` has a name for each of their values.
- * @param {{id: string, title: string, lines: string[], samples: Sample[], step: number, base: number,
+ * @param {{id: string, title: string, lines: string[], samples: Sample[], step: number, base?: number,
  *   format: (value: number) => string}} props
  */
-export function Plot({ id, title, lines, samples, step, base, format }) {
+export function Plot({ id, title, lines, samples, step, base = 1024, format }) {
   const [chosen, choose] = useState(/** @type {number | null} */ (null));
   const last = samples.length - 1;
   const newest = samples.reduce((found, sample, index) => (sample.values[0] === null ? found : index), last);

@@ -66,25 +66,22 @@ function Write({ overview }) {
   <//>`;
 }
 
-/** @param {{records: Written[]}} props */
-function Rows({ records }) {
-  return html`<ul class="rows">
-    ${records.map(
-      (record) => html`<li key="${record.sender} ${record.number}">
-        <p class="spread small">
-          <span>
-            <b>${record.sender_name ?? shorten(record.sender_address, 12)}</b>
-            ${record.topic && html` <span class="tag">${record.topic}</span>`}
-          </span>
-          <span class="soft">
-            ${record.timestamp !== null && html`<a href="#/chain/message/${record.height}/${record.id}">${when(record.timestamp)}</a> · `}
-            <span class=${record.sealed ? "final" : ""}>${record.sealed ? "sealed" : "not sealed yet"}</span>
-          </span>
-        </p>
-        <p class="content" dir="auto">${record.content}</p>
-      </li>`,
-    )}
-  </ul>`;
+/** @param {Written} record */
+function row(record) {
+  const { topic, timestamp, sealed } = record;
+  return html`<li key="${record.sender} ${record.number}">
+    <p class="spread small">
+      <span>
+        <b>${record.sender_name ?? shorten(record.sender_address, 12)}</b>
+        ${topic && html` <span class="tag">${topic}</span>`}
+      </span>
+      <span class="soft">
+        ${timestamp !== null && html`<a href="#/chain/message/${record.height}/${record.id}">${when(timestamp)}</a> · `}
+        <span class=${sealed ? "final" : ""}>${sealed ? "sealed" : "not sealed yet"}</span>
+      </span>
+    </p>
+    <p class="content" dir="auto">${record.content}</p>
+  </li>`;
 }
 
 /**
@@ -125,7 +122,7 @@ function Search({ overview, found, setFound }) {
         ${problem}
       <//>
     </details>
-    ${found && html`<${Rows} records=${found.records} />`}
+    ${found && html`<ul class="rows">${found.records.map(row)}</ul>`}
     ${found?.place && html`<${Button} id="older" action=${() => searchOlder(found).then(setFound)}>Search older records<//>`}
   `;
 }
@@ -150,25 +147,18 @@ export function Records({ overview }) {
   const more = html`<button class="quiet" onClick=${() => setShown(shown === FEW ? MANY : FEW)}>
     ${shown === FEW ? "Show more" : "Show fewer"}
   </button>`;
+  /** @param {string | null} topic */
+  const topicButton = (topic) =>
+    html`<button class="quiet" onClick=${() => setTopic(topic)}>${topic ?? "Back to what members wrote"}</button>`;
+  const newest = html`
+    ${hidden.length > 0 && html`<p class="soft small" id="hidden">Records of programs are hidden. Show: ${hidden.map(topicButton)}</p>`}
+    ${topic !== null && html`<p class="soft small" id="hidden">Only records of ${topic}. ${topicButton(null)}</p>`}
+    ${answer && records.length === 0 && softText(none)}
+    <ul class="rows">${records.map(row)}</ul>`;
   return html`<${Card} id="records" title="Records" aside=${!found && (shown === MANY || records.length >= FEW) && more}>
     ${overview.access === "write" && html`<${Write} overview=${overview} />`}
     <${Search} overview=${overview} found=${found} setFound=${setFound} />
     <${Problem} error=${error} />
-    ${
-      !found &&
-      hidden.length > 0 &&
-      html`<p class="soft small" id="hidden">
-        Records of programs are hidden. Show: ${hidden.map((it) => html`<button class="quiet" onClick=${() => setTopic(it)}>${it}</button>`)}
-      </p>`
-    }
-    ${
-      !found &&
-      topic !== null &&
-      html`<p class="soft small" id="hidden">
-        Only records of ${topic}. <button class="quiet" onClick=${() => setTopic(null)}>Back to what members wrote</button>
-      </p>`
-    }
-    ${!found && answer && records.length === 0 && softText(none)}
-    ${!found && html`<${Rows} records=${records} />`}
+    ${!found && newest}
   <//>`;
 }

@@ -1,7 +1,7 @@
 // The form of the setup page, in which the owner joins a network or starts a new one.
 
 import { ask } from "./api.js";
-import { count } from "./format.js";
+import { BROWSER_ZONE, count } from "./format.js";
 import { Field, Switch, typed, useControls } from "./tools.js";
 import { Card, Problem, caption, hint, html, useEffect, useRef, useState } from "./ui.js";
 
@@ -69,7 +69,7 @@ function useJoinText(previewPath) {
 }
 
 /** What every new board learns from the browser that sets it up. */
-export const browserSettings = () => ({ time_zone: Intl.DateTimeFormat().resolvedOptions().timeZone });
+export const browserSettings = () => ({ time_zone: BROWSER_ZONE });
 
 /** A button that reads a text file. @param {{kind: string, onRead: (text: string, error?: Refusal) => void, children: unknown}} props */
 export function FileButton({ kind, onRead, children }) {

@@ -1,8 +1,8 @@
 // The status page: the public monitors, for visitors without a login.
 
 import { ask } from "./api.js";
-import { count, when } from "./format.js";
-import { Banner } from "./health.js";
+import { count, isOrAre, when } from "./format.js";
+import { Banner, say } from "./health.js";
 import { MonitorList, countStates } from "./monitor-list.js";
 import { Card, Header, caption, html, renderPage } from "./ui.js";
 
@@ -12,29 +12,19 @@ const POLL_MS = 10000;
 let answer = null;
 let [receivedAt, hasFailed] = [0, false];
 
-/** @param {boolean} isOld @returns {import("./health.js").Summary} */
-function summary(isOld) {
-  const lines = answer ? [`Last updated: ${when(receivedAt)}`] : [];
+/** @param {boolean} isOld */
+function summarize(isOld) {
   if (hasFailed)
-    return {
-      tone: "warn",
-      title: "This page has lost its connection",
-      lines: ["The present state is unknown. The page keeps trying.", ...lines],
-    };
-  if (!answer || isOld) return { tone: "idle", title: "Loading…", lines };
+    return say("warn", "This page has lost its connection", "The present state is unknown. The page keeps trying.");
+  if (!answer || isOld) return say("idle", "Loading…");
   const { monitors } = answer;
   const [down, unknown, up] = ["down", "unknown", "up"].map(
     (state) => monitors.filter((it) => it.state === state).length,
   );
-  if (down) return { tone: "bad", title: `${count(down, "service")} ${down === 1 ? "is" : "are"} down`, lines };
-  if (unknown) return { tone: "warn", title: `The state of ${count(unknown, "service")} is unknown`, lines };
-  if (up)
-    return {
-      tone: "good",
-      title: up === monitors.length ? "All services are up" : "All watched services are up",
-      lines,
-    };
-  return { tone: "idle", title: monitors.length ? "All monitors are paused" : "No monitor is public", lines };
+  if (down) return say("bad", `${count(down, "service")} ${isOrAre(down)} down`);
+  if (unknown) return say("warn", `The state of ${count(unknown, "service")} is unknown`);
+  if (up) return say("good", up === monitors.length ? "All services are up" : "All watched services are up");
+  return say("idle", monitors.length ? "All monitors are paused" : "No monitor is public");
 }
 
 function draw() {
@@ -42,9 +32,11 @@ function draw() {
   const monitors =
     answer?.monitors.map((it) => (isOld ? { ...it, state: /** @type {const} */ ("unknown") } : it)) ?? [];
   document.title = answer ? `Status of ${answer.network}` : "Status";
+  const summary = summarize(isOld);
+  if (answer) summary.lines.push(`Last updated: ${when(receivedAt)}`);
   const page = html`<${Header} title=${document.title} />
     <main>
-      <${Banner} ...${summary(isOld)} />
+      <${Banner} ...${summary} />
       ${
         monitors.length > 0 &&
         html`<div class="view ${isOld ? "old" : ""}">

@@ -1,7 +1,7 @@
 // Lists whose entries are ticked off from the node's state: the progress of a join, and a member's next steps.
 
-import { duration, list } from "./format.js";
-import { Card, Icon, hint, html } from "./ui.js";
+import { expected, list } from "./format.js";
+import { Card, Icon, hint, html, sentence } from "./ui.js";
 
 /** @import { Facts } from "./needs.js" */
 /** @import { Admission, Overview } from "./types.js" */
@@ -39,12 +39,8 @@ function answers({ yes, no, waits_for, needed }) {
 export function Joining({ code, admission, ownKey, now }) {
   const isAccepted = code === "join_accepted" || code === "join_admitted";
   const at = admission?.expected_at;
-  const wait =
-    at && at > now + 1000
-      ? `In about ${duration(at - now)}.`
-      : at
-        ? "Any moment now."
-        : "This waits until enough homes are up.";
+  // A time that has passed counts as now.
+  const wait = at ? sentence(expected(Math.max(at, now), now)) : "This waits until enough homes are up.";
   const steps = [
     {
       id: "asked",

@@ -3,9 +3,9 @@
 import { OverviewContext, useAction } from "./live.js";
 import { Problem, hint, html, useContext, useRef, useState } from "./ui.js";
 
-/** @param {{label: string}} props the others are attributes of the input */
-export function Field({ label, ...attributes }) {
-  return html`<label>${label}<input autocapitalize="none" autocomplete="off" spellcheck=${false} ...${attributes} /></label>`;
+/** @param {{label: string, tag?: string}} props the others are attributes of the input */
+export function Field({ label, tag = "input", ...attributes }) {
+  return html`<label>${label}<${tag} autocapitalize="none" autocomplete="off" spellcheck=${false} ...${attributes} /></label>`;
 }
 
 /**
