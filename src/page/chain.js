@@ -34,7 +34,7 @@ function finality(height, overview) {
 function steps(older, newer) {
   /** @param {string | false} route @param {string} text */
   const step = (route, text) =>
-    route === false ? html`<span>${text}</span>` : html`<a href="#/chain${route}">${text}</a>`;
+    route === false ? html`<span class="soft">${text}</span>` : html`<a href="#/chain${route}">${text}</a>`;
   return html`<span class="steps">${step(older, "← Older")}${step(newer, "Newer →")}</span>`;
 }
 

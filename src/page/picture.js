@@ -85,7 +85,7 @@ export function Picture({ overview }) {
       <g>${around.map(({ member, at }) => disc(member.name, at, member.unknown ? "new" : member.state, isNamed ? 16 : Math.min(12, 250 / others.length)))}</g>
       ${disc(ownName, MIDDLE, "own", 20)}
     </svg>
-    <figcaption>
+    <figcaption class="fields soft small">
       ${Object.entries(SHAPES).map(
         ([kind, shape]) =>
           html`<span><svg viewBox="-7 -7 14 14" aria-hidden="true"><path class=${kind} d=${shape} /></svg>${kind}</span>`,

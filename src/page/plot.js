@@ -75,7 +75,7 @@ export function Plot({ id, title, lines, samples, step, base = 1024, format }) {
     });
 
   return html`<${Card} id=${id} title=${title} aside=${chosen !== null && caption(when(samples[index].at))}>
-    <p class="values">${lines.map((name, line) => html`<span class="line-${line}"><b>${texts[line]}</b> ${name}</span>`)}</p>
+    <p class="values soft small">${lines.map((name, line) => html`<span class="line-${line}"><b>${texts[line]}</b> ${name}</span>`)}</p>
     <div class="plot" tabindex="0" role="slider" aria-label="${title} over time" aria-valuemin="0" aria-valuemax=${last}
       aria-valuenow=${index} aria-valuetext="${moment(samples[index].at)}: ${lines.map((name, line) => `${texts[line]} ${name}`).join(", ")}"
       onPointerMove=${point} onPointerLeave=${() => choose(null)} onKeyDown=${press} onBlur=${() => choose(null)}>
