@@ -2,13 +2,12 @@
 
 import { ask } from "./api.js";
 import { BROWSER_ZONE, interval, list, moment, shortName } from "./format.js";
-import { usePolled } from "./live.js";
+import { useOverview, usePolled } from "./live.js";
 import { QrCode } from "./qr.js";
 import { Field, IfWriting, Outcome, useControls } from "./tools.js";
 import { Card, Copyable, Fold, Problem, caution, hint, html, sentence, useEffect, useRef, useState } from "./ui.js";
 
-/** @import { Overview } from "./types.js" */
-/** @typedef {{watchers: string[], cannot_send: string[], is_sending: boolean, error: string | null}} Senders */
+/** @import { Status } from "./types.js" */
 
 const CONFIGURED = "This is fixed in the board's configuration.";
 const NTFY = /^https:\/\/(ntfy\.[^/]+)\/([\w-]+)$/;
@@ -73,11 +72,9 @@ function Subscribe({ contact, isNew, id = "subscribe" }) {
   );
 }
 
-/** @param {{senders: Senders, overview: Overview}} props */
-function WhoTells({
-  senders: { watchers, cannot_send, is_sending, error },
-  overview: { public: isPublic, member_count },
-}) {
+/** @param {NonNullable<Status["alerts"]>} props */
+function WhoTells({ watchers, cannot_send, is_sending, error }) {
+  const { public: isPublic, member_count } = useOverview();
   const nobody =
     member_count < 2 && !isPublic
       ? "Nobody, until a friend has joined."
@@ -92,8 +89,8 @@ function WhoTells({
   `;
 }
 
-/** @param {{overview: Overview}} props */
-function TestAndMute({ overview }) {
+function TestAndMute() {
+  const { time } = useOverview();
   const { Form, Button, problem, isBusy } = useControls();
   const [test, setTest] = useState(/** @type {{before: number, at: number} | null} */ (null));
   const { answer } = usePolled("v1/watch", 2, isBusy);
@@ -102,14 +99,13 @@ function TestAndMute({ overview }) {
     ? []
     : isSent
       ? ["good", `The test was sent by ${answer.last_test.by}. Look whether it has arrived.`]
-      : overview.time < test.at + TEST_WAIT_MS
+      : time < test.at + TEST_WAIT_MS
         ? ["idle", "Sending a test. If a board cannot, the next one tries a minute later."]
         : ["bad", "No board could send the test. Check the address, and try again."];
-  const send = async () =>
-    setTest({ before: (await ask("v1/watch", { test: true })).last_test?.at ?? 0, at: overview.time });
+  const send = async () => setTest({ before: (await ask("v1/watch", { test: true })).last_test?.at ?? 0, at: time });
   const until = answer?.muted_until;
   /** @param {{hours: number}} values */
-  const toggleMute = ({ hours }) => ask("v1/watch", { mute_until: until ? 0 : overview.time + hours * 3600_000 });
+  const toggleMute = ({ hours }) => ask("v1/watch", { mute_until: until ? 0 : time + hours * 3600_000 });
   return html`
     <${IfWriting}>
       <${Button} id="test" class="primary" action=${send}>Send a test<//>
@@ -190,8 +186,8 @@ function TimeZone({ settings: { time_zone, system_time_zone, configured }, chang
   <//>`;
 }
 
-/** @param {{overview: Overview}} props */
-export function Alerts({ overview }) {
+export function Alerts() {
+  const { canWrite, public: isPublic } = useOverview();
   const status = useRef(/** @type {HTMLElement | null} */ (null));
   const { answer: settings, error, refresh, refreshes: saves } = usePolled("v1/settings", 3);
   const senders = usePolled("v1/status", 3, saves).answer?.alerts;
@@ -203,11 +199,10 @@ export function Alerts({ overview }) {
   const contact = settings?.contact ?? settings?.second_contact;
   // The button that was pressed is gone, so the keyboard goes on from the new contact.
   useEffect(() => void (saves && status.current?.focus()), [contact]);
-  const canWrite = overview.access === "write";
   function describeContact() {
     if (contact && !canWrite) return "Alerts are set up. This login may not see where they go.";
     if (contact) return html`Alerts go to <b>${shownPart(contact)}</b>.`;
-    return overview.public
+    return isPublic
       ? "Nobody tells you yet when this board is down, or its registration ends."
       : "Nobody tells you yet when a monitor, a friend's board or this one is down.";
   }
@@ -220,8 +215,8 @@ export function Alerts({ overview }) {
       html`<div class="stack" key=${contact}>
         ${caution(settings.contact_note)}
         ${canWrite && html`<${Subscribe} contact=${contact} isNew=${saves > 0} />`}
-        <${TestAndMute} overview=${overview} />
-        ${senders && html`<dl class="cases"><${WhoTells} senders=${senders} overview=${overview} /></dl>`}
+        <${TestAndMute} />
+        ${senders && html`<dl class="cases"><${WhoTells} ...${senders} /></dl>`}
       </div>`
     }
     ${

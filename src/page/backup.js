@@ -2,11 +2,10 @@
 
 import { ask } from "./api.js";
 import { list, moment } from "./format.js";
-import { usePolled } from "./live.js";
+import { useOverview, usePolled } from "./live.js";
 import { Confirm, Field, IfWriting, Outcome, download, useControls } from "./tools.js";
 import { Card, Problem, hint, html, useState } from "./ui.js";
 
-/** @import { Overview } from "./types.js" */
 /** @typedef {{made_at: number | null, outdated: string[], has_separate_cold_key: boolean}} LastBackup */
 
 /** @param {LastBackup} backup */
@@ -20,8 +19,8 @@ function describe(backup) {
   return { tone: "warn", text: `${last} is out of date. ${describeChanges(backup)}` };
 }
 
-/** @param {{overview: Overview}} props */
-export function Backup({ overview }) {
+export function Backup() {
+  const overview = useOverview();
   const [made, setMade] = useState(/** @type {{name: string, file: string} | null} */ (null));
   const [asksEarlier, setAsksEarlier] = useState(false);
   const { Form, Button, isBusy, error } = useControls();
@@ -60,9 +59,10 @@ export function Backup({ overview }) {
   <//>`;
 }
 
-/** What a restored board needs of its owner before it signs. @param {{overview: Overview}} props */
-export function Restoring({ overview }) {
-  const isAsked = overview.access === "write" && overview.reasons.some((it) => it.code === "restoring");
+/** What a restored board needs of its owner before it signs. */
+export function Restoring() {
+  const { canWrite, reasons } = useOverview();
+  const isAsked = canWrite && reasons.some((it) => it.code === "restoring");
   const { answer } = usePolled(isAsked ? "v1/restore" : null, 2);
   const { Button, problem, run } = useControls();
   const { stage, answered = [], missing = [] } = answer ?? {};

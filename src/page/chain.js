@@ -2,10 +2,10 @@
 // `/blocks/HEIGHT` (a list, from that height down), `/block/HEIGHT`, `/seal/INDEX` and `/message/HEIGHT/ID`.
 
 import { count, number, shorten, when } from "./format.js";
-import { useChain } from "./live.js";
+import { useChain, useOverview } from "./live.js";
 import { Card, Problem, html, softText } from "./ui.js";
 
-/** @import { Header, Message, Overview, Seal } from "./types.js" */
+/** @import { Header, Message, Seal } from "./types.js" */
 /** @typedef {{[K in keyof Header]: K extends "forger_name" ? Header[K] : NonNullable<Header[K]>}} ForgedHeader any but genesis */
 
 const LISTED = 15;
@@ -20,9 +20,9 @@ function sealLink(index) {
   return html`<a href="#/chain/seal/${index}">Seal ${number(index)}</a>`;
 }
 
-/** @param {number} height @param {Overview} overview */
-function finality(height, overview) {
-  return height <= (overview.seal?.height ?? 0)
+/** @param {{height: number}} props */
+function Finality({ height }) {
+  return height <= (useOverview().seal?.height ?? 0)
     ? html`<span class="final">sealed</span>`
     : html`<span class="soft">not sealed</span>`;
 }
@@ -52,8 +52,9 @@ function table(titles, rows) {
   </table>`;
 }
 
-/** @param {{overview: Overview, top: number | null}} props */
-function Blocks({ overview, top }) {
+/** @param {{top: number | null}} props */
+function Blocks({ top }) {
+  const { seal, height } = useOverview();
   const range =
     top === null ? `count=${LISTED}` : `start=${Math.max(1, top - LISTED + 1)}&count=${Math.min(top, LISTED)}`;
   const { answer, error } = useChain(`v1/headers?${range}`);
@@ -62,13 +63,12 @@ function Blocks({ overview, top }) {
   // Genesis has no forger.
   const headers = all.filter((header) => header.height > 0).sort((a, b) => b.height - a.height);
   const oldest = headers.at(-1)?.height ?? 0;
-  const newer = top !== null && (top + LISTED < overview.height ? `/blocks/${top + LISTED}` : "");
-  const { seal } = overview;
+  const newer = top !== null && (top + LISTED < height ? `/blocks/${top + LISTED}` : "");
   const rows = headers.map((it) => [
     blockLink(it.height),
     it.forger_name ?? shorten(it.forger_address, 12),
     when(it.timestamp),
-    finality(it.height, overview),
+    html`<${Finality} height=${it.height} />`,
   ]);
   return html`<${Card} id="blocks" title="Blocks" aside=${steps(oldest > 1 && `/blocks/${oldest - 1}`, newer)}>
     ${seal && html`<p class="soft">${sealLink(seal.index)} is the newest, and covers all blocks up to ${number(seal.height)}.</p>`}
@@ -78,8 +78,8 @@ function Blocks({ overview, top }) {
   <//>`;
 }
 
-/** @param {ForgedHeader & {messages: Message[]}} block @param {Overview} overview */
-function describeBlock(block, overview) {
+/** @param {ForgedHeader & {messages: Message[]}} block */
+function describeBlock(block) {
   const { height, messages } = block;
   const rows = messages.map((it) => [
     html`<a href="#/chain/message/${height}/${it.id}"><code>${it.id.slice(0, 8)}</code></a>`,
@@ -88,7 +88,7 @@ function describeBlock(block, overview) {
   ]);
   return [
     facts({
-      State: finality(height, overview),
+      State: html`<${Finality} height=${height} />`,
       "Forged by": block.forger_name ?? block.forger_address,
       Time: `${when(block.timestamp)}, in slot ${block.slot} of round ${number(block.round)}`,
       "Builds on": [blockLink(height - 1), " and ", sealLink(block.seal.index)],
@@ -99,13 +99,14 @@ function describeBlock(block, overview) {
   ];
 }
 
-/** @param {{overview: Overview, height: number}} props */
-function Block({ overview, height }) {
+/** @param {{height: number}} props */
+function Block({ height }) {
+  const overview = useOverview();
   const { answer, error } = useChain(`v1/blocks/${height}`);
   const aside = steps(height > 1 && `/block/${height - 1}`, height < overview.height && `/block/${height + 1}`);
   return html`<${Card} id="block" title="Block ${number(height)}" aside=${aside}>
     <${Problem} error=${error} />
-    ${answer && describeBlock(answer, overview)}
+    ${answer && describeBlock(answer)}
   <//>`;
 }
 
@@ -130,23 +131,24 @@ function describeSeal(seal) {
   ];
 }
 
-/** @param {{overview: Overview, index: number}} props */
-function OneSeal({ overview, index }) {
+/** @param {{index: number}} props */
+function OneSeal({ index }) {
+  const { seal } = useOverview();
   const { answer, error } = useChain(`v1/seals/${index}`);
-  const aside = steps(index > 0 && `/seal/${index - 1}`, index < (overview.seal?.index ?? 0) && `/seal/${index + 1}`);
+  const aside = steps(index > 0 && `/seal/${index - 1}`, index < (seal?.index ?? 0) && `/seal/${index + 1}`);
   return html`<${Card} id="seal" title="Seal ${number(index)}" aside=${aside}>
     <${Problem} error=${error} />
     ${answer && describeSeal(answer)}
   <//>`;
 }
 
-/** @param {Message & {height: number}} message @param {Overview} overview */
-function describeMessage(message, overview) {
+/** @param {Message & {height: number}} message */
+function describeMessage(message) {
   const { record } = message.body;
   return facts({
     Kind: message.kind,
     From: message.sender_name ?? message.sender_address,
-    In: [blockLink(message.height), ", ", finality(message.height, overview)],
+    In: [blockLink(message.height), ", ", html`<${Finality} height=${message.height} />`],
     ...(record
       ? {
           Number: record.number,
@@ -159,25 +161,25 @@ function describeMessage(message, overview) {
   });
 }
 
-/** @param {{overview: Overview, height: number, id: string}} props */
-function OneMessage({ overview, height, id }) {
+/** @param {{height: number, id: string}} props */
+function OneMessage({ height, id }) {
   const { answer, error } = useChain(`v1/txs/${id}?from=${height}`);
   const message = answer?.found;
   return html`<${Card} id="message" title="Message">
     <${Problem} error=${error} />
     ${answer && !message && softText("No block has this message. Its block may have been replaced before it was sealed.")}
-    ${message && describeMessage(message, overview)}
+    ${message && describeMessage(message)}
   <//>`;
 }
 
-/** @param {{overview: Overview, route: string[]}} props */
-export function Chain({ overview, route: [kind, digits = "", id = ""] }) {
+/** @param {{route: string[]}} props */
+export function Chain({ route: [kind, digits = "", id = ""] }) {
   // Anybody can send a link, so only numbers and hashes get from the address into a request.
   const at = /^\d{1,15}$/.test(digits) ? Number(digits) : null;
-  if (at && kind === "block") return html`<${Block} overview=${overview} height=${at} />`;
-  if (at !== null && kind === "seal") return html`<${OneSeal} overview=${overview} index=${at} />`;
+  if (at && kind === "block") return html`<${Block} height=${at} />`;
+  if (at !== null && kind === "seal") return html`<${OneSeal} index=${at} />`;
   if (at !== null && kind === "message" && /^[0-9a-f]{64}$/.test(id)) {
-    return html`<${OneMessage} overview=${overview} height=${at} id=${id} />`;
+    return html`<${OneMessage} height=${at} id=${id} />`;
   }
-  return html`<${Blocks} overview=${overview} top=${(kind === "blocks" && at) || null} />`;
+  return html`<${Blocks} top=${(kind === "blocks" && at) || null} />`;
 }

@@ -2,7 +2,7 @@
 
 import { ask } from "./api.js";
 import { byName, count, duration, number, percent, shortName } from "./format.js";
-import { usePolled } from "./live.js";
+import { useOverview, usePolled } from "./live.js";
 import { Field } from "./tools.js";
 import { Card, Problem, caption, html, useRef, useState } from "./ui.js";
 
@@ -108,8 +108,8 @@ function useFollowing(overview) {
   return { settings, canChange, change, changes, error };
 }
 
-/** @param {{overview: Overview}} props */
-export function Directory({ overview }) {
+export function Directory() {
+  const overview = useOverview();
   const [view, setView] = useState({ search: "", filter: "All", order: "Name", limit: PAGE_ROWS });
   const { settings, canChange, change, changes, error: unsaved } = useFollowing(overview);
   const { answer, error } = usePolled("v1/members", 20, overview.member_count, changes);

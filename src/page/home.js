@@ -4,7 +4,7 @@ import { remember, remembered } from "./api.js";
 import { Restoring } from "./backup.js";
 import { count } from "./format.js";
 import { Health, joinCode } from "./health.js";
-import { usePolled } from "./live.js";
+import { useOverview, usePolled } from "./live.js";
 import { LogIn } from "./login.js";
 import { Members } from "./members.js";
 import { MonitorList, NoMonitors, countStates } from "./monitor-list.js";
@@ -36,18 +36,19 @@ export function useFacts(overview, votes) {
   };
 }
 
-/** @param {{monitors: Monitor[], overview: Overview}} props */
-function OwnMonitors({ monitors, overview }) {
+/** @param {{monitors: Monitor[]}} props */
+function OwnMonitors({ monitors }) {
+  const { canWrite, time } = useOverview();
   const own = monitors.filter((it) => it.own);
   const others = monitors.filter((it) => !it.own);
   return html`<${Card} id="monitors" title="Your monitors" aside=${caption(countStates(own))}>
-    ${own.length === 0 && html`<${NoMonitors} overview=${overview} />`}
-    <${MonitorList} monitors=${own} now=${overview.time} limit=${MONITORS_SHOWN} />
+    ${own.length === 0 && html`<${NoMonitors} />`}
+    <${MonitorList} monitors=${own} now=${time} limit=${MONITORS_SHOWN} />
     <p class="spread">
       ${
         own.length > MONITORS_SHOWN
           ? html`<a href="#/monitors">All ${own.length} monitors</a>`
-          : overview.access === "write" && html`<a href="#/monitors/add">Add a monitor</a>`
+          : canWrite && html`<a href="#/monitors/add">Add a monitor</a>`
       }
       ${others.length > 0 && html`<a class="small" href="#/monitors">Others: ${countStates(others)}</a>`}
     </p>
@@ -63,8 +64,9 @@ function jumpTo(id) {
   });
 }
 
-/** @param {{live: import("./live.js").Live, overview: Overview}} props */
-export function Home({ live, overview }) {
+/** @param {{live: import("./live.js").Live}} props */
+export function Home({ live }) {
+  const overview = useOverview();
   const [votes, setVotes] = useState(0);
   const [areStepsHidden, setStepsHidden] = useState(() => remembered(STEPS_HIDDEN) !== null);
   const facts = useFacts(overview, votes);
@@ -81,13 +83,12 @@ export function Home({ live, overview }) {
     ? ["login", "Log in"]
     : needs.total > 0 && ["needs", `${count(needs.total, "thing")} ${needs.total === 1 ? "needs" : "need"} you`];
   const logIn = isGuest && html`<${LogIn} key="login" />`;
-  const homes = html`<${Members} key="homes" overview=${overview} />`;
-  const monitors =
-    facts.monitors && html`<${OwnMonitors} key="monitors" monitors=${facts.monitors} overview=${overview} />`;
+  const homes = html`<${Members} key="homes" />`;
+  const monitors = facts.monitors && html`<${OwnMonitors} key="monitors" monitors=${facts.monitors} />`;
   const needsCard =
     !isGuest &&
     !needs.isEmpty &&
-    html`<${Needs} key="needs" overview=${overview} needs=${needs} membership=${facts.membership} onVote=${() => setVotes((it) => it + 1)} />`;
+    html`<${Needs} key="needs" needs=${needs} membership=${facts.membership} onVote=${() => setVotes((it) => it + 1)} />`;
   /** A phone shows the second column below the first. */
   function columns() {
     const joining =
@@ -103,7 +104,7 @@ export function Home({ live, overview }) {
     <${Health} live=${live} monitors=${facts.monitors}>
       ${jump && !isOutside && !live.error && html`<button class="jump ${isGuest ? "" : "primary"}" onClick=${() => jumpTo(jump[0])}>${jump[1]} ↓</button>`}
     <//>
-    <${Restoring} overview=${overview} />
+    <${Restoring} />
     <div class="view columns ${live.error ? "old" : ""}">${columns().map((cards) => html`<div>${cards}</div>`)}</div>
   `;
 }

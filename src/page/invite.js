@@ -2,12 +2,12 @@
 
 import { ask } from "./api.js";
 import { list, moment } from "./format.js";
-import { useAction, usePolled } from "./live.js";
+import { useAction, useOverview, usePolled } from "./live.js";
 import { QrCode } from "./qr.js";
 import { Confirm, Field, IfWriting, Outcome, useControls } from "./tools.js";
 import { Card, Copyable, Fold, Problem, caption, html, useState } from "./ui.js";
 
-/** @import { Invitation, Overview } from "./types.js" */
+/** @import { Invitation } from "./types.js" */
 /** @typedef {{state: string | null, number: number, local_ip: string | null, router_ip: string | null, is_mapped: boolean}} Port */
 /** @typedef {{key: string, until: number, until_hour: number, used_by: string | null}} Open */
 
@@ -64,9 +64,10 @@ function Router({ port: { state, number, local_ip, router_ip, is_mapped }, isPub
     <//>`;
 }
 
-/** The router's steps alone, for a public network. @param {{overview: Overview}} props */
-export function RouterCard({ overview }) {
-  const { answer, error } = usePolled(overview.access === "write" ? "v1/invitations" : null, 3);
+/** The router's steps alone, for a public network. */
+export function RouterCard() {
+  const { canWrite } = useOverview();
+  const { answer, error } = usePolled(canWrite ? "v1/invitations" : null, 3);
   return html`<${Card} id="port" title="Your router">
     <${IfWriting}>${answer?.port && html`<${Router} port=${answer.port} isPublic />`}<//>
     <${Problem} error=${error} />
@@ -83,13 +84,13 @@ function Row({ open, revoke }) {
   </li>`;
 }
 
-/** @param {{overview: Overview}} props */
-export function Invite({ overview }) {
+export function Invite() {
+  const { canWrite, network } = useOverview();
   const [made, setMade] = useState(/** @type {Invitation & {key: string} | null} */ (null));
   const [isRevoked, setRevoked] = useState(false);
   const { Form, Button, problem, isBusy, error } = useControls();
   const revoking = useAction();
-  const listed = usePolled(overview.access === "write" ? "v1/invitations" : null, 3, isBusy, revoking.isBusy);
+  const listed = usePolled(canWrite ? "v1/invitations" : null, 3, isBusy, revoking.isBusy);
   /** @type {{invitations: Open[], port?: Port}} */
   const { invitations, port } = listed.answer ?? { invitations: [] };
   /** @param {Record<string, string>} values */
@@ -110,7 +111,7 @@ export function Invite({ overview }) {
     });
   return html`<${Card} id="invite" title="Invite a friend">
       <div class="stack" aria-live="polite">
-        ${made ? html`<${Line} key=${made.invitation} made=${made} network=${overview.network} />` : html`<p>With an invitation, a friend's board can ask to join. The members then decide.</p>`}
+        ${made ? html`<${Line} key=${made.invitation} made=${made} network=${network} />` : html`<p>With an invitation, a friend's board can ask to join. The members then decide.</p>`}
       </div>
       <${IfWriting}>
         <${Form} action=${invite}>

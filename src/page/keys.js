@@ -2,11 +2,11 @@
 
 import { ask } from "./api.js";
 import { count, number, shorten } from "./format.js";
-import { useAction, usePolled } from "./live.js";
+import { useAction, useOverview, usePolled } from "./live.js";
 import { Confirm, Outcome, typed, useControls } from "./tools.js";
 import { Card, Problem, caption, caution, hint, html, softText, useState } from "./ui.js";
 
-/** @import { Key, Overview, Space } from "./types.js" */
+/** @import { Key, Space } from "./types.js" */
 
 const SHOWN = 50;
 /** Characters of a value that are shown. */
@@ -45,13 +45,13 @@ function Put() {
   <//>`;
 }
 
-/** @param {{overview: Overview}} props */
-function Keys({ overview }) {
+function Keys() {
+  const { canWrite, height, seal } = useOverview();
   const [prefix, setPrefix] = useState("");
   const [deleted, setDeleted] = useState("");
   const action = useAction();
   const query = new URLSearchParams({ prefix, limit: `${SHOWN}`, stale: "1" });
-  const { answer, error } = usePolled(`v1/kv?${query}`, 3, overview.height, overview.seal?.index, action.isBusy);
+  const { answer, error } = usePolled(`v1/kv?${query}`, 3, height, seal?.index, action.isBusy);
   // With `if_revision`, a value that somebody has written meanwhile is not deleted unseen.
   const remove = (/** @type {Key} */ it) =>
     action.run(async () => {
@@ -65,14 +65,14 @@ function Keys({ overview }) {
       <p class="content" dir="auto">${valueOf(key)}</p>
     </div>
     ${
-      overview.access === "write" &&
+      canWrite &&
       html`<${Confirm} text="Delete" label="Delete ${nameOf(key)}" yes="Delete it" onYes=${() => remove(key)}><p>Delete this key for all members?</p><//>`
     }
   </li>`;
   const keys = answer?.keys ?? [];
   const aside = answer && caption(`${count(answer.count, "key")}, revision ${number(answer.revision)}`);
   return html`<${Card} id="keys" title="Keys" aside=${aside}>
-    ${overview.access === "write" && html`<${Put} />`}
+    ${canWrite && html`<${Put} />`}
     <div class="fields">
       <input name="prefix" type="search" aria-label="Show the keys that begin with" placeholder="Show the keys that begin with…"
         autocapitalize="none" value=${prefix} onInput=${typed(setPrefix)} />
@@ -106,10 +106,9 @@ function Spaces() {
   <//>`;
 }
 
-/** @param {{overview: Overview}} props */
-export function Store({ overview }) {
+export function Store() {
   return html`<div class="columns">
-    <div><${Keys} overview=${overview} /></div>
+    <div><${Keys} /></div>
     <div><${Spaces} /></div>
   </div>`;
 }

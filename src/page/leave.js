@@ -1,11 +1,9 @@
 // Leaving the network, which is a vote to drop this node.
 
 import { ask } from "./api.js";
-import { usePolled } from "./live.js";
+import { useOverview, usePolled } from "./live.js";
 import { Confirm, IfWriting, Outcome, useControls } from "./tools.js";
 import { Card, Problem, caution, html } from "./ui.js";
-
-/** @import { Overview } from "./types.js" */
 
 /** @type {Record<string, string[]>} */
 const STAGES = {
@@ -17,11 +15,10 @@ const STAGES = {
   left: ["good", "This board has left the network. You can switch it off."],
 };
 
-/** @param {{overview: Overview}} props */
-export function Leave({ overview }) {
+export function Leave() {
+  const { leaving, network } = useOverview();
   const { Button, error, run } = useControls();
   const { answer, error: unread } = usePolled("v1/members", 3);
-  const { leaving, network } = overview;
   /** @type {{address: string, votes: boolean}[]} */
   const members = answer?.members ?? [];
   const obstacle = !members.some((it) => it.address === answer.own)

@@ -12,8 +12,9 @@ import { createContext, useContext, useEffect, useRef, useState } from "./ui.js"
 export const POLL_MS = 1000;
 /** An overview of this age says nothing about the present, for example after the computer has slept. */
 const OLD_MS = 4000;
-/** Gives the last overview to all views. @type {ReturnType<typeof createContext<Overview>>} */
+/** Gives the last overview to all views. @type {ReturnType<typeof createContext<Overview & {canWrite: boolean}>>} */
 export const OverviewContext = createContext();
+export const useOverview = () => useContext(OverviewContext);
 
 /**
  * @typedef {object} Live
@@ -25,7 +26,7 @@ export const OverviewContext = createContext();
  */
 
 /** @param {string | null} token @returns {Live} */
-export function useOverview(token) {
+export function useLive(token) {
   const [live, setLive] = useState(
     /** @type {Live} */ ({ overview: null, receivedAt: 0, isFresh: false, error: null }),
   );
@@ -109,13 +110,13 @@ export function every(overview, seconds) {
  */
 export function usePolled(path, seconds, ...inputs) {
   const [refreshes, setRefreshes] = useState(0);
-  const version = [every(useContext(OverviewContext), seconds), refreshes, ...inputs].join();
+  const version = [every(useOverview(), seconds), refreshes, ...inputs].join();
   return { ...useAnswer(path, version), refreshes, refresh: () => setRefreshes((it) => it + 1) };
 }
 
 /** The answer to a GET, which is repeated with each block and each seal. @param {string | null} path */
 export function useChain(path) {
-  const { height, seal } = useContext(OverviewContext);
+  const { height, seal } = useOverview();
   return usePolled(path, 30, height, seal?.index);
 }
 

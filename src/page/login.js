@@ -2,11 +2,11 @@
 
 import { ask, setToken } from "./api.js";
 import { duration } from "./format.js";
-import { usePolled } from "./live.js";
+import { useOverview, usePolled } from "./live.js";
 import { Field, useControls } from "./tools.js";
 import { Card, Fold, html, softText, useState } from "./ui.js";
 
-/** @import { Login, Overview } from "./types.js" */
+/** @import { Login } from "./types.js" */
 
 /** @param {{name: string, label: string, isNew?: boolean}} props */
 function PasswordField({ name, label, isNew = false }) {
@@ -86,14 +86,14 @@ export function LogIn() {
   return html`<${LoginCard} login=${useLogin()} />`;
 }
 
-/** @param {{overview: Overview}} props */
-export function Password({ overview }) {
+export function Password() {
+  const { canWrite } = useOverview();
   const login = useLogin();
   const [isChanged, setChanged] = useState(false);
   function content() {
     if (!login) return null;
     if (login.claim_seconds_left !== null || !login.has_password) return html`<${LoginForm} login=${login} />`;
-    if (overview.access !== "write") return softText("This login can only look.");
+    if (!canWrite) return softText("This login can only look.");
     return html`<${PasswordForm} path="v1/password" button="Change the password" onDone=${() => setChanged(true)}>
       ${softText("A new password logs out all other browsers that have used the old one. Login links and tokens of programs stay valid.")}
       <${PasswordField} name="old_password" label="Present password" />

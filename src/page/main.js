@@ -9,7 +9,7 @@ import { Health } from "./health.js";
 import { History } from "./history.js";
 import { Home } from "./home.js";
 import { Store } from "./keys.js";
-import { OverviewContext, useOverview } from "./live.js";
+import { OverviewContext, useLive, useOverview } from "./live.js";
 import { LogIn } from "./login.js";
 import { MasternodeHome } from "./masternode.js";
 import { Monitors } from "./monitors.js";
@@ -72,12 +72,13 @@ const firstView = (tab) => Object.keys(tab.views)[0];
 
 /** @param {{route: string, token: string | null}} props */
 function Page({ route, token }) {
-  const received = useOverview(token);
+  const received = useLive(token);
   // After logging out, the last overview still names the access of the old token.
   const overview = received.overview && { ...received.overview, access: token ? received.overview.access : "none" };
   // So it does after a link has replaced the token, perhaps by one that can only look.
   if (overview?.access === "write" && received.token !== token) overview.access = "read";
   const live = { ...received, overview };
+  const canWrite = overview?.access === "write";
   const tabs = chooseTabs(overview);
   const [first, ...rest] = route.split("/");
   const named = tabs.find((it) => Object.hasOwn(it.views, first));
@@ -88,10 +89,10 @@ function Page({ route, token }) {
   useEffect(() => {
     document.title = title;
   }, [title]);
-  useEffect(() => void (overview?.access === "write" && adoptTimeZone()), [overview?.access]);
+  useEffect(() => void (canWrite && adoptTimeZone()), [canWrite]);
 
   const network = overview && html`<span class="soft">on ${overview.network}</span>`;
-  return html`<${OverviewContext.Provider} value=${overview}>
+  return html`<${OverviewContext.Provider} value=${{ ...overview, canWrite }}>
     <${Header} title=${html`<span class="clipped">${name} ${network}</span>`}>
       ${
         overview &&
@@ -107,17 +108,18 @@ function Page({ route, token }) {
         overview && view === "home"
           ? html`<${overview.public ? MasternodeHome : Home} key=${overview.network} live=${live} overview=${overview} />`
           : html`<${Health} live=${live} onlyTrouble=${view !== "round" || overview?.public} />
-              ${overview && html`<${View} tab=${tab} view=${view} route=${rest} live=${live} overview=${overview} />`}`
+              ${overview && html`<${View} tab=${tab} view=${view} route=${rest} live=${live} />`}`
       }
     <//>
     ${overview && html`<footer>hypernode ${overview.version}${overview.access === "read" && " · this login can only look"}</footer>`}
   <//>`;
 }
 
-/** @param {{tab: Tab, view: string, route: string[], live: import("./live.js").Live, overview: Overview}} props */
-function View({ tab, view, route, live, overview }) {
+/** @param {{tab: Tab, view: string, route: string[], live: import("./live.js").Live}} props */
+function View({ tab, view, route, live }) {
+  const { access } = useOverview();
   const views = Object.entries(tab.views);
-  const Shown = view === "round" ? RoundCard : overview.access === "none" ? LogIn : PRIVATE_VIEWS[view];
+  const Shown = view === "round" ? RoundCard : access === "none" ? LogIn : PRIVATE_VIEWS[view];
   return html`<div class="view ${live.error ? "old" : ""}">
     ${
       views.length > 1 &&
@@ -125,7 +127,7 @@ function View({ tab, view, route, live, overview }) {
         ${views.map(([id, text]) => html`<a href="#/${id}" aria-current=${id === view ? "page" : null}>${text}</a>`)}
       </nav>`
     }
-    <${Shown} overview=${overview} route=${route} isFresh=${live.isFresh} />
+    <${Shown} route=${route} isFresh=${live.isFresh} />
     ${view === "monitors" && Shown === LogIn && html`<p class="soft centred">The <a href="status">status page</a> shows the public monitors.</p>`}
   </div>`;
 }

@@ -1,10 +1,10 @@
 // The homes, that is the members, each with its state, its ping, and its last 30 days.
 
 import { byName, count, day, delay, duration, moment, percent } from "./format.js";
-import { usePolled } from "./live.js";
+import { useOverview, usePolled } from "./live.js";
 import { Card, hint, html, legend, softText } from "./ui.js";
 
-/** @import { Days, Member, Overview, Past } from "./types.js" */
+/** @import { Days, Member, Past } from "./types.js" */
 
 /** The median latency that stands for more than 500 ms. */
 const SLOW = 65535;
@@ -102,14 +102,13 @@ function row(member, month, now) {
   </li>`;
 }
 
-/** @param {{overview: Overview}} props */
-export function Members({ overview }) {
-  const { members, member_count: total } = overview;
+export function Members() {
+  const { members, member_count: total, canWrite, reasons, seal, time } = useOverview();
   const up = members.filter((it) => (it.state === "up" && !it.silent) || (it.state === "new" && it.own)).length;
   const away = members.filter((it) => it.state === "away").length;
-  const isOffline = overview.reasons.some((it) => it.code === "line_down");
+  const isOffline = reasons.some((it) => it.code === "line_down");
   const mayRemove = members.some((it) => it.own && it.votes);
-  const month = usePolled("overview/days", 30, total, up, away, overview.seal?.index ? 1 : 0).answer;
+  const month = usePolled("overview/days", 30, total, up, away, seal?.index ? 1 : 0).answer;
   const aside =
     members.length > 0 &&
     html`<span class="soft small">${!isOffline && `${up} of ${members.length} up · `}last 30 days</span>`;
@@ -118,9 +117,9 @@ export function Members({ overview }) {
       ? html`<a href="#/settings/start-over">Join a friend</a>`
       : mayRemove && html`<a href="#/settings/members">Remove a member</a>`;
   return html`<${Card} id="members" title="Homes" aside=${aside}>
-    <ul class="rows">${[...members].sort(byName).map((it) => row(it, month, overview.time))}</ul>
+    <ul class="rows">${[...members].sort(byName).map((it) => row(it, month, time))}</ul>
     ${members.length === 0 && softText("The board cannot list any members at present.")}
     ${members.length > 0 && total > members.length && hint(`These are ${members.length} of ${total}.`)}
-    ${overview.access === "write" && total > 0 && html`<p class="spread"><a href="#/settings/invite">Invite a friend</a>${link}</p>`}
+    ${canWrite && total > 0 && html`<p class="spread"><a href="#/settings/invite">Invite a friend</a>${link}</p>`}
   <//>`;
 }

@@ -4,11 +4,11 @@ import { ask } from "./api.js";
 import { LastQuestion } from "./change.js";
 import { hasVote } from "./decisions.js";
 import { list } from "./format.js";
-import { useAction, usePolled } from "./live.js";
+import { useAction, useOverview, usePolled } from "./live.js";
 import { Confirm } from "./tools.js";
 import { Card, Problem, caution, hint, html, softText, useState } from "./ui.js";
 
-/** @import { Listed, Membership, Overview } from "./types.js" */
+/** @import { Listed, Membership } from "./types.js" */
 /** @typedef {Pick<Listed, "name" | "address" | "state" | "votes" | "weight">} Seat */
 
 const title = (/** @type {Seat} */ member) => member.name ?? member.address;
@@ -65,8 +65,8 @@ function Row({ member, membership, vote }) {
   </li>`;
 }
 
-/** @param {{overview: Overview}} props */
-export function ManageMembers({ overview }) {
+export function ManageMembers() {
+  const { canWrite } = useOverview();
   const { isBusy, error, run } = useAction();
   const { answer, error: unread } = usePolled("v1/members", 3, isBusy);
   if (!answer) return html`<${Problem} error=${unread} />`;
@@ -74,7 +74,7 @@ export function ManageMembers({ overview }) {
   const { members, leaving, own } = answer;
   const [all, others] = [[...members, ...leaving], members.filter((it) => it.address !== own)];
   const absent = all.filter((it) => it.address !== own && it.state === "away");
-  const mayAct = overview.access === "write" && others.length < members.length;
+  const mayAct = canWrite && others.length < members.length;
   const isStalled = 3 * votes(absent) >= votes(all);
   /** @param {Seat} member @param {boolean} isFor */
   const vote = ({ address }, isFor) =>

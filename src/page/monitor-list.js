@@ -1,6 +1,7 @@
 // The list of monitors and its parts. They ask the node nothing, so any view can show them.
 
 import { byName, count, day, delay, duration, moment, percent } from "./format.js";
+import { useOverview } from "./live.js";
 import { Fold, html, legend, sentence, softText } from "./ui.js";
 
 /** @import { Incident, Monitor, MonitorSummary, Period } from "./types.js" */
@@ -94,12 +95,13 @@ function Sparkline({ monitor: { times, state } }) {
   </div>`;
 }
 
-/** Stands in for an empty list of the owner's monitors. @param {{overview: import("./types.js").Overview}} props */
-export function NoMonitors({ overview }) {
-  if (overview.reasons.some((it) => it.code === "restoring"))
+/** Stands in for an empty list of the owner's monitors. */
+export function NoMonitors() {
+  const { public: isPublic, reasons } = useOverview();
+  if (reasons.some((it) => it.code === "restoring"))
     return softText("Any monitors that you had come back when this board has caught up with its network.");
   return softText(
-    `None yet. The ${overview.public ? "members" : "homes"} can watch a website, a device or a nightly job for you, and tell you when it fails.`,
+    `None yet. The ${isPublic ? "members" : "homes"} can watch a website, a device or a nightly job for you, and tell you when it fails.`,
   );
 }
 

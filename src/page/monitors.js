@@ -2,7 +2,7 @@
 
 import { ask } from "./api.js";
 import { after, delay, duration, interval, moment, when } from "./format.js";
-import { usePolled } from "./live.js";
+import { useOverview, usePolled } from "./live.js";
 import { MonitorFile } from "./monitor-file.js";
 import { MonitorForm } from "./monitor-form.js";
 import { Incidents, MonitorList, NoMonitors, Past, countStates, inOwnWords, linkTo } from "./monitor-list.js";
@@ -10,7 +10,7 @@ import { Plot } from "./plot.js";
 import { typed, useControls } from "./tools.js";
 import { Card, Copyable, Problem, caption, caution, hint, html, sentence, softText, useState } from "./ui.js";
 
-/** @import { Monitor, Overview } from "./types.js" */
+/** @import { Monitor } from "./types.js" */
 
 /** More than so many get a search field. */
 const FEW_MONITORS = 10;
@@ -18,23 +18,22 @@ const NO_PROBES =
   "This board makes no probes, because its alert service does not run. If this lasts, restart the board.";
 const TONES = { up: "good", down: "bad", unknown: "idle", paused: "idle" };
 
-/** @param {{overview: Overview, route: string[]}} props */
-export function Monitors({ overview, route }) {
+/** @param {{route: string[]}} props */
+export function Monitors({ route }) {
+  const { canWrite } = useOverview();
   const [member, name, action] = route;
   if (name) {
     const path = `v1/monitors/${name}?member=${member}`;
-    return html`<${Details} key=${route.join()} overview=${overview} path=${path} isChanging=${action === "change"} />`;
+    return html`<${Details} key=${route.join()} path=${path} isChanging=${action === "change"} />`;
   }
-  if (member === "file" && overview.access === "write") return html`<${MonitorFile} />`;
-  if (member === "add" && overview.access === "write") return html`<${MonitorForm} />`;
-  return html`<${MonitorCards} overview=${overview} />`;
+  if (member === "file" && canWrite) return html`<${MonitorFile} />`;
+  if (member === "add" && canWrite) return html`<${MonitorForm} />`;
+  return html`<${MonitorCards} />`;
 }
 
-/**
- * This member's monitors and those of the others, kept up to date.
- * @param {{overview: Overview}} props
- */
-function MonitorCards({ overview }) {
+/** This member's monitors and those of the others, kept up to date. */
+function MonitorCards() {
+  const { canWrite, time } = useOverview();
   const { answer, error } = usePolled("v1/monitors", 5);
   /** @type {Monitor[]} */
   const all = answer?.monitors ?? [];
@@ -46,7 +45,7 @@ function MonitorCards({ overview }) {
       `${it.name} ${it.member} ${it.target}`.toLowerCase().includes(wanted.trim().toLowerCase()),
     );
     if (some.length > 0 && found.length === 0) return softText("None of these has that name, owner or target.");
-    return html`<${MonitorList} monitors=${found} now=${overview.time} />`;
+    return html`<${MonitorList} monitors=${found} now=${time} />`;
   }
   const problem = html`<${Problem} error=${error} />`;
   if (!answer) return problem;
@@ -55,9 +54,9 @@ function MonitorCards({ overview }) {
     value=${wanted} onInput=${typed(setWanted)} />`;
   return html`${problem}<div class="view ${error ? "old" : ""}">
     <${Card} id="monitors" title="Your monitors" aside=${caption(countStates(own))}>
-      ${own.length === 0 && html`<${NoMonitors} overview=${overview} />`}
+      ${own.length === 0 && html`<${NoMonitors} />`}
       <p class="spread">
-        ${overview.access === "write" && html`<a class="button primary" href="#/monitors/add">Add a monitor</a><a href="#/monitors/file">Export or import</a>`}
+        ${canWrite && html`<a class="button primary" href="#/monitors/add">Add a monitor</a><a href="#/monitors/file">Export or import</a>`}
         ${all.some((it) => it.definition.public) && html`<a href="status">Status page</a>`}
       </p>
       ${own.length > 0 && [!answer.is_probing && caution(NO_PROBES), !answer.has_contact && noContact]}
@@ -145,17 +144,17 @@ function Homes({ homes, now, isPublic }) {
   return html`<${Card} id="homes" title="What each ${isPublic ? "member" : "home"} sees"><ul class="rows">${rows}</ul><//>`;
 }
 
-/** @param {{overview: Overview, path: string, isChanging: boolean}} props */
-function Details({ overview, path, isChanging }) {
+/** @param {{path: string, isChanging: boolean}} props */
+function Details({ path, isChanging }) {
+  const { time: now, canWrite, public: isPublic } = useOverview();
   const { answer, error, refresh } = usePolled(path, 2);
   const head = html`<a class="back" href="#/monitors">← All monitors</a><${Problem} error=${error} />`;
   if (!answer || error?.status === 404) return head;
   /** @type {Monitor} */
   const monitor = answer;
-  const canChange = monitor.own && overview.access === "write";
+  const canChange = monitor.own && canWrite;
   if (isChanging && canChange) return html`<${MonitorForm} monitor=${monitor} />`;
   const { homes, incidents } = monitor;
-  const now = overview.time;
   const samples = monitor.times.map(([at, ms]) => ({ at, values: [ms] }));
   return html`${head}<div class="view columns ${error ? "old" : ""}">
     <div>
@@ -172,7 +171,7 @@ function Details({ overview, path, isChanging }) {
       }
     </div>
     <div>
-      ${homes.length > 0 && html`<${Homes} homes=${homes} now=${now} isPublic=${overview.public} />`}
+      ${homes.length > 0 && html`<${Homes} homes=${homes} now=${now} isPublic=${isPublic} />`}
       <${Card} id="incidents" title="Incidents">
         ${incidents.length > 0 ? html`<${Incidents} incidents=${incidents} now=${now} />` : softText("None so far.")}
       <//>

@@ -6,6 +6,7 @@ import { describeChanges } from "./backup.js";
 import { Decisions, UpgradeVote, hasVote, openVotes } from "./decisions.js";
 import { moment } from "./format.js";
 import { Details } from "./health.js";
+import { useOverview } from "./live.js";
 import { Card, Problem, hint, html, sentence, softText, useState } from "./ui.js";
 
 /** @import { Send } from "./decisions.js" */
@@ -89,8 +90,9 @@ function Row({ need: { code, title, text, link, detail }, send }) {
   </li>`;
 }
 
-/** @param {{overview: Overview, needs: ReturnType<typeof findNeeds>, membership: Facts["membership"], onVote: () => void}} props */
-export function Needs({ overview, needs: { tasks, tips, total }, membership, onVote }) {
+/** @param {{needs: ReturnType<typeof findNeeds>, membership: Facts["membership"], onVote: () => void}} props */
+export function Needs({ needs: { tasks, tips, total }, membership, onVote }) {
+  const { canWrite } = useOverview();
   // Not `useAction`, which would ignore a quick second vote.
   const [error, setError] = useState(null);
   /** @type {Send} */
@@ -98,7 +100,7 @@ export function Needs({ overview, needs: { tasks, tips, total }, membership, onV
     ask(path, body)
       .then(() => setError(null), setError)
       .then(onVote);
-  const send = overview.access === "write" ? post : null;
+  const send = canWrite ? post : null;
   const rows = (/** @type {Need[]} */ some) =>
     html`<ul class="rows">${some.map((it) => html`<${Row} need=${it} send=${send} />`)}</ul>`;
   const aside = html`<span role="status">${total > 0 && html`<span class="tag urgent">${total} open</span>`}</span>`;

@@ -1,10 +1,10 @@
 // The moving picture. This node is in the middle, because it sees only what it sends and receives itself.
 
 import { byName, shorten } from "./format.js";
-import { POLL_MS } from "./live.js";
+import { POLL_MS, useOverview } from "./live.js";
 import { html, useEffect, useRef, useState } from "./ui.js";
 
-/** @import { Overview, Traffic } from "./types.js" */
+/** @import { Traffic } from "./types.js" */
 /** @typedef {{x: number, y: number}} Point */
 
 const MIDDLE = { x: 0, y: 0 };
@@ -47,25 +47,24 @@ function play(layer, traffic, places, now) {
   }
 }
 
-/** @param {{overview: Overview}} props */
-export function Picture({ overview }) {
+export function Picture() {
+  const { round, time, members, name, signers, slot_ms, traffic } = useOverview();
   const [isStill, setStill] = useState(() => matchMedia("(prefers-reduced-motion: reduce)").matches);
   const layer = useRef(/** @type {SVGElement | null} */ (null));
-  const ownName = overview.members.find((member) => member.own)?.name ?? overview.name;
-  const others = overview.members.filter((member) => !member.own).sort(byName);
+  const ownName = members.find((member) => member.own)?.name ?? name;
+  const others = members.filter((member) => !member.own).sort(byName);
   const around = others.map((member, index) => ({ member, at: place(index, others.length) }));
   useEffect(() => {
     const places = new Map(around.map(({ member, at }) => [member.name, at])).set(ownName, MIDDLE);
-    if (layer.current && !isStill) play(layer.current, overview.traffic, places, overview.time);
-  }, [overview.time]);
+    if (layer.current && !isStill) play(layer.current, traffic, places, time);
+  }, [time]);
 
-  const { round, time } = overview;
-  const juror = round?.slots.find((slot) => slot.starts_at <= time && time < slot.starts_at + overview.slot_ms)?.juror;
+  const juror = round?.slots.find((slot) => slot.starts_at <= time && time < slot.starts_at + slot_ms)?.juror;
   const isNamed = others.length <= NAMED_MAX;
   /** @param {string} name @param {Point} at @param {string} marks @param {number} radius */
   function disc(name, at, marks, radius) {
     const initials = name.match(/\d{1,2}$/)?.[0] ?? name[0].toUpperCase();
-    const hasSigned = round?.final && overview.signers.includes(name);
+    const hasSigned = round?.final && signers.includes(name);
     const labels = html`<text class="initials" dy="0.35em">${initials}</text>
       <text class="name" y=${at.y < -1 ? -radius - 10 : radius + 19}>${shorten(name, 14)}</text>
       ${hasSigned && html`<path class="seal" d=${SHAPES.seal} transform="translate(${radius * 0.75} ${radius * -0.75}) scale(0.85)" />`}`;

@@ -2,7 +2,7 @@
 
 import { ask } from "./api.js";
 import { list } from "./format.js";
-import { usePolled } from "./live.js";
+import { useOverview, usePolled } from "./live.js";
 import { Field, IfWriting, Outcome, useControls } from "./tools.js";
 import { Card, Copyable, Fold, Problem, hint, html, sentence, useState } from "./ui.js";
 
@@ -88,11 +88,11 @@ function Lines({ state: { missing }, send }) {
   <//>`;
 }
 
-/** @param {{overview: import("./types.js").Overview}} props */
-export function Reconnect({ overview }) {
-  const { answer: state, error, refresh } = usePolled(overview.access === "write" ? "v1/reconnect" : null, 3);
+export function Reconnect() {
+  const { canWrite, reasons } = useOverview();
+  const { answer: state, error, refresh } = usePolled(canWrite ? "v1/reconnect" : null, 3);
   const send = (/** @type {object} */ change) => ask("v1/reconnect", change).finally(refresh);
-  const fault = overview.reasons.find((it) => it.code === "wrong_name")?.text;
+  const fault = reasons.find((it) => it.code === "wrong_name")?.text;
   return html`<${IfWriting}>
     <${Problem} error=${error} />
     ${

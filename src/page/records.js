@@ -2,11 +2,11 @@
 
 import { ask } from "./api.js";
 import { count, number, shorten, when } from "./format.js";
-import { useChain } from "./live.js";
+import { useChain, useOverview } from "./live.js";
 import { Field, typed, useControls } from "./tools.js";
 import { Card, Problem, html, softText, useRef, useState } from "./ui.js";
 
-/** @import { Overview, Written } from "./types.js" */
+/** @import { Written } from "./types.js" */
 /** @typedef {{query: string, words: string[], records: Written[], place: string | null}} Found `place` is null at the oldest record */
 
 const [FEW, MANY] = [6, 50];
@@ -29,8 +29,8 @@ function progress(record) {
   return record.height === null ? "waits for a block" : `is in block ${number(record.height)}, and waits for the seal`;
 }
 
-/** @param {{overview: Overview}} props */
-function Write({ overview }) {
+function Write() {
+  const { text_max } = useOverview();
   const [content, setContent] = useState("");
   const [topic, setTopic] = useState("");
   const [written, setWritten] = useState(/** @type {Written | null} */ (null));
@@ -60,7 +60,7 @@ function Write({ overview }) {
     </div>
     <p class="spread soft small">
       <span role="status">${followed ? `Your record ${progress(followed)}.` : "A record is not secret, and can never be deleted."}</span>
-      ${size > overview.text_max * 0.8 && html`<span class=${size > overview.text_max ? "over" : ""}>${number(size)} of ${number(overview.text_max)} bytes</span>`}
+      ${size > text_max * 0.8 && html`<span class=${size > text_max ? "over" : ""}>${number(size)} of ${number(text_max)} bytes</span>`}
     </p>
     ${problem}
   <//>`;
@@ -99,8 +99,9 @@ async function searchOlder({ query, words, records, place }) {
   return { query, words, records: [...records, ...more], place };
 }
 
-/** @param {{overview: Overview, found: Found | null, setFound: (found: Found | null) => void}} props */
-function Search({ overview, found, setFound }) {
+/** @param {{found: Found | null, setFound: (found: Found | null) => void}} props */
+function Search({ found, setFound }) {
+  const { members } = useOverview();
   const { Form, Button, problem, isBusy, error } = useControls();
   /** @param {Record<string, string>} values */
   async function search({ words, prefix, sender }) {
@@ -115,7 +116,7 @@ function Search({ overview, found, setFound }) {
       <${Form} role="search" action=${search}>
         <${Field} type="search" name="words" label="Words in the text" />
         <div class="fields"><${Field} name="prefix" label="Topic begins with" /><${Field} name="sender" label="Written by" list="senders" /></div>
-        <datalist id="senders">${overview.members.map(({ name }) => html`<option value=${name} />`)}</datalist>
+        <datalist id="senders">${members.map(({ name }) => html`<option value=${name} />`)}</datalist>
         <div class="fields">
           <${Button}>Search<//><span class="soft small" role="status">${isBusy ? "Searching…" : !error && summary}</span>
         </div>
@@ -127,8 +128,8 @@ function Search({ overview, found, setFound }) {
   `;
 }
 
-/** @param {{overview: Overview}} props */
-export function Records({ overview }) {
+export function Records() {
+  const { canWrite } = useOverview();
   const [shown, setShown] = useState(FEW);
   const [found, setFound] = useState(/** @type {Found | null} */ (null));
   // Records of programs are shown only for the topic that the reader has chosen.
@@ -156,8 +157,8 @@ export function Records({ overview }) {
     ${answer && records.length === 0 && softText(none)}
     <ul class="rows">${records.map(row)}</ul>`;
   return html`<${Card} id="records" title="Records" aside=${!found && (shown === MANY || records.length >= FEW) && more}>
-    ${overview.access === "write" && html`<${Write} overview=${overview} />`}
-    <${Search} overview=${overview} found=${found} setFound=${setFound} />
+    ${canWrite && html`<${Write} />`}
+    <${Search} found=${found} setFound=${setFound} />
     <${Problem} error=${error} />
     ${!found && newest}
   <//>`;

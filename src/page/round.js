@@ -1,6 +1,7 @@
 // The present round: its picture, its slots, and the newest seal.
 
 import { count, delay, duration, number } from "./format.js";
+import { useOverview } from "./live.js";
 import { Picture } from "./picture.js";
 import { Card, html, useLayoutEffect, useRef } from "./ui.js";
 
@@ -42,17 +43,18 @@ function sealing(round, { idle_ms, time }) {
   return ["to_come", `in ${duration(Math.max(round.voting_starts_at - time, 1000))}`];
 }
 
-/** @param {{overview: Overview, isFresh: boolean}} props */
-export function RoundCard({ overview, isFresh }) {
-  const { members, round } = overview;
+/** @param {{isFresh: boolean}} props */
+export function RoundCard({ isFresh }) {
+  const { members, round } = useOverview();
   return html`<${Card} id="now" title=${round ? `Round ${number(round.round)}` : "Before the first round"}>
-    ${members.length > 0 && html`<${Picture} overview=${overview} />`}
-    ${round && html`<${Round} overview=${overview} round=${round} isFresh=${isFresh} />`}
+    ${members.length > 0 && html`<${Picture} />`}
+    ${round && html`<${Round} round=${round} isFresh=${isFresh} />`}
   <//>`;
 }
 
-/** @param {{overview: Overview, round: RoundAnswer, isFresh: boolean}} props */
-function Round({ overview, round, isFresh }) {
+/** @param {{round: RoundAnswer, isFresh: boolean}} props */
+function Round({ round, isFresh }) {
+  const overview = useOverview();
   const { idle_ms, seal, time } = overview;
   const [sealClass, sealText] = sealing(round, overview);
   /** @param {number} from @param {number} to */
@@ -74,17 +76,18 @@ function Round({ overview, round, isFresh }) {
       idle_ms !== null &&
       html`<p class="soft small" id="idle">The network is idle. Blocks come when somebody writes, or else in ${duration(idle_ms)}.</p>`
     }
-    <p class="soft small">${seal ? html`<${LastSeal} overview=${overview} seal=${seal} />` : "No round is sealed yet."}</p>
+    <p class="soft small">${seal ? html`<${LastSeal} seal=${seal} />` : "No round is sealed yet."}</p>
   `;
 }
 
-/** @param {{overview: Overview, seal: NonNullable<Overview["seal"]>}} props */
-function LastSeal({ overview, seal }) {
+/** @param {{seal: NonNullable<Overview["seal"]>}} props */
+function LastSeal({ seal }) {
+  const { access, signers } = useOverview();
   const name = `Seal ${number(seal.index)}`;
-  const signed = overview.signers.length > 0 ? ` It has ${count(overview.signers.length, "signature")}` : "";
+  const signed = signers.length > 0 ? ` It has ${count(signers.length, "signature")}` : "";
   const took = seal.delay_ms === null ? "" : `, and took ${delay(seal.delay_ms)}`;
   return [
-    overview.access === "none" ? name : html`<a href="#/chain/seal/${seal.index}">${name}</a>`,
+    access === "none" ? name : html`<a href="#/chain/seal/${seal.index}">${name}</a>`,
     ` made everything up to block ${number(seal.height)} final.${signed && `${signed}${took}.`}`,
   ];
 }

@@ -6,6 +6,7 @@ import { Backup } from "./backup.js";
 import { Restart, StartOver } from "./change.js";
 import { Invite, RouterCard } from "./invite.js";
 import { Leave } from "./leave.js";
+import { useOverview } from "./live.js";
 import { Password } from "./login.js";
 import { ManageMembers } from "./membership.js";
 import { Reconnect } from "./reconnect.js";
@@ -42,8 +43,9 @@ const PUBLIC_SECTIONS = [
   ...LAST_RESORTS,
 ];
 
-/** @param {{overview: import("./types.js").Overview, route: string[]}} props */
-export function Settings({ overview, route: [id, tab] }) {
+/** @param {{route: string[]}} props */
+export function Settings({ route: [id, tab] }) {
+  const overview = useOverview();
   const sections = overview.public ? PUBLIC_SECTIONS : SECTIONS;
   const chosen = sections.find((it) => it.id === id);
   const shown = chosen ?? ALERTS;

@@ -1,7 +1,7 @@
 // The parts that all forms share.
 
-import { OverviewContext, useAction } from "./live.js";
-import { Problem, hint, html, useContext, useRef, useState } from "./ui.js";
+import { useAction, useOverview } from "./live.js";
+import { Problem, hint, html, useRef, useState } from "./ui.js";
 
 /** @param {{label: string, tag?: string}} props the others are attributes of the input */
 export function Field({ label, tag = "input", ...attributes }) {
@@ -63,9 +63,7 @@ export function Outcome({ tone = "idle", text }) {
 
 /** @param {{children: unknown}} props */
 export function IfWriting({ children }) {
-  return useContext(OverviewContext).access === "write"
-    ? children
-    : hint("Your login can only look, and cannot do this.");
+  return useOverview().canWrite ? children : hint("Your login can only look, and cannot do this.");
 }
 
 /**

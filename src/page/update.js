@@ -2,12 +2,10 @@
 
 import { ask } from "./api.js";
 import { duration, moment } from "./format.js";
-import { usePolled } from "./live.js";
+import { useOverview, usePolled } from "./live.js";
 import { Publishers } from "./publishers.js";
 import { IfWriting, Outcome, useControls } from "./tools.js";
 import { Card, Problem, hint, html, sentence } from "./ui.js";
-
-/** @import { Overview } from "./types.js" */
 
 const OVERDUE_MS = 2 * 86_400_000;
 
@@ -33,20 +31,20 @@ function state({ installing, waiting, allowed, policy, checked_at, problem, reje
   return policy === "off" || policy === "paused" || rejected ? ["idle", null] : ["good", "No newer version was found."];
 }
 
-/** @param {{overview: Overview}} props */
-export function Update({ overview }) {
+export function Update() {
+  const { time, version } = useOverview();
   const { Button, isBusy, error } = useControls();
   const { answer, error: unread } = usePolled("v1/update", 3, isBusy);
   const { waiting, allowed, installing, rejected, problem, policy, checked_at, automatic, publishers } = answer ?? {};
   const isTrusting = publishers?.state === "trusted";
   // What root has set comes before the page's switch.
   const canSwitch = isTrusting && (policy ? policy === "auto" : !problem);
-  const [tone, text] = isTrusting ? state(answer, overview.time) : [];
+  const [tone, text] = isTrusting ? state(answer, time) : [];
   const flip = () => ask("v1/update/automatic", { automatic: !automatic });
   const isAllowed = waiting && allowed === waiting.version;
   const toggle = () => ask("v1/update", { allow: isAllowed ? null : waiting.version });
   return html`<${Card} id="update" title="Updates">
-    <p>This board runs version <b>${overview.version}</b>. ${isTrusting && POLICIES[canSwitch ? (automatic ? "auto" : "notify") : policy]}</p>
+    <p>This board runs version <b>${version}</b>. ${isTrusting && POLICIES[canSwitch ? (automatic ? "auto" : "notify") : policy]}</p>
     <${Outcome} tone=${tone} text=${text} />
     ${
       (waiting?.can_allow || isAllowed) &&
