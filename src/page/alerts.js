@@ -188,7 +188,7 @@ function TimeZone({ settings: { time_zone, system_time_zone, configured }, chang
 
 export function Alerts() {
   const { canWrite, public: isPublic } = useOverview();
-  const status = useRef(/** @type {HTMLElement | null} */ (null));
+  const status = useRef();
   const { answer: settings, error, refresh, refreshes: saves } = usePolled("v1/settings", 3);
   const senders = usePolled("v1/status", 3, saves).answer?.alerts;
   const change = (/** @type {object} */ values) => ask("v1/settings", values).then(refresh);

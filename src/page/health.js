@@ -80,19 +80,20 @@ function ownTrouble(overview) {
   const code = isBroken ? undefined : joinCode(overview);
   if (health === "healthy" && !code) return null;
   const faults = reasons.filter((it) => it.health !== "healthy" || it.kind === "cause").map(advise);
+  const details = reasons.map((it) => it.text);
   const stage = reasons.map(advise).find((it) => it.code === code);
   if (stage) {
     // A wrong clock keeps a newcomer out. That it has no peers and no blocks is part of joining.
     const clock = faults.filter((it) => it.code === "clock").map((it) => it.text);
     const tone = stage.kind === "rejected" ? "warn" : "idle";
-    return { tone, title: stage.title, lines: [stage.text, ...clock], details: reasons.map((it) => it.text) };
+    return { tone, title: stage.title, lines: [stage.text, ...clock], details };
   }
   if (faults.length === 1 && faults[0].code === "votes_missing" && isEverybodyUp(overview)) {
     const text =
       "Every board answers, but too few of them vote, so nothing new can be saved. After a restore that takes a few minutes. If it lasts, ask the others what their pages say.";
-    return { tone: "warn", title: "Waiting for votes", lines: [text], details: reasons.map((it) => it.text) };
+    return { tone: "warn", title: "Waiting for votes", lines: [text], details };
   }
-  const [{ title = "This board needs attention", link = undefined } = {}] = faults;
+  const { title = "This board needs attention", link } = faults[0] ?? {};
   const isExplained = faults.some((it) => it.code === "line_down" || it.code === "members_unreachable");
   return {
     tone: TONES[health] ?? "warn",

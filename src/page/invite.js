@@ -13,9 +13,10 @@ import { Card, Copyable, Fold, Problem, caption, html, useState } from "./ui.js"
 
 /** @param {{made: Invitation & {key: string}, network: string}} props */
 function Line({ made: { invitation, key, until, is_private, endpoints }, network }) {
+  const end = moment(until * 1000);
   const text =
     `Join my hypernode network "${network}", so that our boards watch over each other. Open your board's page, and paste this whole message there. ` +
-    `If the board is set up already, look under Settings, Start over. It works once, until ${moment(until * 1000)}.\n\n${invitation}`;
+    `If the board is set up already, look under Settings, Start over. It works once, until ${end}.\n\n${invitation}`;
   const body = encodeURIComponent(text);
   // Browsers offer `share` only with TLS. It fails when the user cancels.
   const share =
@@ -23,7 +24,7 @@ function Line({ made: { invitation, key, until, is_private, endpoints }, network
       ? html`<button onClick=${() => navigator.share({ text }).catch(() => {})}>Share</button>`
       : html`<a class="button" href="mailto:?subject=Invitation&body=${body}">Mail</a><a class="button" href="sms:?&body=${body}">Text message</a>`;
   return html`
-    <p>Send this to one friend, who pastes it into their board's page. It is no. ${key.slice(0, 4)}, and works once, until ${moment(until * 1000)}.</p>
+    <p>Send this to one friend, who pastes it into their board's page. It is no. ${key.slice(0, 4)}, and works once, until ${end}.</p>
     ${
       is_private &&
       html`<p class="note warn">

@@ -25,13 +25,8 @@ function valueOf({ value, value_base64 }) {
 }
 
 function Put() {
-  const [revision, setRevision] = useState(0);
-  const { Form, Button, problem } = useControls();
-  /** @param {object} entry */
-  async function put(entry) {
-    setRevision(0);
-    setRevision((await ask("v1/kv/put", entry)).revision);
-  }
+  const { Form, Button, problem, result } = useControls();
+  const put = (/** @type {object} */ entry) => ask("v1/kv/put", entry);
   return html`<${Form} class="" action=${put}>
     <div class="fields">
       <input name="key" required aria-label="Key" placeholder="Key" autocapitalize="none" />
@@ -39,7 +34,7 @@ function Put() {
       <${Button} class="primary">Put<//>
     </div>
     <p class="soft small" role="status">
-      ${revision ? `Written in revision ${number(revision)}.` : "Every member can read and change every key."}
+      ${result ? `Written in revision ${number(result.revision)}.` : "Every member can read and change every key."}
     </p>
     ${problem}
   <//>`;
@@ -48,16 +43,14 @@ function Put() {
 function Keys() {
   const { canWrite, height, seal } = useOverview();
   const [prefix, setPrefix] = useState("");
-  const [deleted, setDeleted] = useState("");
-  const action = useAction();
+  const { isBusy, result: deleted, error: refusal, run } = useAction();
   const query = new URLSearchParams({ prefix, limit: `${SHOWN}`, stale: "1" });
-  const { answer, error } = usePolled(`v1/kv?${query}`, 3, height, seal?.index, action.isBusy);
+  const { answer, error } = usePolled(`v1/kv?${query}`, 3, height, seal?.index, isBusy);
   // With `if_revision`, a value that somebody has written meanwhile is not deleted unseen.
   const remove = (/** @type {Key} */ it) =>
-    action.run(async () => {
-      setDeleted("");
+    run(async () => {
       await ask("v1/kv/delete", { key: it.key, key_base64: it.key_base64, if_revision: it.revision });
-      setDeleted(nameOf(it));
+      return nameOf(it);
     });
   const row = (/** @type {Key} */ key) => html`<li class="item" key="${nameOf(key)} ${key.revision}">
     <div>
@@ -77,8 +70,8 @@ function Keys() {
       <input name="prefix" type="search" aria-label="Show the keys that begin with" placeholder="Show the keys that begin with…"
         autocapitalize="none" value=${prefix} onInput=${typed(setPrefix)} />
     </div>
-    <${Outcome} text=${action.isBusy ? "Deleting…" : deleted && `Deleted ${shorten(deleted, 60)}.`} />
-    <${Problem} error=${action.error ?? error} />
+    <${Outcome} text=${isBusy ? "Deleting…" : deleted && `Deleted ${shorten(deleted, 60)}.`} />
+    <${Problem} error=${refusal ?? error} />
     ${answer?.count === 0 && softText(prefix ? "No key begins with this." : "There are no keys.")}
     <ul class="rows">${keys.map(row)}</ul>
     ${answer?.count > keys.length && hint("These are the first. Type more of a key to see others.")}

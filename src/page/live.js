@@ -82,16 +82,13 @@ export function useAnswer(path, version) {
   useEffect(() => {
     if (path === null) return;
     const number = ++count.sent;
-    /** @param {(old: typeof state) => typeof state} change */
-    function show(change) {
+    /** @param {any} answer @param {Failure | null} error */
+    function show(answer, error = null) {
       if (number < count.shown) return;
       count.shown = number;
-      setState(change);
+      setState((old) => ({ path, answer: error && old.path === path ? old.answer : answer, error }));
     }
-    ask(path).then(
-      (answer) => show(() => ({ path, answer, error: null })),
-      (error) => show((old) => ({ path, answer: old.path === path ? old.answer : null, error })),
-    );
+    ask(path).then(show, (error) => show(null, error));
   }, [path, version]);
   return state.path === path ? state : nothing;
 }
@@ -120,18 +117,20 @@ export function useChain(path) {
   return usePolled(path, 30, height, seal?.index);
 }
 
-/** What a button does. `run` ignores a second press while the first is under way, and keeps the failure. */
+/** @type {{isBusy: boolean, result?: any, error: Failure | null}} */
+const IDLE = { isBusy: false, error: null };
+
+/** What a button does. `run` ignores a second press while the first is under way, and keeps its result or its failure. */
 export function useAction() {
-  const [state, setState] = useState({ isBusy: false, error: /** @type {Failure | null} */ (null) });
-  /** @param {() => Promise<void>} action */
+  const [state, setState] = useState(IDLE);
+  /** @param {() => Promise<unknown>} action */
   async function run(action) {
     if (state.isBusy) return;
     setState({ isBusy: true, error: null });
     try {
-      await action();
-      setState({ isBusy: false, error: null });
+      setState({ ...IDLE, result: await action() });
     } catch (error) {
-      setState({ isBusy: false, error: /** @type {Failure} */ (error) });
+      setState({ ...IDLE, error: /** @type {Failure} */ (error) });
     }
   }
   return { ...state, run };

@@ -24,24 +24,20 @@ function GoOn({ absent, isNew }) {
     setGone(gone.includes(who) ? gone.filter((it) => it !== who) : [...gone, who]);
   // Only a member that a seal has heard from can get a vote.
   if (isNew)
-    return html`<${Card} id="go-on" title="Is a board gone for good?">
+    return html`
       <p>This board had only just joined, so it cannot go on without ${list(absent.map(title))}. Wait for them, or start over.</p>
       <div class="fields"><a class="button" href="#/settings/start-over">Start over</a></div>
-    <//>`;
-  return html`<${Card} id="go-on" title="Is a board gone for good?">
+    `;
+  const question = html`<${LastQuestion} order=${{ action: "go_on_without", gone: chosen.map((it) => it.address) }} yes="Yes, go on" onCancel=${() => setAsking(false)}>
+    <p><b>Go on without ${names}?</b> Ask them first, since you cannot undo this. If their board still runs, there will be two networks, and it has to start over to come back.</p>
+    <p>Every member who stays has to do the same on their own page. Afterwards make a new backup, and new invitations.</p>
+  <//>`;
+  const button = html`<div class="fields"><button class="asks" onClick=${() => setAsking(true)}>Go on without ${names}…</button></div>`;
+  return html`
     <p>Without ${list(absent.map(title))}, nothing new can be saved, and nobody can join or be removed.</p>
     ${softText("After a power cut or a dead line, just wait. If a card has died, its owner can restore their backup. Otherwise this board can go on, with all its monitors and records.")}
     ${absent.length > 1 && absent.map((it) => html`<label class="flag"><input type="checkbox" value=${title(it)} checked=${gone.includes(it.address)} onChange=${() => toggle(it.address)} /> ${title(it)} is gone for good</label>`)}
-    ${
-      chosen.length > 0 &&
-      (isAsking
-        ? html`<${LastQuestion} order=${{ action: "go_on_without", gone: chosen.map((it) => it.address) }} yes="Yes, go on" onCancel=${() => setAsking(false)}>
-            <p><b>Go on without ${names}?</b> Ask them first, since you cannot undo this. If their board still runs, there will be two networks, and it has to start over to come back.</p>
-            <p>Every member who stays has to do the same on their own page. Afterwards make a new backup, and new invitations.</p>
-          <//>`
-        : html`<div class="fields"><button class="asks" onClick=${() => setAsking(true)}>Go on without ${names}…</button></div>`)
-    }
-  <//>`;
+    ${chosen.length > 0 && (isAsking ? question : button)}`;
 }
 
 /** @param {{member: Seat, membership: Membership, vote: ((member: Seat, isFor: boolean) => void) | false}} props */
@@ -79,7 +75,8 @@ export function ManageMembers() {
   /** @param {Seat} member @param {boolean} isFor */
   const vote = ({ address }, isFor) =>
     run(() => ask("v1/votes", { decision: { drop: { member: address } }, for: isFor }));
-  return html`${mayAct && isStalled && html`<${GoOn} absent=${absent} isNew=${members.some((it) => it.address === own && it.state === "new")} />`}
+  const isNew = members.some((it) => it.address === own && it.state === "new");
+  return html`${mayAct && isStalled && html`<${Card} id="go-on" title="Is a board gone for good?"><${GoOn} absent=${absent} isNew=${isNew} /><//>`}
     <${Card} id="membership" title="The other members">
       ${others.length === 0 && html`<p>There are none. <a href="#/settings/invite">Invite a friend</a>, or <a href="#/settings/start-over">join one</a>.</p>`}
       <ul class="rows">${others.map((it) => html`<${Row} key=${it.address} member=${it} membership=${answer} vote=${mayAct && !isStalled && hasVote(answer) && vote} />`)}</ul>

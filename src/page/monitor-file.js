@@ -23,7 +23,7 @@ export function MonitorFile() {
   const [edited, setEdited] = useState(/** @type {string | null} */ (null));
   const [imported, setImported] = useState(/** @type {Imported[]} */ ([]));
   const { Form, Button, error } = useControls();
-  const chooser = useRef(/** @type {HTMLElement | null} */ (null));
+  const chooser = useRef();
   const text = edited ?? present.answer?.text ?? "";
   const wrongLine = text.split("\n")[Number(error?.message.match(/^line (\d+)/)?.[1]) - 1];
   /** @param {Record<string, any>} values */

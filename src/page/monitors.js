@@ -130,8 +130,9 @@ function Facts({ monitor }) {
     }`;
 }
 
-/** @param {{homes: Monitor["homes"], now: number, isPublic: boolean}} props */
-function Homes({ homes, now, isPublic }) {
+/** @param {{homes: Monitor["homes"]}} props */
+function Homes({ homes }) {
+  const { time: now, public: isPublic } = useOverview();
   const rows = homes.map(
     ({ member, state, at, time_ms, reason }) => html`<li>
       <p class="spread">
@@ -146,7 +147,7 @@ function Homes({ homes, now, isPublic }) {
 
 /** @param {{path: string, isChanging: boolean}} props */
 function Details({ path, isChanging }) {
-  const { time: now, canWrite, public: isPublic } = useOverview();
+  const { time: now, canWrite } = useOverview();
   const { answer, error, refresh } = usePolled(path, 2);
   const head = html`<a class="back" href="#/monitors">← All monitors</a><${Problem} error=${error} />`;
   if (!answer || error?.status === 404) return head;
@@ -171,7 +172,7 @@ function Details({ path, isChanging }) {
       }
     </div>
     <div>
-      ${homes.length > 0 && html`<${Homes} homes=${homes} now=${now} isPublic=${isPublic} />`}
+      ${homes.length > 0 && html`<${Homes} homes=${homes} />`}
       <${Card} id="incidents" title="Incidents">
         ${incidents.length > 0 ? html`<${Incidents} incidents=${incidents} now=${now} />` : softText("None so far.")}
       <//>

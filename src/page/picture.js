@@ -28,7 +28,7 @@ function place(index, total) {
 
 /**
  * Plays the traffic since the last poll, in its order, and so about one poll late.
- * @param {SVGElement} layer @param {Traffic[]} traffic @param {Map<string, Point>} places @param {number} now
+ * @param {Element} layer @param {Traffic[]} traffic @param {Map<string, Point>} places @param {number} now
  */
 function play(layer, traffic, places, now) {
   /** @type {Map<string, number>} */
@@ -50,7 +50,7 @@ function play(layer, traffic, places, now) {
 export function Picture() {
   const { round, time, members, name, signers, slot_ms, traffic } = useOverview();
   const [isStill, setStill] = useState(() => matchMedia("(prefers-reduced-motion: reduce)").matches);
-  const layer = useRef(/** @type {SVGElement | null} */ (null));
+  const layer = useRef();
   const ownName = members.find((member) => member.own)?.name ?? name;
   const others = members.filter((member) => !member.own).sort(byName);
   const around = others.map((member, index) => ({ member, at: place(index, others.length) }));

@@ -33,22 +33,21 @@ function Write() {
   const { text_max } = useOverview();
   const [content, setContent] = useState("");
   const [topic, setTopic] = useState("");
-  const [written, setWritten] = useState(/** @type {Written | null} */ (null));
-  const { Form, Button, problem } = useControls();
+  const { Form, Button, problem, result: written } = useControls();
   // A text that is sent again after a lost answer keeps its key, so the node writes it only once.
   const attempt = useRef({ text: "", key: "" });
   /** @type {Written | null} */
-  const followed = useChain(written && `v1/records/${written.number}`).answer ?? written;
+  const followed = useChain(written ? `v1/records/${written.number}` : null).answer ?? written;
   const size = new TextEncoder().encode(content).length;
 
   async function write() {
     const record = { content, ...(topic.trim() && { topic: topic.trim() }) };
     const text = JSON.stringify(record);
     if (attempt.current.text !== text) attempt.current = { text, key: randomKey() };
-    setWritten(null);
-    setWritten(await ask("v1/records", record, { "Idempotency-Key": attempt.current.key }));
+    const answer = await ask("v1/records", record, { "Idempotency-Key": attempt.current.key });
     attempt.current = { text: "", key: "" };
     setContent((now) => (now === content ? "" : now));
+    return answer;
   }
   return html`<${Form} class="" action=${write}>
     <textarea name="content" rows="2" required aria-label="Text of a new record" placeholder="Write a record…" value=${content}

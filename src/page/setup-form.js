@@ -69,11 +69,11 @@ function useJoinText(previewPath) {
 }
 
 /** What every new board learns from the browser that sets it up. */
-export const browserSettings = () => ({ time_zone: BROWSER_ZONE });
+export const BROWSER_SETTINGS = { time_zone: BROWSER_ZONE };
 
 /** A button that reads a text file. @param {{kind: string, onRead: (text: string, error?: Refusal) => void, children: unknown}} props */
 export function FileButton({ kind, onRead, children }) {
-  const chooser = useRef(/** @type {HTMLInputElement | null} */ (null));
+  const chooser = useRef();
   /** @param {{target: HTMLInputElement}} event */
   function readFile({ target }) {
     const file = target.files?.[0];
@@ -162,7 +162,7 @@ export function SetupForm({ host, tab, failure, onSend, restoreForm, previewPath
     }
     setSent({ mode, text });
     const member = publicNetwork ? {} : { name, mailbox: Boolean(mailbox) };
-    await onSend({ ...(isJoining ? { join: text } : { network: network.trim() }), ...member, ...browserSettings() });
+    await onSend({ ...(isJoining ? { join: text } : { network: network.trim() }), ...member, ...BROWSER_SETTINGS });
   }
   const networkField = html`
     <${NameField} key="network" id="network" label="Name of the network" placeholder="village"
@@ -172,18 +172,15 @@ export function SetupForm({ host, tab, failure, onSend, restoreForm, previewPath
       value=${name} onInput=${typed(setName)}>What the other members call you.<//>`;
   const options = restoreForm ? { ...MODES, restore: { title: "Restore" } } : MODES;
   const modes = html`<${Switch} label="Network" options=${options} chosen=${mode} onChoose=${setMode} />`;
-  if (mode === "restore") return html`<${Card} id="choice" title="Choose a network">${modes}${restoreForm}<//>`;
   // The problem stands above the button, where a phone's keyboard does not hide it.
-  return html`<${Card} id="choice" title="Choose a network">
-    ${modes}
-    <${Form} action=${send}>
-      ${isJoining ? html`<${JoinField} text=${text} onChange=${setText} />` : networkField}
-      ${publicNetwork ? html`<${NetworkPreview} ...${publicNetwork} />` : nameField}
-      ${!publicNetwork && html`<${MailboxConsent} />`}
-      <${Problem} error=${refusal && explain(refusal)} />
-      <${Button} id="send" class="primary">
-        ${publicNetwork ? `Join ${publicNetwork.network}` : isJoining ? "Ask to join" : "Start the network"}
-      <//>
+  const form = html`<${Form} action=${send}>
+    ${isJoining ? html`<${JoinField} text=${text} onChange=${setText} />` : networkField}
+    ${publicNetwork ? html`<${NetworkPreview} ...${publicNetwork} />` : nameField}
+    ${!publicNetwork && html`<${MailboxConsent} />`}
+    <${Problem} error=${refusal && explain(refusal)} />
+    <${Button} id="send" class="primary">
+      ${publicNetwork ? `Join ${publicNetwork.network}` : isJoining ? "Ask to join" : "Start the network"}
     <//>
   <//>`;
+  return html`<${Card} id="choice" title="Choose a network">${modes}${mode === "restore" ? restoreForm : form}<//>`;
 }

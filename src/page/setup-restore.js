@@ -2,7 +2,7 @@
 
 import { ask } from "./api.js";
 import { count, list, moment } from "./format.js";
-import { FileButton, browserSettings } from "./setup-form.js";
+import { BROWSER_SETTINGS, FileButton } from "./setup-form.js";
 import { Field, typed, useControls } from "./tools.js";
 import { Problem, caption, caution, html, useState } from "./ui.js";
 
@@ -65,7 +65,7 @@ export function RestoreForm({ failure, onSend, previewPath = "setup/restore" }) 
   async function send({ way, address }) {
     const peer = address?.trim() || undefined;
     setChosen({ ...chosen, isTried: true });
-    if (isColdKey) return onSend({ cold_key: file, peer, ...browserSettings() });
+    if (isColdKey) return onSend({ cold_key: file, peer, ...BROWSER_SETTINGS });
     if (summary) return onSend({ file, password, way, peer });
     const opened = await ask(previewPath, { file, password });
     setChosen((now) => (now.file === file ? { file, summary: opened } : now));

@@ -26,10 +26,12 @@ export function Checklist({ steps }) {
 /** @param {Admission} admission */
 function answers({ yes, no, waits_for, needed }) {
   const some = needed < waits_for.length ? `${needed} of ` : "";
-  const parts = [yes.length > 0 && `Yes from ${list(yes)}.`, no.length > 0 && `No from ${list(no)}.`];
-  return [...parts, needed > 0 && waits_for.length > 0 && `Waiting for ${some}${list(waits_for)}.`]
-    .filter(Boolean)
-    .join(" ");
+  const parts = [
+    yes.length > 0 && `Yes from ${list(yes)}.`,
+    no.length > 0 && `No from ${list(no)}.`,
+    needed > 0 && waits_for.length > 0 && `Waiting for ${some}${list(waits_for)}.`,
+  ];
+  return parts.filter(Boolean).join(" ");
 }
 
 /**

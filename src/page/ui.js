@@ -22,7 +22,7 @@ export function Header({ title, children }) {
  * @param {{view: string, isNarrow?: boolean, children: unknown}} props
  */
 export function Main({ view, isNarrow, children }) {
-  const main = useRef(/** @type {HTMLElement | null} */ (null));
+  const main = useRef();
   const shown = useRef(view);
   useLayoutEffect(() => {
     if (shown.current === view) return;
