@@ -28,16 +28,11 @@ export async function adoptTimeZone() {
 /** Only the server of a web address is shown, since its path is a secret. */
 const shownPart = (/** @type {string} */ contact) => contact.replace(/^mailto:|^https?:\/\/([^/]+).*/, "$1");
 
-/** The action of a form with a contact. @param {string} field @param {(contact: string) => Promise<void>} save */
-function savePasted(field, save) {
-  return (/** @type {Record<string, string>} */ { [field]: contact }) => {
-    // The board would refuse a phone number in words about URLs.
-    if (/^[\s+(]*\d[\d\s()/-]+$/.test(contact))
-      throw new Error(
-        "A board cannot call or text a phone number. The button above sets up the free app ntfy instead.",
-      );
-    return save(contact);
-  };
+/** The board would refuse a phone number in words about URLs. @param {string} contact */
+function refusePhoneNumber(contact) {
+  if (/^[\s+(]*\d[\d\s()/-]+$/.test(contact))
+    throw new Error("A board cannot call or text a phone number. The button above sets up the free app ntfy instead.");
+  return contact;
 }
 
 /** The name is the topic's only secret, so it has 100 random bits. */
@@ -132,7 +127,7 @@ function Choose({ contact, save }) {
     <${Button} id="new-topic" class=${contact ? "" : "primary"} action=${() => save(newTopic())}>
       ${contact ? "Make a new ntfy topic" : "Get alerts on my phone"}
     <//>
-    <${Form} id="contact" action=${savePasted("contact", save)}>
+    <${Form} id="contact" action=${(/** @type {{contact: string}} */ it) => save(refusePhoneNumber(it.contact))}>
       <${Field} name="contact" required inputmode="url" label="Or paste a mail address, or an address of ntfy, Discord, Slack, Telegram or Gotify" />
       ${problem}
       <${Button}>Save<//>
@@ -157,7 +152,7 @@ function SecondContact({ settings: { second_contact: contact, second_contact_not
           : contact
             ? html`<${Button} id="no-second" action=${() => save("")}>Remove it<//>`
             : html`<${Button} id="second-topic" action=${() => save(newTopic())}>Make an ntfy topic for it<//>
-                <${Form} id="second-contact" action=${savePasted("second", save)}>
+                <${Form} id="second-contact" action=${(/** @type {{second: string}} */ it) => save(refusePhoneNumber(it.second))}>
                   <${Field} name="second" required inputmode="url" label="Or paste its address" />
                   <${Button}>Add<//>
                 <//>`

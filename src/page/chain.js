@@ -99,17 +99,6 @@ function describeBlock(block) {
   ];
 }
 
-/** @param {{height: number}} props */
-function Block({ height }) {
-  const overview = useOverview();
-  const { answer, error } = useChain(`v1/blocks/${height}`);
-  const aside = steps(height > 1 && `/block/${height - 1}`, height < overview.height && `/block/${height + 1}`);
-  return html`<${Card} id="block" title="Block ${number(height)}" aside=${aside}>
-    <${Problem} error=${error} />
-    ${answer && describeBlock(answer)}
-  <//>`;
-}
-
 /** @param {Seal} seal */
 function describeSeal(seal) {
   const rows = seal.voters.map((it) => [
@@ -131,19 +120,9 @@ function describeSeal(seal) {
   ];
 }
 
-/** @param {{index: number}} props */
-function OneSeal({ index }) {
-  const { seal } = useOverview();
-  const { answer, error } = useChain(`v1/seals/${index}`);
-  const aside = steps(index > 0 && `/seal/${index - 1}`, index < (seal?.index ?? 0) && `/seal/${index + 1}`);
-  return html`<${Card} id="seal" title="Seal ${number(index)}" aside=${aside}>
-    <${Problem} error=${error} />
-    ${answer && describeSeal(answer)}
-  <//>`;
-}
-
-/** @param {Message & {height: number}} message */
-function describeMessage(message) {
+/** @param {{found?: Message & {height: number}}} answer */
+function describeMessage({ found: message }) {
+  if (!message) return softText("No block has this message. Its block may have been replaced before it was sealed.");
   const { record } = message.body;
   return facts({
     Kind: message.kind,
@@ -161,25 +140,27 @@ function describeMessage(message) {
   });
 }
 
-/** @param {{height: number, id: string}} props */
-function OneMessage({ height, id }) {
-  const { answer, error } = useChain(`v1/txs/${id}?from=${height}`);
-  const message = answer?.found;
-  return html`<${Card} id="message" title="Message">
-    <${Problem} error=${error} />
-    ${answer && !message && softText("No block has this message. Its block may have been replaced before it was sealed.")}
-    ${message && describeMessage(message)}
-  <//>`;
+/** One block, seal or message. @param {{path: string, describe: Function}} props the others go to `Card` */
+function Entry({ path, describe, ...card }) {
+  const { answer, error } = useChain(path);
+  return html`<${Card} ...${card}><${Problem} error=${error} />${answer && describe(answer)}<//>`;
 }
 
 /** @param {{route: string[]}} props */
 export function Chain({ route: [kind, digits = "", id = ""] }) {
+  const { height, seal } = useOverview();
   // Anybody can send a link, so only numbers and hashes get from the address into a request.
   const at = /^\d{1,15}$/.test(digits) ? Number(digits) : null;
-  if (at && kind === "block") return html`<${Block} height=${at} />`;
-  if (at !== null && kind === "seal") return html`<${OneSeal} index=${at} />`;
+  if (at && kind === "block") {
+    const aside = steps(at > 1 && `/block/${at - 1}`, at < height && `/block/${at + 1}`);
+    return html`<${Entry} id="block" title="Block ${number(at)}" aside=${aside} path="v1/blocks/${at}" describe=${describeBlock} />`;
+  }
+  if (at !== null && kind === "seal") {
+    const aside = steps(at > 0 && `/seal/${at - 1}`, at < (seal?.index ?? 0) && `/seal/${at + 1}`);
+    return html`<${Entry} id="seal" title="Seal ${number(at)}" aside=${aside} path="v1/seals/${at}" describe=${describeSeal} />`;
+  }
   if (at !== null && kind === "message" && /^[0-9a-f]{64}$/.test(id)) {
-    return html`<${OneMessage} height=${at} id=${id} />`;
+    return html`<${Entry} id="message" title="Message" path="v1/txs/${id}?from=${at}" describe=${describeMessage} />`;
   }
   return html`<${Blocks} top=${(kind === "blocks" && at) || null} />`;
 }

@@ -4,9 +4,9 @@ import { ask } from "./api.js";
 import { byName, count, duration, number, percent, shortName } from "./format.js";
 import { useOverview, usePolled } from "./live.js";
 import { Field } from "./tools.js";
-import { Card, Problem, caption, html, useRef, useState } from "./ui.js";
+import { Card, Problem, html, useRef, useState } from "./ui.js";
 
-/** @import { Listed, Overview } from "./types.js" */
+/** @import { Listed } from "./types.js" */
 /** @typedef {Omit<Listed, "state"> & {state: keyof STATES, name: string, isOwn: boolean, isLeaving: boolean}} Row */
 
 const PAGE_ROWS = 25;
@@ -56,8 +56,9 @@ function matches({ name, address, owner, reward, registered_ip }, search) {
     .every((word) => text.includes(word));
 }
 
-/** @param {{row: Row, now: number, onFollow: (() => void) | false}} props */
-function Member({ row, now, onFollow }) {
+/** @param {{row: Row, onFollow: (() => void) | false}} props */
+function Member({ row, onFollow }) {
+  const now = useOverview().time;
   const { name, state, since, present } = row;
   const record =
     state === "new" || typeof present !== "number"
@@ -88,8 +89,8 @@ function Member({ row, now, onFollow }) {
   </li>`;
 }
 
-/** The names and addresses that the owner follows. `change` takes some of them away, and adds others. @param {Overview} overview */
-function useFollowing(overview) {
+/** The names and addresses that the owner follows. `change` takes some of them away, and adds others. */
+function useFollowing() {
   const [error, setError] = useState(null);
   const { answer: settings, refresh, refreshes: changes } = usePolled("v1/settings", 20);
   // The node takes the whole list, so a change must wait for the one before it.
@@ -104,15 +105,15 @@ function useFollowing(overview) {
       .then(() => setError(null), setError)
       .then(refresh);
   }
-  const canChange = overview.access === "write" && settings?.configured.includes("follow") === false;
+  const canChange = useOverview().canWrite && settings?.configured.includes("follow") === false;
   return { settings, canChange, change, changes, error };
 }
 
 export function Directory() {
-  const overview = useOverview();
+  const { member_count } = useOverview();
   const [view, setView] = useState({ search: "", filter: "All", order: "Name", limit: PAGE_ROWS });
-  const { settings, canChange, change, changes, error: unsaved } = useFollowing(overview);
-  const { answer, error } = usePolled("v1/members", 20, overview.member_count, changes);
+  const { settings, canChange, change, changes, error: unsaved } = useFollowing();
+  const { answer, error } = usePolled("v1/members", 20, member_count, changes);
   const all = answer ? toRows(answer) : [];
   const found = all
     .filter((it) => FILTERS[view.filter](it) && matches(it, view.search))
@@ -126,8 +127,7 @@ export function Directory() {
   const select = (label, name, choices) =>
     html`<label>${label}<select name=${name} onChange=${choose}>${Object.keys(choices).map((it) => html`<option value=${it}>${it}</option>`)}</select></label>`;
   const toggle = (/** @type {Row} */ row) => () => change([row.name, row.address], row.followed ? [] : [row.address]);
-  const aside =
-    answer && caption(`${number(all.filter((it) => it.state === "up").length)} of ${number(all.length)} up`);
+  const aside = answer && `${number(all.filter((it) => it.state === "up").length)} of ${number(all.length)} up`;
   return html`<${Card} id="directory" title="Members" aside=${aside}>
     <p class="soft small">
       You get alerts only about your own board, and about the members that you follow.
@@ -143,7 +143,7 @@ export function Directory() {
       ${answer && (found.length === 0 ? "No member matches." : `${count(found.length, "member")}. Presence and blocks are those of the last 30 days.`)}
     </p>
     <ul class="rows">
-      ${found.slice(0, view.limit).map((row) => html`<${Member} key=${row.address} row=${row} now=${overview.time} onFollow=${canChange && !row.isOwn && toggle(row)} />`)}
+      ${found.slice(0, view.limit).map((row) => html`<${Member} key=${row.address} row=${row} onFollow=${canChange && !row.isOwn && toggle(row)} />`)}
     </ul>
     ${found.length > view.limit && html`<button id="more" onClick=${() => setView({ ...view, limit: view.limit * 3 })}>Show more</button>`}
     ${canChange && gone.length > 0 && html`<button id="forget" onClick=${() => change(gone, [])}>Stop following ${count(gone.length, "former member")}</button>`}

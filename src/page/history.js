@@ -111,25 +111,17 @@ export function History() {
   const step = isRecent && rows.length > 90 ? 60_000 : range.step;
   const ran = rows.filter((it) => it.seconds);
   const groups = grouped(ran, step);
+  const plots = PLOTS.map(({ lines, ...plot }) => {
+    const measures = Object.values(lines);
+    const samples = groups.map((group) => ({ at: group[0].at, values: measures.map((measure) => measure(group)) }));
+    return html`<${Plot} ...${plot} lines=${Object.keys(lines)} samples=${samples} step=${step} />`;
+  });
   return html`
     <div class="switch ranges" role="group" aria-label="Time that the plots show">
       ${RANGES.map((it) => html`<button aria-pressed=${it === range} onClick=${() => setRange(it)}>${it.name}</button>`)}
     </div>
     <${Problem} error=${error} />
     ${answer && rows.length === 0 && html`<p class="card soft">The board has no figures for this time yet.</p>`}
-    ${
-      ran.length > 0 &&
-      html`<div class="plots">
-        ${PLOTS.map(({ lines, ...plot }) => {
-          const samples = groups.map((group) => ({
-            at: group[0].at,
-            values: Object.values(lines).map((measure) => measure(group)),
-          }));
-          return html`<${Plot} ...${plot} lines=${Object.keys(lines)} samples=${samples} step=${step} />`;
-        })}
-        <${Totals} rows=${rows} />
-        <${Database} />
-      </div>`
-    }
+    ${ran.length > 0 && html`<div class="plots">${plots}<${Totals} rows=${rows} /><${Database} /></div>`}
   `;
 }

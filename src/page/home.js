@@ -10,7 +10,7 @@ import { Members } from "./members.js";
 import { MonitorList, NoMonitors, countStates } from "./monitor-list.js";
 import { Needs, findNeeds } from "./needs.js";
 import { Joining, NextSteps, nextSteps } from "./steps.js";
-import { Card, caption, html, useState } from "./ui.js";
+import { Card, html, useState } from "./ui.js";
 
 /** @import { Facts } from "./needs.js" */
 /** @import { Monitor, Overview } from "./types.js" */
@@ -41,7 +41,7 @@ function OwnMonitors({ monitors }) {
   const { canWrite, time } = useOverview();
   const own = monitors.filter((it) => it.own);
   const others = monitors.filter((it) => !it.own);
-  return html`<${Card} id="monitors" title="Your monitors" aside=${caption(countStates(own))}>
+  return html`<${Card} id="monitors" title="Your monitors" aside=${countStates(own)}>
     ${own.length === 0 && html`<${NoMonitors} />`}
     <${MonitorList} monitors=${own} now=${time} limit=${MONITORS_SHOWN} />
     <p class="spread">

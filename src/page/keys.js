@@ -63,7 +63,7 @@ function Keys() {
     }
   </li>`;
   const keys = answer?.keys ?? [];
-  const aside = answer && caption(`${count(answer.count, "key")}, revision ${number(answer.revision)}`);
+  const aside = answer && `${count(answer.count, "key")}, revision ${number(answer.revision)}`;
   return html`<${Card} id="keys" title="Keys" aside=${aside}>
     ${canWrite && html`<${Put} />`}
     <div class="fields">

@@ -39,9 +39,6 @@ function PasswordForm({ path, button, onDone, children }) {
   <//>`;
 }
 
-/** @returns {Login | null} */
-const useLogin = () => usePolled("login", 5).answer;
-
 function HowToClaim() {
   return html`<p class="soft">
       To set a new one, switch the board off, and put its card into a computer. Write this into the
@@ -83,12 +80,12 @@ export function LoginCard({ login }) {
 
 /** Stands in the place of what only the owner may see. */
 export function LogIn() {
-  return html`<${LoginCard} login=${useLogin()} />`;
+  return html`<${LoginCard} login=${usePolled("login", 5).answer} />`;
 }
 
 export function Password() {
   const { canWrite } = useOverview();
-  const login = useLogin();
+  const login = usePolled("login", 5).answer;
   const [isChanged, setChanged] = useState(false);
   function content() {
     if (!login) return null;

@@ -38,8 +38,8 @@ const VERDICTS = {
   unreachable: "unreachable",
 };
 
-/** @param {{outage: Past["outages"][number]}} props */
-function Outage({ outage }) {
+/** @param {Past["outages"][number]} outage */
+function outageRow(outage) {
   const length = `${outage.is_exact ? "" : "about "}${duration(outage.to - outage.from)}${outage.is_ongoing ? " so far" : ""}`;
   const why = VERDICTS[outage.verdict ?? ""] ?? CAUSES[outage.cause] ?? "cause unknown";
   const cause = outage.confirmed ? why : "only one member says so";
@@ -79,7 +79,7 @@ function Month({ past, days, isAway }) {
           )
         : html`<details class="soft small">
             <summary class="spread"><span>${present}${ping}</span><span class="opens">${outages < 10 ? count(outages, "outage") : "last 10 outages"}</span></summary>
-            <ul>${past.outages.map((outage) => html`<${Outage} outage=${outage} />`)}</ul>
+            <ul>${past.outages.map(outageRow)}</ul>
           </details>`
     }
   `;
@@ -109,9 +109,7 @@ export function Members() {
   const isOffline = reasons.some((it) => it.code === "line_down");
   const mayRemove = members.some((it) => it.own && it.votes);
   const month = usePolled("overview/days", 30, total, up, away, seal?.index ? 1 : 0).answer;
-  const aside =
-    members.length > 0 &&
-    html`<span class="soft small">${!isOffline && `${up} of ${members.length} up · `}last 30 days</span>`;
+  const aside = members.length > 0 && `${isOffline ? "" : `${up} of ${members.length} up · `}last 30 days`;
   const link =
     total === 1
       ? html`<a href="#/settings/start-over">Join a friend</a>`

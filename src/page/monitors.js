@@ -53,7 +53,7 @@ function MonitorCards() {
   const search = html`<input type="search" name="find" aria-label="Find a monitor" placeholder="Find a monitor…"
     value=${wanted} onInput=${typed(setWanted)} />`;
   return html`${problem}<div class="view ${error ? "old" : ""}">
-    <${Card} id="monitors" title="Your monitors" aside=${caption(countStates(own))}>
+    <${Card} id="monitors" title="Your monitors" aside=${countStates(own)}>
       ${own.length === 0 && html`<${NoMonitors} />`}
       <p class="spread">
         ${canWrite && html`<a class="button primary" href="#/monitors/add">Add a monitor</a><a href="#/monitors/file">Export or import</a>`}
@@ -63,7 +63,7 @@ function MonitorCards() {
       ${(all.length > FEW_MONITORS || wanted) && search}
       ${listed(own)}
     <//>
-    ${others.length > 0 && html`<${Card} id="others" title="Other members' monitors" aside=${caption(countStates(others))}>${listed(others)}<//>`}
+    ${others.length > 0 && html`<${Card} id="others" title="Other members' monitors" aside=${countStates(others)}>${listed(others)}<//>`}
   </div>`;
 }
 

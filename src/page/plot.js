@@ -74,7 +74,7 @@ export function Plot({ id, title, lines, samples, step, base = 1024, format }) {
       return html`<path class="area" d="${path}V100H${x(part[0].at)}z" /><path class="curve" d=${path} />`;
     });
 
-  return html`<${Card} id=${id} title=${title} aside=${chosen !== null && caption(when(samples[index].at))}>
+  return html`<${Card} id=${id} title=${title} aside=${chosen !== null && when(samples[index].at)}>
     <p class="values soft small">${lines.map((name, line) => html`<span class="line-${line}"><b>${texts[line]}</b> ${name}</span>`)}</p>
     <div class="plot" tabindex="0" role="slider" aria-label="${title} over time" aria-valuemin="0" aria-valuemax=${last}
       aria-valuenow=${index} aria-valuetext="${moment(samples[index].at)}: ${lines.map((name, line) => `${texts[line]} ${name}`).join(", ")}"

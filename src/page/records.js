@@ -4,7 +4,7 @@ import { ask } from "./api.js";
 import { count, number, shorten, when } from "./format.js";
 import { useChain, useOverview } from "./live.js";
 import { Field, typed, useControls } from "./tools.js";
-import { Card, Problem, html, softText, useRef, useState } from "./ui.js";
+import { Card, Fold, Problem, html, softText, useRef, useState } from "./ui.js";
 
 /** @import { Written } from "./types.js" */
 /** @typedef {{query: string, words: string[], records: Written[], place: string | null}} Found `place` is null at the oldest record */
@@ -36,7 +36,6 @@ function Write() {
   const { Form, Button, problem, result: written } = useControls();
   // A text that is sent again after a lost answer keeps its key, so the node writes it only once.
   const attempt = useRef({ text: "", key: "" });
-  /** @type {Written | null} */
   const followed = useChain(written ? `v1/records/${written.number}` : null).answer ?? written;
   const size = new TextEncoder().encode(content).length;
 
@@ -110,8 +109,7 @@ function Search({ found, setFound }) {
   }
   const summary = found && `${count(found.records.length, "record")} found${found.place ? " so far" : ""}.`;
   return html`
-    <details id="search" onToggle=${() => setFound(null)}>
-      <summary class="opens">${found ? "Close the search" : "Search"}</summary>
+    <${Fold} id="search" title=${found ? "Close the search" : "Search"} onToggle=${() => setFound(null)}>
       <${Form} role="search" action=${search}>
         <${Field} type="search" name="words" label="Words in the text" />
         <div class="fields"><${Field} name="prefix" label="Topic begins with" /><${Field} name="sender" label="Written by" list="senders" /></div>
@@ -121,7 +119,7 @@ function Search({ found, setFound }) {
         </div>
         ${problem}
       <//>
-    </details>
+    <//>
     ${found && html`<ul class="rows">${found.records.map(row)}</ul>`}
     ${found?.place && html`<${Button} id="older" action=${() => searchOlder(found).then(setFound)}>Search older records<//>`}
   `;
@@ -142,7 +140,6 @@ export function Records() {
     : hidden.length > 0
       ? "There are no other records yet."
       : "Nobody has written a record yet.";
-  /** @type {Written[]} */
   const records = [...(answer?.records ?? [])].reverse();
   const more = html`<button class="quiet" onClick=${() => setShown(shown === FEW ? MANY : FEW)}>
     ${shown === FEW ? "Show more" : "Show fewer"}

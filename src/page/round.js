@@ -55,7 +55,7 @@ export function RoundCard({ isFresh }) {
 /** @param {{round: RoundAnswer, isFresh: boolean}} props */
 function Round({ round, isFresh }) {
   const overview = useOverview();
-  const { idle_ms, seal, time } = overview;
+  const { idle_ms, time } = overview;
   const [sealClass, sealText] = sealing(round, overview);
   /** @param {number} from @param {number} to */
   const progress = (from, to) => html`<${Progress} from=${from} to=${to} now=${time} isMoving=${isFresh} />`;
@@ -76,13 +76,13 @@ function Round({ round, isFresh }) {
       idle_ms !== null &&
       html`<p class="soft small" id="idle">The network is idle. Blocks come when somebody writes, or else in ${duration(idle_ms)}.</p>`
     }
-    <p class="soft small">${seal ? html`<${LastSeal} seal=${seal} />` : "No round is sealed yet."}</p>
+    <p class="soft small"><${LastSeal} /></p>
   `;
 }
 
-/** @param {{seal: NonNullable<Overview["seal"]>}} props */
-function LastSeal({ seal }) {
-  const { access, signers } = useOverview();
+function LastSeal() {
+  const { access, seal, signers } = useOverview();
+  if (!seal) return "No round is sealed yet.";
   const name = `Seal ${number(seal.index)}`;
   const signed = signers.length > 0 ? ` It has ${count(signers.length, "signature")}` : "";
   const took = seal.delay_ms === null ? "" : `, and took ${delay(seal.delay_ms)}`;

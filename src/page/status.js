@@ -4,7 +4,7 @@ import { ask } from "./api.js";
 import { count, isOrAre, when } from "./format.js";
 import { Banner, say } from "./health.js";
 import { MonitorList, countStates } from "./monitor-list.js";
-import { Card, Header, caption, html, renderPage } from "./ui.js";
+import { Card, Header, html, renderPage } from "./ui.js";
 
 const POLL_MS = 10000;
 
@@ -40,7 +40,7 @@ function draw() {
       ${
         monitors.length > 0 &&
         html`<div class="view ${isOld ? "old" : ""}">
-          <${Card} id="monitors" title="Services" aside=${caption(countStates(monitors))}>
+          <${Card} id="monitors" title="Services" aside=${countStates(monitors)}>
             <${MonitorList} monitors=${monitors} now=${receivedAt} />
           <//>
         </div>`

@@ -34,12 +34,12 @@ export function Main({ view, isNarrow, children }) {
 }
 
 /**
- * A section of the page. `aside` stands to the right of its title.
+ * A section of the page. `aside` stands to the right of its title, in small print if it is a text.
  * @param {{id: string, title: string, aside?: unknown, children: unknown}} props
  */
 export function Card({ id, title, aside, children }) {
   return html`<section class="card" id=${id} aria-labelledby="${id}-title">
-    <header><h2 id="${id}-title">${title}</h2>${aside}</header>
+    <header><h2 id="${id}-title">${title}</h2>${typeof aside === "string" ? caption(aside) : aside}</header>
     ${children}
   </section>`;
 }
