@@ -1,20 +1,18 @@
 // Where the owner is told about trouble: setting the contact, testing it, and muting it.
 
 import { ask } from "./api.js";
-import { interval, list, moment, shortName } from "./format.js";
-import { every, useAction, useAnswer } from "./live.js";
+import { BROWSER_ZONE, interval, list, moment, shortName } from "./format.js";
+import { useOverview, usePolled } from "./live.js";
 import { QrCode } from "./qr.js";
-import { Field, IfWriting, Outcome, submitting } from "./tools.js";
-import { Card, Copyable, Problem, html, sentence, useEffect, useRef, useState } from "./ui.js";
+import { Field, IfWriting, Outcome, useControls } from "./tools.js";
+import { Card, Copyable, Fold, Problem, caution, hint, html, sentence, useEffect, useRef, useState } from "./ui.js";
 
-/** @import { Overview } from "./types.js" */
-/** @typedef {{watchers: string[], cannot_send: string[], is_sending: boolean, error: string | null}} Senders */
+/** @import { Status } from "./types.js" */
 
+const CONFIGURED = "This is fixed in the board's configuration.";
 const NTFY = /^https:\/\/(ntfy\.[^/]+)\/([\w-]+)$/;
 /** If one board cannot send a test, the next of three tries a minute later. */
 const TEST_WAIT_MS = 200_000;
-
-const BROWSER_ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone;
 
 /** Gives the board this browser's time zone, unless it has one. A journey must not change it. */
 export async function adoptTimeZone() {
@@ -51,8 +49,7 @@ function Subscribe({ contact, isNew, id = "subscribe" }) {
   const [, server, topic] = contact.match(NTFY) ?? [];
   return (
     topic &&
-    html`<details id=${id} open=${isNew}>
-      <summary class="opens">Set up a phone</summary>
+    html`<${Fold} id=${id} open=${isNew} title="Set up a phone">
       <ol class="todo">
         <li>Install the free app <b>ntfy</b> from your phone's app store.</li>
         <li>
@@ -64,17 +61,15 @@ function Subscribe({ contact, isNew, id = "subscribe" }) {
           On Android, <a href="ntfy://${server}/${topic}">this link</a> does that.
         </li>
       </ol>
-      <p class="soft small">For another phone, scan this:</p>
+      ${hint("For another phone, scan this:")}
       <${QrCode} text=${contact} label="QR code of your topic" />
-    </details>`
+    <//>`
   );
 }
 
-/** @param {{senders: Senders, overview: Overview}} props */
-function WhoTells({
-  senders: { watchers, cannot_send, is_sending, error },
-  overview: { public: isPublic, member_count },
-}) {
+/** @param {NonNullable<Status["alerts"]>} props */
+function WhoTells({ watchers, cannot_send, is_sending, error }) {
+  const { public: isPublic, member_count } = useOverview();
   const nobody =
     member_count < 2 && !isPublic
       ? "Nobody, until a friend has joined."
@@ -89,117 +84,109 @@ function WhoTells({
   `;
 }
 
-/** @param {{overview: Overview}} props */
-function TestAndMute({ overview }) {
-  const { isBusy, error, run } = useAction();
+function TestAndMute() {
+  const { time } = useOverview();
+  const { Form, Button, problem, isBusy } = useControls();
   const [test, setTest] = useState(/** @type {{before: number, at: number} | null} */ (null));
-  const { answer } = useAnswer("v1/watch", `${every(overview, 2)} ${isBusy}`);
+  const { answer } = usePolled("v1/watch", 2, isBusy);
   const isSent = test && answer?.last_test?.at > test.before;
   const [tone, text] = !test
     ? []
     : isSent
       ? ["good", `The test was sent by ${answer.last_test.by}. Look whether it has arrived.`]
-      : overview.time < test.at + TEST_WAIT_MS
+      : time < test.at + TEST_WAIT_MS
         ? ["idle", "Sending a test. If a board cannot, the next one tries a minute later."]
         : ["bad", "No board could send the test. Check the address, and try again."];
-  const send = () =>
-    run(async () => setTest({ before: (await ask("v1/watch", { test: true })).last_test?.at ?? 0, at: overview.time }));
-  const mute = (/** @type {number} */ mute_until) => ask("v1/watch", { mute_until });
+  const send = async () => setTest({ before: (await ask("v1/watch", { test: true })).last_test?.at ?? 0, at: time });
   const until = answer?.muted_until;
+  /** @param {{hours: number}} values */
+  const toggleMute = ({ hours }) => ask("v1/watch", { mute_until: until ? 0 : time + hours * 3600_000 });
   return html`
-    <${IfWriting} overview=${overview}>
-      <button id="test" class="primary" aria-disabled=${isBusy} onClick=${send}>Send a test</button>
+    <${IfWriting}>
+      <${Button} id="test" class="primary" action=${send}>Send a test<//>
       <${Outcome} tone=${tone} text=${text} />
-      <form id="mute" class="fields" onSubmit=${submitting(run, ({ hours }) => mute(until ? 0 : overview.time + hours * 3600_000))}>
-        <button aria-disabled=${isBusy}>${until ? "Unmute" : "Mute for"}</button>
+      <${Form} id="mute" class="fields" action=${toggleMute}>
+        <${Button}>${until ? "Unmute" : "Mute for"}<//>
         ${
           !until &&
           html`<select name="hours" aria-label="How long to mute">
             ${[1, 4, 24, 168].map((hours) => html`<option value=${hours}>${interval(hours * 3600)}</option>`)}
           </select>`
         }
-      </form>
+      <//>
     <//>
     <${Outcome} tone="warn" text=${until && `Muted until ${moment(until)}. What is still wrong then is sent to you.`} />
-    <${Problem} error=${error} />
+    ${problem}
   `;
 }
 
 /** @param {{contact: string | null, save: (contact: string) => Promise<void>}} props */
 function Choose({ contact, save }) {
-  const { isBusy, error, run } = useAction();
+  const { Form, Button, problem, run } = useControls();
   return html`
-    <button id="new-topic" class=${contact ? "" : "primary"} aria-disabled=${isBusy} onClick=${() => run(() => save(newTopic()))}>
+    <${Button} id="new-topic" class=${contact ? "" : "primary"} action=${() => save(newTopic())}>
       ${contact ? "Make a new ntfy topic" : "Get alerts on my phone"}
-    </button>
-    <form id="contact" class="stack" onSubmit=${submitting(run, (values) => save(refusePhoneNumber(values.contact)))}>
+    <//>
+    <${Form} id="contact" action=${(/** @type {{contact: string}} */ it) => save(refusePhoneNumber(it.contact))}>
       <${Field} name="contact" required inputmode="url" label="Or paste a mail address, or an address of ntfy, Discord, Slack, Telegram or Gotify" />
-      <${Problem} error=${error} />
-      <button aria-disabled=${isBusy}>Save</button>
-    </form>
-    <p class="soft small">Up to three members learn the address, so that their boards can write to you. Mail needs a board with a mail account.</p>
+      ${problem}
+      <${Button}>Save<//>
+    <//>
+    ${hint("Up to three members learn the address, so that their boards can write to you. Mail needs a board with a mail account.")}
     ${contact && html`<button id="no-alerts" onClick=${() => run(() => save(""))}>Switch alerts off</button>`}
   `;
 }
 
 /** @param {{settings: any, change: (settings: object) => Promise<void>}} props */
 function SecondContact({ settings: { second_contact: contact, second_contact_note: note, configured }, change }) {
-  const { isBusy, error, run } = useAction();
+  const { Form, Button, problem } = useControls();
   const save = (/** @type {string} */ second_contact) => change({ second_contact });
-  return html`<details id="second">
-    <summary class="opens">${contact ? `Second contact: ${shownPart(contact)}` : "Add a second contact"}</summary>
+  return html`<${Fold} id="second" title=${contact ? `Second contact: ${shownPart(contact)}` : "Add a second contact"}>
     <div class="stack">
-      <p class="soft small">It gets all your alerts too: another person, or another way to reach you.</p>
-      ${note && html`<p class="note warn">${sentence(note)}</p>`}
-      ${contact && html`<${Subscribe} id="subscribe-second" contact=${contact} isNew=${true} />`}
+      ${hint("It gets all your alerts too: another person, or another way to reach you.")}
+      ${caution(note)}
+      ${contact && html`<${Subscribe} id="subscribe-second" contact=${contact} isNew />`}
       ${
         configured.includes("second_contact")
-          ? html`<p class="soft small">This is fixed in the board's configuration.</p>`
+          ? hint(CONFIGURED)
           : contact
-            ? html`<button id="no-second" aria-disabled=${isBusy} onClick=${() => run(() => save(""))}>Remove it</button>`
-            : html`<button id="second-topic" aria-disabled=${isBusy} onClick=${() => run(() => save(newTopic()))}>Make an ntfy topic for it</button>
-                <form id="second-contact" class="stack" onSubmit=${submitting(run, (values) => save(refusePhoneNumber(values.second)))}>
+            ? html`<${Button} id="no-second" action=${() => save("")}>Remove it<//>`
+            : html`<${Button} id="second-topic" action=${() => save(newTopic())}>Make an ntfy topic for it<//>
+                <${Form} id="second-contact" action=${(/** @type {{second: string}} */ it) => save(refusePhoneNumber(it.second))}>
                   <${Field} name="second" required inputmode="url" label="Or paste its address" />
-                  <button aria-disabled=${isBusy}>Add</button>
-                </form>`
+                  <${Button}>Add<//>
+                <//>`
       }
-      <${Problem} error=${error} />
+      ${problem}
     </div>
-  </details>`;
+  <//>`;
 }
 
 /** @param {{settings: any, change: (settings: object) => Promise<void>}} props */
 function TimeZone({ settings: { time_zone, system_time_zone, configured }, change }) {
-  const { isBusy, error, run } = useAction();
+  const { Form, Button, problem } = useControls();
   const zone = time_zone ?? system_time_zone;
-  const save = (/** @type {string} */ name) => change({ time_zone: name });
+  const save = (/** @type {{zone: string}} */ values) => change({ time_zone: values.zone });
   const names = new Set([zone, BROWSER_ZONE, ...(Intl.supportedValuesOf?.("timeZone") ?? [])]);
-  return html`<details id="zone">
-    <summary class="opens">Times in alerts: ${zone}</summary>
+  return html`<${Fold} id="zone" title="Times in alerts: ${zone}">
     ${
       configured.includes("time_zone")
-        ? html`<p class="soft small">This is fixed in the board's configuration.</p>`
-        : html`<form class="stack" key=${zone} onSubmit=${submitting(run, (values) => save(values.zone))}>
+        ? hint(CONFIGURED)
+        : html`<${Form} key=${zone} action=${save}>
             <select name="zone" aria-label="Time zone">${[...names].map((name) => html`<option value=${name}>${name}</option>`)}</select>
-            <${Problem} error=${error} />
-            <button aria-disabled=${isBusy}>Use this zone</button>
-          </form>`
+            ${problem}
+            <${Button}>Use this zone<//>
+          <//>`
     }
-  </details>`;
+  <//>`;
 }
 
-/** @param {{overview: Overview}} props */
-export function Alerts({ overview }) {
-  const [saves, setSaves] = useState(0);
-  const status = useRef(/** @type {HTMLElement | null} */ (null));
-  const version = `${every(overview, 3)} ${saves}`;
-  const { answer: settings, error } = useAnswer("v1/settings", version);
-  const senders = useAnswer("v1/status", version).answer?.alerts;
-  /** @param {object} values */
-  async function change(values) {
-    await ask("v1/settings", values);
-    setSaves(saves + 1);
-  }
+export function Alerts() {
+  const { canWrite, public: isPublic } = useOverview();
+  const status = useRef();
+  const { answer: settings, error, refresh, refreshes: saves } = usePolled("v1/settings", 3);
+  const senders = usePolled("v1/status", 3, saves).answer?.alerts;
+  const change = (/** @type {object} */ values) => ask("v1/settings", values).then(refresh);
   // Switching alerts off ends those to the second contact too.
   const hasSecond = settings?.second_contact && !settings.configured.includes("second_contact");
   const save = (/** @type {string} */ contact) =>
@@ -207,38 +194,34 @@ export function Alerts({ overview }) {
   const contact = settings?.contact ?? settings?.second_contact;
   // The button that was pressed is gone, so the keyboard goes on from the new contact.
   useEffect(() => void (saves && status.current?.focus()), [contact]);
-  const choose = html`<${IfWriting} overview=${overview}><${Choose} contact=${contact} save=${save} /><//>`;
+  function describeContact() {
+    if (contact && !canWrite) return "Alerts are set up. This login may not see where they go.";
+    if (contact) return html`Alerts go to <b>${shownPart(contact)}</b>.`;
+    return isPublic
+      ? "Nobody tells you yet when this board is down, or its registration ends."
+      : "Nobody tells you yet when a monitor, a friend's board or this one is down.";
+  }
+  const choose = html`<${IfWriting}><${Choose} contact=${contact} save=${save} /><//>`;
   return html`<${Card} id="alerts" title="Alerts">
     <${Problem} error=${error} />
-    <div role="status" tabindex="-1" ref=${status}>
-      ${
-        settings &&
-        (contact && overview.access !== "write"
-          ? "Alerts are set up. This login may not see where they go."
-          : contact
-            ? html`Alerts go to <b>${shownPart(contact)}</b>.`
-            : overview.public
-              ? "Nobody tells you yet when this board is down, or its registration ends."
-              : "Nobody tells you yet when a monitor, a friend's board or this one is down.")
-      }
-    </div>
+    <div role="status" tabindex="-1" ref=${status}>${settings && describeContact()}</div>
     ${
       contact &&
       html`<div class="stack" key=${contact}>
-        ${settings.contact_note && html`<p class="note warn">${sentence(settings.contact_note)}</p>`}
-        ${overview.access === "write" && html`<${Subscribe} contact=${contact} isNew=${saves > 0} />`}
-        <${TestAndMute} overview=${overview} />
-        ${senders && html`<dl class="cases"><${WhoTells} senders=${senders} overview=${overview} /></dl>`}
+        ${caution(settings.contact_note)}
+        ${canWrite && html`<${Subscribe} contact=${contact} isNew=${saves > 0} />`}
+        <${TestAndMute} />
+        ${senders && html`<dl class="cases"><${WhoTells} ...${senders} /></dl>`}
       </div>`
     }
     ${
       settings?.configured.includes("contact")
-        ? html`<p class="soft small">This is fixed in the board's configuration, so the page cannot change it.</p>`
+        ? hint("This is fixed in the board's configuration, so the page cannot change it.")
         : contact
-          ? overview.access === "write" &&
-            html`<details id="change" key="change ${contact}"><summary class="opens">Change where alerts go</summary><div class="stack">${choose}</div></details>`
+          ? canWrite &&
+            html`<${Fold} id="change" key="change ${contact}" title="Change where alerts go"><div class="stack">${choose}</div><//>`
           : settings && choose
     }
-    ${contact && overview.access === "write" && html`<${SecondContact} settings=${settings} change=${change} /><${TimeZone} settings=${settings} change=${change} />`}
+    ${contact && canWrite && html`<${SecondContact} settings=${settings} change=${change} /><${TimeZone} settings=${settings} change=${change} />`}
   <//>`;
 }

@@ -1,11 +1,11 @@
 // The plots of this node: what each one shows, and for which time.
 
 import { bytes, count, delay, duration, number, percent } from "./format.js";
-import { every, useAnswer } from "./live.js";
+import { usePolled } from "./live.js";
 import { Plot } from "./plot.js";
 import { Problem, html, useState } from "./ui.js";
 
-/** @import { Overview, Row, Status } from "./types.js" */
+/** @import { Row, Status } from "./types.js" */
 /** @typedef {(rows: Row[]) => number | null} Measure one value for the rows of one step */
 
 const HOUR_MS = 3600_000;
@@ -43,27 +43,20 @@ function sealDelay(rows) {
 const rate = (/** @type {number} */ value) => `${bytes(value)}/s`;
 const load = (/** @type {number} */ msPerSecond) => `${Number((msPerSecond / 10).toFixed(2))} %`;
 
-/** @type {{id: string, title: string, format: (value: number) => string, base: number, lines: Record<string, Measure>}[]} */
+/** @type {{id: string, title: string, format: (value: number) => string, base?: number, lines: Record<string, Measure>}[]} */
 const PLOTS = [
   { id: "cpu", title: "CPU", format: load, base: 1000, lines: { "of one core": perSecond("cpu_ms") } },
-  { id: "memory", title: "Memory", format: bytes, base: 1024, lines: { "in use": newest("memory_bytes") } },
+  { id: "memory", title: "Memory", format: bytes, lines: { "in use": newest("memory_bytes") } },
   { id: "delay", title: "Seal delay", format: delay, base: 1000, lines: { "after the last slot": sealDelay } },
   {
     id: "traffic",
     title: "Traffic",
     format: rate,
-    base: 1024,
     lines: { in: perSecond("received_bytes"), out: perSecond("sent_bytes") },
   },
-  {
-    id: "written",
-    title: "Bytes written",
-    format: rate,
-    base: 1024,
-    lines: { "to the disk": perSecond("written_bytes") },
-  },
-  { id: "database", title: "Database", format: bytes, base: 1024, lines: { "in use": newest("database_bytes") } },
-  { id: "disk", title: "Disk", format: bytes, base: 1024, lines: { free: newest("disk_free_bytes") } },
+  { id: "written", title: "Bytes written", format: rate, lines: { "to the disk": perSecond("written_bytes") } },
+  { id: "database", title: "Database", format: bytes, lines: { "in use": newest("database_bytes") } },
+  { id: "disk", title: "Disk", format: bytes, lines: { free: newest("disk_free_bytes") } },
 ];
 
 /** The rows of each step. @param {Row[]} rows @param {number} step */
@@ -92,10 +85,9 @@ function Totals({ rows }) {
   return html`<dl class="card totals">${totals.map(([name, value]) => html`<div><dt>${name}</dt><dd>${value}</dd></div>`)}</dl>`;
 }
 
-/** @param {{overview: Overview}} props */
-function Database({ overview }) {
+function Database() {
   /** @type {Required<Status> | null} */
-  const status = useAnswer("v1/status", every(overview, 10)).answer;
+  const status = usePolled("v1/status", 10).answer;
   if (!status?.disk || !status.kept) return null;
   const { disk, kept } = status;
   const growth = disk.growth_bytes_per_day;
@@ -109,36 +101,27 @@ function Database({ overview }) {
   return html`<dl id="storage" class="card totals">${facts.map(([name, value]) => html`<div><dt>${name}</dt><dd>${value}</dd></div>`)}</dl>`;
 }
 
-/** @param {{overview: Overview}} props */
-export function History({ overview }) {
+export function History() {
   const [range, setRange] = useState(RANGES[0]);
   const isRecent = range === RANGES[0];
-  const { answer, error } = useAnswer(`v1/history?hours=${range.hours}`, every(overview, isRecent ? 10 : 300));
+  const { answer, error } = usePolled(`v1/history?hours=${range.hours}`, isRecent ? 10 : 300);
   /** @type {Row[]} */
   const rows = (isRecent ? answer?.recent : answer?.hours) ?? [];
   // Many points of ten seconds make a restless line.
   const step = isRecent && rows.length > 90 ? 60_000 : range.step;
   const ran = rows.filter((it) => it.seconds);
   const groups = grouped(ran, step);
+  const plots = PLOTS.map(({ lines, ...plot }) => {
+    const measures = Object.values(lines);
+    const samples = groups.map((group) => ({ at: group[0].at, values: measures.map((measure) => measure(group)) }));
+    return html`<${Plot} ...${plot} lines=${Object.keys(lines)} samples=${samples} step=${step} />`;
+  });
   return html`
     <div class="switch ranges" role="group" aria-label="Time that the plots show">
       ${RANGES.map((it) => html`<button aria-pressed=${it === range} onClick=${() => setRange(it)}>${it.name}</button>`)}
     </div>
     <${Problem} error=${error} />
     ${answer && rows.length === 0 && html`<p class="card soft">The board has no figures for this time yet.</p>`}
-    ${
-      ran.length > 0 &&
-      html`<div class="plots">
-        ${PLOTS.map(({ lines, ...plot }) => {
-          const samples = groups.map((group) => ({
-            at: group[0].at,
-            values: Object.values(lines).map((measure) => measure(group)),
-          }));
-          return html`<${Plot} ...${plot} lines=${Object.keys(lines)} samples=${samples} step=${step} />`;
-        })}
-        <${Totals} rows=${rows} />
-        <${Database} overview=${overview} />
-      </div>`
-    }
+    ${ran.length > 0 && html`<div class="plots">${plots}<${Totals} rows=${rows} /><${Database} /></div>`}
   `;
 }

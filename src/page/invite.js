@@ -2,20 +2,21 @@
 
 import { ask } from "./api.js";
 import { list, moment } from "./format.js";
-import { every, useAction, useAnswer } from "./live.js";
+import { useAction, useOverview, usePolled } from "./live.js";
 import { QrCode } from "./qr.js";
-import { Confirm, Field, IfWriting, Outcome, submitting } from "./tools.js";
-import { Card, Copyable, Problem, html, useState } from "./ui.js";
+import { Confirm, Field, IfWriting, Outcome, useControls } from "./tools.js";
+import { Card, Copyable, Fold, Problem, caption, html, useState } from "./ui.js";
 
-/** @import { Invitation, Overview } from "./types.js" */
+/** @import { Invitation } from "./types.js" */
 /** @typedef {{state: string | null, number: number, local_ip: string | null, router_ip: string | null, is_mapped: boolean}} Port */
 /** @typedef {{key: string, until: number, until_hour: number, used_by: string | null}} Open */
 
 /** @param {{made: Invitation & {key: string}, network: string}} props */
 function Line({ made: { invitation, key, until, is_private, endpoints }, network }) {
+  const end = moment(until * 1000);
   const text =
     `Join my hypernode network "${network}", so that our boards watch over each other. Open your board's page, and paste this whole message there. ` +
-    `If the board is set up already, look under Settings, Start over. It works once, until ${moment(until * 1000)}.\n\n${invitation}`;
+    `If the board is set up already, look under Settings, Start over. It works once, until ${end}.\n\n${invitation}`;
   const body = encodeURIComponent(text);
   // Browsers offer `share` only with TLS. It fails when the user cancels.
   const share =
@@ -23,7 +24,7 @@ function Line({ made: { invitation, key, until, is_private, endpoints }, network
       ? html`<button onClick=${() => navigator.share({ text }).catch(() => {})}>Share</button>`
       : html`<a class="button" href="mailto:?subject=Invitation&body=${body}">Mail</a><a class="button" href="sms:?&body=${body}">Text message</a>`;
   return html`
-    <p>Send this to one friend, who pastes it into their board's page. It is no. ${key.slice(0, 4)}, and works once, until ${moment(until * 1000)}.</p>
+    <p>Send this to one friend, who pastes it into their board's page. It is no. ${key.slice(0, 4)}, and works once, until ${end}.</p>
     ${
       is_private &&
       html`<p class="note warn">
@@ -32,7 +33,7 @@ function Line({ made: { invitation, key, until, is_private, endpoints }, network
     }
     <${Copyable} label="The invitation" rows=${4} text=${text} />
     <div class="fields">${share}</div>
-    <details id="line-code"><summary class="opens">Show it as a QR code</summary><${QrCode} text=${invitation} label="QR code of the invitation" /></details>
+    <${Fold} id="line-code" title="Show it as a QR code"><${QrCode} text=${invitation} label="QR code of the invitation" /><//>
   `;
 }
 
@@ -53,8 +54,7 @@ function Router({ port: { state, number, local_ip, router_ip, is_mapped }, isPub
     ? "It earns its share with a closed port too, but each open one makes the network harder to break."
     : "One member with an open port is enough.";
   return html`<p class=${state ? "note warn" : ""}>${why} ${need}</p>
-    <details id="router" open=${!!state}>
-      <summary class="opens">How to open the port</summary>
+    <${Fold} id="router" open=${!!state} title="How to open the port">
       <ol class="todo">
         <li>Log in to your router${router_ip && html` at <a href="http://${router_ip}" target="_blank" rel="noreferrer">${router_ip}</a>`}. Its password is often on its label.</li>
         <li>Find <i>port forwarding</i>, also called <i>port sharing</i> or <i>virtual server</i>.</li>
@@ -62,14 +62,15 @@ function Router({ port: { state, number, local_ip, router_ip, is_mapped }, isPub
         <li>Let the router always give this board the same address.</li>
       </ol>
       <p class="soft small">Or switch on UPnP there, and the board opens the port itself. A FRITZ!Box needs that for each device: under <i>Internet, Permit Access</i>, choose this board and tick <i>Permit independent port sharing</i>.</p>
-    </details>`;
+    <//>`;
 }
 
-/** The router's steps alone, for a public network. @param {{overview: Overview}} props */
-export function RouterCard({ overview }) {
-  const { answer, error } = useAnswer(overview.access === "write" ? "v1/invitations" : null, every(overview, 3));
+/** The router's steps alone, for a public network. */
+export function RouterCard() {
+  const { canWrite } = useOverview();
+  const { answer, error } = usePolled(canWrite ? "v1/invitations" : null, 3);
   return html`<${Card} id="port" title="Your router">
-    <${IfWriting} overview=${overview}>${answer?.port && html`<${Router} port=${answer.port} isPublic />`}<//>
+    <${IfWriting}>${answer?.port && html`<${Router} port=${answer.port} isPublic />`}<//>
     <${Problem} error=${error} />
   <//>`;
 }
@@ -77,23 +78,20 @@ export function RouterCard({ overview }) {
 /** @param {{open: Open, revoke: (open: Open) => void}} props */
 function Row({ open, revoke }) {
   return html`<li class="item">
-    <p>${open.used_by ? html`Used by <b>${open.used_by}</b>` : "Not used yet"}<br /><span class="soft small">No. ${open.key.slice(0, 4)}, until ${moment(open.until * 1000)}</span></p>
+    <p>${open.used_by ? html`Used by <b>${open.used_by}</b>` : "Not used yet"}<br />${caption(`No. ${open.key.slice(0, 4)}, until ${moment(open.until * 1000)}`)}</p>
     <${Confirm} text="Revoke" label="Revoke no. ${open.key.slice(0, 4)}" yes="Revoke it" onYes=${() => revoke(open)}>
       <p>${open.used_by ? `This ends the request of ${open.used_by}.` : "Nobody can join with it then."}</p>
     <//>
   </li>`;
 }
 
-/** @param {{overview: Overview}} props */
-export function Invite({ overview }) {
+export function Invite() {
+  const { canWrite, network } = useOverview();
   const [made, setMade] = useState(/** @type {Invitation & {key: string} | null} */ (null));
   const [isRevoked, setRevoked] = useState(false);
-  const { isBusy, error, run } = useAction();
+  const { Form, Button, problem, isBusy, error } = useControls();
   const revoking = useAction();
-  const listed = useAnswer(
-    overview.access === "write" ? "v1/invitations" : null,
-    `${every(overview, 3)} ${isBusy} ${revoking.isBusy}`,
-  );
+  const listed = usePolled(canWrite ? "v1/invitations" : null, 3, isBusy, revoking.isBusy);
   /** @type {{invitations: Open[], port?: Port}} */
   const { invitations, port } = listed.answer ?? { invitations: [] };
   /** @param {Record<string, string>} values */
@@ -114,17 +112,16 @@ export function Invite({ overview }) {
     });
   return html`<${Card} id="invite" title="Invite a friend">
       <div class="stack" aria-live="polite">
-        ${made ? html`<${Line} key=${made.invitation} made=${made} network=${overview.network} />` : html`<p>With an invitation, a friend's board can ask to join. The members then decide.</p>`}
+        ${made ? html`<${Line} key=${made.invitation} made=${made} network=${network} />` : html`<p>With an invitation, a friend's board can ask to join. The members then decide.</p>`}
       </div>
-      <${IfWriting} overview=${overview}>
-        <form class="stack" onSubmit=${submitting(run, invite)}>
-          <button class=${made ? "" : "primary"} aria-disabled=${isBusy}>${made ? "Make another invitation" : "Make an invitation"}</button>
-          <${Problem} error=${error} />
-          <details open=${made?.is_private || !!error}>
-            <summary class="opens">Name your public address</summary>
+      <${IfWriting}>
+        <${Form} action=${invite}>
+          <${Button} class=${made ? "" : "primary"}>${made ? "Make another invitation" : "Make an invitation"}<//>
+          ${problem}
+          <${Fold} open=${made?.is_private || !!error} title="Name your public address">
             <${Field} name="address" inputmode="url" placeholder="anna.example.org" label="Your home's name or IP address on the internet, as your router shows it" />
-          </details>
-        </form>
+          <//>
+        <//>
       <//>
     <//>
     ${port && html`<${Card} id="port" title="Your router"><${Router} port=${port} /><//>`}

@@ -2,11 +2,11 @@
 
 import { ask } from "./api.js";
 import { count, number, shorten } from "./format.js";
-import { every, useAction, useAnswer, withChain } from "./live.js";
-import { Confirm, Outcome, submitting, typed } from "./tools.js";
-import { Card, Problem, html, sentence, useState } from "./ui.js";
+import { useAction, useOverview, usePolled } from "./live.js";
+import { Confirm, Outcome, typed, useControls } from "./tools.js";
+import { Card, Problem, caption, caution, hint, html, softText, useState } from "./ui.js";
 
-/** @import { Key, Overview, Space } from "./types.js" */
+/** @import { Key, Space } from "./types.js" */
 
 const SHOWN = 50;
 /** Characters of a value that are shown. */
@@ -25,71 +25,56 @@ function valueOf({ value, value_base64 }) {
 }
 
 function Put() {
-  const [revision, setRevision] = useState(0);
-  const { isBusy, error, run } = useAction();
-  /** @param {object} entry */
-  async function put(entry) {
-    setRevision(0);
-    setRevision((await ask("v1/kv/put", entry)).revision);
-  }
-  return html`<form onSubmit=${submitting(run, put)}>
+  const { Form, Button, problem, result } = useControls();
+  const put = (/** @type {object} */ entry) => ask("v1/kv/put", entry);
+  return html`<${Form} class="" action=${put}>
     <div class="fields">
       <input name="key" required aria-label="Key" placeholder="Key" autocapitalize="none" />
       <input name="value" aria-label="Value" placeholder="Value" autocapitalize="none" />
-      <button class="primary" aria-disabled=${isBusy}>Put</button>
+      <${Button} class="primary">Put<//>
     </div>
     <p class="soft small" role="status">
-      ${revision ? `Written in revision ${number(revision)}.` : "Every member can read and change every key."}
+      ${result ? `Written in revision ${number(result.revision)}.` : "Every member can read and change every key."}
     </p>
-    <${Problem} error=${error} />
-  </form>`;
+    ${problem}
+  <//>`;
 }
 
-/** @param {{overview: Overview}} props */
-function Keys({ overview }) {
+function Keys() {
+  const { canWrite, height, seal } = useOverview();
   const [prefix, setPrefix] = useState("");
-  const [deleted, setDeleted] = useState("");
-  const action = useAction();
+  const { isBusy, result: deleted, error: refusal, run } = useAction();
   const query = new URLSearchParams({ prefix, limit: `${SHOWN}`, stale: "1" });
-  const { answer, error } = useAnswer(
-    `v1/kv?${query}`,
-    `${withChain(overview)} ${every(overview, 3)} ${action.isBusy}`,
-  );
+  const { answer, error } = usePolled(`v1/kv?${query}`, 3, height, seal?.index, isBusy);
   // With `if_revision`, a value that somebody has written meanwhile is not deleted unseen.
   const remove = (/** @type {Key} */ it) =>
-    action.run(async () => {
-      setDeleted("");
+    run(async () => {
       await ask("v1/kv/delete", { key: it.key, key_base64: it.key_base64, if_revision: it.revision });
-      setDeleted(nameOf(it));
+      return nameOf(it);
     });
-  /** @type {Key[]} */
+  const row = (/** @type {Key} */ key) => html`<li class="item" key="${nameOf(key)} ${key.revision}">
+    <div>
+      <p class="content small" dir="auto"><b>${nameOf(key)}</b> <span class="soft">revision\u00a0${number(key.revision)}</span></p>
+      <p class="content" dir="auto">${valueOf(key)}</p>
+    </div>
+    ${
+      canWrite &&
+      html`<${Confirm} text="Delete" label="Delete ${nameOf(key)}" yes="Delete it" onYes=${() => remove(key)}><p>Delete this key for all members?</p><//>`
+    }
+  </li>`;
   const keys = answer?.keys ?? [];
-  const aside =
-    answer && html`<span class="soft small">${count(answer.count, "key")}, revision ${number(answer.revision)}</span>`;
+  const aside = answer && `${count(answer.count, "key")}, revision ${number(answer.revision)}`;
   return html`<${Card} id="keys" title="Keys" aside=${aside}>
-    ${overview.access === "write" && html`<${Put} />`}
+    ${canWrite && html`<${Put} />`}
     <div class="fields">
       <input name="prefix" type="search" aria-label="Show the keys that begin with" placeholder="Show the keys that begin with…"
         autocapitalize="none" value=${prefix} onInput=${typed(setPrefix)} />
     </div>
-    <${Outcome} text=${action.isBusy ? "Deleting…" : deleted && `Deleted ${shorten(deleted, 60)}.`} />
-    <${Problem} error=${action.error ?? error} />
-    ${answer?.count === 0 && html`<p class="soft">${prefix ? "No key begins with this." : "There are no keys."}</p>`}
-    <ul class="rows">
-      ${keys.map(
-        (key) => html`<li class="item" key="${nameOf(key)} ${key.revision}">
-          <div>
-            <p class="content small" dir="auto"><b>${nameOf(key)}</b> <span class="soft">revision\u00a0${number(key.revision)}</span></p>
-            <p class="content" dir="auto">${valueOf(key)}</p>
-          </div>
-          ${
-            overview.access === "write" &&
-            html`<${Confirm} text="Delete" label="Delete ${nameOf(key)}" yes="Delete it" onYes=${() => remove(key)}><p>Delete this key for all members?</p><//>`
-          }
-        </li>`,
-      )}
-    </ul>
-    ${answer?.count > keys.length && html`<p class="soft small">These are the first. Type more of a key to see others.</p>`}
+    <${Outcome} text=${isBusy ? "Deleting…" : deleted && `Deleted ${shorten(deleted, 60)}.`} />
+    <${Problem} error=${refusal ?? error} />
+    ${answer?.count === 0 && softText(prefix ? "No key begins with this." : "There are no keys.")}
+    <ul class="rows">${keys.map(row)}</ul>
+    ${answer?.count > keys.length && hint("These are the first. Type more of a key to see others.")}
   <//>`;
 }
 
@@ -100,30 +85,23 @@ function compared({ root }) {
   return `Root ${root.hash.slice(0, 8)} at block ${number(root.height)}: the same at ${root.agree.join(", ") || "no member"}.${others}`;
 }
 
-/** @param {{overview: Overview}} props */
-function Spaces({ overview }) {
-  const { answer, error } = useAnswer("v1/spaces", every(overview, 3));
-  /** @type {Space[]} */
-  const spaces = answer?.spaces ?? [];
+function Spaces() {
+  const { answer, error } = usePolled("v1/spaces", 3);
+  const row = (/** @type {Space} */ space) => html`<li key=${space.topic}>
+    <p class="spread"><b>${space.topic} ${PHASES[space.phase]}</b>${caption(`block ${number(space.height)}`)}</p>
+    ${caution(space.reason)}
+    ${hint(compared(space))}
+  </li>`;
   return html`<${Card} id="spaces" title="Key spaces">
     <${Problem} error=${error} />
-    ${answer && spaces.length === 0 && html`<p class="soft">None runs on this node.</p>`}
-    <ul class="rows">
-      ${spaces.map(
-        (space) => html`<li key=${space.topic}>
-          <p class="spread"><b>${space.topic} ${PHASES[space.phase]}</b><span class="soft small">block ${number(space.height)}</span></p>
-          ${space.reason && html`<p class="note warn">${sentence(space.reason)}</p>`}
-          <p class="soft small">${compared(space)}</p>
-        </li>`,
-      )}
-    </ul>
+    ${answer?.spaces.length === 0 && softText("None runs on this node.")}
+    <ul class="rows">${answer?.spaces.map(row)}</ul>
   <//>`;
 }
 
-/** @param {{overview: Overview}} props */
-export function Store({ overview }) {
+export function Store() {
   return html`<div class="columns">
-    <div><${Keys} overview=${overview} /></div>
-    <div><${Spaces} overview=${overview} /></div>
+    <div><${Keys} /></div>
+    <div><${Spaces} /></div>
   </div>`;
 }

@@ -1,11 +1,9 @@
 // Leaving the network, which is a vote to drop this node.
 
 import { ask } from "./api.js";
-import { every, useAction, useAnswer } from "./live.js";
-import { Confirm, IfWriting, Outcome } from "./tools.js";
-import { Card, Problem, html, sentence } from "./ui.js";
-
-/** @import { Overview } from "./types.js" */
+import { useOverview, usePolled } from "./live.js";
+import { Confirm, IfWriting, Outcome, useControls } from "./tools.js";
+import { Card, Problem, caution, html } from "./ui.js";
 
 /** @type {Record<string, string[]>} */
 const STAGES = {
@@ -17,11 +15,10 @@ const STAGES = {
   left: ["good", "This board has left the network. You can switch it off."],
 };
 
-/** @param {{overview: Overview}} props */
-export function Leave({ overview }) {
-  const { isBusy, error, run } = useAction();
-  const { answer, error: unread } = useAnswer("v1/members", every(overview, 3));
-  const { leaving, network } = overview;
+export function Leave() {
+  const { leaving, network } = useOverview();
+  const { Button, error, run } = useControls();
+  const { answer, error: unread } = usePolled("v1/members", 3);
   /** @type {{address: string, votes: boolean}[]} */
   const members = answer?.members ?? [];
   const obstacle = !members.some((it) => it.address === answer.own)
@@ -31,25 +28,18 @@ export function Leave({ overview }) {
   const [tone, text] = leaving ? STAGES[leaving] : ["idle", answer && obstacle];
   const vote = (/** @type {boolean} */ isFor) =>
     run(() => ask("v1/votes", { decision: { drop: { member: answer.own } }, for: isFor }));
-  const warning = answer?.leave_warning && html`<p class="note warn">${sentence(answer.leave_warning)}</p>`;
+  const warning = caution(answer?.leave_warning);
+  const isAsked = leaving === "asked";
+  const stay = html`<${Button} id="stay" onClick=${() => vote(false)}>Stay after all<//>`;
+  const leave = html`<${Confirm} text="Leave…" yes="Yes, leave for good" onYes=${() => vote(true)}>
+    <p><b>Leave ${network}?</b> Once the others have agreed, you cannot undo it.</p>${warning}
+  <//>`;
   return html`<${Card} id="leave" title="Leave the network">
     <p>Your monitors and alerts end, and what you have written stays with the others. To come back, you need a new invitation.</p>
     <${Outcome} tone=${tone} text=${text} />
-    ${leaving === "asked" && warning}
-    ${
-      (!obstacle || leaving === "asked") &&
-      html`<${IfWriting} overview=${overview}>
-        ${
-          leaving === "asked"
-            ? html`<button id="stay" aria-disabled=${isBusy} onClick=${() => vote(false)}>Stay after all</button>`
-            : !leaving &&
-              html`<${Confirm} text="Leave…" yes="Yes, leave for good" onYes=${() => vote(true)}>
-                <p><b>Leave ${network}?</b> Once the others have agreed, you cannot undo it.</p>${warning}
-              <//>`
-        }
-      <//>`
-    }
-    ${answer && (obstacle || leaving === "asked") && html`<div class="fields"><a class="button" href="#/settings/start-over">Start over instead</a></div>`}
+    ${isAsked && warning}
+    ${(isAsked || !obstacle) && html`<${IfWriting}>${isAsked ? stay : !leaving && leave}<//>`}
+    ${answer && (obstacle || isAsked) && html`<div class="fields"><a class="button" href="#/settings/start-over">Start over instead</a></div>`}
     <${Problem} error=${error ?? unread} />
   <//>`;
 }

@@ -4,7 +4,7 @@
 // height or the minute. So a hidden tab, or a node that is down, gets no other requests.
 
 import { ask, session } from "./api.js";
-import { useEffect, useRef, useState } from "./ui.js";
+import { createContext, useContext, useEffect, useRef, useState } from "./ui.js";
 
 /** @import { Failure } from "./api.js" */
 /** @import { Overview } from "./types.js" */
@@ -12,6 +12,9 @@ import { useEffect, useRef, useState } from "./ui.js";
 export const POLL_MS = 1000;
 /** An overview of this age says nothing about the present, for example after the computer has slept. */
 const OLD_MS = 4000;
+/** Gives the last overview to all views. @type {ReturnType<typeof createContext<Overview & {canWrite: boolean}>>} */
+export const OverviewContext = createContext();
+export const useOverview = () => useContext(OverviewContext);
 
 /**
  * @typedef {object} Live
@@ -23,7 +26,7 @@ const OLD_MS = 4000;
  */
 
 /** @param {string | null} token @returns {Live} */
-export function useOverview(token) {
+export function useLive(token) {
   const [live, setLive] = useState(
     /** @type {Live} */ ({ overview: null, receivedAt: 0, isFresh: false, error: null }),
   );
@@ -79,16 +82,13 @@ export function useAnswer(path, version) {
   useEffect(() => {
     if (path === null) return;
     const number = ++count.sent;
-    /** @param {(old: typeof state) => typeof state} change */
-    function show(change) {
+    /** @param {any} answer @param {Failure | null} error */
+    function show(answer, error = null) {
       if (number < count.shown) return;
       count.shown = number;
-      setState(change);
+      setState((old) => ({ path, answer: error && old.path === path ? old.answer : answer, error }));
     }
-    ask(path).then(
-      (answer) => show(() => ({ path, answer, error: null })),
-      (error) => show((old) => ({ path, answer: old.path === path ? old.answer : null, error })),
-    );
+    ask(path).then(show, (error) => show(null, error));
   }, [path, version]);
   return state.path === path ? state : nothing;
 }
@@ -102,25 +102,35 @@ export function every(overview, seconds) {
 }
 
 /**
- * A `version` for `useAnswer` that changes with each block and each seal.
- * @param {Overview} overview
+ * The answer to a GET, which is repeated every so many seconds, when one of `inputs` changes, and on `refresh`.
+ * @param {string | null} path @param {number} seconds @param {unknown[]} inputs
  */
-export function withChain(overview) {
-  return `${overview.height} ${overview.seal?.index} ${every(overview, 30)}`;
+export function usePolled(path, seconds, ...inputs) {
+  const [refreshes, setRefreshes] = useState(0);
+  const version = [every(useOverview(), seconds), refreshes, ...inputs].join();
+  return { ...useAnswer(path, version), refreshes, refresh: () => setRefreshes((it) => it + 1) };
 }
 
-/** What a button does. `run` ignores a second press while the first is under way, and keeps the failure. */
+/** The answer to a GET, which is repeated with each block and each seal. @param {string | null} path */
+export function useChain(path) {
+  const { height, seal } = useOverview();
+  return usePolled(path, 30, height, seal?.index);
+}
+
+/** @type {{isBusy: boolean, result?: any, error: Failure | null}} */
+const IDLE = { isBusy: false, error: null };
+
+/** What a button does. `run` ignores a second press while the first is under way, and keeps its result or its failure. */
 export function useAction() {
-  const [state, setState] = useState({ isBusy: false, error: /** @type {Failure | null} */ (null) });
-  /** @param {() => Promise<void>} action */
+  const [state, setState] = useState(IDLE);
+  /** @param {() => Promise<unknown>} action */
   async function run(action) {
     if (state.isBusy) return;
     setState({ isBusy: true, error: null });
     try {
-      await action();
-      setState({ isBusy: false, error: null });
+      setState({ ...IDLE, result: await action() });
     } catch (error) {
-      setState({ isBusy: false, error: /** @type {Failure} */ (error) });
+      setState({ ...IDLE, error: /** @type {Failure} */ (error) });
     }
   }
   return { ...state, run };

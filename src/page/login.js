@@ -2,11 +2,11 @@
 
 import { ask, setToken } from "./api.js";
 import { duration } from "./format.js";
-import { every, useAction, useAnswer } from "./live.js";
-import { Field, submitting } from "./tools.js";
-import { Card, Problem, html, useRef, useState } from "./ui.js";
+import { useOverview, usePolled } from "./live.js";
+import { Field, useControls } from "./tools.js";
+import { Card, Fold, html, softText, useState } from "./ui.js";
 
-/** @import { Login, Overview } from "./types.js" */
+/** @import { Login } from "./types.js" */
 
 /** @param {{name: string, label: string, isNew?: boolean}} props */
 function PasswordField({ name, label, isNew = false }) {
@@ -24,24 +24,19 @@ function PasswordField({ name, label, isNew = false }) {
  * @param {{path: string, button: string, onDone?: () => void, children: unknown}} props
  */
 function PasswordForm({ path, button, onDone, children }) {
-  const { isBusy, error, run } = useAction();
-  const form = useRef(/** @type {HTMLFormElement | null} */ (null));
-  const submit = submitting(run, async (values) => {
+  const { Form, Button, problem } = useControls();
+  /** @param {object} values @param {HTMLFormElement} form */
+  async function submit(values, form) {
     setToken((await ask(path, values)).token);
-    form.current?.reset();
+    form.reset();
     onDone?.();
-  });
-  return html`<form class="stack" ref=${form} onSubmit=${submit}>
+  }
+  return html`<${Form} action=${submit}>
     <input hidden autocomplete="username" value="hypernode" />
     ${children}
-    <${Problem} error=${error} />
-    <div class="fields"><button class="primary" aria-disabled=${isBusy}>${button}</button></div>
-  </form>`;
-}
-
-/** @param {Overview} overview @returns {Login | null} */
-function useLogin(overview) {
-  return useAnswer("login", every(overview, 5)).answer;
+    ${problem}
+    <div class="fields"><${Button} class="primary">${button}<//></div>
+  <//>`;
 }
 
 function HowToClaim() {
@@ -50,7 +45,7 @@ function HowToClaim() {
       file <code>rpi-preseed.toml</code> on the card, and create that file if it is not there:
     </p>
     <pre class="note idle">${"[hypernode]\nreset_password = true"}</pre>
-    <p class="soft">Start the board, and choose a password here within an hour.</p>
+    ${softText("Start the board, and choose a password here within an hour.")}
     <p class="soft">
       In a terminal, <code>sudo hypernode page --reset-password</code> does the same,
       and <code>hypernode page</code> prints a link that logs you in.
@@ -70,10 +65,10 @@ function LoginForm({ login: { has_password, claim_seconds_left: seconds } }) {
       <${HowToClaim} />`;
   }
   return html`<${PasswordForm} path=${isClaim ? "claim" : "login"} button=${isClaim ? "Set the password" : "Log in"}>
-      ${isClaim && html`<p class="soft">Whoever sets the password first owns this board. You have ${duration(seconds * 1000)} for that.</p>`}
+      ${isClaim && softText(`Whoever sets the password first owns this board. You have ${duration(seconds * 1000)} for that.`)}
       <${PasswordField} name="password" label=${isClaim ? "New password" : "Password of this board"} isNew=${isClaim} />
     <//>
-    ${!isClaim && html`<details class="small"><summary class="opens">Forgot the password?</summary><${HowToClaim} /></details>`}`;
+    ${!isClaim && html`<${Fold} class="small" title="Forgot the password?"><${HowToClaim} /><//>`}`;
 }
 
 /** @param {{login: Login | null}} props */
@@ -83,24 +78,21 @@ export function LoginCard({ login }) {
   return html`<${Card} id="login" title=${title}><${LoginForm} login=${login} /><//>`;
 }
 
-/**
- * Stands in the place of what only the owner may see.
- * @param {{overview: Overview}} props
- */
-export function LogIn({ overview }) {
-  return html`<${LoginCard} login=${useLogin(overview)} />`;
+/** Stands in the place of what only the owner may see. */
+export function LogIn() {
+  return html`<${LoginCard} login=${usePolled("login", 5).answer} />`;
 }
 
-/** @param {{overview: Overview}} props */
-export function Password({ overview }) {
-  const login = useLogin(overview);
+export function Password() {
+  const { canWrite } = useOverview();
+  const login = usePolled("login", 5).answer;
   const [isChanged, setChanged] = useState(false);
   function content() {
     if (!login) return null;
     if (login.claim_seconds_left !== null || !login.has_password) return html`<${LoginForm} login=${login} />`;
-    if (overview.access !== "write") return html`<p class="soft">This login can only look.</p>`;
+    if (!canWrite) return softText("This login can only look.");
     return html`<${PasswordForm} path="v1/password" button="Change the password" onDone=${() => setChanged(true)}>
-      <p class="soft">A new password logs out all other browsers that have used the old one. Login links and tokens of programs stay valid.</p>
+      ${softText("A new password logs out all other browsers that have used the old one. Login links and tokens of programs stay valid.")}
       <${PasswordField} name="old_password" label="Present password" />
       <${PasswordField} name="password" label="New password" isNew />
     <//>`;

@@ -1,19 +1,19 @@
 // The homes, that is the members, each with its state, its ping, and its last 30 days.
 
 import { byName, count, day, delay, duration, moment, percent } from "./format.js";
-import { every, useAnswer } from "./live.js";
-import { Card, html } from "./ui.js";
+import { useOverview, usePolled } from "./live.js";
+import { Card, hint, html, legend, softText } from "./ui.js";
 
-/** @import { Days, Member, Overview, Past } from "./types.js" */
+/** @import { Days, Member, Past } from "./types.js" */
 
 /** The median latency that stands for more than 500 ms. */
 const SLOW = 65535;
 
 /** @param {Member} member @param {number} now */
 function state(member, now) {
-  if (member.unknown) return member.since === null ? "unknown" : `unknown for ${duration(now - member.since * 1000)}`;
-  if (member.state === "away")
-    return member.since === null ? "away" : `away for ${duration(now - member.since * 1000)}`;
+  const length = member.since === null ? "" : ` for ${duration(now - member.since * 1000)}`;
+  if (member.unknown) return `unknown${length}`;
+  if (member.state === "away") return `away${length}`;
   if (member.state === "new" && member.own) return "just joined";
   if (member.state !== "up") return member.state === "new" ? "not heard yet" : member.state;
   if (member.own) return "up";
@@ -38,8 +38,8 @@ const VERDICTS = {
   unreachable: "unreachable",
 };
 
-/** @param {{outage: Past["outages"][number]}} props */
-function Outage({ outage }) {
+/** @param {Past["outages"][number]} outage */
+function outageRow(outage) {
   const length = `${outage.is_exact ? "" : "about "}${duration(outage.to - outage.from)}${outage.is_ongoing ? " so far" : ""}`;
   const why = VERDICTS[outage.verdict ?? ""] ?? CAUSES[outage.cause] ?? "cause unknown";
   const cause = outage.confirmed ? why : "only one member says so";
@@ -73,56 +73,51 @@ function Month({ past, days, isAway }) {
     </div>
     ${
       outages === 0
-        ? html`<p class="spread soft small"><span>${present}${ping}</span><span>${past.undecided > 0 ? `contact lost ${count(past.undecided, "time")}` : isKnown && !isAway && "no outages"}</span></p>`
+        ? legend(
+            `${present}${ping}`,
+            past.undecided > 0 ? `contact lost ${count(past.undecided, "time")}` : isKnown && !isAway && "no outages",
+          )
         : html`<details class="soft small">
             <summary class="spread"><span>${present}${ping}</span><span class="opens">${outages < 10 ? count(outages, "outage") : "last 10 outages"}</span></summary>
-            <ul>
-              ${past.outages.map((outage) => html`<${Outage} outage=${outage} />`)}
-            </ul>
+            <ul>${past.outages.map(outageRow)}</ul>
           </details>`
     }
   `;
 }
 
-/** @param {{overview: Overview}} props */
-export function Members({ overview }) {
-  const { members, member_count: total } = overview;
+/** @param {Member} member @param {Days | null} month @param {number} now */
+function row(member, month, now) {
+  const { name, own, votes, unknown, silent } = member;
+  const past = month?.members.find((it) => it.name === name);
+  return html`<li key=${name} data-name=${name}>
+    <p class="spread">
+      <span>
+        <b>${name}</b>
+        ${own && html` <span class="tag">yours</span>`}
+        ${!votes && html` <span class="tag">no vote</span>`}
+      </span>
+      <span class="state ${unknown || (silent && member.state === "up") ? "soft" : member.state}">${state(member, now)}</span>
+    </p>
+    ${month && past && html`<${Month} past=${past} days=${month.days} isAway=${member.state === "away"} />`}
+  </li>`;
+}
+
+export function Members() {
+  const { members, member_count: total, canWrite, reasons, seal, time } = useOverview();
   const up = members.filter((it) => (it.state === "up" && !it.silent) || (it.state === "new" && it.own)).length;
   const away = members.filter((it) => it.state === "away").length;
-  const isOffline = overview.reasons.some((it) => it.code === "line_down");
+  const isOffline = reasons.some((it) => it.code === "line_down");
   const mayRemove = members.some((it) => it.own && it.votes);
-  /** @type {Days | null} */
-  const month = useAnswer(
-    "overview/days",
-    `${every(overview, 30)} ${total} ${up} ${away} ${overview.seal?.index ? 1 : 0}`,
-  ).answer;
-  const aside =
-    members.length > 0 &&
-    html`<span class="soft small">${!isOffline && `${up} of ${members.length} up · `}last 30 days</span>`;
+  const month = usePolled("overview/days", 30, total, up, away, seal?.index ? 1 : 0).answer;
+  const aside = members.length > 0 && `${isOffline ? "" : `${up} of ${members.length} up · `}last 30 days`;
+  const link =
+    total === 1
+      ? html`<a href="#/settings/start-over">Join a friend</a>`
+      : mayRemove && html`<a href="#/settings/members">Remove a member</a>`;
   return html`<${Card} id="members" title="Homes" aside=${aside}>
-    <ul class="rows">
-      ${[...members].sort(byName).map((member) => {
-        const past = month?.members.find(({ name }) => name === member.name);
-        return html`<li key=${member.name} data-name=${member.name}>
-          <p class="spread">
-            <span>
-              <b>${member.name}</b>
-              ${member.own && html` <span class="tag">yours</span>`}
-              ${!member.votes && html` <span class="tag">no vote</span>`}
-            </span>
-            <span class="state ${member.unknown || (member.silent && member.state === "up") ? "soft" : member.state}">${state(member, overview.time)}</span>
-          </p>
-          ${month && past && html`<${Month} past=${past} days=${month.days} isAway=${member.state === "away"} />`}
-        </li>`;
-      })}
-    </ul>
-    ${members.length === 0 && html`<p class="soft">The board cannot list any members at present.</p>`}
-    ${
-      members.length > 0 &&
-      total > members.length &&
-      html`<p class="soft small">These are ${members.length} of ${total}.</p>`
-    }
-    ${overview.access === "write" && total > 1 && html`<p class="spread"><a href="#/settings/invite">Invite a friend</a>${mayRemove && html`<a href="#/settings/members">Remove a member</a>`}</p>`}
-    ${overview.access === "write" && total === 1 && html`<p class="spread"><a href="#/settings/invite">Invite a friend</a><a href="#/settings/start-over">Join a friend</a></p>`}
+    <ul class="rows">${[...members].sort(byName).map((it) => row(it, month, time))}</ul>
+    ${members.length === 0 && softText("The board cannot list any members at present.")}
+    ${members.length > 0 && total > members.length && hint(`These are ${members.length} of ${total}.`)}
+    ${canWrite && total > 0 && html`<p class="spread"><a href="#/settings/invite">Invite a friend</a>${link}</p>`}
   <//>`;
 }

@@ -4,11 +4,11 @@ import { ask } from "./api.js";
 import { LastQuestion } from "./change.js";
 import { hasVote } from "./decisions.js";
 import { list } from "./format.js";
-import { every, useAction, useAnswer } from "./live.js";
+import { useAction, useOverview, usePolled } from "./live.js";
 import { Confirm } from "./tools.js";
-import { Card, Problem, html, useState } from "./ui.js";
+import { Card, Problem, caution, hint, html, softText, useState } from "./ui.js";
 
-/** @import { Listed, Membership, Overview } from "./types.js" */
+/** @import { Listed, Membership } from "./types.js" */
 /** @typedef {Pick<Listed, "name" | "address" | "state" | "votes" | "weight">} Seat */
 
 const title = (/** @type {Seat} */ member) => member.name ?? member.address;
@@ -24,24 +24,20 @@ function GoOn({ absent, isNew }) {
     setGone(gone.includes(who) ? gone.filter((it) => it !== who) : [...gone, who]);
   // Only a member that a seal has heard from can get a vote.
   if (isNew)
-    return html`<${Card} id="go-on" title="Is a board gone for good?">
+    return html`
       <p>This board had only just joined, so it cannot go on without ${list(absent.map(title))}. Wait for them, or start over.</p>
       <div class="fields"><a class="button" href="#/settings/start-over">Start over</a></div>
-    <//>`;
-  return html`<${Card} id="go-on" title="Is a board gone for good?">
-    <p>Without ${list(absent.map(title))}, nothing new can be saved, and nobody can join or be removed.</p>
-    <p class="soft">After a power cut or a dead line, just wait. If a card has died, its owner can restore their backup. Otherwise this board can go on, with all its monitors and records.</p>
-    ${absent.length > 1 && absent.map((it) => html`<label class="flag"><input type="checkbox" value=${title(it)} checked=${gone.includes(it.address)} onChange=${() => toggle(it.address)} /> ${title(it)} is gone for good</label>`)}
-    ${
-      chosen.length > 0 &&
-      (isAsking
-        ? html`<${LastQuestion} order=${{ action: "go_on_without", gone: chosen.map((it) => it.address) }} yes="Yes, go on" onCancel=${() => setAsking(false)}>
-            <p><b>Go on without ${names}?</b> Ask them first, since you cannot undo this. If their board still runs, there will be two networks, and it has to start over to come back.</p>
-            <p>Every member who stays has to do the same on their own page. Afterwards make a new backup, and new invitations.</p>
-          <//>`
-        : html`<div class="fields"><button class="asks" onClick=${() => setAsking(true)}>Go on without ${names}…</button></div>`)
-    }
+    `;
+  const question = html`<${LastQuestion} order=${{ action: "go_on_without", gone: chosen.map((it) => it.address) }} yes="Yes, go on" onCancel=${() => setAsking(false)}>
+    <p><b>Go on without ${names}?</b> Ask them first, since you cannot undo this. If their board still runs, there will be two networks, and it has to start over to come back.</p>
+    <p>Every member who stays has to do the same on their own page. Afterwards make a new backup, and new invitations.</p>
   <//>`;
+  const button = html`<div class="fields"><button class="asks" onClick=${() => setAsking(true)}>Go on without ${names}…</button></div>`;
+  return html`
+    <p>Without ${list(absent.map(title))}, nothing new can be saved, and nobody can join or be removed.</p>
+    ${softText("After a power cut or a dead line, just wait. If a card has died, its owner can restore their backup. Otherwise this board can go on, with all its monitors and records.")}
+    ${absent.length > 1 && absent.map((it) => html`<label class="flag"><input type="checkbox" value=${title(it)} checked=${gone.includes(it.address)} onChange=${() => toggle(it.address)} /> ${title(it)} is gone for good</label>`)}
+    ${chosen.length > 0 && (isAsking ? question : button)}`;
 }
 
 /** @param {{member: Seat, membership: Membership, vote: ((member: Seat, isFor: boolean) => void) | false}} props */
@@ -59,31 +55,32 @@ function Row({ member, membership, vote }) {
         ? html`<button onClick=${() => vote(member, false)}>Take my vote back</button>`
         : html`<${Confirm} text="Remove…" label="Remove ${name}" yes="Yes, remove ${name}" onYes=${() => vote(member, true)}>
             <p>The monitors and alerts of ${name} end. Coming back takes a new invitation. ${voters > 1 && "More than two thirds of the voters have to agree."}</p>
-            ${member.votes && voters <= 4 && html`<p class="note warn">With fewer than four voters, all of them have to run.</p>`}
+            ${member.votes && voters <= 4 && caution("With fewer than four voters, all of them have to run.")}
           <//>`)
     }
   </li>`;
 }
 
-/** @param {{overview: Overview}} props */
-export function ManageMembers({ overview }) {
+export function ManageMembers() {
+  const { canWrite } = useOverview();
   const { isBusy, error, run } = useAction();
-  const { answer, error: unread } = useAnswer("v1/members", `${every(overview, 3)} ${isBusy}`);
+  const { answer, error: unread } = usePolled("v1/members", 3, isBusy);
   if (!answer) return html`<${Problem} error=${unread} />`;
   /** @type {Membership} */
   const { members, leaving, own } = answer;
   const [all, others] = [[...members, ...leaving], members.filter((it) => it.address !== own)];
   const absent = all.filter((it) => it.address !== own && it.state === "away");
-  const mayAct = overview.access === "write" && others.length < members.length;
+  const mayAct = canWrite && others.length < members.length;
   const isStalled = 3 * votes(absent) >= votes(all);
   /** @param {Seat} member @param {boolean} isFor */
   const vote = ({ address }, isFor) =>
     run(() => ask("v1/votes", { decision: { drop: { member: address } }, for: isFor }));
-  return html`${mayAct && isStalled && html`<${GoOn} absent=${absent} isNew=${members.some((it) => it.address === own && it.state === "new")} />`}
+  const isNew = members.some((it) => it.address === own && it.state === "new");
+  return html`${mayAct && isStalled && html`<${Card} id="go-on" title="Is a board gone for good?"><${GoOn} absent=${absent} isNew=${isNew} /><//>`}
     <${Card} id="membership" title="The other members">
       ${others.length === 0 && html`<p>There are none. <a href="#/settings/invite">Invite a friend</a>, or <a href="#/settings/start-over">join one</a>.</p>`}
       <ul class="rows">${others.map((it) => html`<${Row} key=${it.address} member=${it} membership=${answer} vote=${mayAct && !isStalled && hasVote(answer) && vote} />`)}</ul>
-      ${!hasVote(answer) && html`<p class="soft small">Only members with a vote can remove somebody. Everybody gets one once four boards run.</p>`}
+      ${!hasVote(answer) && hint("Only members with a vote can remove somebody. Everybody gets one once four boards run.")}
       <${Problem} error=${error ?? unread} />
     <//>`;
 }

@@ -2,11 +2,10 @@
 // defaults, and keeps what the page cannot read, such as headers.
 
 import { ask } from "./api.js";
-import { interval } from "./format.js";
-import { useAction } from "./live.js";
+import { BROWSER_ZONE, after, interval } from "./format.js";
 import { linkTo } from "./monitor-list.js";
-import { Switch, submitting } from "./tools.js";
-import { Card, Problem, html, useState } from "./ui.js";
+import { Field, Switch, useControls } from "./tools.js";
+import { Card, Fold, hint, html, softText, useState } from "./ui.js";
 
 /** @import { Monitor } from "./types.js" */
 /** @typedef {Record<string, any>} Values by the keys of `POST /v1/monitors` */
@@ -22,7 +21,6 @@ const KINDS = {
 const DAY = 86400;
 const SECONDS = [30, 60, 300, 900, 3600, 6 * 3600, DAY];
 const PATIENCE = ["", 0, 60, 120, 180, 300, 600, 900, 1800, 3600, 6 * 3600, DAY];
-const OWN_ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone;
 const DEFAULTS = { every_seconds: 60, timeout_seconds: 10, status: "200-299", certificate_days: 14, record: "A" };
 
 /** @param {Monitor} monitor @returns {Values} */
@@ -51,9 +49,8 @@ function controls(values, set) {
   const on = (key, read) => (/** @type {{target: HTMLInputElement}} */ event) => set(key, read(event.target));
   return {
     /** @param {string} key @param {string} label */
-    text: (key, label, attributes = {}, tag = "input") => html`<label>${label}
-      <${tag} name=${key} value=${values[key] ?? ""} onInput=${on(key, (it) => it.value)} autocapitalize="none" autocomplete="off"
-        spellcheck=${false} ...${attributes} /></label>`,
+    text: (key, label, attributes = {}) =>
+      html`<${Field} label=${label} name=${key} value=${values[key] ?? ""} onInput=${on(key, (it) => it.value)} ...${attributes} />`,
     /** @param {string} key @param {string} label */
     flag: (key, label) => html`<label class="flag">
       <input type="checkbox" name=${key} checked=${!!values[key]} onChange=${on(key, (it) => it.checked)} />${label}</label>`,
@@ -71,23 +68,22 @@ function Fields({ values, set, isNew }) {
   const { kind } = values;
   const name = isNew && text("name", "Name", { required: true, maxlength: 100 });
   const isPublic = flag("public", "Show it on the status page, which needs no login");
-  const after = (/** @type {number} */ seconds) => (seconds ? `after ${interval(seconds)}` : "at once");
   const downAfter = choice("down_after", "Tell me that it is down", PATIENCE, after);
-  const zone = text("time_zone", "Time zone", { placeholder: OWN_ZONE });
+  const zone = text("time_zone", "Time zone", { placeholder: BROWSER_ZONE });
   const quiet = [
     choice("up_after", "Tell me that it is up again", PATIENCE, after),
     text("maintenance", "Maintenance, without alarms (optional)", { placeholder: "Sun 03:00-04:00" }),
     !!values.maintenance && !values.cron && zone,
   ];
   if (kind === "job") {
-    return html`<p class="soft">A job, such as a backup, calls a URL whenever it has run. You are told if it is late.</p>
+    return html`${softText("A job, such as a backup, calls a URL whenever it has run. You are told if it is late.")}
       ${name}
       ${text("cron", "Its cron line (optional)", { placeholder: "30 2 * * *" })}
       ${values.cron ? zone : choice("every_seconds", "It runs every", [...SECONDS, 7 * DAY, 31 * DAY, 366 * DAY])}
       ${choice("grace_seconds", "It may be late by", SECONDS)}
       ${isPublic}
       ${!isNew && flag("new_secret", "Replace its URL; the old one stops working")}
-      <details><summary class="opens">More options</summary>${downAfter}${quiet}</details>`;
+      <${Fold} title="More options">${downAfter}${quiet}<//>`;
   }
   return html`${name}
     ${text("target", KINDS[kind].label, { required: true, inputmode: "url", placeholder: KINDS[kind].example })}
@@ -101,8 +97,7 @@ function Fields({ values, set, isNew }) {
     ${choice("every_seconds", "Probe every", SECONDS)}
     ${downAfter}
     ${isPublic}
-    <details>
-      <summary class="opens">More options</summary>
+    <${Fold} title="More options">
       ${quiet}
       ${choice("timeout_seconds", "Wait for an answer for", [2, 5, 10, 25])}
       ${kind === "dns" && text("server", "Name server (optional)")}
@@ -114,18 +109,16 @@ function Fields({ values, set, isNew }) {
           choice("certificate_days", "Warn before the certificate ends", [0, 3, 7, 14, 30], (days) =>
             days ? interval(days * DAY) : "never",
           ),
-          text(
-            "headers",
-            "Headers, one a line. They stay on this board, so only it probes.",
-            { placeholder: "Name: value" },
-            "textarea",
-          ),
+          text("headers", "Headers, one a line. They stay on this board, so only it probes.", {
+            placeholder: "Name: value",
+            tag: "textarea",
+          }),
           values.has_headers && flag("drops_headers", "Remove the stored headers, which are not shown here"),
           flag("insecure", "Accept any certificate"),
         ]
       }
       ${flag("home", "Probe only from this board (automatic for private addresses)")}
-    </details>`;
+    <//>`;
 }
 
 /**
@@ -134,7 +127,7 @@ function Fields({ values, set, isNew }) {
  */
 export function MonitorForm({ monitor }) {
   const [edits, setEdits] = useState(/** @type {Values} */ (monitor ? {} : { kind: "http" }));
-  const { isBusy, error, run } = useAction();
+  const { Form, Button, problem } = useControls();
   /** @type {Values} */
   const values = { ...(monitor ? valuesOf(monitor) : DEFAULTS), ...edits };
   /** @param {string} key @param {unknown} value */
@@ -155,7 +148,8 @@ export function MonitorForm({ monitor }) {
     for (const key of ["down_after", "up_after"])
       if (typeof request[key] === "number") request[key] = `${request[key]}s`;
     if (values.cron?.trim()) delete request.every_seconds;
-    request.time_zone = values.cron?.trim() || values.maintenance?.trim() ? values.time_zone || OWN_ZONE : undefined;
+    request.time_zone =
+      values.cron?.trim() || values.maintenance?.trim() ? values.time_zone || BROWSER_ZONE : undefined;
     if (request.target) request.kind = values.kind;
     if (!monitor && !request.home) delete request.home;
     Object.assign(request, { action: monitor ? "change" : "add", name: values.name.trim() });
@@ -163,16 +157,14 @@ export function MonitorForm({ monitor }) {
   }
   return html`<${Card} id="monitor-form" title=${monitor ? `Change ${monitor.name}` : "Add a monitor"}>
     ${!monitor && html`<${Switch} label="What to watch" options=${KINDS} chosen=${values.kind} onChoose=${choose} />`}
-    <form class="stack" onSubmit=${submitting(run, save)}>
+    <${Form} action=${save}>
       <${Fields} key=${values.kind} values=${values} set=${set} isNew=${!monitor} />
-      <p class="soft small">
-        Every member can read this monitor, even after you remove it. If the network is not private, so can anybody with its network file.
-      </p>
-      <${Problem} error=${error} />
+      ${hint("Every member can read this monitor, even after you remove it. If the network is not private, so can anybody with its network file.")}
+      ${problem}
       <div class="fields">
-        <button class="primary" aria-disabled=${isBusy}>${monitor ? "Save" : "Add"}</button>
+        <${Button} class="primary">${monitor ? "Save" : "Add"}<//>
         <a class="button" href=${monitor ? linkTo(monitor) : "#/monitors"}>Cancel</a>
       </div>
-    </form>
+    <//>
   <//>`;
 }

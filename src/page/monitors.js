@@ -1,40 +1,40 @@
 // The views under `#/monitors`: the list, `/add`, `/file`, `/MEMBER/NAME` and `/MEMBER/NAME/change`.
 
 import { ask } from "./api.js";
-import { delay, duration, interval, moment, when } from "./format.js";
-import { every, useAction, useAnswer } from "./live.js";
+import { after, delay, duration, interval, moment, when } from "./format.js";
+import { useOverview, usePolled } from "./live.js";
 import { MonitorFile } from "./monitor-file.js";
 import { MonitorForm } from "./monitor-form.js";
 import { Incidents, MonitorList, NoMonitors, Past, countStates, inOwnWords, linkTo } from "./monitor-list.js";
 import { Plot } from "./plot.js";
-import { typed } from "./tools.js";
-import { Card, Copyable, Problem, html, sentence, useState } from "./ui.js";
+import { typed, useControls } from "./tools.js";
+import { Card, Copyable, Problem, caption, caution, hint, html, sentence, softText, useState } from "./ui.js";
 
-/** @import { Monitor, Overview } from "./types.js" */
+/** @import { Monitor } from "./types.js" */
 
 /** More than so many get a search field. */
 const FEW_MONITORS = 10;
+const NO_PROBES =
+  "This board makes no probes, because its alert service does not run. If this lasts, restart the board.";
 const TONES = { up: "good", down: "bad", unknown: "idle", paused: "idle" };
 
-/** @param {{overview: Overview, route: string[]}} props */
-export function Monitors({ overview, route }) {
+/** @param {{route: string[]}} props */
+export function Monitors({ route }) {
+  const { canWrite } = useOverview();
   const [member, name, action] = route;
   if (name) {
     const path = `v1/monitors/${name}?member=${member}`;
-    return html`<${Details} key=${route.join()} overview=${overview} path=${path} isChanging=${action === "change"} />`;
+    return html`<${Details} key=${route.join()} path=${path} isChanging=${action === "change"} />`;
   }
-  if (member === "file" && overview.access === "write") return html`<${MonitorFile} />`;
-  return member === "add" && overview.access === "write"
-    ? html`<${MonitorForm} />`
-    : html`<${MonitorCards} overview=${overview} />`;
+  if (member === "file" && canWrite) return html`<${MonitorFile} />`;
+  if (member === "add" && canWrite) return html`<${MonitorForm} />`;
+  return html`<${MonitorCards} />`;
 }
 
-/**
- * This member's monitors and those of the others, kept up to date.
- * @param {{overview: Overview}} props
- */
-function MonitorCards({ overview }) {
-  const { answer, error } = useAnswer("v1/monitors", every(overview, 5));
+/** This member's monitors and those of the others, kept up to date. */
+function MonitorCards() {
+  const { canWrite, time } = useOverview();
+  const { answer, error } = usePolled("v1/monitors", 5);
   /** @type {Monitor[]} */
   const all = answer?.monitors ?? [];
   const [own, others] = [all.filter((it) => it.own), all.filter((it) => !it.own)];
@@ -44,70 +44,52 @@ function MonitorCards({ overview }) {
     const found = some.filter((it) =>
       `${it.name} ${it.member} ${it.target}`.toLowerCase().includes(wanted.trim().toLowerCase()),
     );
-    if (some.length > 0 && found.length === 0)
-      return html`<p class="soft">None of these has that name, owner or target.</p>`;
-    return html`<${MonitorList} monitors=${found} now=${overview.time} />`;
+    if (some.length > 0 && found.length === 0) return softText("None of these has that name, owner or target.");
+    return html`<${MonitorList} monitors=${found} now=${time} />`;
   }
-  const aside = (/** @type {Monitor[]} */ some) => html`<span class="soft small">${countStates(some)}</span>`;
-  return html`<${Problem} error=${error} />
-    ${
-      answer &&
-      html`<div class="view ${error ? "old" : ""}">
-        <${Card} id="monitors" title="Your monitors" aside=${aside(own)}>
-          ${own.length === 0 && html`<${NoMonitors} overview=${overview} />`}
-          <p class="spread">
-            ${overview.access === "write" && html`<a class="button primary" href="#/monitors/add">Add a monitor</a><a href="#/monitors/file">Export or import</a>`}
-            ${all.some((it) => it.definition.public) && html`<a href="status">Status page</a>`}
-          </p>
-          ${
-            own.length > 0 &&
-            !answer.is_probing &&
-            html`<p class="note warn">This board makes no probes, because its alert service does not run. If this lasts, restart the board.</p>`
-          }
-          ${
-            own.length > 0 &&
-            !answer.has_contact &&
-            html`<p class="note warn">Nobody tells you when a monitor fails. <a href="#/settings/alerts">Set up alerts</a></p>`
-          }
-          ${
-            (all.length > FEW_MONITORS || wanted) &&
-            html`<input type="search" name="find" aria-label="Find a monitor" placeholder="Find a monitor…" value=${wanted}
-              onInput=${typed(setWanted)} />`
-          }
-          ${listed(own)}
-        <//>
-        ${
-          others.length > 0 &&
-          html`<${Card} id="others" title="Other members' monitors" aside=${aside(others)}>${listed(others)}<//>`
-        }
-      </div>`
-    }`;
+  const problem = html`<${Problem} error=${error} />`;
+  if (!answer) return problem;
+  const noContact = html`<p class="note warn">Nobody tells you when a monitor fails. <a href="#/settings/alerts">Set up alerts</a></p>`;
+  const search = html`<input type="search" name="find" aria-label="Find a monitor" placeholder="Find a monitor…"
+    value=${wanted} onInput=${typed(setWanted)} />`;
+  return html`${problem}<div class="view ${error ? "old" : ""}">
+    <${Card} id="monitors" title="Your monitors" aside=${countStates(own)}>
+      ${own.length === 0 && html`<${NoMonitors} />`}
+      <p class="spread">
+        ${canWrite && html`<a class="button primary" href="#/monitors/add">Add a monitor</a><a href="#/monitors/file">Export or import</a>`}
+        ${all.some((it) => it.definition.public) && html`<a href="status">Status page</a>`}
+      </p>
+      ${own.length > 0 && [!answer.is_probing && caution(NO_PROBES), !answer.has_contact && noContact]}
+      ${(all.length > FEW_MONITORS || wanted) && search}
+      ${listed(own)}
+    <//>
+    ${others.length > 0 && html`<${Card} id="others" title="Other members' monitors" aside=${countStates(others)}>${listed(others)}<//>`}
+  </div>`;
 }
 
 /** @param {{monitor: Monitor, onChange: () => void}} props */
 function Buttons({ monitor, onChange }) {
   const { name, paused, public: isPublic } = monitor.definition;
-  const { isBusy, error, run } = useAction();
+  const { Button, problem, run } = useControls();
   const [isRemoving, setRemoving] = useState(false);
   /** @param {string} action */
-  const send = (action, fields = {}) =>
-    run(async () => {
-      await ask("v1/monitors", { action, name, ...fields });
-      if (action === "remove") location.replace("#/monitors");
-      else onChange();
-    });
+  async function send(action, fields = {}) {
+    await ask("v1/monitors", { action, name, ...fields });
+    if (action === "remove") location.replace("#/monitors");
+    else onChange();
+  }
   const seemsAtHome = monitor.state !== "up" && monitor.homes.some((it) => it.reason?.includes("private address"));
   return html`<div class="fields">
-      ${seemsAtHome && html`<button class="primary" aria-disabled=${isBusy} onClick=${() => send("change", { home: true })}>It is in my home</button>`}
+      ${seemsAtHome && html`<${Button} class="primary" action=${() => send("change", { home: true })}>It is in my home<//>`}
       <a class="button" href="${linkTo(monitor)}/change">Change</a>
-      <button name="pause" aria-disabled=${isBusy} onClick=${() => send(paused ? "resume" : "pause")}>${paused ? "Resume" : "Pause"}</button>
-      <button name="public" aria-disabled=${isBusy} onClick=${() => send("change", { public: !isPublic })}>
+      <${Button} name="pause" action=${() => send(paused ? "resume" : "pause")}>${paused ? "Resume" : "Pause"}<//>
+      <${Button} name="public" action=${() => send("change", { public: !isPublic })}>
         ${isPublic ? "Take off the status page" : "Make public"}
-      </button>
-      <button name="remove" class=${isRemoving ? "danger" : "over"} aria-disabled=${isBusy} onBlur=${() => setRemoving(false)}
-        onClick=${() => (isRemoving ? send("remove") : setRemoving(true))}>${isRemoving ? "Really remove" : "Remove"}</button>
+      <//>
+      <${Button} name="remove" class=${isRemoving ? "danger" : "over"} onBlur=${() => setRemoving(false)}
+        onClick=${() => (isRemoving ? run(() => send("remove")) : setRemoving(true))}>${isRemoving ? "Really remove" : "Remove"}<//>
     </div>
-    <${Problem} error=${error} />`;
+    ${problem}`;
 }
 
 /** @param {{monitor: Monitor}} props */
@@ -116,8 +98,6 @@ function Facts({ monitor }) {
   const { check, timing } = definition;
   const inZone = (/** @type {string | null | undefined} */ times) =>
     times && `${times} (${timing?.time_zone ?? "UTC"})`;
-  const after = (/** @type {number | null | undefined} */ seconds) =>
-    seconds === 0 ? "at once" : seconds && `after ${interval(seconds)}`;
   const isJob = check.kind === "job";
   const facts = {
     Target: monitor.target,
@@ -150,12 +130,13 @@ function Facts({ monitor }) {
     }`;
 }
 
-/** @param {{homes: Monitor["homes"], now: number, isPublic: boolean}} props */
-function Homes({ homes, now, isPublic }) {
+/** @param {{homes: Monitor["homes"]}} props */
+function Homes({ homes }) {
+  const { time: now, public: isPublic } = useOverview();
   const rows = homes.map(
     ({ member, state, at, time_ms, reason }) => html`<li>
       <p class="spread">
-        <span><b>${member}</b> ${at && html`<span class="soft small">${duration(now - at)} ago</span>`}</span>
+        <span><b>${member}</b> ${at && caption(`${duration(now - at)} ago`)}</span>
         <span class="state ${state}">${state}${state === "up" && time_ms !== null && ` · ${delay(time_ms)}`}</span>
       </p>
       ${reason && html`<p class="content soft small">${sentence(reason)}</p>`}
@@ -164,26 +145,25 @@ function Homes({ homes, now, isPublic }) {
   return html`<${Card} id="homes" title="What each ${isPublic ? "member" : "home"} sees"><ul class="rows">${rows}</ul><//>`;
 }
 
-/** @param {{overview: Overview, path: string, isChanging: boolean}} props */
-function Details({ overview, path, isChanging }) {
-  const [changes, setChanges] = useState(0);
-  const { answer, error } = useAnswer(path, `${changes} ${every(overview, 2)}`);
+/** @param {{path: string, isChanging: boolean}} props */
+function Details({ path, isChanging }) {
+  const { time: now, canWrite } = useOverview();
+  const { answer, error, refresh } = usePolled(path, 2);
   const head = html`<a class="back" href="#/monitors">← All monitors</a><${Problem} error=${error} />`;
   if (!answer || error?.status === 404) return head;
   /** @type {Monitor} */
   const monitor = answer;
-  const canChange = monitor.own && overview.access === "write";
+  const canChange = monitor.own && canWrite;
   if (isChanging && canChange) return html`<${MonitorForm} monitor=${monitor} />`;
   const { homes, incidents } = monitor;
-  const now = overview.time;
   const samples = monitor.times.map(([at, ms]) => ({ at, values: [ms] }));
   return html`${head}<div class="view columns ${error ? "old" : ""}">
     <div>
       <${Card} id="monitor" title=${monitor.name}>
         <${Facts} monitor=${monitor} />
-        ${canChange && !monitor.target && !monitor.ping_path && html`<p class="soft small">The job's URL still works, but this board has no copy of it. Under Change you can replace it.</p>`}
+        ${canChange && !monitor.target && !monitor.ping_path && hint("The job's URL still works, but this board has no copy of it. Under Change you can replace it.")}
         <${Past} monitor=${monitor} now=${now} hasHours />
-        ${canChange && html`<${Buttons} monitor=${monitor} onChange=${() => setChanges(changes + 1)} />`}
+        ${canChange && html`<${Buttons} monitor=${monitor} onChange=${refresh} />`}
       <//>
       ${
         samples.length > 1 &&
@@ -192,9 +172,9 @@ function Details({ overview, path, isChanging }) {
       }
     </div>
     <div>
-      ${homes.length > 0 && html`<${Homes} homes=${homes} now=${now} isPublic=${overview.public} />`}
+      ${homes.length > 0 && html`<${Homes} homes=${homes} />`}
       <${Card} id="incidents" title="Incidents">
-        ${incidents.length > 0 ? html`<${Incidents} incidents=${incidents} now=${now} />` : html`<p class="soft">None so far.</p>`}
+        ${incidents.length > 0 ? html`<${Incidents} incidents=${incidents} now=${now} />` : softText("None so far.")}
       <//>
     </div>
   </div>`;

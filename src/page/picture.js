@@ -1,10 +1,10 @@
 // The moving picture. This node is in the middle, because it sees only what it sends and receives itself.
 
 import { byName, shorten } from "./format.js";
-import { POLL_MS } from "./live.js";
+import { POLL_MS, useOverview } from "./live.js";
 import { html, useEffect, useRef, useState } from "./ui.js";
 
-/** @import { Overview, Traffic } from "./types.js" */
+/** @import { Traffic } from "./types.js" */
 /** @typedef {{x: number, y: number}} Point */
 
 const MIDDLE = { x: 0, y: 0 };
@@ -28,7 +28,7 @@ function place(index, total) {
 
 /**
  * Plays the traffic since the last poll, in its order, and so about one poll late.
- * @param {SVGElement} layer @param {Traffic[]} traffic @param {Map<string, Point>} places @param {number} now
+ * @param {Element} layer @param {Traffic[]} traffic @param {Map<string, Point>} places @param {number} now
  */
 function play(layer, traffic, places, now) {
   /** @type {Map<string, number>} */
@@ -47,41 +47,34 @@ function play(layer, traffic, places, now) {
   }
 }
 
-/** @param {{name: string, at: Point, radius: number, marks: string, isNamed: boolean, hasSigned: boolean}} props */
-function Disc({ name, at, radius, marks, isNamed, hasSigned }) {
-  const initials = name.match(/\d{1,2}$/)?.[0] ?? name[0].toUpperCase();
-  return html`<g class="disc ${marks}" transform="translate(${at.x} ${at.y})">
-    <title>${name}</title>
-    <circle class="halo" r=${radius * 1.4} />
-    <circle class="body" r=${radius} />
-    ${
-      isNamed &&
-      html`<text class="initials" dy="0.35em">${initials}</text>
-        <text class="name" y=${at.y < -1 ? -radius - 10 : radius + 19}>${shorten(name, 14)}</text>
-        ${hasSigned && html`<path class="seal" d=${SHAPES.seal} transform="translate(${radius * 0.75} ${radius * -0.75}) scale(0.85)" />`}`
-    }
-  </g>`;
-}
-
-/** @param {{overview: Overview}} props */
-export function Picture({ overview }) {
+export function Picture() {
+  const { round, time, members, name, signers, slot_ms, traffic } = useOverview();
   const [isStill, setStill] = useState(() => matchMedia("(prefers-reduced-motion: reduce)").matches);
-  const layer = useRef(/** @type {SVGElement | null} */ (null));
-  const ownName = overview.members.find((member) => member.own)?.name ?? overview.name;
-  const others = overview.members.filter((member) => !member.own).sort(byName);
+  const layer = useRef();
+  const ownName = members.find((member) => member.own)?.name ?? name;
+  const others = members.filter((member) => !member.own).sort(byName);
   const around = others.map((member, index) => ({ member, at: place(index, others.length) }));
   useEffect(() => {
     const places = new Map(around.map(({ member, at }) => [member.name, at])).set(ownName, MIDDLE);
-    if (layer.current && !isStill) play(layer.current, overview.traffic, places, overview.time);
-  }, [overview.time]);
+    if (layer.current && !isStill) play(layer.current, traffic, places, time);
+  }, [time]);
 
-  const { round, time } = overview;
-  const juror = round?.slots.find((slot) => slot.starts_at <= time && time < slot.starts_at + overview.slot_ms)?.juror;
+  const juror = round?.slots.find((slot) => slot.starts_at <= time && time < slot.starts_at + slot_ms)?.juror;
   const isNamed = others.length <= NAMED_MAX;
   /** @param {string} name @param {Point} at @param {string} marks @param {number} radius */
-  const disc = (name, at, marks, radius) =>
-    html`<${Disc} key=${name} name=${name} at=${at} radius=${radius} marks="${marks} ${name === juror ? "juror" : ""}"
-      isNamed=${isNamed || at === MIDDLE} hasSigned=${round?.final && overview.signers.includes(name)} />`;
+  function disc(name, at, marks, radius) {
+    const initials = name.match(/\d{1,2}$/)?.[0] ?? name[0].toUpperCase();
+    const hasSigned = round?.final && signers.includes(name);
+    const labels = html`<text class="initials" dy="0.35em">${initials}</text>
+      <text class="name" y=${at.y < -1 ? -radius - 10 : radius + 19}>${shorten(name, 14)}</text>
+      ${hasSigned && html`<path class="seal" d=${SHAPES.seal} transform="translate(${radius * 0.75} ${radius * -0.75}) scale(0.85)" />`}`;
+    return html`<g key=${name} class="disc ${marks} ${name === juror ? "juror" : ""}" transform="translate(${at.x} ${at.y})">
+      <title>${name}</title>
+      <circle class="halo" r=${radius * 1.4} />
+      <circle class="body" r=${radius} />
+      ${(isNamed || at === MIDDLE) && labels}
+    </g>`;
+  }
   const connected = others.filter((member) => member.connected).length;
   return html`<figure id="picture">
     <svg viewBox="-200 -132 400 264" role="img" aria-label="This node is connected to ${connected} of ${others.length} other members">
@@ -91,7 +84,7 @@ export function Picture({ overview }) {
       <g>${around.map(({ member, at }) => disc(member.name, at, member.unknown ? "new" : member.state, isNamed ? 16 : Math.min(12, 250 / others.length)))}</g>
       ${disc(ownName, MIDDLE, "own", 20)}
     </svg>
-    <figcaption>
+    <figcaption class="fields soft small">
       ${Object.entries(SHAPES).map(
         ([kind, shape]) =>
           html`<span><svg viewBox="-7 -7 14 14" aria-hidden="true"><path class=${kind} d=${shape} /></svg>${kind}</span>`,

@@ -2,11 +2,11 @@
 
 import { ask } from "./api.js";
 import { count, number, shorten, when } from "./format.js";
-import { useAction, useAnswer, withChain } from "./live.js";
-import { Field, submitting, typed } from "./tools.js";
-import { Card, Problem, html, useRef, useState } from "./ui.js";
+import { useChain, useOverview } from "./live.js";
+import { Field, typed, useControls } from "./tools.js";
+import { Card, Fold, Problem, html, softText, useRef, useState } from "./ui.js";
 
-/** @import { Overview, Written } from "./types.js" */
+/** @import { Written } from "./types.js" */
 /** @typedef {{query: string, words: string[], records: Written[], place: string | null}} Found `place` is null at the oldest record */
 
 const [FEW, MANY] = [6, 50];
@@ -29,62 +29,57 @@ function progress(record) {
   return record.height === null ? "waits for a block" : `is in block ${number(record.height)}, and waits for the seal`;
 }
 
-/** @param {{overview: Overview}} props */
-function Write({ overview }) {
+function Write() {
+  const { text_max } = useOverview();
   const [content, setContent] = useState("");
   const [topic, setTopic] = useState("");
-  const [written, setWritten] = useState(/** @type {Written | null} */ (null));
-  const { isBusy, error, run } = useAction();
+  const { Form, Button, problem, result: written } = useControls();
   // A text that is sent again after a lost answer keeps its key, so the node writes it only once.
   const attempt = useRef({ text: "", key: "" });
-  /** @type {Written | null} */
-  const followed = useAnswer(written && `v1/records/${written.number}`, withChain(overview)).answer ?? written;
+  const followed = useChain(written ? `v1/records/${written.number}` : null).answer ?? written;
   const size = new TextEncoder().encode(content).length;
 
   async function write() {
     const record = { content, ...(topic.trim() && { topic: topic.trim() }) };
     const text = JSON.stringify(record);
     if (attempt.current.text !== text) attempt.current = { text, key: randomKey() };
-    setWritten(null);
-    setWritten(await ask("v1/records", record, { "Idempotency-Key": attempt.current.key }));
+    const answer = await ask("v1/records", record, { "Idempotency-Key": attempt.current.key });
     attempt.current = { text: "", key: "" };
     setContent((now) => (now === content ? "" : now));
+    return answer;
   }
-  return html`<form onSubmit=${submitting(run, write)}>
+  return html`<${Form} class="" action=${write}>
     <textarea name="content" rows="2" required aria-label="Text of a new record" placeholder="Write a record…" value=${content}
       onInput=${typed(setContent)} />
     <div class="fields">
       <input name="topic" aria-label="Topic, optional" placeholder="Topic (optional)" autocapitalize="none" value=${topic}
         onInput=${typed(setTopic)} />
-      <button class="primary" aria-disabled=${isBusy}>Write</button>
+      <${Button} class="primary">Write<//>
     </div>
     <p class="spread soft small">
       <span role="status">${followed ? `Your record ${progress(followed)}.` : "A record is not secret, and can never be deleted."}</span>
-      ${size > overview.text_max * 0.8 && html`<span class=${size > overview.text_max ? "over" : ""}>${number(size)} of ${number(overview.text_max)} bytes</span>`}
+      ${size > text_max * 0.8 && html`<span class=${size > text_max ? "over" : ""}>${number(size)} of ${number(text_max)} bytes</span>`}
     </p>
-    <${Problem} error=${error} />
-  </form>`;
+    ${problem}
+  <//>`;
 }
 
-/** @param {{records: Written[]}} props */
-function Rows({ records }) {
-  return html`<ul class="rows">
-    ${records.map(
-      (record) => html`<li key="${record.sender} ${record.number}">
-        <p class="spread small">
-          <span>
-            <b>${record.sender_name ?? shorten(record.sender_address, 12)}</b>
-            ${record.topic && html` <span class="tag">${record.topic}</span>`}
-          </span>
-          <span class="soft">
-            ${record.timestamp !== null && html`<a href="#/chain/message/${record.height}/${record.id}">${when(record.timestamp)}</a> · `}
-            <span class=${record.sealed ? "final" : ""}>${record.sealed ? "sealed" : "not sealed yet"}</span>
-          </span>
-        </p>
-        <p class="content" dir="auto">${record.content}</p>
-      </li>`,
-    )}
-  </ul>`;
+/** @param {Written} record */
+function row(record) {
+  const { topic, timestamp, sealed } = record;
+  return html`<li key="${record.sender} ${record.number}">
+    <p class="spread small">
+      <span>
+        <b>${record.sender_name ?? shorten(record.sender_address, 12)}</b>
+        ${topic && html` <span class="tag">${topic}</span>`}
+      </span>
+      <span class="soft">
+        ${timestamp !== null && html`<a href="#/chain/message/${record.height}/${record.id}">${when(timestamp)}</a> · `}
+        <span class=${sealed ? "final" : ""}>${sealed ? "sealed" : "not sealed yet"}</span>
+      </span>
+    </p>
+    <p class="content" dir="auto">${record.content}</p>
+  </li>`;
 }
 
 /**
@@ -102,9 +97,10 @@ async function searchOlder({ query, words, records, place }) {
   return { query, words, records: [...records, ...more], place };
 }
 
-/** @param {{overview: Overview, found: Found | null, setFound: (found: Found | null) => void}} props */
-function Search({ overview, found, setFound }) {
-  const { isBusy, error, run } = useAction();
+/** @param {{found: Found | null, setFound: (found: Found | null) => void}} props */
+function Search({ found, setFound }) {
+  const { members } = useOverview();
+  const { Form, Button, problem, isBusy, error } = useControls();
   /** @param {Record<string, string>} values */
   async function search({ words, prefix, sender }) {
     const given = Object.entries({ prefix: prefix.trim(), sender: sender.trim(), programs: prefix.trim() ? "" : "0" });
@@ -113,31 +109,30 @@ function Search({ overview, found, setFound }) {
   }
   const summary = found && `${count(found.records.length, "record")} found${found.place ? " so far" : ""}.`;
   return html`
-    <details id="search" onToggle=${() => setFound(null)}>
-      <summary class="opens">${found ? "Close the search" : "Search"}</summary>
-      <form class="stack" role="search" onSubmit=${submitting(run, search)}>
+    <${Fold} id="search" title=${found ? "Close the search" : "Search"} onToggle=${() => setFound(null)}>
+      <${Form} role="search" action=${search}>
         <${Field} type="search" name="words" label="Words in the text" />
         <div class="fields"><${Field} name="prefix" label="Topic begins with" /><${Field} name="sender" label="Written by" list="senders" /></div>
-        <datalist id="senders">${overview.members.map(({ name }) => html`<option value=${name} />`)}</datalist>
+        <datalist id="senders">${members.map(({ name }) => html`<option value=${name} />`)}</datalist>
         <div class="fields">
-          <button aria-disabled=${isBusy}>Search</button><span class="soft small" role="status">${isBusy ? "Searching…" : !error && summary}</span>
+          <${Button}>Search<//><span class="soft small" role="status">${isBusy ? "Searching…" : !error && summary}</span>
         </div>
-        <${Problem} error=${error} />
-      </form>
-    </details>
-    ${found && html`<${Rows} records=${found.records} />`}
-    ${found?.place && html`<button id="older" aria-disabled=${isBusy} onClick=${() => run(() => searchOlder(found).then(setFound))}>Search older records</button>`}
+        ${problem}
+      <//>
+    <//>
+    ${found && html`<ul class="rows">${found.records.map(row)}</ul>`}
+    ${found?.place && html`<${Button} id="older" action=${() => searchOlder(found).then(setFound)}>Search older records<//>`}
   `;
 }
 
-/** @param {{overview: Overview}} props */
-export function Records({ overview }) {
+export function Records() {
+  const { canWrite } = useOverview();
   const [shown, setShown] = useState(FEW);
   const [found, setFound] = useState(/** @type {Found | null} */ (null));
   // Records of programs are shown only for the topic that the reader has chosen.
   const [topic, setTopic] = useState(/** @type {string | null} */ (null));
   const which = topic === null ? "programs=0" : `topic=${encodeURIComponent(topic)}`;
-  const { answer, error } = useAnswer(`v1/records?last=${shown}&${which}`, withChain(overview));
+  const { answer, error } = useChain(`v1/records?last=${shown}&${which}`);
   /** @type {string[]} */
   const hidden = answer?.hidden_topics ?? [];
   const none = answer?.older
@@ -145,30 +140,22 @@ export function Records({ overview }) {
     : hidden.length > 0
       ? "There are no other records yet."
       : "Nobody has written a record yet.";
-  /** @type {Written[]} */
   const records = [...(answer?.records ?? [])].reverse();
   const more = html`<button class="quiet" onClick=${() => setShown(shown === FEW ? MANY : FEW)}>
     ${shown === FEW ? "Show more" : "Show fewer"}
   </button>`;
+  /** @param {string | null} topic */
+  const topicButton = (topic) =>
+    html`<button class="quiet" onClick=${() => setTopic(topic)}>${topic ?? "Back to what members wrote"}</button>`;
+  const newest = html`
+    ${hidden.length > 0 && html`<p class="soft small" id="hidden">Records of programs are hidden. Show: ${hidden.map(topicButton)}</p>`}
+    ${topic !== null && html`<p class="soft small" id="hidden">Only records of ${topic}. ${topicButton(null)}</p>`}
+    ${answer && records.length === 0 && softText(none)}
+    <ul class="rows">${records.map(row)}</ul>`;
   return html`<${Card} id="records" title="Records" aside=${!found && (shown === MANY || records.length >= FEW) && more}>
-    ${overview.access === "write" && html`<${Write} overview=${overview} />`}
-    <${Search} overview=${overview} found=${found} setFound=${setFound} />
+    ${canWrite && html`<${Write} />`}
+    <${Search} found=${found} setFound=${setFound} />
     <${Problem} error=${error} />
-    ${
-      !found &&
-      hidden.length > 0 &&
-      html`<p class="soft small" id="hidden">
-        Records of programs are hidden. Show: ${hidden.map((it) => html`<button class="quiet" onClick=${() => setTopic(it)}>${it}</button>`)}
-      </p>`
-    }
-    ${
-      !found &&
-      topic !== null &&
-      html`<p class="soft small" id="hidden">
-        Only records of ${topic}. <button class="quiet" onClick=${() => setTopic(null)}>Back to what members wrote</button>
-      </p>`
-    }
-    ${!found && answer && records.length === 0 && html`<p class="soft">${none}</p>`}
-    ${!found && html`<${Rows} records=${records} />`}
+    ${!found && newest}
   <//>`;
 }

@@ -6,12 +6,13 @@ import { Backup } from "./backup.js";
 import { Restart, StartOver } from "./change.js";
 import { Invite, RouterCard } from "./invite.js";
 import { Leave } from "./leave.js";
-import { useAction } from "./live.js";
+import { useOverview } from "./live.js";
 import { Password } from "./login.js";
 import { ManageMembers } from "./membership.js";
 import { Reconnect } from "./reconnect.js";
 import { Unregister } from "./registration.js";
-import { Problem, html } from "./ui.js";
+import { useControls } from "./tools.js";
+import { caption, html } from "./ui.js";
 import { Update } from "./update.js";
 
 const BACKUP = { id: "backup", title: "Backup", about: "One file for the day the card dies", card: Backup };
@@ -42,21 +43,22 @@ const PUBLIC_SECTIONS = [
   ...LAST_RESORTS,
 ];
 
-/** @param {{overview: import("./types.js").Overview, route: string[]}} props */
-export function Settings({ overview, route: [id, tab] }) {
+/** @param {{route: string[]}} props */
+export function Settings({ route: [id, tab] }) {
+  const overview = useOverview();
   const sections = overview.public ? PUBLIC_SECTIONS : SECTIONS;
   const chosen = sections.find((it) => it.id === id);
   const shown = chosen ?? ALERTS;
-  const { isBusy, error, run } = useAction();
+  const { Button, problem } = useControls();
   return html`<div class="settings ${chosen ? "chosen" : ""}">
     <nav class="card menu" aria-label="Settings">
       ${sections.map(
         (it) => html`<a href="#/settings/${it.id}" aria-current=${it === shown ? "page" : null}>
-          <b>${it.title}</b><span class="soft small">${it.about}</span>
+          <b>${it.title}</b>${caption(it.about)}
         </a>`,
       )}
-      <button id="logout" aria-disabled=${isBusy} onClick=${() => run(logOut)}>Log out</button>
-      <${Problem} error=${error} />
+      <${Button} id="logout" action=${logOut}>Log out<//>
+      ${problem}
     </nav>
     <div class="view">
       <a class="back" href="#/settings">← Settings</a>

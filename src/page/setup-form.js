@@ -1,10 +1,9 @@
 // The form of the setup page, in which the owner joins a network or starts a new one.
 
 import { ask } from "./api.js";
-import { count } from "./format.js";
-import { useAction } from "./live.js";
-import { Field, Switch, submitting, typed } from "./tools.js";
-import { Card, Problem, html, useEffect, useRef, useState } from "./ui.js";
+import { BROWSER_ZONE, count } from "./format.js";
+import { Field, Switch, typed, useControls } from "./tools.js";
+import { Card, Problem, caption, hint, html, useEffect, useRef, useState } from "./ui.js";
 
 /** @typedef {{code?: string, message?: string, action?: string}} Refusal */
 /** @typedef {{join?: string, network?: string, name?: string, local_clock?: boolean, mailbox?: boolean, time_zone?: string} & Restore} Wish */
@@ -70,11 +69,11 @@ function useJoinText(previewPath) {
 }
 
 /** What every new board learns from the browser that sets it up. */
-export const browserSettings = () => ({ time_zone: Intl.DateTimeFormat().resolvedOptions().timeZone });
+export const BROWSER_SETTINGS = { time_zone: BROWSER_ZONE };
 
 /** A button that reads a text file. @param {{kind: string, onRead: (text: string, error?: Refusal) => void, children: unknown}} props */
 export function FileButton({ kind, onRead, children }) {
-  const chooser = useRef(/** @type {HTMLInputElement | null} */ (null));
+  const chooser = useRef();
   /** @param {{target: HTMLInputElement}} event */
   function readFile({ target }) {
     const file = target.files?.[0];
@@ -109,7 +108,7 @@ function MailboxConsent() {
   return html`<label class="choice">
     <input type="checkbox" name="mailbox" defaultChecked />
     <span>Find the other homes again when an internet address changes
-      <span class="soft small">Only while a home is missing, this board leaves its address, encrypted, in a mailbox at ntfy.sh. It asks Cloudflare or Nextcloud what that address is, also when you invite somebody. They see your address, and nothing of your monitors.</span>
+      ${caption("Only while a home is missing, this board leaves its address, encrypted, in a mailbox at ntfy.sh. It asks Cloudflare or Nextcloud what that address is, also when you invite somebody. They see your address, and nothing of your monitors.")}
     </span>
   </label>`;
 }
@@ -133,9 +132,7 @@ function NetworkPreview({ network, id, collateral, trust, warnings }) {
       </details>`,
     )}
     ${warnings.length > 0 && html`<p class="note warn">${warnings.join(" ")}</p>`}
-    <p class="soft small">
-      A node needs a collateral of ${count(collateral, "coin")}. Joining moves no coins. The next page shows how to register.
-    </p>
+    ${hint(`A node needs a collateral of ${count(collateral, "coin")}. Joining moves no coins. The next page shows how to register.`)}
   </section>`;
 }
 
@@ -148,13 +145,13 @@ export function SetupForm({ host, tab, failure, onSend, restoreForm, previewPath
   const [name, setName] = useState(host && !DEFAULT_HOST.test(host) ? host : "");
   const [network, setNetwork] = useState("");
   const { text, preview, setText, loadPreview } = useJoinText(previewPath);
-  const { isBusy, error, run } = useAction();
+  const { Form, Button, isBusy, error } = useControls();
   // A failure is shown only until the owner pastes another text or chooses the other mode.
   const [sent, setSent] = useState({ mode, text });
   const lastFailure = !isBusy && sent.mode === mode && sent.text === text ? (error ?? failure) : null;
   const isJoining = mode === "join";
   const publicNetwork = isJoining && preview?.public;
-  const problem = (isJoining && preview?.error) || lastFailure;
+  const refusal = (isJoining && preview?.error) || lastFailure;
 
   /** @param {Record<string, string>} values */
   async function send({ mailbox }) {
@@ -165,7 +162,7 @@ export function SetupForm({ host, tab, failure, onSend, restoreForm, previewPath
     }
     setSent({ mode, text });
     const member = publicNetwork ? {} : { name, mailbox: Boolean(mailbox) };
-    await onSend({ ...(isJoining ? { join: text } : { network: network.trim() }), ...member, ...browserSettings() });
+    await onSend({ ...(isJoining ? { join: text } : { network: network.trim() }), ...member, ...BROWSER_SETTINGS });
   }
   const networkField = html`
     <${NameField} key="network" id="network" label="Name of the network" placeholder="village"
@@ -175,18 +172,15 @@ export function SetupForm({ host, tab, failure, onSend, restoreForm, previewPath
       value=${name} onInput=${typed(setName)}>What the other members call you.<//>`;
   const options = restoreForm ? { ...MODES, restore: { title: "Restore" } } : MODES;
   const modes = html`<${Switch} label="Network" options=${options} chosen=${mode} onChoose=${setMode} />`;
-  if (mode === "restore") return html`<${Card} id="choice" title="Choose a network">${modes}${restoreForm}<//>`;
   // The problem stands above the button, where a phone's keyboard does not hide it.
-  return html`<${Card} id="choice" title="Choose a network">
-    ${modes}
-    <form class="stack" onSubmit=${submitting(run, send)}>
-      ${isJoining ? html`<${JoinField} text=${text} onChange=${setText} />` : networkField}
-      ${publicNetwork ? html`<${NetworkPreview} ...${publicNetwork} />` : nameField}
-      ${!publicNetwork && html`<${MailboxConsent} />`}
-      <${Problem} error=${problem && explain(problem)} />
-      <button id="send" class="primary" aria-disabled=${isBusy}>
-        ${publicNetwork ? `Join ${publicNetwork.network}` : isJoining ? "Ask to join" : "Start the network"}
-      </button>
-    </form>
+  const form = html`<${Form} action=${send}>
+    ${isJoining ? html`<${JoinField} text=${text} onChange=${setText} />` : networkField}
+    ${publicNetwork ? html`<${NetworkPreview} ...${publicNetwork} />` : nameField}
+    ${!publicNetwork && html`<${MailboxConsent} />`}
+    <${Problem} error=${refusal && explain(refusal)} />
+    <${Button} id="send" class="primary">
+      ${publicNetwork ? `Join ${publicNetwork.network}` : isJoining ? "Ask to join" : "Start the network"}
+    <//>
   <//>`;
+  return html`<${Card} id="choice" title="Choose a network">${modes}${mode === "restore" ? restoreForm : form}<//>`;
 }

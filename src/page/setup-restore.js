@@ -2,10 +2,9 @@
 
 import { ask } from "./api.js";
 import { count, list, moment } from "./format.js";
-import { useAction } from "./live.js";
-import { FileButton, browserSettings } from "./setup-form.js";
-import { Field, submitting, typed } from "./tools.js";
-import { Problem, html, useState } from "./ui.js";
+import { BROWSER_SETTINGS, FileButton } from "./setup-form.js";
+import { Field, typed, useControls } from "./tools.js";
+import { Problem, caption, caution, html, useState } from "./ui.js";
 
 /** @import { Refusal, Wish } from "./setup-form.js" */
 /** @typedef {{network: string, is_public: boolean, name: string | null, made_at: number, others: string[], monitors: number, has_cold_key: boolean}} Summary */
@@ -46,7 +45,7 @@ function Ways({ summary }) {
       <h3 id="ways-title">Which is true?</h3>
       ${waysFor(summary).map(
         ([way, title, text]) => html`<label class="choice">
-          <input type="radio" name="way" value=${way} required /><span><b>${title}</b><span class="soft small">${text}</span></span>
+          <input type="radio" name="way" value=${way} required /><span><b>${title}</b>${caption(text)}</span>
         </label>`,
       )}
     </div>`;
@@ -58,7 +57,7 @@ export function RestoreForm({ failure, onSend, previewPath = "setup/restore" }) 
     /** @type {{file: string, unread?: Refusal, isTried?: boolean, summary?: Summary}} */ ({ file: "" }),
   );
   const [password, setPassword] = useState("");
-  const { isBusy, error, run } = useAction();
+  const { Form, Button, isBusy, error } = useControls();
   const { file, unread, isTried, summary } = chosen;
   const isColdKey = COLD_KEY.test(file);
   const isOpen = isColdKey || summary;
@@ -66,17 +65,17 @@ export function RestoreForm({ failure, onSend, previewPath = "setup/restore" }) 
   async function send({ way, address }) {
     const peer = address?.trim() || undefined;
     setChosen({ ...chosen, isTried: true });
-    if (isColdKey) return onSend({ cold_key: file, peer, ...browserSettings() });
+    if (isColdKey) return onSend({ cold_key: file, peer, ...BROWSER_SETTINGS });
     if (summary) return onSend({ file, password, way, peer });
     const opened = await ask(previewPath, { file, password });
     setChosen((now) => (now.file === file ? { file, summary: opened } : now));
   }
   /** @param {string} file @param {Refusal} [unread] */
   const onRead = (file, unread) => setChosen({ file, unread });
-  return html`<form id="restore" class="stack" onSubmit=${submitting(run, send)}>
+  return html`<${Form} id="restore" action=${send}>
     <${FileButton} kind="backup" onRead=${onRead}>${file ? "Choose another file" : "Choose your backup file"}<//>
     ${file && !isOpen && html`<${Field} id="backup-password" type="password" required value=${password} onInput=${typed(setPassword)} label="The password of the old board's page" />`}
-    ${isColdKey && html`<p class="note warn">This is a cold key. It shuts your old board out, and gives this one its place. Set up your alerts again afterwards.</p>`}
+    ${isColdKey && caution("This is a cold key. It shuts your old board out, and gives this one its place. Set up your alerts again afterwards.")}
     ${summary && html`<${Ways} summary=${summary} />`}
     ${
       isOpen &&
@@ -86,6 +85,6 @@ export function RestoreForm({ failure, onSend, previewPath = "setup/restore" }) 
       </details>`
     }
     <${Problem} error=${unread ?? (isTried && !isBusy ? (error ?? failure) : null)} />
-    ${file && html`<button id="send" class="primary" aria-disabled=${isBusy}>${isOpen ? "Restore" : "Open the backup"}</button>`}
-  </form>`;
+    ${file && html`<${Button} id="send" class="primary">${isOpen ? "Restore" : "Open the backup"}<//>`}
+  <//>`;
 }

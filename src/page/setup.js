@@ -2,12 +2,12 @@
 // When the node answers in place of the setup, it loads the node's page, which finds the same token.
 
 import { ask, session, takeTokenFromAddress } from "./api.js";
-import { useAction } from "./live.js";
 import { LoginCard } from "./login.js";
 import { Publishers } from "./publishers.js";
 import { SetupForm } from "./setup-form.js";
 import { RestoreForm } from "./setup-restore.js";
-import { Card, Header, Main, Problem, html, renderPage, sentence, useState } from "./ui.js";
+import { useControls } from "./tools.js";
+import { Card, Fold, Header, Main, Problem, hint, html, renderPage, sentence, softText, useState } from "./ui.js";
 
 /** @import { Failure } from "./api.js" */
 /** @import { Wish } from "./setup-form.js" */
@@ -88,27 +88,26 @@ function describe({ state, code = "" }, isHandover) {
 }
 
 function OwnClock() {
-  const { isBusy, error, run } = useAction();
+  const { Button, problem } = useControls();
   return html`<p class="soft">
       The board's clock agrees with this device's, so you can do without a time server. Then every member has to keep
       their clock right, and this cannot be changed later.
     </p>
-    <${Problem} error=${error} />
-    <button id="use-own-clock" aria-disabled=${isBusy} onClick=${() => run(() => send({ ...sent, local_clock: true }))}>
+    ${problem}
+    <${Button} id="use-own-clock" action=${() => send({ ...sent, local_clock: true })}>
       Do without a time server
-    </button>`;
+    <//>`;
 }
 
 /** @param {{progress: Progress, isHandover: boolean, onChange: () => void}} props */
 function ProgressCard({ progress, isHandover, onChange }) {
   const [title, text] = describe(progress, isHandover);
   const isWaiting = progress.state === "waiting" && !isHandover;
-  const details = html`<details class="small">
-    <summary class="opens">Details</summary>
-    <p class="soft">${sentence(progress.message ?? "")}</p>
-  </details>`;
+  const details = html`<${Fold} class="small" title="Details">
+    ${softText(sentence(progress.message ?? ""))}
+  <//>`;
   return html`<section id="progress" class="card">
-    <div role="status"><h2 id="progress-title">${title}</h2><p class="soft">${text}</p></div>
+    <div role="status"><h2 id="progress-title">${title}</h2>${softText(text)}</div>
     <progress aria-labelledby="progress-title" />
     ${isWaiting && (progress.code === "clock" ? board.isClockRight && sent && html`<${OwnClock} />` : details)}
     ${isWaiting && html`<button id="change" onClick=${onChange}>Choose another way</button>`}
@@ -146,7 +145,7 @@ function SetupPage({ host, login, progress, publishers, error, answeredAt }) {
         step === "form" &&
         html`<${Card} id="update" title="Updates">
           <${Publishers} ...${publishers} />
-          ${publishers?.state === "trusted" && html`<p class="soft small">It installs them by itself, unless you switch that off in Settings.</p>`}
+          ${publishers?.state === "trusted" && hint("It installs them by itself, unless you switch that off in Settings.")}
         <//>`
       }
       ${step === "progress" && html`<${ProgressCard} progress=${progress} isHandover=${isHandover} onChange=${() => setChanging(true)} />`}

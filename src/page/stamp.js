@@ -3,11 +3,10 @@
 import { Failure, ask } from "./api.js";
 import { hashFile } from "./blake2b.js";
 import { moment, number } from "./format.js";
-import { POLL_MS, useAction } from "./live.js";
-import { Field, IfWriting, download, submitting } from "./tools.js";
-import { Card, Problem, html, useEffect, useRef, useState } from "./ui.js";
+import { POLL_MS } from "./live.js";
+import { Field, IfWriting, download, useControls } from "./tools.js";
+import { Card, Fold, Problem, hint, html, useEffect, useRef, useState } from "./ui.js";
 
-/** @import { Overview } from "./types.js" */
 /** @typedef {{hash: (file: File) => Promise<string>, wait: () => Promise<void>}} Steps they throw if the user has cancelled */
 
 /** The node takes a request of 512 KiB. */
@@ -26,7 +25,7 @@ function unreadable(file, error) {
  * @param {{button: string, work: (values: any, steps: Steps) => Promise<unknown>, children: unknown}} props `work` returns what to show
  */
 function FileForm({ button, work, children }) {
-  const { isBusy, error, run } = useAction();
+  const { Form, Button, isBusy, error } = useControls();
   const [shown, show] = useState(/** @type {unknown} */ (null));
   const isCancelled = useRef(false);
   const cancel = () => void (isCancelled.current = true);
@@ -58,15 +57,15 @@ function FileForm({ button, work, children }) {
     }
   }
   // A result must not stand beside another file than its own.
-  return html`<form class="stack" onSubmit=${submitting(run, start)} onInput=${() => (cancel(), show(""))}>
+  return html`<${Form} action=${start} onInput=${() => (cancel(), show(""))}>
     ${children}
     <div class="fields">
-      <button class=${shown && !isBusy ? "" : "primary"} aria-disabled=${isBusy}>${button}</button>
+      <${Button} class=${shown && !isBusy ? "" : "primary"}>${button}<//>
       ${isBusy && html`<button type="button" onClick=${cancel}>Cancel</button>`}
     </div>
     <div class="stack outcome" role="status">${shown}</div>
     <${Problem} error=${isCancelled.current ? null : error} />
-  </form>`;
+  <//>`;
 }
 
 /** @param {{file: File}} values @param {Steps} steps */
@@ -78,7 +77,7 @@ async function stamp({ file }, steps) {
     if (sealed) {
       return html`<p class="note good"><b>${file.name}</b> is stamped: it existed on ${moment(timestamp)}.</p>
         <button type="button" class="primary" onClick=${() => download(`${file.name}.proof`, proof)}>Download the proof</button>
-        <p class="soft small">Keep it with the file. It fits only this exact version.</p>`;
+        ${hint("Keep it with the file. It fits only this exact version.")}`;
     }
     await steps.wait();
   }
@@ -108,22 +107,20 @@ async function verify({ file, proof, pasted }, steps) {
     </p>`;
 }
 
-/** @param {{overview: Overview}} props */
-export function Stamp({ overview }) {
+export function Stamp() {
   const file = html`<${Field} type="file" name="file" label="The file" required />`;
   return html`
     <${Card} id="stamp" title="Stamp a file">
       <p>Get a proof that you have a file today. The file stays on this device: the members see only its fingerprint.</p>
-      <${IfWriting} overview=${overview}><${FileForm} button="Stamp it" work=${stamp}>${file}<//><//>
+      <${IfWriting}><${FileForm} button="Stamp it" work=${stamp}>${file}<//><//>
     <//>
     <${Card} id="verify" title="Check a proof">
       <${FileForm} button="Check it" work=${verify}>
         ${file}
         <${Field} type="file" name="proof" label="Its proof" />
-        <details>
-          <summary class="opens">Or paste the proof</summary>
+        <${Fold} title="Or paste the proof">
           <textarea name="pasted" class="line" rows="3" aria-label="The text of the proof" />
-        </details>
+        <//>
       <//>
     <//>
   `;

@@ -1,7 +1,7 @@
 // Lists whose entries are ticked off from the node's state: the progress of a join, and a member's next steps.
 
-import { duration, list } from "./format.js";
-import { Card, Icon, html } from "./ui.js";
+import { expected, list } from "./format.js";
+import { Card, Icon, hint, html, sentence } from "./ui.js";
 
 /** @import { Facts } from "./needs.js" */
 /** @import { Admission, Overview } from "./types.js" */
@@ -15,7 +15,7 @@ export function Checklist({ steps }) {
         ${isDone ? html`<span class="mark" role="img" aria-label="Done"><${Icon} path="M6 12.5l4 4L18 8" /></span>` : html`<span class="mark">${index + 1}</span>`}
         <div>
           <p><b>${href && !isDone ? html`<a href=${href}>${title}</a>` : title}</b></p>
-          ${about && html`<p class="soft small">${about}</p>`}
+          ${about && hint(about)}
           ${body && html`<div class="body">${body}</div>`}
         </div>
       </li>`,
@@ -26,10 +26,12 @@ export function Checklist({ steps }) {
 /** @param {Admission} admission */
 function answers({ yes, no, waits_for, needed }) {
   const some = needed < waits_for.length ? `${needed} of ` : "";
-  const parts = [yes.length > 0 && `Yes from ${list(yes)}.`, no.length > 0 && `No from ${list(no)}.`];
-  return [...parts, needed > 0 && waits_for.length > 0 && `Waiting for ${some}${list(waits_for)}.`]
-    .filter(Boolean)
-    .join(" ");
+  const parts = [
+    yes.length > 0 && `Yes from ${list(yes)}.`,
+    no.length > 0 && `No from ${list(no)}.`,
+    needed > 0 && waits_for.length > 0 && `Waiting for ${some}${list(waits_for)}.`,
+  ];
+  return parts.filter(Boolean).join(" ");
 }
 
 /**
@@ -39,12 +41,8 @@ function answers({ yes, no, waits_for, needed }) {
 export function Joining({ code, admission, ownKey, now }) {
   const isAccepted = code === "join_accepted" || code === "join_admitted";
   const at = admission?.expected_at;
-  const wait =
-    at && at > now + 1000
-      ? `In about ${duration(at - now)}.`
-      : at
-        ? "Any moment now."
-        : "This waits until enough homes are up.";
+  // A time that has passed counts as now.
+  const wait = at ? sentence(expected(Math.max(at, now), now)) : "This waits until enough homes are up.";
   const steps = [
     {
       id: "asked",

@@ -1,12 +1,11 @@
 // The parts that all forms share.
 
-import { html, useRef, useState } from "./ui.js";
+import { useAction, useOverview } from "./live.js";
+import { Problem, hint, html, useRef, useState } from "./ui.js";
 
-/** @import { Overview } from "./types.js" */
-
-/** @param {{label: string}} props the others are attributes of the input */
-export function Field({ label, ...attributes }) {
-  return html`<label>${label}<input autocapitalize="none" autocomplete="off" spellcheck=${false} ...${attributes} /></label>`;
+/** @param {{label: string, tag?: string}} props the others are attributes of the input */
+export function Field({ label, tag = "input", ...attributes }) {
+  return html`<label>${label}<${tag} autocapitalize="none" autocomplete="off" spellcheck=${false} ...${attributes} /></label>`;
 }
 
 /**
@@ -28,14 +27,30 @@ export function typed(set) {
 
 /**
  * An `onSubmit` that runs an action with the values of the form's fields.
- * @param {(action: () => Promise<void>) => void} run @param {(values: Record<string, any>) => Promise<void>} action
+ * @param {(action: () => Promise<void>) => void} run
+ * @param {(values: Record<string, any>, form: HTMLFormElement) => Promise<void>} action
  */
 export function submitting(run, action) {
   return (/** @type {Event & {target: HTMLFormElement}} */ event) => {
     event.preventDefault();
     const values = Object.fromEntries(new FormData(event.target));
-    run(() => action(values));
+    run(() => action(values, event.target));
   };
+}
+
+/** `useAction` with a `Form` and a `Button` that run their `action` through it. `problem` shows its error. */
+export function useControls() {
+  const state = useAction();
+  const latest = Object.assign(useRef(state).current, state);
+  // The components are made once, since Preact would replace the elements of new ones, and lose what was typed.
+  const [controls] = useState({
+    /** @param {{action: (values: object) => Promise<void>}} props */
+    Form: ({ action, ...rest }) => html`<form class="stack" onSubmit=${submitting(latest.run, action)} ...${rest} />`,
+    /** @param {{action?: () => Promise<void>}} props */
+    Button: ({ action, ...rest }) =>
+      html`<button aria-disabled=${latest.isBusy} onClick=${() => action && latest.run(action)} ...${rest} />`,
+  });
+  return { ...state, ...controls, problem: html`<${Problem} error=${state.error} />` };
 }
 
 /**
@@ -46,11 +61,9 @@ export function Outcome({ tone = "idle", text }) {
   return html`<div class="outcome" role="status">${text && html`<p class="note ${tone}">${text}</p>`}</div>`;
 }
 
-/** @param {{overview: Overview, children: unknown}} props */
-export function IfWriting({ overview, children }) {
-  return overview.access === "write"
-    ? children
-    : html`<p class="soft small">Your login can only look, and cannot do this.</p>`;
+/** @param {{children: unknown}} props */
+export function IfWriting({ children }) {
+  return useOverview().canWrite ? children : hint("Your login can only look, and cannot do this.");
 }
 
 /**

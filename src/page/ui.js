@@ -2,7 +2,7 @@
 
 import { html, render, useLayoutEffect, useRef, useState } from "./vendor/standalone.module.js";
 
-export { html, useEffect, useLayoutEffect, useRef, useState } from "./vendor/standalone.module.js";
+export * from "./vendor/standalone.module.js";
 
 /** Draws the whole page, or updates it. @param {object} tree */
 export function renderPage(tree) {
@@ -22,7 +22,7 @@ export function Header({ title, children }) {
  * @param {{view: string, isNarrow?: boolean, children: unknown}} props
  */
 export function Main({ view, isNarrow, children }) {
-  const main = useRef(/** @type {HTMLElement | null} */ (null));
+  const main = useRef();
   const shown = useRef(view);
   useLayoutEffect(() => {
     if (shown.current === view) return;
@@ -34,12 +34,12 @@ export function Main({ view, isNarrow, children }) {
 }
 
 /**
- * A section of the page. `aside` stands to the right of its title.
+ * A section of the page. `aside` stands to the right of its title, in small print if it is a text.
  * @param {{id: string, title: string, aside?: unknown, children: unknown}} props
  */
 export function Card({ id, title, aside, children }) {
   return html`<section class="card" id=${id} aria-labelledby="${id}-title">
-    <header><h2 id="${id}-title">${title}</h2>${aside}</header>
+    <header><h2 id="${id}-title">${title}</h2>${typeof aside === "string" ? caption(aside) : aside}</header>
     ${children}
   </section>`;
 }
@@ -48,6 +48,26 @@ export function Card({ id, title, aside, children }) {
 export function Icon({ path }) {
   return html`<svg class="icon" viewBox="0 0 24 24" aria-hidden="true"><path d=${path} /></svg>`;
 }
+
+/** A part that opens when its title is pressed. @param {{title: string, children: unknown}} props */
+export function Fold({ title, children, ...attributes }) {
+  return html`<details ...${attributes}><summary class="opens">${title}</summary>${children}</details>`;
+}
+
+/** A grey paragraph. @param {unknown} text */
+export const softText = (text) => html`<p class="soft">${text}</p>`;
+
+/** A paragraph of small print. @param {unknown} text */
+export const hint = (text) => html`<p class="soft small">${text}</p>`;
+
+/** Small print within a line. @param {unknown} text */
+export const caption = (text) => html`<span class="soft small">${text}</span>`;
+
+/** The line below a chart. @param {unknown} left @param {unknown} right */
+export const legend = (left, right) => html`<p class="spread soft small"><span>${left}</span><span>${right}</span></p>`;
+
+/** A warning, if there is one. @param {string | false | null} [text] */
+export const caution = (text) => text && html`<p class="note warn">${sentence(text)}</p>`;
 
 /** The commands whose answer the first screen has. */
 const LOOKS = /`hypernode (status|members|peers|check)`/;

@@ -2,12 +2,10 @@
 
 import { ask } from "./api.js";
 import { duration, moment } from "./format.js";
-import { every, useAction, useAnswer } from "./live.js";
+import { useOverview, usePolled } from "./live.js";
 import { Publishers } from "./publishers.js";
-import { IfWriting, Outcome } from "./tools.js";
-import { Card, Problem, html, sentence } from "./ui.js";
-
-/** @import { Overview } from "./types.js" */
+import { IfWriting, Outcome, useControls } from "./tools.js";
+import { Card, Problem, hint, html, sentence } from "./ui.js";
 
 const OVERDUE_MS = 2 * 86_400_000;
 
@@ -33,26 +31,26 @@ function state({ installing, waiting, allowed, policy, checked_at, problem, reje
   return policy === "off" || policy === "paused" || rejected ? ["idle", null] : ["good", "No newer version was found."];
 }
 
-/** @param {{overview: Overview}} props */
-export function Update({ overview }) {
-  const { isBusy, error, run } = useAction();
-  const { answer, error: unread } = useAnswer("v1/update", `${every(overview, 3)} ${isBusy}`);
+export function Update() {
+  const { time, version } = useOverview();
+  const { Button, isBusy, error } = useControls();
+  const { answer, error: unread } = usePolled("v1/update", 3, isBusy);
   const { waiting, allowed, installing, rejected, problem, policy, checked_at, automatic, publishers } = answer ?? {};
   const isTrusting = publishers?.state === "trusted";
   // What root has set comes before the page's switch.
   const canSwitch = isTrusting && (policy ? policy === "auto" : !problem);
-  const [tone, text] = isTrusting ? state(answer, overview.time) : [];
-  const flip = () => run(() => ask("v1/update/automatic", { automatic: !automatic }));
+  const [tone, text] = isTrusting ? state(answer, time) : [];
+  const flip = () => ask("v1/update/automatic", { automatic: !automatic });
   const isAllowed = waiting && allowed === waiting.version;
-  const toggle = () => run(() => ask("v1/update", { allow: isAllowed ? null : waiting.version }));
+  const toggle = () => ask("v1/update", { allow: isAllowed ? null : waiting.version });
   return html`<${Card} id="update" title="Updates">
-    <p>This board runs version <b>${overview.version}</b>. ${isTrusting && POLICIES[canSwitch ? (automatic ? "auto" : "notify") : policy]}</p>
+    <p>This board runs version <b>${version}</b>. ${isTrusting && POLICIES[canSwitch ? (automatic ? "auto" : "notify") : policy]}</p>
     <${Outcome} tone=${tone} text=${text} />
     ${
       (waiting?.can_allow || isAllowed) &&
       !installing &&
-      html`<${IfWriting} overview=${overview}>
-        <button class=${isAllowed ? "" : "primary"} aria-disabled=${isBusy} onClick=${toggle}>${isAllowed ? "Take that back" : "Allow the update"}</button>
+      html`<${IfWriting}>
+        <${Button} class=${isAllowed ? "" : "primary"} action=${toggle}>${isAllowed ? "Take that back" : "Allow the update"}<//>
       <//>`
     }
     ${waiting && problem && html`<p class="note bad">${sentence(problem)}</p>`}
@@ -60,11 +58,11 @@ export function Update({ overview }) {
     <${Publishers} ...${publishers} />
     ${
       canSwitch &&
-      html`<${IfWriting} overview=${overview}>
-        <button id="switch-updates" aria-disabled=${isBusy} onClick=${flip}>Switch automatic updates ${automatic ? "off" : "on"}</button>
+      html`<${IfWriting}>
+        <${Button} id="switch-updates" action=${flip}>Switch automatic updates ${automatic ? "off" : "on"}<//>
       <//>`
     }
-    ${checked_at && html`<p class="soft small">Last checked on ${moment(checked_at)}.</p>`}
+    ${checked_at && hint(`Last checked on ${moment(checked_at)}.`)}
     <${Problem} error=${error ?? unread} />
   <//>`;
 }
