@@ -105,12 +105,15 @@ impl PeriodDocument {
     pub(crate) fn read(
         db: &dyn Reader,
         (network, ledger): (&Network, &Registry),
-        (from, to): (Round, Round),
+        (asked_from, to): (Round, Round),
     ) -> Option<PeriodDocument> {
-        let (from, last, before, _) = read_counters(db, network, from, to)?;
+        let (from, last, before, _) = read_counters(db, network, asked_from, to)?;
+        let has_both_ends = leavers::is_sealed_with(db, to, last)
+            && (asked_from <= network.first_round
+                || leavers::is_sealed_with(db, asked_from.previous(), from.previous()));
         let founders = founders(network);
         let exact = leavers::of_period(db, network, (from, last), &before);
-        let by_days = exact.is_none() || pruned::is_round_below(db, from);
+        let by_days = exact.is_none() || !has_both_ends || pruned::is_round_below(db, from);
         let period =
             exact.or_else(|| leavers::of_pruned_period(db, network, (from, last), &before))?;
         let Figures { rounds, members } = period.figures;

@@ -75,11 +75,20 @@ pub fn of_period(
     Some(period.split_repeated_members())
 }
 
+/// Whether `sealed` is known to be the first round from `round` on that has a seal. If not, a
+/// reading between the two may be missing.
+pub fn is_sealed_with(db: &dyn Reader, round: Round, sealed: Round) -> bool {
+    let first_seal = || last_round_seal_up_to(db, seal_index_of(db, round)?);
+    round == sealed || first_seal().is_some_and(|it| it.round == sealed)
+}
+
 /// The first registry that a seal has put in place of the founders', or the first daily one if that
 /// seal is pruned. `None` while the founders' is in force.
 pub fn first_sealed_registry(db: &dyn Reader) -> Option<Vec<Registered>> {
     let last = tables::last_seal(db).ok()??.checkpoint().index;
-    let first = first_index(1, last, |index| Some(tables::seal(db, index)?.registry_at > 0));
+    let has_registry = |index| Some(tables::seal(db, index)?.registry_at > 0);
+    let lowest = Some(Floor::of(db).seal).filter(|it| has_registry(*it) == Some(false));
+    let first = first_index(lowest.unwrap_or(1), last, has_registry);
     match first.and_then(|index| tables::seal(db, index)) {
         Some(seal) => Some(tables::registry_at(db, seal.registry_at)?.1),
         None => pruned::registry_of_day(db, pruned::daily_figure_rounds(db, Round(0)).next()?),
@@ -187,9 +196,10 @@ impl StoredSeals<'_> {
     /// The counters of all members at a seal.
     fn counters_at(&self, index: u64) -> Option<Figures> {
         if tables::round_seal_up_to(self.db, index) > 0 {
-            return Some(
-                tables::figures_from(self.db, last_round_seal_up_to(self.db, index)?.round)?.1,
-            );
+            // A node that has jumped may fetch the seals that it skipped, but never their readings.
+            let round = last_round_seal_up_to(self.db, index)?.round;
+            let (found, figures) = tables::figures_from(self.db, round)?;
+            return (found == round).then_some(figures);
         }
         let founders = genesis_state(self.network).registry.into_iter();
         let zero = |hn: Registered| MemberFigures::new(hn.address, self.network.first_round);

@@ -23,6 +23,7 @@ use crate::shell::host::clock::SystemClock;
 use crate::units::number::{format_count, parse_unsigned};
 use payout::PayoutDirectory;
 
+mod paid;
 mod payout;
 
 /// Amounts have eight decimals, as on the PoW ledger.
@@ -99,9 +100,13 @@ impl Rewards {
         let api = global.client()?;
         let open = |path| PayoutDirectory::open(path, self.from.is_some());
         let payouts = self.payout.as_deref().map(open).transpose()?;
+        payouts.iter().for_each(PayoutDirectory::warn_of_missing_files);
         let period =
             self.fetch_period(&api, payouts.as_ref().and_then(PayoutDirectory::next_round))?;
         let FiguresDocument { from, to, rounds, .. } = period.figures;
+        if payouts.is_some() {
+            check_exact(&period, &api)?;
+        }
         period.by_days.then(|| print_stderr(PRUNED_WARNING));
         let status = api.status().ok();
         let is_quiet = status
@@ -199,6 +204,21 @@ impl Rewards {
                 .action("try again later; `hypernode status` shows the newest seal")
         })
     }
+}
+
+/// Fails unless every node that keeps all blocks has the same figures of the period.
+fn check_exact(period: &PeriodDocument, api: &ApiClient) -> Result<(), Failure> {
+    if period.by_days {
+        let message = "this node has pruned or skipped some of these rounds, so it cannot compute \
+            the exact amounts, and no file is written";
+        return Err(Failure::new(Exit::Failed, "pruned", message)
+            .action("ask a node that ran at that time and keeps all blocks (keep = \"all\")"));
+    }
+    if api.status()?.halt.is_some() {
+        let message = "this node has halted, so its seals may not be those of the network, and no file is written";
+        return Err(Failure::new(Exit::Failed, "halted", message).action("see `hypernode status`"));
+    }
+    Ok(())
 }
 
 /// Splits an amount among the payees, and sorts them for printing.

@@ -1,8 +1,7 @@
-//! The directory of payout files, which also records which rounds have been paid.
+//! Writes the next payout into a directory, so that no round is paid twice or left out.
 //!
 //! A payout is two files named `payout-ID-FROM-TO`: a `.csv` for the wallet, and a `.json` that says
-//! what each member has earned. Either name marks the rounds as paid, so the `.csv` may be moved
-//! to the wallet's machine, and a crash between the two files repeats no round.
+//! what each member has earned. `paid.rs` finds the earlier ones.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -13,22 +12,28 @@ use hypernode_core::types::clock::Round;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::name::title;
 use rustix::fs::{FlockOperation, flock};
+use serde::Serialize;
 
+use super::paid::{self, ID_DIGITS, Payout, Payouts, RECORD_NAME};
 use super::{Answer, Reward, format_amount, format_rounds};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::file;
-use crate::base::text::output::escape_path;
-
-/// How many hex digits of the network's id are in a file's name.
-const ID_DIGITS: usize = 8;
+use crate::base::text::output::{escape_path, print_stderr};
 
 /// A directory of payouts, locked so that two commands cannot pay the same rounds.
 pub(super) struct PayoutDirectory {
     path: PathBuf,
-    /// The last round that is paid, and the start of its network's id.
-    newest: Option<(Round, String)>,
+    paid: Payouts,
     _lock: File,
+}
+
+/// The content of a payout's `.json` file.
+#[derive(Serialize)]
+struct PublishedPayout<'a> {
+    network_id: Hash,
+    #[serde(flatten)]
+    answer: &'a Answer,
 }
 
 impl PayoutDirectory {
@@ -48,19 +53,28 @@ impl PayoutDirectory {
         }
         let lock = fs::create_dir_all(path).and_then(|()| File::open(path)).map_err(failure)?;
         flock(&lock, FlockOperation::LockExclusive).map_err(|error| failure(error.into()))?;
-        let mut newest = None;
-        for entry in fs::read_dir(path).map_err(failure)? {
-            newest = newest.max(parse_name(&entry.map_err(failure)?.file_name().to_string_lossy()));
-        }
-        if !has_first_round && newest.is_none() {
+        let paid = paid::find(path)?;
+        if !has_first_round && paid.is_empty() {
             return Err(no_payout());
         }
-        Ok(PayoutDirectory { path: path.to_owned(), newest, _lock: lock })
+        Ok(PayoutDirectory { path: path.to_owned(), paid, _lock: lock })
     }
 
     /// The first round that is not paid yet, or `None` before the first payout.
     pub(super) fn next_round(&self) -> Option<Round> {
-        self.newest.as_ref().map(|(round, _)| round.next())
+        self.paid.last_key_value().map(|(newest, _)| Round(newest.to.0.saturating_add(1)))
+    }
+
+    /// Says so if the newest payout's files are gone, since they may have been deleted to redo it.
+    pub(super) fn warn_of_missing_files(&self) {
+        let newest = self.paid.last_key_value().filter(|(_, path)| path.ends_with(RECORD_NAME));
+        if let Some((payout, record)) = newest {
+            print_stderr(format_args!(
+                "the files of {payout} are gone, and its rounds still count as paid; if you have \
+                 not sent it, see {}",
+                escape_path(record)
+            ));
+        }
     }
 
     /// Writes the files of a payout, and returns the path of the one for the wallet.
@@ -69,52 +83,72 @@ impl PayoutDirectory {
         network_id: Option<Hash>,
         answer: &Answer,
     ) -> Result<PathBuf, Failure> {
-        let Some(mut id) = network_id.map(|id| id.to_string()) else {
-            return Err(Failure::new(
-                Exit::Failed,
-                "old_node",
-                "the node is too old for payout files",
-            )
-            .action("update it, and start it again"));
+        let network_id = network_id.ok_or_else(|| {
+            Failure::new(Exit::Failed, "old_node", "the node is too old for payout files")
+                .action("update it, and start it again")
+        })?;
+        let network = Some(network_id.to_string().chars().take(ID_DIGITS).collect());
+        let payout = Payout { from: answer.from, to: answer.to, network };
+        self.check_network(&payout)?;
+        self.check_parents(&payout)?;
+        self.check_continuation(payout.from)?;
+        let sums = sum_by_address(&answer.rewards)?;
+        let details = serde_json::to_string_pretty(&PublishedPayout { network_id, answer });
+        let details = details.expect("it is plain data") + "\n";
+        let [csv, json] = ["csv", "json"].map(|kind| self.path.join(format!("{payout}.{kind}")));
+        // The wallet's file comes first, so that after a crash no round counts as paid without it.
+        let written = file::replace(&csv, sums.as_bytes(), 0o644)
+            .and_then(|()| file::replace(&json, details.as_bytes(), 0o644))
+            .and_then(|()| paid::write_record(&self.path, &self.paid, &payout));
+        if written.is_err() {
+            // Nobody sends the file of a command that has failed, so its rounds must stay open.
+            file::remove(&json).and_then(|()| file::remove(&csv))?;
+        }
+        written.map(|()| csv)
+    }
+
+    fn check_network(&self, new: &Payout) -> Result<(), Failure> {
+        let is_foreign = |it: &Payout| it.network.is_some() && it.network != new.network;
+        let Some((_, path)) = self.paid.iter().find(|(it, _)| is_foreign(it)) else {
+            return Ok(());
         };
-        id.truncate(ID_DIGITS);
-        self.check_continuation(&id, answer.from)?;
-        let path = self.path.join(format!("payout-{id}-{}-{}.csv", answer.from, answer.to));
-        file::replace(&path, sum_by_address(&answer.rewards)?.as_bytes(), 0o644)?;
-        let details = serde_json::to_string_pretty(answer).expect("it is plain data") + "\n";
-        file::replace(&path.with_extension("json"), details.as_bytes(), 0o644)?;
-        Ok(path)
+        let (shown, path) = (escape_path(&self.path), escape_path(path));
+        let message = format!("{shown} has payouts of another network, as {path} shows");
+        Err(Failure::new(Exit::Failed, "other_network", message)
+            .action("use one directory for each network"))
+    }
+
+    /// Fails if this is only a subfolder of the real directory, which has paid some of the rounds.
+    fn check_parents(&self, new: &Payout) -> Result<(), Failure> {
+        let whole =
+            fs::canonicalize(&self.path).map_err(|it| file::write_failure(&self.path, &it))?;
+        for parent in whole.ancestors().skip(1).filter(|it| it.join(RECORD_NAME).is_file()) {
+            let paid = paid::read_record(&parent.join(RECORD_NAME))?;
+            if paid.iter().any(|it| it.network == new.network && it.to >= new.from) {
+                let message =
+                    format!("{} has later payouts than its subfolder", escape_path(parent));
+                return Err(Failure::new(Exit::Failed, "paid_already", message)
+                    .action("give that directory to --payout"));
+            }
+        }
+        Ok(())
     }
 
     /// Fails unless a payout that begins at `from` follows the newest one without a gap.
-    fn check_continuation(&self, id: &str, from: Round) -> Result<(), Failure> {
-        let Some((paid, paid_id)) = &self.newest else { return Ok(()) };
-        let shown = escape_path(&self.path);
-        let (code, message, action) = if paid_id != id {
-            let message = format!("{shown} has payouts of another network");
-            ("other_network", message, "use one directory for each network")
-        } else if from <= *paid {
-            let message = format!("{shown} has payouts up to round {paid} already");
+    fn check_continuation(&self, from: Round) -> Result<(), Failure> {
+        let Some(next) = self.next_round().filter(|next| *next != from) else { return Ok(()) };
+        let (code, message, action) = if from < next {
+            let shown = escape_path(&self.path);
+            let message = format!("{shown} has payouts up to round {} already", next.previous());
             ("paid_already", message, "leave out --from to continue after them")
-        } else if from > paid.next() {
-            let message =
-                format!("{} would never be paid", format_rounds(paid.next(), from.previous()));
+        } else {
+            let message = format!("{} would never be paid", format_rounds(next, from.previous()));
             let action = "leave out --from, and ask a node that has not pruned them; \
                 to skip them on purpose, begin a new directory";
             ("rounds_skipped", message, action)
-        } else {
-            return Ok(());
         };
         Err(Failure::new(Exit::Failed, code, message).action(action))
     }
-}
-
-/// The last round and the network of a payout file. People may add words such as `paid` around it.
-fn parse_name(name: &str) -> Option<(Round, String)> {
-    let (_, rest) = name.split_once("payout-")?;
-    let (id, rounds) = rest.split_once('-').filter(|(id, _)| id.len() == ID_DIGITS)?;
-    let (to, _) = rounds.split_once('-')?.1.split_once(|it: char| !it.is_ascii_digit())?;
-    Some((Round(to.parse().ok()?), id.to_owned()))
 }
 
 /// The file for the wallet. Wallets refuse an address twice, and an amount of zero.
@@ -133,4 +167,70 @@ fn sum_by_address(rewards: &[Reward]) -> Result<String, Failure> {
     }
     let lines = sums.iter().map(|(address, sum)| format!("{address},{}\n", format_amount(*sum)));
     Ok(std::iter::once("reward_address,amount\n".to_owned()).chain(lines).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    fn pay(directory: &Path, from: u64, to: u64) -> Result<PathBuf, Failure> {
+        let (address, reward_address) = ("node".to_owned(), Some("owner".to_owned()));
+        let rewards = vec![Reward { name: None, address, reward_address, rounds: 1, amount: 1 }];
+        let answer = Answer {
+            from: Round(from),
+            to: Round(to),
+            amount: format_amount(1),
+            rewards,
+            file: None,
+        };
+        PayoutDirectory::open(directory, true)?.write(Some(Hash([0xab; 32])), &answer)
+    }
+
+    /// Pays rounds 0 to 3 and 4 to 9, runs a script in which `$P` names the second payout, and
+    /// pays from a round on. Returns `ok`, or the code of the refusal.
+    fn pay_after(script: &str, from: u64) -> String {
+        let folder = tempfile::tempdir().unwrap();
+        pay(folder.path(), 0, 3).and_then(|_| pay(folder.path(), 4, 9)).unwrap();
+        let mut shell = Command::new("sh");
+        shell.args(["-ec", script]).env("P", "payout-abababab-4-9").current_dir(&folder);
+        assert!(shell.status().unwrap().success(), "{script}");
+        pay(folder.path(), from, 20).map_or_else(|it| it.code().to_owned(), |_| "ok".to_owned())
+    }
+
+    #[test]
+    fn rounds_stay_paid_while_any_trace_of_their_payout_is_left() {
+        for script in [
+            "rm *",
+            "mv $P.csv may.csv; rm $P.json",
+            "mkdir test; touch test/payout-cdcdcdcd-0-99.csv",
+            "rm .paid-rounds; mkdir -p paid/may; mv $P.* paid/may; ln -s .. paid/loop",
+            "rm .paid-rounds; mv $P.csv may.csv; grep -v network_id $P.json >may.json; rm $P.json",
+            "rm .paid-rounds $P.csv; : >$P.json; cp $P.json \"Copy of $P (2).json\"",
+        ] {
+            let codes = [4, 9, 10, 11].map(|from| pay_after(script, from));
+            assert_eq!(codes, ["paid_already", "paid_already", "ok", "rounds_skipped"], "{script}");
+        }
+        assert_eq!(pay_after("rm $P.*; sed -i /$P/d .paid-rounds", 4), "ok");
+    }
+
+    #[test]
+    fn directory_that_leaves_a_doubt_is_refused() {
+        for (script, code) in [
+            ("rm .paid-rounds $P.json; mv $P.csv may.csv", "payout_unclear"),
+            ("echo payout-abababab-10- >>.paid-rounds", "payout_unclear"),
+            ("touch payout-abababab-4-7.csv", "payouts_overlap"),
+            ("touch payout-cdcdcdcd-0-1.csv", "other_network"),
+        ] {
+            assert_eq!(pay_after(script, 10), code, "{script}");
+        }
+    }
+
+    #[test]
+    fn subfolder_does_not_repeat_the_rounds_of_its_directory() {
+        let folder = tempfile::tempdir().unwrap();
+        pay(folder.path(), 0, 3).unwrap();
+        assert!(pay(&folder.path().join("paid"), 3, 5).unwrap_err().has_code("paid_already"));
+    }
 }

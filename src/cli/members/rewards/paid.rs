@@ -1,0 +1,231 @@
+//! Finds out which rounds a directory of payouts has paid.
+//!
+//! People tidy such a directory: they rename files, sort them into folders, move them to the
+//! wallet's machine, or delete them. If the files alone said what is paid, each of these would pay
+//! rounds again. So the directory also has a *record*, a hidden file with one line for each payout.
+//!
+//! Release 0.4.0 writes no record, and a record can be lost. So any trace of a payout counts, in
+//! all subfolders: a line of a record, the name of a file, or the content of a `.json` file. Coins
+//! cannot be called back, so a trace that cannot be read is an error.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::{fmt, fs, io};
+
+use hypernode_core::types::clock::Round;
+use serde::Deserialize;
+
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+use crate::base::input::file;
+use crate::base::text::output::escape_path;
+
+/// How many hex digits of the network's id are in a payout's name.
+pub(super) const ID_DIGITS: usize = 8;
+/// It is hidden, so that `mv *` and `rm *` leave it in place.
+pub(super) const RECORD_NAME: &str = ".paid-rounds";
+const RECORD_HEAD: &str = "# These payouts count as paid, wherever their files are.\n\
+    # To redo the last one, which you have not sent, delete its line and its two files.\n";
+/// A payout for a full registry is far smaller.
+const FILE_BYTES_MAX: u64 = 16 << 20;
+/// A directory with more entries is not one of payouts, and would take long to search.
+const ENTRIES_MAX: usize = 200_000;
+
+/// The rounds of one payout. Payouts are ordered by their last round.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Payout {
+    pub to: Round,
+    pub from: Round,
+    /// The start of the network's id. A renamed file of release 0.4.0 does not tell it.
+    pub network: Option<String>,
+}
+
+/// The payouts of a directory, each with a file that shows it. That is a record only if the
+/// payout's own files are gone.
+pub(super) type Payouts = BTreeMap<Payout, PathBuf>;
+
+/// What a payout's `.json` file says about its rounds.
+#[derive(Deserialize)]
+struct Details {
+    from: Round,
+    to: Round,
+    network_id: Option<String>,
+    /// Only the saved output of a command has this.
+    schema: Option<String>,
+    file: Option<String>,
+}
+
+/// What a file's content has to do with payouts.
+enum Content {
+    Unrelated,
+    Payout(Payout),
+    /// It is a file for the wallet, or a damaged `.json` file.
+    RoundsUnknown,
+}
+
+impl Payout {
+    /// Reads `payout-ID-FROM-TO`. People may add words such as `paid` around it.
+    fn parse(name: &str) -> Option<Payout> {
+        name.to_ascii_lowercase().split("payout-").skip(1).find_map(|rest| {
+            let is_id =
+                |id: &str| id.len() == ID_DIGITS && id.bytes().all(|it| it.is_ascii_hexdigit());
+            let (id, rounds) = rest.split_once('-').filter(|(id, _)| is_id(id))?;
+            let (from, rest) = rounds.split_once('-')?;
+            let to = rest.split(|it: char| !it.is_ascii_digit()).next()?;
+            let (from, to) = (Round(from.parse().ok()?), Round(to.parse().ok()?));
+            (from <= to).then(|| Payout { to, from, network: Some(id.to_owned()) })
+        })
+    }
+}
+
+impl fmt::Display for Payout {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let network = self.network.as_deref().unwrap_or("ID");
+        write!(f, "payout-{network}-{}-{}", self.from, self.to)
+    }
+}
+
+/// Finds all payouts of a directory.
+pub(super) fn find(directory: &Path) -> Result<Payouts, Failure> {
+    let (mut of_files, mut recorded, mut unclear) = (Vec::new(), Vec::new(), Vec::new());
+    for path in list_entries(directory)? {
+        if path.ends_with(RECORD_NAME) {
+            recorded.extend(read_record(&path)?.into_iter().map(|it| (it, path.clone())));
+            continue;
+        }
+        let name = path.file_name().unwrap_or_default().to_string_lossy().to_ascii_lowercase();
+        match Payout::parse(&name)
+            .map_or_else(|| read_content(&path, &name), |it| Ok(Content::Payout(it)))?
+        {
+            Content::Payout(payout) => of_files.push((payout, path)),
+            Content::RoundsUnknown => unclear.push(path),
+            Content::Unrelated => {}
+        }
+    }
+    // Such a file is explained by the other file of its pair, or by the directory's record.
+    let is_at_top = |path: &Path| path.parent() == Some(directory);
+    unclear.retain(|it| of_files.iter().all(|(_, known)| known.file_stem() != it.file_stem()));
+    if let Some(path) = unclear.first().filter(|_| !recorded.iter().any(|it| is_at_top(&it.1))) {
+        let message =
+            format!("{} looks like a payout, but does not tell its rounds", escape_path(path));
+        return Err(Failure::new(Exit::Failed, "payout_unclear", message).action(
+            "give it its name back, payout-ID-FROM-TO; if it is no payout, move it out of the directory",
+        ));
+    }
+    let mut traces = [recorded, of_files].concat();
+    // A subfolder may be the directory of another network.
+    let own = traces.iter().filter(|it| is_at_top(&it.1)).find_map(|it| it.0.network.clone());
+    traces.retain(|(it, path)| {
+        is_at_top(path) || own.is_none() || it.network.is_none() || it.network == own
+    });
+    let mut payouts = Payouts::new();
+    payouts.extend(traces);
+    check_overlap(&payouts).map(|()| payouts)
+}
+
+/// Reads the payouts in a record.
+pub(super) fn read_record(path: &Path) -> Result<Vec<Payout>, Failure> {
+    let text = file::read_any_encoding(path, FILE_BYTES_MAX, "the record of payouts")?;
+    let text = text.replace("\r\n", "\n");
+    let mut payouts = Vec::new();
+    for (number, line) in (1..).zip(text.split(['\n', '\r'])) {
+        for word in line.split('#').next().unwrap_or_default().split_whitespace() {
+            let is_whole = |it: &Payout| it.to_string().eq_ignore_ascii_case(word);
+            payouts.push(Payout::parse(word).filter(is_whole).ok_or_else(|| {
+                let message =
+                    format!("line {number} of {} is not payout-ID-FROM-TO", escape_path(path));
+                Failure::new(Exit::Failed, "payout_unclear", message)
+                    .action("correct it, or take the file from your backup; a note begins with #")
+            })?);
+        }
+    }
+    Ok(payouts)
+}
+
+/// Replaces the record of a directory with the earlier payouts and a new one.
+pub(super) fn write_record(
+    directory: &Path,
+    earlier: &Payouts,
+    new: &Payout,
+) -> Result<(), Failure> {
+    let line = |it: &Payout| format!("{}\n", Payout { network: new.network.clone(), ..*it });
+    let mut lines: Vec<String> = earlier.keys().chain([new]).map(line).collect();
+    lines.dedup();
+    let text = RECORD_HEAD.to_owned() + &lines.concat();
+    file::replace(&directory.join(RECORD_NAME), text.as_bytes(), 0o644)
+}
+
+/// Fails if the newest payout overlaps one that ends earlier. One of the two may never have been
+/// sent, so nobody can tell where the next one begins.
+fn check_overlap(payouts: &Payouts) -> Result<(), Failure> {
+    let Some((newest, path)) = payouts.last_key_value() else { return Ok(()) };
+    let overlaps = |it: &Payout| {
+        (newest.from..newest.to).contains(&it.to)
+            && it.network.as_ref().zip(newest.network.as_ref()).is_none_or(|(a, b)| a == b)
+    };
+    let Some((other, other_path)) = payouts.iter().find(|(it, _)| overlaps(it)) else {
+        return Ok(());
+    };
+    let (path, other_path) = (escape_path(path), escape_path(other_path));
+    let message = format!(
+        "two payouts cover round {}: one ends there ({other_path}), and one with round {} ({path})",
+        other.to, newest.to
+    );
+    Err(Failure::new(Exit::Failed, "payouts_overlap", message).action(format!(
+        "take the one that you have not sent out of the directory and of {RECORD_NAME}; if you \
+         have sent both, take out the first"
+    )))
+}
+
+/// All files and folders below a directory. Hidden folders, such as a wastebasket, are skipped.
+fn list_entries(directory: &Path) -> Result<BTreeSet<PathBuf>, Failure> {
+    let (mut entries, mut visited) = (BTreeSet::new(), BTreeSet::new());
+    let mut folders = vec![directory.to_owned()];
+    while let Some(folder) = folders.pop() {
+        let failure = |error: io::Error| {
+            let message = format!("{} cannot be searched for payouts", escape_path(&folder));
+            file::io_failure("directory", message, &error)
+        };
+        // Symbolic links can form a loop.
+        if !visited.insert(fs::canonicalize(&folder).map_err(failure)?) {
+            continue;
+        }
+        for entry in fs::read_dir(&folder).map_err(failure)? {
+            let name = entry.map_err(failure)?.file_name();
+            let path = folder.join(&name);
+            if path.is_dir() && !name.as_encoded_bytes().starts_with(b".") && name != "lost+found" {
+                folders.push(path.clone());
+            }
+            entries.insert(path);
+            if entries.len() > ENTRIES_MAX {
+                let message = format!("{} has too many files to search", escape_path(directory));
+                return Err(Failure::new(Exit::Failed, "directory", message).action(format!(
+                    "move the payouts and {RECORD_NAME} to a directory of their own"
+                )));
+            }
+        }
+    }
+    Ok(entries)
+}
+
+/// Looks into a file whose name is not that of a payout.
+fn read_content(path: &Path, name: &str) -> Result<Content, Failure> {
+    let is_small_file =
+        fs::metadata(path).is_ok_and(|it| it.is_file() && it.len() <= FILE_BYTES_MAX);
+    if !is_small_file || ![".json", ".csv", ".txt", "paid"].iter().any(|it| name.contains(it)) {
+        return Ok(Content::Unrelated);
+    }
+    let text = file::read_any_encoding(path, FILE_BYTES_MAX, "the file")?.to_ascii_lowercase();
+    // The output of `rewards --csv` is no payout.
+    if !text.contains("reward_address") || text.starts_with("name,address,") {
+        return Ok(Content::Unrelated);
+    }
+    Ok(match serde_json::from_str(&text) {
+        Ok(Details { schema: Some(_), file: None, .. }) => Content::Unrelated,
+        Ok(Details { from, to, network_id, .. }) if from <= to => {
+            let network = network_id.map(|id| id.chars().take(ID_DIGITS).collect());
+            Content::Payout(Payout { to, from, network })
+        }
+        Ok(_) | Err(_) => Content::RoundsUnknown,
+    })
+}
