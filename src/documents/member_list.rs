@@ -168,7 +168,7 @@ impl MemberList {
                 followed: !public || is_followed(follow, member.name, &member.address),
                 owner: entry.map(|it| node.ledger().registry().text_of(&it.owner)),
                 reward: entry.map(|it| node.ledger().registry().text_of(&it.reward)),
-                registered_ip: entry.map(|it| it.endpoint().ip),
+                registered_ip: entry.map(|it| it.endpoint().ip).filter(|ip| !ip.is_unspecified()),
                 present: None,
                 blocks: None,
                 slots: None,

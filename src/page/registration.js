@@ -45,7 +45,7 @@ function AddressForm({ overview, masternode: { given, transaction, register_with
       <details open=${Boolean(given.reward || given.ip)}>
         <summary class="opens small">Reward address and IP address</summary>
         <${Field} name="reward" defaultValue=${given.reward ?? ""} label=${rewardLabel} />
-        <${Field} name="ip" defaultValue=${given.ip ?? ""} placeholder=${transaction?.ip} label="Public IPv4 address of this board" />
+        <${Field} name="ip" defaultValue=${given.ip ?? ""} placeholder=${transaction?.ip} label="Public IP address of this board" />
       </details>
       <${Problem} error=${error} />
       <button class="primary" aria-disabled=${isBusy}>Save</button>
@@ -106,14 +106,14 @@ function WalletFields({ operation, data }) {
 
 /** @param {Props & {transaction: Transaction}} props */
 function Send({ transaction, ...props }) {
-  const { verdict, message, command, data, collateral, missing } = transaction;
+  const { verdict, message, command, data, collateral, missing, ip } = transaction;
   // With coins missing, a registration may still be accepted, but with less weight.
   const tone = verdict === "ok" && !missing ? "good" : UNJUDGED.includes(verdict) ? "idle" : "warn";
   const fields = command
     ? html`<${WalletField} id="command" label="Run this where your wallet is" rows=${5} text=${command} />`
     : html`<p>With your wallet, send 0 coins from that address to itself, with these two fields:</p><${WalletFields} ...${transaction} />`;
   return html`<div id="transaction" class="stack" data-verdict=${verdict}>
-    <${Outcome} tone=${tone} text=${!(command && verdict === "ok") && message} />
+    <${Outcome} tone=${tone} text=${!(command && verdict === "ok" && ip !== "0.0.0.0") && message} />
     ${
       data === null
         ? html`<${IpForm} ...${props} />`
@@ -183,7 +183,7 @@ export function Registered(props) {
         <dt>Owner</dt><dd><code>${entry.owner}</code></dd>
         <dt>Rewards to</dt><dd>${entry.reward === entry.owner ? "the owner" : html`<code>${entry.reward}</code>`}</dd>
         <dt>Weight</dt><dd>${entry.weight}${voting && ", with a vote on seals"}</dd>
-        <dt>This board</dt><dd><code>${address}</code><br /><span class="soft">at ${entry.ip}:${entry.port}</span></dd>
+        <dt>This board</dt><dd><code>${address}</code><br /><span class="soft">${entry.ip !== "0.0.0.0" && `at ${entry.ip}:${entry.port}`}</span></dd>
       </dl>
       ${!transaction && html`<${Addresses} ...${props} />`}
     <//>`

@@ -58,6 +58,7 @@ impl Node {
             last_seen_height: inquiry.last_seen_height(),
             observed_ip: inquiry.observed_ip(own_ip),
             port,
+            has_only_ipv6: connections.reachability().has_only_ipv6(),
         };
         Some(HolderStatus::new(&inputs, self.registry_status(now)?))
     }

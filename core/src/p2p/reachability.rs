@@ -99,6 +99,11 @@ impl Reachability {
         name.chain(endpoints.map(HostPort::Ip)).collect()
     }
 
+    /// Whether this machine has a route to the internet for IPv6, and none for IPv4.
+    pub(crate) fn has_only_ipv6(&self) -> bool {
+        self.uplinks.get(&Family::V4) == Some(&None) && self.uplink(Family::V6).is_some()
+    }
+
     /// The port of the `public` setting, or else the one on which we listen.
     pub(crate) fn configured_port(&self) -> u16 {
         self.public.as_ref().map_or(self.listen.port, HostPort::port)

@@ -34,6 +34,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::contract::ledger_news::{LedgerFault, LedgerNews};
 use crate::contract::status::{LedgerState, LedgerStatus, RegistryMismatch};
+use crate::rules::registration::IpRule;
 use crate::rules::registry::{Applied, Change, Registry, Scope, Undo, sealable};
 use crate::rules::registry_cutoff::RegistryCutoff;
 use crate::types::checkpoint::Registered;
@@ -142,13 +143,14 @@ impl LedgerFollower {
     pub fn resume(&mut self, bytes: &[u8]) {
         let Ok(summary) = codec::decode::<Summary>(bytes, SUMMARY_BYTES_MAX) else { return };
         let scope = self.registry.scope().clone();
-        if summary.rules != rules_digest(&scope, self.network.collateral()) || self.tip().is_some()
-        {
+        if summary.rules != rules_digest(&scope, &self.network) || self.tip().is_some() {
             return;
         }
         let Summary { block, balances, registered, address_texts, history, .. } = summary;
-        let Some(registry) = Registry::restore(scope, balances, registered) else { return };
-        self.registry = registry.with_rules_of(&self.network, &address_texts);
+        let Some(registry) = Registry::of(&self.network).with_entries(balances, registered) else {
+            return;
+        };
+        self.registry = registry.with_address_texts(&address_texts);
         self.history = History::restore(history, &self.network);
         self.block_below_journal = Some(block);
         self.revision += 1;
@@ -161,7 +163,7 @@ impl LedgerFollower {
         let mut registry = self.registry.clone();
         self.journal.iter().rev().for_each(|entry| registry.undo(&entry.undo));
         let summary = Summary {
-            rules: rules_digest(registry.scope(), self.network.collateral()),
+            rules: rules_digest(registry.scope(), &self.network),
             block,
             balances: registry.balances().collect(),
             registered: registry.by_owner().copied().collect(),
@@ -385,9 +387,11 @@ impl LedgerFollower {
 }
 
 /// Digest of all parameters that decide who is registered.
-fn rules_digest(scope: &Scope, collateral: u64) -> Hash {
+fn rules_digest(scope: &Scope, network: &Network) -> Hash {
     let first = scope.first_height.to_be_bytes();
-    let terms = [scope.terms.prefix, u8::from(scope.terms.public_only)];
+    let ip_flags =
+        u8::from(scope.terms.public_only) + 2 * u8::from(IpRule::of(network) == IpRule::Hint);
+    let (terms, collateral) = ([scope.terms.prefix, ip_flags], network.collateral());
     hash("ledger-rules", &[&first, &scope.controller.0, &terms, &collateral.to_be_bytes()])
 }
 

@@ -33,7 +33,9 @@ use crate::types::pow::{LedgerTip, PowAddress};
 
 pub use outlook::{LedgerFreshness, QuorumMargin, QuorumState, Turn};
 pub use stage::{RegisteredEntry, RegistrationStatus, Stage};
-pub use transaction::{LeaveTransaction, RegisterTransaction, Warning, registration_fee};
+pub use transaction::{
+    LeaveTransaction, RegisterTransaction, Warning, read_registration, registration_fee,
+};
 
 /// The answers for the holder of a node. In JSON, what is not known is null.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,6 +85,7 @@ pub(crate) struct HolderInputs<'a> {
     /// The IP at which others reach us, apart from what the operator has given.
     pub observed_ip: Option<Ipv4Addr>,
     pub port: u16,
+    pub has_only_ipv6: bool,
 }
 
 impl HolderStatus {

@@ -5,17 +5,22 @@
 //! read strictly: there is one way to write an IP, a port or an address, and anything else is
 //! refused with a code.
 //!
+//! Nothing proves the IP, and members find each other by their peer records. So on a network of
+//! the new form it is only a hint, which may be missing, repeated or IPv6.
+//!
 //! Whether the registry accepts the registration is another question, answered in
 //! `core/src/rules/registry.rs`.
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddrV4};
 
 use serde::{Deserialize, Serialize};
 
 use crate::types::address::Address;
 use crate::types::endpoint::Endpoint;
+use crate::types::network::Network;
+use crate::types::network::file::begins_with_todays_rules;
 use crate::types::pow::{AddressForms, DATA_MAX, Order, PowAddress};
 
 /// Whether a row succeeded, or which check failed first. Each has a stable code.
@@ -57,12 +62,27 @@ pub struct Terms {
     pub public_only: bool,
 }
 
+/// What a network demands of the IP in a registration.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum IpRule {
+    /// Each member has an IPv4 address of its own.
+    Unique,
+    /// The IP may be missing, repeated or IPv6. An entry without an IPv4 address holds 0.0.0.0.
+    Hint,
+}
+
 /// The parts of `ip:port:address[,key=value]…`, not yet checked.
 struct RawRegistrationFields<'a> {
     ip: &'a str,
     port: &'a str,
     address: &'a str,
     options: BTreeMap<&'a str, &'a str>,
+}
+
+impl IpRule {
+    pub(crate) fn of(network: &Network) -> IpRule {
+        if begins_with_todays_rules(network) { IpRule::Hint } else { IpRule::Unique }
+    }
 }
 
 impl Verdict {
@@ -120,23 +140,32 @@ impl Registration {
         terms: &Terms,
         forms: AddressForms,
     ) -> Result<Registration, Verdict> {
-        let data = RawRegistrationFields::split(&order.data).ok_or(Verdict::BadData)?;
+        Registration::read_by_rule(order, terms, forms, IpRule::Unique)
+    }
+
+    /// Like [`Registration::read_with`], for either rule about IPs.
+    pub(crate) fn read_by_rule(
+        order: &Order,
+        terms: &Terms,
+        forms: AddressForms,
+        rule: IpRule,
+    ) -> Result<Registration, Verdict> {
+        let data = RawRegistrationFields::split(&order.data, rule).ok_or(Verdict::BadData)?;
         let owner = forms.read(&order.sender).ok_or(Verdict::BadSender)?;
         data.check_source(&order.sender)?;
-        let ip = parse_ip(data.ip, terms).ok_or(Verdict::BadIp)?;
-        let port = parse_port(data.port).ok_or(Verdict::BadPort)?;
+        let endpoint = data.parse_endpoint(terms, rule)?;
         let address =
             Address::parse(data.address, terms.prefix).map_err(|_| Verdict::BadAddress)?;
         let reward = match data.options.get("reward") {
             Some(reward) => forms.read(reward).ok_or(Verdict::BadReward)?,
             None => owner,
         };
-        Ok(Registration { owner, endpoint: SocketAddrV4::new(ip, port), address, reward })
+        Ok(Registration { owner, endpoint, address, reward })
     }
 
     /// The texts of the owner's address and of the reward address in a row.
     pub(crate) fn address_texts(order: &Order) -> impl Iterator<Item = &str> {
-        let reward = RawRegistrationFields::split(&order.data)
+        let reward = RawRegistrationFields::split(&order.data, IpRule::Hint)
             .and_then(|data| data.options.get("reward").copied());
         [order.sender.as_str()].into_iter().chain(reward)
     }
@@ -165,7 +194,12 @@ pub struct Removal<'a> {
 impl<'a> Removal<'a> {
     /// Reads a row that unregisters.
     pub fn read(order: &'a Order) -> Result<Removal<'a>, Verdict> {
-        let data = RawRegistrationFields::split(&order.data).ok_or(Verdict::BadData)?;
+        Removal::read_by_rule(order, IpRule::Unique)
+    }
+
+    /// Like [`Removal::read`], for either rule about IPs.
+    pub(crate) fn read_by_rule(order: &'a Order, rule: IpRule) -> Result<Removal<'a>, Verdict> {
+        let data = RawRegistrationFields::split(&order.data, rule).ok_or(Verdict::BadData)?;
         data.check_source(&order.sender)?;
         let reason = data.options.get("reason").copied();
         Ok(Removal { ip: data.ip, port: data.port, address: data.address, reason })
@@ -180,16 +214,19 @@ impl<'a> Removal<'a> {
 }
 
 impl RawRegistrationFields<'_> {
-    fn split(text: &str) -> Option<RawRegistrationFields<'_>> {
+    fn split(text: &str, rule: IpRule) -> Option<RawRegistrationFields<'_>> {
         if text.len() > DATA_MAX {
             return None;
         }
         let mut fields = text.split(',');
-        let mut parts = fields.next()?.split(':');
-        let (ip, port, address) = (parts.next()?, parts.next()?, parts.next()?);
-        if parts.next().is_some() {
-            return None;
-        }
+        // An IPv6 address has colons of its own, so the parts are counted from the end.
+        let mut parts = fields.next()?.rsplitn(3, ':');
+        let address = parts.next()?;
+        let (port, ip) = match (parts.next(), parts.next()) {
+            (Some(port), Some(ip)) if rule == IpRule::Hint || !ip.contains(':') => (port, ip),
+            (None, _) if rule == IpRule::Hint => ("", ""),
+            _ => return None,
+        };
         let mut options = BTreeMap::new();
         for field in fields {
             let (key, value) = field.split_once('=').filter(|(_, value)| !value.contains('='))?;
@@ -198,6 +235,19 @@ impl RawRegistrationFields<'_> {
             }
         }
         Some(RawRegistrationFields { ip, port, address, options })
+    }
+
+    fn parse_endpoint(&self, terms: &Terms, rule: IpRule) -> Result<SocketAddrV4, Verdict> {
+        let is_missing = rule == IpRule::Hint && matches!(self.ip, "" | "0.0.0.0");
+        let ip = match is_missing || rule == IpRule::Hint && is_ipv6(self.ip) {
+            true => Ipv4Addr::UNSPECIFIED,
+            false => parse_ip(self.ip, terms).ok_or(Verdict::BadIp)?,
+        };
+        let port = match self.port {
+            "" | "0" if is_missing => 0,
+            text => parse_port(text).ok_or(Verdict::BadPort)?,
+        };
+        Ok(SocketAddrV4::new(ip, port))
     }
 
     fn check_source(&self, sender: &str) -> Result<(), Verdict> {
@@ -212,6 +262,12 @@ impl RawRegistrationFields<'_> {
 fn parse_ip(text: &str, terms: &Terms) -> Option<Ipv4Addr> {
     let ip: Ipv4Addr = text.parse().ok()?;
     (ip.to_string() == text && !(terms.public_only && is_reserved(ip))).then_some(ip)
+}
+
+/// Whether a text is an IPv6 address, with or without square brackets.
+fn is_ipv6(text: &str) -> bool {
+    let inner = text.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
+    inner.unwrap_or(text).parse::<Ipv6Addr>().is_ok()
 }
 
 /// Whether an IP is in a range that is private or reserved, so that nobody on the internet can
@@ -276,6 +332,30 @@ mod tests {
             ("x".repeat(10_240), "bad_data"),
         ] {
             assert_eq!(read(&data, &MAIN).map_err(Verdict::code), Err(code), "{data}");
+        }
+    }
+
+    #[test]
+    fn ip_may_be_missing_or_ipv6_only_where_it_is_a_hint() {
+        for (start, as_hint, otherwise) in [
+            ("", "0.0.0.0:0", "bad_data"),
+            ("::", "0.0.0.0:0", "bad_ip"),
+            (":7:", "0.0.0.0:7", "bad_ip"),
+            ("0.0.0.0:7:", "0.0.0.0:7", "bad_ip"),
+            ("[2001:db8::1]:7:", "0.0.0.0:7", "bad_data"),
+            ("2001:db8::1:7:", "0.0.0.0:7", "bad_data"),
+            ("[2001:db8::1:7:", "bad_ip", "bad_data"),
+            ("203.0.113.1:7:", "203.0.113.1:7", "203.0.113.1:7"),
+            ("203.0.113.1:", "bad_data", "bad_data"),
+            ("203.0.113.1:0:", "bad_port", "bad_port"),
+        ] {
+            let (sender, data) = (OWNER.to_owned(), format!("{start}{ADDRESS}"));
+            let order = Order { height: 1, sender, kind: OrderKind::Register, data };
+            let results = [IpRule::Hint, IpRule::Unique].map(|rule| {
+                Registration::read_by_rule(&order, &MAIN, AddressForms::Hex, rule)
+                    .map_or_else(|it| it.code().to_owned(), |it| it.endpoint.to_string())
+            });
+            assert_eq!(results, [as_hint, otherwise], "{start}");
         }
     }
 

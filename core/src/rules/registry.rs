@@ -21,7 +21,7 @@ use std::net::Ipv4Addr;
 use serde::{Deserialize, Serialize};
 
 use crate::rules::balances::Balances;
-use crate::rules::registration::{Registration, Removal, Terms, Verdict};
+use crate::rules::registration::{IpRule, Registration, Removal, Terms, Verdict};
 use crate::types::address::Address;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered};
 use crate::types::network::{DEFAULT_COLLATERAL, Network};
@@ -46,14 +46,16 @@ pub struct Scope {
 pub struct Registry {
     scope: Scope,
     address_forms: AddressForms,
+    ip_rule: IpRule,
     /// What an owner must hold for each unit of weight. It is above 0.
     collateral_units: i128,
     /// The text of each `Bis1` address ever registered. Former members may still be owed rewards.
     address_texts: BTreeMap<PowAddress, String>,
     balances: Balances,
-    /// The registered members. `owners` and `ips` have exactly one entry for each of them.
+    /// The registered members. `owners` has exactly one entry for each of them.
     by_owner: BTreeMap<PowAddress, Registered>,
     owners: BTreeMap<Address, PowAddress>,
+    /// The IPs that are taken: that of each member, or none if IPs are hints.
     ips: BTreeSet<Ipv4Addr>,
 }
 
@@ -104,7 +106,12 @@ impl Scope {
 impl Registry {
     /// The registry of a network before the first block: no balances, and nobody registered.
     pub fn of(network: &Network) -> Registry {
-        Registry::new(Scope::new(network)).with_rules_of(network, &[])
+        Registry {
+            address_forms: network.address_forms(),
+            ip_rule: IpRule::of(network),
+            collateral_units: i128::from(network.collateral()) * COIN,
+            ..Registry::new(Scope::new(network))
+        }
     }
 
     /// An empty registry that takes hex addresses only, and the default collateral.
@@ -113,6 +120,7 @@ impl Registry {
         Registry {
             scope,
             address_forms: AddressForms::Hex,
+            ip_rule: IpRule::Unique,
             collateral_units: COLLATERAL * COIN,
             address_texts: BTreeMap::new(),
             balances: Balances::default(),
@@ -129,25 +137,30 @@ impl Registry {
         balances: impl IntoIterator<Item = (PowAddress, i128)>,
         registered: impl IntoIterator<Item = Registered>,
     ) -> Option<Registry> {
-        let mut registry = Registry::new(scope);
-        registry.balances = balances.into_iter().collect();
+        Registry::new(scope).with_entries(balances, registered)
+    }
+
+    /// Fills an empty registry. `None` if two masternodes share what only one may have.
+    pub(crate) fn with_entries(
+        mut self,
+        balances: impl IntoIterator<Item = (PowAddress, i128)>,
+        registered: impl IntoIterator<Item = Registered>,
+    ) -> Option<Registry> {
+        self.balances = balances.into_iter().collect();
         for entry in registered {
-            let is_free = !registry.by_owner.contains_key(&entry.owner)
-                && !registry.owners.contains_key(&entry.address)
-                && !registry.ips.contains(&entry.ip);
+            let is_free = !self.by_owner.contains_key(&entry.owner)
+                && !self.owners.contains_key(&entry.address)
+                && !self.ips.contains(&entry.ip);
             if !is_free {
                 return None;
             }
-            registry.add(entry);
+            self.add(entry);
         }
-        Some(registry)
+        Some(self)
     }
 
-    /// Gives a registry the network's address forms and collateral, and the texts of `Bis1`
-    /// addresses.
-    pub(crate) fn with_rules_of(mut self, network: &Network, texts: &[String]) -> Registry {
-        self.address_forms = network.address_forms();
-        self.collateral_units = i128::from(network.collateral()) * COIN;
+    /// Adds the texts of `Bis1` addresses.
+    pub(crate) fn with_address_texts(mut self, texts: &[String]) -> Registry {
         texts.iter().for_each(|text| self.remember_address_text(text));
         self
     }
@@ -183,8 +196,8 @@ impl Registry {
         self.by_owner.get(owner)
     }
 
-    /// Whether a member is registered with this IP.
-    pub(crate) fn has_ip(&self, ip: Ipv4Addr) -> bool {
+    /// Whether a registration would be refused because a member has this IP.
+    pub(crate) fn is_ip_taken(&self, ip: Ipv4Addr) -> bool {
         self.ips.contains(&ip)
     }
 
@@ -277,8 +290,13 @@ impl Registry {
         }
     }
 
+    /// Reads a row that registers a masternode, by the rules of this registry's network.
+    pub(crate) fn read_registration(&self, order: &Order) -> Result<Registration, Verdict> {
+        Registration::read_by_rule(order, &self.scope.terms, self.address_forms, self.ip_rule)
+    }
+
     fn register(&mut self, order: &Order, height: u64) -> Result<Change, Verdict> {
-        let registration = Registration::read_with(order, &self.scope.terms, self.address_forms)?;
+        let registration = self.read_registration(order)?;
         let weight = self.judge(&registration)?;
         Registration::address_texts(order).for_each(|text| self.remember_address_text(text));
         let Registration { owner, endpoint, address, reward } = registration;
@@ -290,9 +308,12 @@ impl Registry {
     }
 
     fn unregister(&mut self, order: &Order) -> Result<Change, Verdict> {
-        let removal = Removal::read(order)?;
+        let removal = Removal::read_by_rule(order, self.ip_rule)?;
         let sender = self.address_forms.read(&order.sender);
-        let fits = |entry: &&Registered| removal.fits(&entry.endpoint(), &entry.address);
+        let fits = |entry: &&Registered| match self.ip_rule {
+            IpRule::Unique => removal.fits(&entry.endpoint(), &entry.address),
+            IpRule::Hint => removal.address == entry.address.to_string(),
+        };
         let entry = if sender == Some(self.scope.controller) {
             let prefix = self.scope.terms.prefix;
             let address = Address::parse(removal.address, prefix).ok();
@@ -315,7 +336,9 @@ impl Registry {
     }
 
     fn add(&mut self, entry: Registered) {
-        self.ips.insert(entry.ip);
+        if self.ip_rule == IpRule::Unique {
+            self.ips.insert(entry.ip);
+        }
         self.owners.insert(entry.address, entry.owner);
         self.by_owner.insert(entry.owner, entry);
     }

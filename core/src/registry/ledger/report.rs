@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use super::LedgerFollower;
 use super::history::{LedgerEvent, Subject};
 use crate::contract::ledger_news::LedgerFault;
-use crate::rules::registration::{Removal, Verdict};
-use crate::rules::registry::{Registry, Scope};
+use crate::rules::registration::{IpRule, Removal, Verdict};
+use crate::rules::registry::Registry;
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
 use crate::types::clock::{Round, Timestamp};
@@ -42,8 +42,8 @@ impl LedgerExtract {
             Some((owner, coins)) => Some((*owner, units_of_decimal(coins)?)),
             None => None,
         };
-        let registry = Registry::restore(Scope::new(network), balance, self.registered.clone())?;
-        Some(registry.with_rules_of(network, &self.address_texts))
+        let registry = Registry::of(network).with_entries(balance, self.registered.clone())?;
+        Some(registry.with_address_texts(&self.address_texts))
     }
 }
 
@@ -98,7 +98,7 @@ impl LedgerFollower {
             refusal: self.refusal_of(node, question.owner.or(last_entry.map(|it| it.owner))),
             other_node: owned.map(|it| it.address).filter(|it| it != node),
             has_forgotten_rows: !self.history.is_complete(),
-            is_ip_taken: question.ip.is_some_and(|ip| registry.has_ip(ip)),
+            is_ip_taken: question.ip.is_some_and(|ip| registry.is_ip_taken(ip)),
             address_texts: last_entry
                 .map(|it| [it.owner, it.reward].map(|it| registry.text_of(&it))),
             entry,
@@ -118,7 +118,9 @@ impl LedgerFollower {
             None => EndCause::Sold { missing: event.missing },
             Some(order) if is_by_owner(order) => EndCause::Unregistered,
             Some(order) => {
-                let reason = Removal::read(order).ok().and_then(|it| it.reason);
+                let reason = Removal::read_by_rule(order, IpRule::of(&self.network))
+                    .ok()
+                    .and_then(|it| it.reason);
                 EndCause::Removed { reason: reason.map(|it| shorten(it, TEXT_BYTES_MAX)) }
             }
         };

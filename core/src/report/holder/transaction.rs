@@ -6,11 +6,16 @@ use std::net::Ipv4Addr;
 use serde::{Deserialize, Serialize};
 
 use super::HolderInputs;
+use crate::rules::registration::{IpRule, Registration, Verdict};
 use crate::rules::registry::Registry;
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
 use crate::types::endpoint::is_public;
-use crate::types::pow::{COIN, OrderKind, PowAddress, coins};
+use crate::types::network::Network;
+use crate::types::pow::{COIN, Order, OrderKind, PowAddress, coins};
+
+const WITHOUT_IP: &str =
+    " 0.0.0.0 stands for no IPv4 address. The node needs none to be found and to earn.";
 
 /// The transaction that registers this node, and whether it would be accepted. Amounts are coins.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,6 +68,11 @@ pub fn registration_fee(data: &str) -> i128 {
     COIN / 100 + data.chars().count() as i128 * COIN / 100_000
 }
 
+/// Reads a row that registers a node, as the registry of this network would.
+pub fn read_registration(order: &Order, network: &Network) -> Result<Registration, Verdict> {
+    Registry::of(network).read_registration(order)
+}
+
 impl RegisterTransaction {
     pub(super) fn would_be_refused(&self) -> bool {
         !matches!(&*self.verdict, "ok" | "no_ip" | "no_owner" | "unchecked")
@@ -85,7 +95,10 @@ impl HolderInputs<'_> {
         let (intended, program) = (self.intended, self.network.register_command());
         // Such a program chooses the owner, the reward address and the fee itself.
         let is_by_wallet = program.is_none();
-        let ip = intended.ip.or(self.observed_ip);
+        let known_ip = intended.ip.or(self.observed_ip);
+        // Until it has heard of the ledger, a node with IPv4 may still learn its address.
+        let goes_without = self.is_ip_a_hint() && (self.has_only_ipv6 || self.view.is_some());
+        let ip = known_ip.or(goes_without.then_some(Ipv4Addr::UNSPECIFIED));
         let reward = intended.reward.as_ref().filter(|_| is_by_wallet);
         let option = reward.map(|it| format!(",reward={it}")).unwrap_or_default();
         let data = ip.map(|ip| format!("{ip}:{}:{}{option}", self.port, self.address));
@@ -103,7 +116,8 @@ impl HolderInputs<'_> {
             data,
             ip,
             port: self.port,
-            ip_source: ip.map(|_| if intended.ip.is_some() { "given" } else { "peers" }.to_owned()),
+            ip_source: known_ip
+                .map(|_| if intended.ip.is_some() { "given" } else { "peers" }.to_owned()),
             collateral: self.network.collateral().to_string(),
             fee: fee.map(coins),
             balance: balance.map(coins),
@@ -112,7 +126,8 @@ impl HolderInputs<'_> {
             verdict: String::new(),
             message: String::new(),
         };
-        let (verdict, message) = self.judge(&transaction);
+        let (verdict, mut message) = self.judge(&transaction);
+        message.extend(ip.filter(|ip| self.is_left_out(*ip)).map(|_| WITHOUT_IP));
         RegisterTransaction { verdict: verdict.to_owned(), message, ..transaction }
     }
 
@@ -134,7 +149,8 @@ impl HolderInputs<'_> {
             // A network on one machine, such as a devnet, needs no public address.
             let mut founders = self.network.founders.iter().filter_map(|it| it.endpoint);
             let is_local = founders.any(|it| it.ip.is_loopback());
-            let private = private.filter(|ip| !(is_local && ip.is_loopback()));
+            let private =
+                private.filter(|ip| !(is_local && ip.is_loopback() || self.is_left_out(*ip)));
             return Vec::from_iter(private.map(|ip| {
                 let message =
                     format!("{ip} is a private address, which the internet cannot reach.");
@@ -157,7 +173,10 @@ impl HolderInputs<'_> {
             warnings.push(Warning::new("reward_differs", message, action));
         }
         let public_ip = self.observed_ip.filter(|ip| is_public((*ip).into()));
-        if let Some(ip) = public_ip.or(self.intended.ip).filter(|ip| *ip != entry.ip) {
+        let has_moved = |ip: &Ipv4Addr| {
+            *ip != entry.ip && !self.is_left_out(*ip) && !self.is_left_out(entry.ip)
+        };
+        if let Some(ip) = public_ip.or(self.intended.ip).filter(has_moved) {
             let message = format!("This node is registered at {}, but is now at {ip}.", entry.ip);
             let action = "Members still find it, and it earns as before. Only newcomers dial the \
                           old IP. To change that, end the registration and register again.";
@@ -166,8 +185,9 @@ impl HolderInputs<'_> {
         let refusal = self.facts().and_then(|it| it.refusal.as_ref());
         if let Some(row) = refusal.filter(|row| row.height >= entry.since) {
             let mut message = self.describe_refusal(row);
-            let named = row.data.split([':', ',']).nth(2).unwrap_or_default();
-            if let Ok(node) = Address::parse(named, self.network.prefix()) {
+            let mut parts = row.data.split([':', ',']);
+            if let Some(node) = parts.find_map(|it| Address::parse(it, self.network.prefix()).ok())
+            {
                 let which = if node == self.address { "this" } else { "another" };
                 message += &format!(" It was for {which} node, {node}.");
             }
@@ -175,6 +195,15 @@ impl HolderInputs<'_> {
             warnings.push(Warning::new("row_refused", message, action));
         }
         warnings
+    }
+
+    fn is_ip_a_hint(&self) -> bool {
+        IpRule::of(self.network) == IpRule::Hint
+    }
+
+    /// Whether this IP in a registration means that it names none.
+    fn is_left_out(&self, ip: Ipv4Addr) -> bool {
+        self.is_ip_a_hint() && ip.is_unspecified()
     }
 
     fn owner_balance(&self) -> Option<i128> {
@@ -195,16 +224,21 @@ impl HolderInputs<'_> {
         if is_by_wallet && from.is_none() {
             return ("no_owner", "Give the owner's PoW address, to have it checked.".to_owned());
         }
-        if self.network.is_main() && !is_public(ip.into()) {
+        if self.network.is_main() && !is_public(ip.into()) && !self.is_left_out(ip) {
             return ("bad_ip", format!("It would be refused: {ip} is not a public address."));
         }
         let Some(report) = self.view.as_ref().map(|view| &view.report) else {
-            return ("unchecked", format!("It cannot be checked. {}", self.why_no_view()));
+            let mut message = format!("It cannot be checked. {}", self.why_no_view());
+            if self.has_only_ipv6 {
+                message += " This node has only IPv6, and reaches no reader that lacks it.";
+            }
+            return ("unchecked", message);
         };
         if self.is_view_stale() {
             return ("unchecked", "It cannot be checked, because the ledger is stale.".to_owned());
         }
-        if report.question.ip != Some(ip) || is_by_wallet && balance.is_none() {
+        let is_ip_checked = self.is_ip_a_hint() || report.question.ip == Some(ip);
+        if !is_ip_checked || is_by_wallet && balance.is_none() {
             return ("unchecked", "It is being checked.".to_owned());
         }
         let (first, newest) = (self.network.ledger.first_height, report.tip.height);

@@ -1,11 +1,13 @@
 //! `registry register`: builds and checks the PoW transaction that registers a member.
 
+use std::net::{IpAddr, Ipv6Addr};
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::internal::report::holder::registration_fee;
+use hypernode_core::internal::network::begins_with_todays_rules;
+use hypernode_core::internal::report::holder::{read_registration, registration_fee};
 use hypernode_core::rules::registration::{Registration, Verdict};
-use hypernode_core::rules::registry::{Scope, WEIGHT_MAX};
+use hypernode_core::rules::registry::WEIGHT_MAX;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::endpoint::is_public;
 use hypernode_core::types::network::Network;
@@ -38,7 +40,7 @@ pub(crate) struct Register {
     #[argh(option)]
     pub address: Option<String>,
 
-    /// its public IPv4 address; a running node finds that out itself
+    /// its public IP address; a running node finds that out itself
     #[argh(option)]
     pub ip: Option<String>,
 
@@ -119,15 +121,14 @@ impl Register {
         global: &GlobalOptions,
         extent: ReplayExtent,
     ) -> Result<RegisterReport, Failure> {
-        let (Some(owner), Some(address), Some(ip), None) =
-            (&self.owner, &self.address, &self.ip, &global.api)
-        else {
-            let message = "a check without a node needs --owner, --address and --ip, and no --api";
+        let (Some(owner), Some(address), None) = (&self.owner, &self.address, &global.api) else {
+            let message = "a check without a node needs --owner and --address, and no --api";
             return Err(
                 Failure::usage(message).action("to ask the running node, give only --owner")
             );
         };
         let network = self.network_of(global, address)?;
+        let ip = self.ip_in_data(&network)?;
         let reward = self.reward.as_ref().map(|it| format!(",reward={it}")).unwrap_or_default();
         let data = format!("{ip}:{}:{address}{reward}", self.port.as_deref().unwrap_or("6969"));
         let order = Order { height: 0, sender: owner.clone(), kind: OrderKind::Register, data };
@@ -148,7 +149,8 @@ impl Register {
             short_by: None,
             warnings: Vec::new(),
         };
-        if ip.parse().is_ok_and(|ip| !is_public(ip)) {
+        let is_left_out = |ip: IpAddr| ip.is_unspecified() && begins_with_todays_rules(&network);
+        if ip.parse().is_ok_and(|ip| !is_public(ip) && !is_left_out(ip)) {
             report
                 .warnings
                 .push(format!("{ip} is private: give the public IP that your router shows"));
@@ -168,6 +170,23 @@ impl Register {
         Ok(report)
     }
 
+    /// The IP as the transaction writes it.
+    fn ip_in_data(&self, network: &Network) -> Result<String, Failure> {
+        if !begins_with_todays_rules(network) {
+            return self.ip.clone().ok_or_else(|| {
+                Failure::usage("on this network, a check without a node needs --ip")
+                    .action("to ask the running node, give only --owner")
+            });
+        }
+        let typed = self.ip.as_deref().unwrap_or_default();
+        Ok(match typed.trim_matches(['[', ']']).parse::<Ipv6Addr>() {
+            Ok(ip) if network.register_command().is_none() => format!("[{ip}]"),
+            Err(_) if !typed.is_empty() => typed.to_owned(),
+            // A coin's own command has room only for IPv4.
+            Ok(_) | Err(_) => "0.0.0.0".to_owned(),
+        })
+    }
+
     /// The network that was named, or else the configured one if the address is of it, or main.
     fn network_of(&self, global: &GlobalOptions, address: &str) -> Result<Network, Failure> {
         if let Some(named) = &self.network {
@@ -182,8 +201,7 @@ impl Register {
         let typed = [(Verdict::BadSender, &self.owner), (Verdict::BadReward, &self.reward)];
         let typo = typed.into_iter().find(|(_, it)| it.as_deref().is_some_and(has_bad_checksum));
         let typo = typo.map(|(verdict, _)| verdict);
-        let read =
-            Registration::read_with(order, &Scope::new(network).terms, network.address_forms());
+        let read = read_registration(order, network);
         read.and_then(|read| typo.map_or(Ok(read), Err)).map_err(|verdict| {
             let message = match verdict {
                 _ if typo == Some(verdict) => {
@@ -191,6 +209,9 @@ impl Register {
                 }
                 Verdict::BadData if self.ip.as_ref().is_some_and(|it| it.contains(':')) => {
                     "it would be refused: --ip takes an IPv4 address alone, and --port the port"
+                }
+                Verdict::BadIp if begins_with_todays_rules(network) => {
+                    "it would be refused: give --ip a public address without a port, or leave it out"
                 }
                 Verdict::BadAddress => &format!(
                     "no address of a member of network {}: copy it from `hypernode status`, or \

@@ -1,8 +1,9 @@
 //! The routes for the holder of a node on a network with a PoW ledger.
 
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use hypernode_core::contract::event::Request;
+use hypernode_core::internal::network::begins_with_todays_rules;
 use hypernode_core::internal::report::facts::Facts;
 use hypernode_core::internal::report::holder::HolderStatus;
 use hypernode_core::types::clock::{DAY_MS, Round};
@@ -40,7 +41,8 @@ pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
     let mut intended = settings.saved().registration.clone();
     intended.owner = owner.map_or(Ok(intended.owner), |typed| parse("bad_owner", typed))?;
     intended.reward = reward.map_or(Ok(intended.reward), |typed| parse("bad_reward", typed))?;
-    intended.ip = ip.map_or(Ok(intended.ip), |typed| parse_ip(typed.trim()))?;
+    let is_hint = begins_with_todays_rules(request.engine().network());
+    intended.ip = ip.map_or(Ok(intended.ip), |typed| parse_ip(typed.trim(), is_hint))?;
     settings.change(request.context(), |it| it.registration = intended)?;
     // The core learns the change before its next input. This request changes nothing else.
     ask_core(request.context(), Request::Watch(Box::default())).await?;
@@ -93,11 +95,17 @@ pub(super) fn describe(
     Some(document)
 }
 
-fn parse_ip(text: &str) -> Result<Option<Ipv4Addr>, ApiError> {
-    (!text.is_empty()).then(|| text.parse()).transpose().map_err(|_| {
-        ApiError::bad_request("bad_ip", "the IP must be IPv4 without a port, such as 203.0.113.1")
-            .with_advice("copy it from your router, or leave it empty")
-    })
+/// Where the IP `is_hint`, it may be IPv6. The registry holds such an address as 0.0.0.0.
+fn parse_ip(text: &str, is_hint: bool) -> Result<Option<Ipv4Addr>, ApiError> {
+    let message = match text.trim_matches(['[', ']']).parse() {
+        _ if text.is_empty() => return Ok(None),
+        Ok(IpAddr::V4(ip)) => return Ok(Some(ip)),
+        Ok(IpAddr::V6(_)) if is_hint => return Ok(Some(Ipv4Addr::UNSPECIFIED)),
+        _ if is_hint => "the IP must be an address without a port, such as 203.0.113.1",
+        _ => "the IP must be IPv4 without a port, such as 203.0.113.1",
+    };
+    Err(ApiError::bad_request("bad_ip", message)
+        .with_advice("copy it from your router, or leave it empty"))
 }
 
 fn no_ledger_error() -> ApiError {
