@@ -56,7 +56,7 @@ pub enum TestAnswer {
     Solution(Vec<u8>),
     /// The member does not have the block.
     Missing,
-    /// The member declines in order to save traffic. Only a bandwidth test may be declined.
+    /// The member declines a bandwidth test to save traffic, or a sample of a ledger that it lacks.
     Declined,
 }
 

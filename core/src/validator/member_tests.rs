@@ -42,6 +42,7 @@ use crate::types::member_test::{
 };
 use crate::types::message::Message;
 use crate::types::network::TestKind;
+use crate::types::network::file::begins_with_todays_rules;
 use crate::types::point::{Point, SealRef};
 use crate::types::rng::Rng;
 
@@ -103,6 +104,9 @@ struct RunningTest {
     report: Option<TestReport>,
     /// Whether we are the tester and cannot run the test. We then do not report on it.
     is_skipped: bool,
+    /// Whether it is a ledger sample that a member without a ledger may decline. On networks of the
+    /// older form, testers of release 0.4.0 would report that as a failure.
+    is_optional_sample: bool,
 }
 
 struct OpenQuestion {
@@ -247,7 +251,8 @@ impl MemberTests {
         }
         test.question_count += 1;
         let is_upload = test.kind == TestKind::Bandwidth;
-        let answer = if is_upload && ctx.now.mono < self.next_upload_test_at {
+        let has_no_ledger = test.is_optional_sample && data.ledger.tip().is_none();
+        let answer = if has_no_ledger || is_upload && ctx.now.mono < self.next_upload_test_at {
             TestAnswer::Declined
         } else {
             if is_upload {
@@ -279,6 +284,10 @@ impl MemberTests {
             if *answer == TestAnswer::Declined && test.kind == TestKind::Bandwidth {
                 // No data has come, so we may ask somebody else.
                 (test.is_skipped, self.next_download_test_at) = (true, now);
+                continue;
+            }
+            if *answer == TestAnswer::Declined && test.is_optional_sample {
+                test.is_skipped = true;
                 continue;
             }
             let is_right = *answer == TestAnswer::Solution(asked.expected_answer);
@@ -318,6 +327,8 @@ impl MemberTests {
                 asked: None,
                 report: None,
                 is_skipped: false,
+                is_optional_sample: kind == TestKind::LedgerSample
+                    && begins_with_todays_rules(data.chain.network()),
             })
         });
         own.collect()
