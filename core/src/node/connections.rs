@@ -2,6 +2,8 @@
 //! book says where, and `Reachability` says which addresses we publish for ourselves
 //! (`docs/protocol.md` §18).
 
+mod ipv6;
+
 use std::net::Ipv4Addr;
 
 use super::replica::Replica;
@@ -17,10 +19,12 @@ use crate::p2p::peers::Target;
 use crate::p2p::reachability::Reachability;
 use crate::registry::inquiry::ipv4_of;
 use crate::rules::plan::dial_list;
+use crate::rules::registration::IpRule;
 use crate::rules::sealed::SealedState;
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
 use crate::types::clock::{Monotonic, Now, Round};
+use crate::types::hash::hash;
 use crate::types::host_port::HostPort;
 use crate::types::key::PublicKey;
 use crate::types::message::ByeReason;
@@ -32,13 +36,15 @@ use crate::types::point::SealRef;
 const ADDRESS_REVIEW_INTERVAL_MS: u64 = 1_000;
 /// How long a node that has found no member tries the same addresses from the PoW ledger.
 const ENTRY_POINT_DRAW_INTERVAL_MS: u64 = 15_000;
+/// A node that is no member asks for the readers' records this often, and at least once a round.
+const READER_RECORDS_INTERVAL_MS: u64 = 5 * 60_000;
 
 /// Owns the addresses of the members and our own, and chooses whom to dial.
 pub(super) struct Connections {
     address_book: AddressBook,
     reachability: Reachability,
-    /// The anchor of the plan from which the dial list was made. `None` only before the first
-    /// event.
+    /// The anchor of the plan from which the dial list was made. `None` if the list has to be
+    /// made anew.
     dial_list_anchor: Option<SealRef>,
     /// When `review_addresses` has last run.
     addresses_reviewed_at: Monotonic,
@@ -46,6 +52,10 @@ pub(super) struct Connections {
     has_address_news: bool,
     /// When entry points were drawn from the PoW ledger. `None` while there are none.
     entry_points_drawn_at: Option<Monotonic>,
+    /// How many members have a record with an IPv6 address. `None` unless we can dial only those.
+    ipv6_member_count: Option<usize>,
+    /// When we may next ask for the records of the readers.
+    ask_for_records_at: Monotonic,
 }
 
 impl Connections {
@@ -57,6 +67,8 @@ impl Connections {
             addresses_reviewed_at: Monotonic(0),
             has_address_news: true,
             entry_points_drawn_at: None,
+            ipv6_member_count: None,
+            ask_for_records_at: Monotonic(0),
         }
     }
 
@@ -108,7 +120,15 @@ impl Connections {
         let state = &anchor.state;
         let plan = replica.blocks.chain().plan(round);
         let list = dial_list(state, &plan, &replica.own_address);
-        let list: Vec<Target> = list.iter().filter_map(|it| self.dial_target(state, it)).collect();
+        let mut list: Vec<Target> =
+            list.iter().filter_map(|it| self.dial_target(state, it)).collect();
+        if self.ipv6_member_count.is_some() {
+            let others = state.active().filter(|it| it.address != replica.own_address);
+            let others = others.filter_map(|it| self.dial_target(state, &it.address)).collect();
+            let seed =
+                hash("redraw", &[&state.beacon.0, &replica.own_address.0, &round.0.to_be_bytes()]);
+            list = ipv6::redraw_dial_list(list, others, &seed);
+        }
         let count = state.member(&replica.own_address).map(|_| state.members().count());
         let absentees = if replica.peers.set_member_count(count) {
             let unlisted = state.active().filter(|it| it.address != replica.own_address);
@@ -208,6 +228,9 @@ impl Connections {
                 );
             }
         }
+        if !replica.is_membership_by_vote() && IpRule::of(&replica.network) == IpRule::Hint {
+            self.review_ipv6(ctx, replica);
+        }
         replica.peers.set_partitioned(presence.is_split(&replica.peers, replica.sealed_state()));
         if self.address_book.tick(ctx, &replica.peers) {
             let (state, book) =
@@ -216,6 +239,21 @@ impl Connections {
                 |key| Some(book.dial_target(state.member(&replica.network.address_of(&key))?, key));
             replica.peers.update_targets(find);
             replica.peers.set_member_ips(state.members().flat_map(|it| book.ips_of(it)));
+        }
+    }
+
+    /// Does what a node with only IPv6 needs (`connections/ipv6.rs`).
+    fn review_ipv6(&mut self, ctx: &mut EventContext, replica: &Replica) {
+        let is_due = !replica.is_masternode() && ctx.now.mono >= self.ask_for_records_at;
+        if is_due && ipv6::ask_for_records(ctx, &replica.peers) {
+            let interval_ms = replica.network.clock.round_ms().min(READER_RECORDS_INTERVAL_MS);
+            self.ask_for_records_at = ctx.now.mono.plus(interval_ms);
+        }
+        let book = &self.address_book;
+        let with_ipv6 = book.keys().values().filter(|key| ipv6::has_ipv6(book.hosts_of(key)));
+        let count = self.reachability.has_only_ipv6().then(|| with_ipv6.count());
+        if std::mem::replace(&mut self.ipv6_member_count, count) != count {
+            self.dial_list_anchor = None;
         }
     }
 
@@ -256,7 +294,7 @@ impl Connections {
         }
     }
 
-    /// Handles a peer's message about addresses. Only messages from members are acted on.
+    /// Handles a peer's message about addresses. Strangers only get the readers' records.
     pub(super) fn on_address_message(
         &mut self,
         ctx: &mut EventContext,
@@ -272,6 +310,11 @@ impl Connections {
             }
         }
         if !replica.is_masternode_peer(from) {
+            if matches!(message, AddressMessage::Want { .. }) {
+                let (before, readers) = (ctx.out.count(), replica.network.readers());
+                self.address_book.send_records_of(ctx, from, readers.iter().map(|it| it.key));
+                replica.peers.charge(ctx, from, 16 * ctx.out.frame_bytes_from_output(before));
+            }
             return;
         }
         self.has_address_news = true;

@@ -78,7 +78,13 @@ impl Members {
         // Until it has found a member, a node fetches the chain from its readers.
         let wants_all_readers =
             replica.member_peers().next().is_none() || self.inquiry.wants_readers(ctx.now.mono);
-        self.registry.settle(ctx, replica, &self.ledger, wants_all_readers);
+        self.registry.settle(
+            ctx,
+            replica,
+            &self.ledger,
+            connections.address_book(),
+            wants_all_readers,
+        );
         let agreed = self.registry.newest_agreed(replica.voting_round(ctx.now));
         let is_own_better = agreed.is_empty() && self.ledger.is_current();
         let own = self.ledger.registry().by_owner().take_while(|_| is_own_better);

@@ -3,7 +3,7 @@
 //!
 //! Home connections get new IP addresses, so the chain cannot say for long where a member is. Each
 //! member signs a *peer record* that says it, and the newest one counts. Records are told to
-//! members only, since an IP address tells where somebody lives.
+//! members only, since an IP address tells where somebody lives. Only those of readers are public.
 //!
 //! A new record is passed on to all connected members. A node that was offline has missed some.
 //! Sending it all records would take 60 kB on each new connection in a network of 500. So the
@@ -174,6 +174,16 @@ impl AddressBook {
     pub(crate) fn send_buckets(&self, ctx: &mut EventContext, to: PeerId, buckets: u16) {
         let records = self.entries.values().map(|entry| &entry.record);
         send(ctx, to, records.filter(|record| buckets & (1 << record.bucket()) != 0));
+    }
+
+    /// Sends a peer the records that we have of these keys.
+    pub(crate) fn send_records_of(
+        &self,
+        ctx: &mut EventContext,
+        to: PeerId,
+        keys: impl Iterator<Item = PublicKey>,
+    ) {
+        send(ctx, to, keys.filter_map(|key| Some(&self.entries.get(&key)?.record)));
     }
 
     /// Stores those of a peer's records that are newer than ours. Returns false if a signature is

@@ -7,6 +7,7 @@ use crate::contract::registry_status::{
     ReaderState, ReaderStatus, RegistrySource, RegistryStatus, StuckCause,
 };
 use crate::node::replica::Replica;
+use crate::p2p::address_book::AddressBook;
 use crate::p2p::peers::Target;
 use crate::registry::ledger::LedgerFollower;
 use crate::registry::own_readings::OwnReadings;
@@ -102,6 +103,7 @@ impl RegistryTracker {
         ctx: &mut EventContext,
         replica: &mut Replica,
         ledger: &LedgerFollower,
+        book: &AddressBook,
         wants_all_readers: bool,
     ) {
         let (now, round) = (ctx.now.mono, replica.voting_round(ctx.now));
@@ -119,7 +121,8 @@ impl RegistryTracker {
         let is_visited = |reader: &&LedgerReader| {
             wants_all_readers || visits().any(|(it, at)| it == *reader && at <= now)
         };
-        let targets = self.readers.list().filter(is_visited).map(dial_target).collect();
+        let targets =
+            self.readers.list().filter(is_visited).map(|it| dial_target(it, book)).collect();
         replica.peers.set_readers(targets);
     }
 
@@ -199,8 +202,12 @@ fn visiting_time(replica: &Replica, round: Round, now: Now) -> Monotonic {
     now.mono.plus(clock.start_of(round, Slot(0)).plus(quarter_ms + offset_ms).since(now.wall))
 }
 
-fn dial_target(reader: &LedgerReader) -> Target {
-    Target { hosts: vec![reader.host.clone()], ..Target::at(reader.key, reader.host.endpoint()) }
+/// A reader is dialled where it is named, and else at the hosts in its record, which may have the
+/// only address of our family.
+fn dial_target(reader: &LedgerReader, book: &AddressBook) -> Target {
+    let mut hosts = vec![reader.host.clone()];
+    hosts.extend(book.hosts_of(&reader.key).iter().filter(|it| **it != reader.host).cloned());
+    Target { hosts, ..Target::at(reader.key, reader.host.endpoint()) }
 }
 
 fn why_readers_fail(readers: &[ReaderStatus], needed: usize) -> StuckCause {
