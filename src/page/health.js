@@ -96,7 +96,7 @@ function ownTrouble(overview) {
     return { tone: "warn", title: "Waiting for votes", lines: [text], details: reasons.map((it) => it.text) };
   }
   const [{ title = "This board needs attention", link = undefined } = {}] = faults;
-  const isExplained = faults.some((it) => it.code === "line_down" || it.code === "members_unreachable");
+  const isExplained = faults.some((it) => ["line_down", "members_unreachable", "no_ipv4"].includes(it.code));
   return {
     tone: TONES[health] ?? "warn",
     title,

@@ -15,6 +15,7 @@ impl Facts {
             admission: node.own_admission(),
             holder: node.holder_answers(&status),
             lacks_quorum: node.lacks_quorum(&status),
+            has_only_ipv6: node.connections.reachability().has_only_ipv6(),
             ports: node.port_facts(),
             space: node.space_facts(),
             restore: node.restore_progress().map(|it| it.stage),

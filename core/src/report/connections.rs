@@ -3,6 +3,7 @@
 use super::facts::{Facts, PortFacts};
 use super::health::Reason;
 use super::status::NodeStatus;
+use crate::contract::discovery::DialFailure;
 use crate::homes::line::LineState;
 
 const NO_PEERS: &str = "no other member is connected";
@@ -12,10 +13,13 @@ pub(crate) const NO_PEERS_WITHOUT_PORT: &str = "no other member is connected: ei
 pub(crate) const TOO_FEW_REACHED: &str =
     "no write could be sealed from here: this node reaches too few of the voters";
 
-/// Why the node reaches nobody, if a test of its line has settled that.
+/// Why the node reaches nobody, if its routes or a test of its line have settled that.
 pub(super) fn cause_of_silence(facts: &Facts) -> Option<Reason> {
     let Facts { status, board, .. } = facts;
     let is_alone = is_isolated_member(facts) && !status.peers.other_network;
+    if let Some(reason) = check_ipv6(facts) {
+        return Some(reason);
+    }
     match board.line {
         LineState::Down => Some(Reason::new(
             "line_down",
@@ -32,6 +36,19 @@ pub(super) fn cause_of_silence(facts: &Facts) -> Option<Reason> {
         }
         LineState::Works | LineState::Testing | LineState::Unknown => None,
     }
+}
+
+/// Reports a node of a public network that has only IPv6, and knows no host that has it too.
+fn check_ipv6(Facts { status, holder, has_only_ipv6, .. }: &Facts) -> Option<Reason> {
+    let hosts = || status.unreached.iter().flat_map(|it| &it.tried).chain(&status.unreached_peers);
+    let are_all_ipv4 = hosts().any(|it| it.code == DialFailure::NoRoute.code())
+        && hosts().filter_map(|it| it.endpoint).all(|it| it.ip.is_ipv4());
+    let is_alone = status.peers.dialled + status.peers.accepted == 0;
+    let text = "this machine has only IPv6, and the members that it knows have only IPv4: give it \
+        IPv4, or ask the network's maintainers for a host with IPv6, and set \
+        peers = \"[ADDRESS]:PORT\" in hypernode.toml";
+    (holder.is_some() && *has_only_ipv6 && is_alone && are_all_ipv4)
+        .then(|| Reason::new("no_ipv4", text))
 }
 
 pub(super) fn check_peers(facts: &Facts) -> Option<Reason> {

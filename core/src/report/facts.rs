@@ -18,6 +18,7 @@ pub struct Facts {
     pub board: BoardFacts,
     /// Whether too few voters answer right now for a seal.
     pub(crate) lacks_quorum: bool,
+    pub(crate) has_only_ipv6: bool,
     pub(crate) ports: PortFacts,
     pub(crate) space: SpaceFacts,
     /// What a key from a backup file waits for.
@@ -88,6 +89,7 @@ impl Facts {
             holder: None,
             board: BoardFacts::default(),
             lacks_quorum: false,
+            has_only_ipv6: false,
             ports: PortFacts::default(),
             space: SpaceFacts::default(),
             restore: None,

@@ -124,6 +124,12 @@ const REASONS: &[ReasonKind] = &[
             "No other node answers",
             "Your board and your internet work. Keep this board running.",
         ),
+    degraded("no_ipv4", "This board has only IPv6")
+        .when("the node has only IPv6, and knows no host of its public network that has IPv6")
+        .advice(
+            "The nodes that it knows have only IPv4. Switch IPv4 on in your router, or ask the \
+             network's maintainers for a join line with an IPv6 host.",
+        ),
     degraded("sealed_ahead", "A future round is sealed")
         .when(
             "[a clock was ahead](../operate/recovery.md#after-a-clock-that-was-ahead), or ours is \

@@ -35,7 +35,7 @@ use crate::shell::host::clock::SystemClock;
 /// minutes, and the member was last heard up to 20 s before those began.
 pub(super) const ALARM_AFTER_MS: u64 = 145_000;
 /// Reasons that only say that we are cut off. The messages about outages say that better.
-const OUTAGE_REASONS: [&str; 3] = ["no_peers", "line_down", "members_unreachable"];
+const OUTAGE_REASONS: [&str; 4] = ["no_peers", "no_ipv4", "line_down", "members_unreachable"];
 /// After a start, a node needs up to this long to hear from its readers and to miss absent voters.
 const SETTLED_AFTER_MS: u64 = 120_000;
 /// On a public network any stranger can open a decision. It is news once this much of the weight
