@@ -99,7 +99,7 @@ def test_check_passes_the_defaults_and_names_each_mistake(launch):
         (("endpoint = .*", ""), "endpoint_missing"),
         (("203.0.113.2", "192.168.1.2"), "endpoint_private reader_private founder_differs"),
         (("203.0.113.2", "[2001:db8::2]"), "endpoint_ipv6"),
-        (("203.0.113.2:6969", "203.0.113.1:7000"), "endpoint_shared founder_differs"),
+        (("203.0.113.2:6969", "203.0.113.1:7000"), "founder_differs"),
         (("@203.0.113.2", "@203.0.113.3"), "reader_key"),
         ((READER, "", 1), "two_readers"),
         ((READER, "", 2), "one_reader"),

@@ -3,9 +3,11 @@
 
 use hypernode_core::internal::network::begins_with_todays_rules;
 use hypernode_core::types::endpoint::is_public;
+use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::name::title;
 use hypernode_core::types::network::{Founder, Network, Source};
 
+use crate::documents::join_line;
 use crate::units::duration::words;
 use crate::units::number::format_count;
 
@@ -63,6 +65,13 @@ pub(super) fn notes(network: &Network) -> Vec<String> {
             "until more members vote, the outage of one founder can stop the seals".to_owned(),
         );
     }
+    let is_ipv4 = |host: &HostPort| host.endpoint().is_some_and(|it| it.ip.is_ipv4());
+    if begins_with_todays_rules(network) && join_line::hosts(network).iter().all(is_ipv4) {
+        notes.push(
+            "boards with only IPv6 cannot join until `peers` names a server's IPv6 address"
+                .to_owned(),
+        );
+    }
     for (count, noun, power) in [
         (
             network.readers().len(),
@@ -87,7 +96,8 @@ pub(super) fn founder_title(network: &Network, founder: &Founder) -> String {
 /// The data with which a founder registers. It has placeholders if the file gives no IPv4 endpoint.
 pub(super) fn registration_data(network: &Network, founder: &Founder) -> String {
     let endpoint = founder.endpoint.filter(|endpoint| endpoint.ip.is_ipv4());
-    let endpoint = endpoint.map_or("IP:PORT".to_owned(), |endpoint| endpoint.to_string());
+    let missing = if begins_with_todays_rules(network) { "0.0.0.0:6969" } else { "IP:PORT" };
+    let endpoint = endpoint.map_or(missing.to_owned(), |endpoint| endpoint.to_string());
     format!("{endpoint}:{}", network.address_of(&founder.public_key))
 }
 
@@ -128,6 +138,14 @@ fn check_endpoints(network: &Network) -> Vec<Risk> {
             Some(ip) if !is_public(ip) => {
                 ("endpoint_private", format!("is at {ip}, which strangers cannot reach"))
             }
+            // Such a network takes any IP, but many homes can dial only IPv4.
+            Some(ip) if begins_with_todays_rules(network) => match ip.is_ipv6() {
+                true => (
+                    "endpoint_ipv6",
+                    "has an IPv6 address, which many homes cannot reach".to_owned(),
+                ),
+                false => return None,
+            },
             Some(ip) if ip.is_ipv6() => {
                 ("endpoint_ipv6", "has an IPv6 address, which cannot be registered".to_owned())
             }
