@@ -15,6 +15,7 @@ impl Facts {
             admission: node.own_admission(),
             holder: node.holder_answers(&status),
             lacks_quorum: node.lacks_quorum(&status),
+            has_only_ipv6: node.connections.reachability().has_only_ipv6(),
             ports: node.port_facts(),
             space: node.space_facts(),
             trust: node.trust_facts(),
@@ -59,6 +60,7 @@ impl Node {
             last_seen_height: inquiry.last_seen_height(),
             observed_ip: inquiry.observed_ip(own_ip),
             port,
+            has_only_ipv6: connections.reachability().has_only_ipv6(),
         };
         Some(HolderStatus::new(&inputs, self.registry_status(now)?))
     }

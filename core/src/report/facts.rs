@@ -19,6 +19,7 @@ pub struct Facts {
     pub board: BoardFacts,
     /// Whether too few voters answer right now for a seal.
     pub(crate) lacks_quorum: bool,
+    pub(crate) has_only_ipv6: bool,
     pub(crate) ports: PortFacts,
     pub(crate) space: SpaceFacts,
     pub(crate) trust: TrustFacts,
@@ -90,6 +91,7 @@ impl Facts {
             holder: None,
             board: BoardFacts::default(),
             lacks_quorum: false,
+            has_only_ipv6: false,
             ports: PortFacts::default(),
             space: SpaceFacts::default(),
             trust: TrustFacts::default(),
