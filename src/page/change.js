@@ -71,30 +71,35 @@ function consequence({ members, member_count, network, public: isPublic }) {
     : `The others in ${network} will see this board as away until they remove it. Tell them, or leave first.`;
 }
 
-/** @param {{overview: Overview, tab?: string}} props */
-export function StartOver({ overview, tab }) {
-  const [wish, setWish] = useState(/** @type {object | null} */ (null));
-  const form = { previewPath: "v1/node/preview", failure: null, onSend: setWish };
-  const warning = consequence(overview);
-  return html`<${Card} id="start-over" title=${wish ? "Start over?" : "Start over"}>
-      <p>This board leaves its network, and joins another, starts a new one, or restores a backup. <b>Your password, alerts and monitors stay.</b></p>
-      <p class="soft">Records, stored keys and all history stay behind, in old files that the board keeps. Your monitors rest until you are admitted. Make a new backup afterwards.</p>
-      <${IfWriting} overview=${overview}>
-        ${
-          wish &&
-          html`<${LastQuestion} order=${{ action: "start_over", wish }} yes="Yes, start over" onCancel=${() => setWish(null)}>
-            ${warning && html`<p class="note warn">${warning}</p>`}
-          <//>`
-        }
-      <//>
+/**
+ * A join line of the board's own network keeps the key, unless `tab` is "new-key".
+ * @param {{overview: Overview, tab?: string, isForLine?: boolean}} props
+ */
+export function StartOver({ overview, tab, isForLine }) {
+  const [{ wish, isOwn }, setChoice] = useState(/** @type {{wish?: object, isOwn?: boolean}} */ ({}));
+  /** @param {object} wish @param {boolean} [isOwn] */
+  const onSend = (wish, isOwn) => setChoice({ wish, isOwn });
+  const form = { previewPath: "v1/node/preview", failure: null, onSend };
+  const order = { action: "start_over", wish, new_key: tab === "new-key" };
+  const keepsKey = wish ? isOwn && !order.new_key : isForLine;
+  const warning = !keepsKey && consequence(overview);
+  const about = keepsKey
+    ? html`<p>A newer line of this network changes whom the board trusts. <b>Its key and its registration stay.</b></p>`
+    : html`<p>This board ${order.new_key ? "gets a new key once you paste the join line" : "leaves its network, and joins another, starts a new one, or restores a backup"}. <b>Your password, alerts and monitors stay.</b></p>
+      <p class="soft">Records, stored keys and all history stay behind, in old files that the board keeps. Your monitors rest until you are admitted. Make a new backup afterwards.</p>`;
+  const question = html`<${LastQuestion} order=${order} yes=${keepsKey ? "Yes, trust this line" : "Yes, start over"} onCancel=${() => setChoice({})}>
+    ${warning && html`<p class="note warn">${warning}</p>`}
+  <//>`;
+  const choice = html`<div hidden=${Boolean(wish)}>
+    <${SetupForm} tab=${tab} host=${overview.members.find((it) => it.own)?.name} ...${form} restoreForm=${html`<${RestoreForm} ...${form} />`} />
+  </div>`;
+  return html`<${Card} id="start-over" title=${keepsKey ? "New join line" : wish ? "Start over?" : "Start over"}>
+      ${about}<${IfWriting}>${wish && question}<//>
     <//>
-    ${
-      overview.access === "write" &&
-      html`<div hidden=${wish !== null}>
-        <${SetupForm} tab=${tab} host=${overview.members.find((it) => it.own)?.name} ...${form} restoreForm=${html`<${RestoreForm} ...${form} />`} />
-      </div>`
-    }`;
+    ${overview.access === "write" && choice}`;
 }
+
+export const NewLine = (/** @type {object} */ props) => html`<${StartOver} ...${props} isForLine />`;
 
 /** @param {{overview: Overview}} props */
 export function Restart({ overview }) {
@@ -108,7 +113,7 @@ export function Restart({ overview }) {
     <//>`;
   return html`<${Card} id="restart" title="Restart">
     <p>This stops the board's node and starts it again. Nothing is lost.</p>
-    <${IfWriting} overview=${overview}>
+    <${IfWriting}>
       <div class="fields"><button class="primary" aria-disabled=${isBusy} onClick=${() => run(() => change({ action: "restart" }))}>Restart now</button></div>
     <//>
     <${Problem} error=${error} />

@@ -3,7 +3,7 @@
 import { Alerts } from "./alerts.js";
 import { logOut } from "./api.js";
 import { Backup } from "./backup.js";
-import { Restart, StartOver } from "./change.js";
+import { NewLine, Restart, StartOver } from "./change.js";
 import { Invite, RouterCard } from "./invite.js";
 import { Leave } from "./leave.js";
 import { useOverview } from "./live.js";
@@ -39,6 +39,7 @@ const PUBLIC_SECTIONS = [
   BACKUP,
   UPDATE,
   PASSWORD,
+  { id: "line", title: "New join line", about: "If your coin asks you to take one", card: NewLine },
   { id: "leave", title: "Leave", about: "End your registration", card: Unregister },
   ...LAST_RESORTS,
 ];

@@ -9,7 +9,7 @@ import { Card, Problem, caption, hint, html, useEffect, useRef, useState } from 
 /** @typedef {{join?: string, network?: string, name?: string, local_clock?: boolean, mailbox?: boolean, time_zone?: string} & Restore} Wish */
 /** @typedef {{file?: string, password?: string, way?: string, peer?: string, cold_key?: string}} Restore */
 /** @typedef {{network: string, id: string, collateral: number, trust: {who: string, power: string, keys: string[]}[], warnings: string[]}} PublicNetwork */
-/** @typedef {{public?: PublicNetwork | null, error?: Refusal}} Preview `public` is null for an invitation */
+/** @typedef {{public?: PublicNetwork | null, own_network?: boolean, error?: Refusal}} Preview `public` is null for an invitation */
 
 /** How long the visitor has to stop typing before the board looks at the text. */
 const TYPING_PAUSE_MS = 300;
@@ -119,8 +119,8 @@ function NameField({ id, children, ...field }) {
     <p id="${id}-hint" class="soft small">${children}</p>`;
 }
 
-/** @param {PublicNetwork} props */
-function NetworkPreview({ network, id, collateral, trust, warnings }) {
+/** @param {PublicNetwork & {isOwn?: boolean}} props */
+function NetworkPreview({ network, id, collateral, trust, warnings, isOwn }) {
   return html`<section id="preview" class="stack" aria-live="polite">
     <h3>Public network: ${network}</h3>
     <p class="soft small">Its id is <code>${id}</code></p>
@@ -132,13 +132,13 @@ function NetworkPreview({ network, id, collateral, trust, warnings }) {
       </details>`,
     )}
     ${warnings.length > 0 && html`<p class="note warn">${warnings.join(" ")}</p>`}
-    ${hint(`A node needs a collateral of ${count(collateral, "coin")}. Joining moves no coins. The next page shows how to register.`)}
+    ${!isOwn && hint(`A node needs a collateral of ${count(collateral, "coin")}. Joining moves no coins. The next page shows how to register.`)}
   </section>`;
 }
 
 /**
  * `failure` says why the board has given up on the last wish.
- * @param {{host: string | null, tab?: string, failure: Refusal | null, onSend: (wish: Wish) => Promise<void>, restoreForm?: unknown, previewPath?: string}} props
+ * @param {{host: string | null, tab?: string, failure: Refusal | null, onSend: (wish: Wish, isOwn?: boolean) => Promise<void>, restoreForm?: unknown, previewPath?: string}} props
  */
 export function SetupForm({ host, tab, failure, onSend, restoreForm, previewPath = "setup/preview" }) {
   const [mode, setMode] = useState(tab === "found" ? tab : "join");
@@ -151,6 +151,7 @@ export function SetupForm({ host, tab, failure, onSend, restoreForm, previewPath
   const lastFailure = !isBusy && sent.mode === mode && sent.text === text ? (error ?? failure) : null;
   const isJoining = mode === "join";
   const publicNetwork = isJoining && preview?.public;
+  const isOwn = isJoining && preview?.own_network;
   const refusal = (isJoining && preview?.error) || lastFailure;
 
   /** @param {Record<string, string>} values */
@@ -162,7 +163,8 @@ export function SetupForm({ host, tab, failure, onSend, restoreForm, previewPath
     }
     setSent({ mode, text });
     const member = publicNetwork ? {} : { name, mailbox: Boolean(mailbox) };
-    await onSend({ ...(isJoining ? { join: text } : { network: network.trim() }), ...member, ...BROWSER_SETTINGS });
+    const target = isJoining ? { join: text } : { network: network.trim() };
+    await onSend({ ...target, ...member, ...BROWSER_SETTINGS }, isOwn);
   }
   const networkField = html`
     <${NameField} key="network" id="network" label="Name of the network" placeholder="village"
@@ -175,11 +177,11 @@ export function SetupForm({ host, tab, failure, onSend, restoreForm, previewPath
   // The problem stands above the button, where a phone's keyboard does not hide it.
   const form = html`<${Form} action=${send}>
     ${isJoining ? html`<${JoinField} text=${text} onChange=${setText} />` : networkField}
-    ${publicNetwork ? html`<${NetworkPreview} ...${publicNetwork} />` : nameField}
+    ${publicNetwork ? html`<${NetworkPreview} ...${publicNetwork} isOwn=${isOwn} />` : nameField}
     ${!publicNetwork && html`<${MailboxConsent} />`}
     <${Problem} error=${refusal && explain(refusal)} />
     <${Button} id="send" class="primary">
-      ${publicNetwork ? `Join ${publicNetwork.network}` : isJoining ? "Ask to join" : "Start the network"}
+      ${isOwn ? "Use this line" : publicNetwork ? `Join ${publicNetwork.network}` : isJoining ? "Ask to join" : "Start the network"}
     <//>
   <//>`;
   return html`<${Card} id="choice" title="Choose a network">${modes}${mode === "restore" ? restoreForm : form}<//>`;
