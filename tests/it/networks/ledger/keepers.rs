@@ -12,7 +12,8 @@ use serde_json::{Value, json};
 use super::coin::{Coin, MAIN};
 use crate::harness::mesh::{ANNA, BEN, CLEO, DORA, EVE, FAY, key};
 
-const OFFLINE: &str = "--api none.sock";
+/// A machine on which no node runs, until fay's is opened.
+const OFFLINE: usize = FAY;
 
 fn keeper(number: u8) -> SecretKey {
     SecretKey::from_seed([200 + number; 32])
@@ -37,7 +38,10 @@ impl Coin {
     /// The JSON of a command, also if it fails.
     fn says(&mut self, node: usize, command: &str) -> Value {
         let words = Vec::from_iter(command.split(' ').chain(["--json"]));
-        let output = self.mesh.on(node, &words);
+        let output = match self.mesh.running().contains(&node) {
+            true => self.mesh.on(node, &words),
+            false => self.mesh.run(node, &words),
+        };
         serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"))
     }
 
@@ -84,8 +88,8 @@ fn list_replaces_a_reader_and_a_key_on_all_nodes_and_in_the_join_line() {
         format!("--remove {lost} --add-key {new} --remove 127.1.0.1 --add-reader {ben}@127.1.0.2");
     coin.refuses(ANNA, &format!("network trust --remove {new}"), "usage");
     coin.signs(ANNA, &format!("{sign} ../2.pem {changes}"), 1);
-    coin.refuses(BEN, &format!("{sign} ../3.pem {OFFLINE}"), "unchecked");
-    coin.signs(BEN, &format!("{sign} ../4.pem {OFFLINE} --unchecked"), 1);
+    coin.refuses(OFFLINE, &format!("{sign} ../3.pem"), "unchecked");
+    coin.signs(OFFLINE, &format!("{sign} ../4.pem --unchecked"), 1);
     let sent = coin.signs(CLEO, &format!("{sign} ../3.pem"), 0);
     assert_eq!(coin.signs(CLEO, &format!("{sign} ../3.pem"), 0)["id"], sent["id"], "a repeat");
 
@@ -138,7 +142,7 @@ fn restart_that_a_node_refuses_is_not_signed_and_a_list_voids_one_that_is() {
     coin.refuses(BEN, &format!("{sign} ../2.pem"), "not_stalled");
     assert_eq!(coin.file("restart.json"), half_signed);
 
-    coin.signs(BEN, &format!("{sign} ../2.pem {OFFLINE}"), 0);
+    coin.signs(OFFLINE, &format!("{sign} ../2.pem"), 0);
     coin.signs(BEN, "network trust --key ../1.pem --key ../2.pem", 0);
     coin.pass_rounds(1);
     let restart = serde_json::from_value(coin.file("restart.json")["restart"].take()).unwrap();
