@@ -32,6 +32,7 @@ mod conditions;
 mod gathering;
 mod gossip;
 pub mod instance;
+mod mute_voters;
 mod open_instance;
 mod outgoing_votes;
 mod proposal_check;
@@ -70,6 +71,7 @@ use crate::types::sign::{ProtectionState, SignState};
 pub use verification_queue::VERIFICATION_QUEUE_BYTES;
 
 use instance::timeout_ms;
+use mute_voters::MuteVoters;
 use open_instance::OpenInstance;
 use timing::SealTiming;
 use verification_queue::{ConsensusItem, SignatureCheck, VerificationQueue};
@@ -120,6 +122,7 @@ pub(crate) struct Consensus {
     key: SecretKey,
     open: Option<OpenInstance>,
     timing: SealTiming,
+    pub mute_voters: MuteVoters,
     verification_queue: VerificationQueue,
     /// Votes and proposals for an instance that is about to open here, and the indices for which
     /// they are kept. Quick seals follow each other faster than lost votes are repeated.
@@ -143,6 +146,7 @@ impl Consensus {
             key,
             open: None,
             timing: SealTiming::default(),
+            mute_voters: MuteVoters::default(),
             verification_queue: VerificationQueue::default(),
             next_instance_queue: VerificationQueue::default(),
             next_instance_indices: 0..0,
@@ -180,6 +184,7 @@ impl Consensus {
     /// itself may come too late to be verified.
     pub(crate) fn on_voter_heard(&mut self, voter: &PublicKey) {
         self.timing.record_vote(voter);
+        self.mute_voters.record_vote(voter);
     }
 
     /// A peer has sent a vote. It waits until its signature is verified, or is dropped if it could
@@ -328,6 +333,7 @@ impl Consensus {
             }
             if let Some(signer) = checked.valid_signer() {
                 self.timing.record_vote(&signer);
+                self.mute_voters.record_vote(&signer);
             }
             open.handle_checked(ctx, inputs, checked, &mut outcomes);
         }

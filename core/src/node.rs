@@ -351,7 +351,8 @@ impl Node {
     fn settle_duties(&mut self, ctx: &mut EventContext) {
         let Node { replica, storage, signing, connections, availability, members, .. } = self;
         availability.run_member_tests(ctx, replica, connections, members.ledger());
-        if let Some(round) = signing.send_heartbeat_if_due(ctx, replica) {
+        let intended = members.inquiry().intended();
+        if let Some(round) = signing.send_heartbeat_if_due(ctx, replica, intended) {
             availability.send_test_reports(ctx, replica, round);
         }
         members.read_cold_orders(ctx, replica, storage.record_index());

@@ -9,6 +9,7 @@ pub mod chain;
 pub mod decisions;
 mod figure_counter;
 pub mod figures;
+pub(crate) mod heard;
 pub mod names;
 pub(crate) mod pace;
 pub mod plan;

@@ -111,7 +111,7 @@ groups:
             Once it applies, the node signs nothing. Update it as in docs/operate/updates.md.
 
       - alert: HypernodeRegistrationFails
-        expr: hypernode_health_reason{code=~"registration_refused|registration_ended|registration_differs"} == 1
+        expr: hypernode_health_reason{code=~"registration_refused|registration_ended|registration_differs|not_heard"} == 1
         labels: {severity: critical}
         annotations:
           summary: "The registration of {{ $labels.instance }} needs attention: {{ $labels.code }}"

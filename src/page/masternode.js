@@ -44,13 +44,17 @@ const isAboutRegistration = (/** @type {Reason} */ reason) => REGISTRATION_REASO
 function summarize(overview, { registration, warnings, turn, quorum, ledger }, monitors) {
   const { stage, title, message, next, next_at } = registration;
   // The IP address of a home changes often. That costs nothing, so it is only among the tips.
-  const cautions = warnings.filter((it) => it.code !== "ip_differs").map((it) => `${it.message} ${it.action}`);
+  // An active board that is not heard has a reason with a title of its own.
+  const elsewhere = ["ip_differs", stage === "active" && "not_heard"];
+  const cautions = warnings.filter((it) => !elsewhere.includes(it.code)).map((it) => `${it.message} ${it.action}`);
+  /** @type {Summary["link"]} */
+  const link = warnings.some((it) => it.code === "new_key") ? ["Get a new key", "#/settings/start-over"] : undefined;
   if (stage !== "active") {
     const due = next_at === null ? "" : ` Expected ${expected(next_at, overview.time)}.`;
     const tone = STAGE_TONES[stage] ?? (cautions.length > 0 ? "warn" : "idle");
-    return { tone, title, lines: [message, ...(next ? [next + due] : []), ...cautions] };
+    return { tone, title, lines: [message, ...(next ? [next + due] : []), ...cautions], link };
   }
-  if (cautions.length > 0) return { tone: "warn", title: "Check your registration", lines: cautions };
+  if (cautions.length > 0) return { tone: "warn", title: "Check your registration", lines: cautions, link };
   const warning = overview.reasons.map(advise).find((it) => it.kind === "warning");
   if (warning)
     return {

@@ -149,6 +149,8 @@ pub(crate) enum RowKind {
     LostRecords = b'L',
     /// Position in the order of arrival → a restart that the restart keys have signed.
     Restart = b'R',
+    /// Our public key → a digest of the reward address for which we last sent a heartbeat.
+    WorkedFor = b'W',
     /// Digest of a snapshot's description → the members that hold it, until they are a quorum.
     Holders = b'a',
     /// Topic ‖ 0 ‖ inverted height → a snapshot that a quorum of members holds.

@@ -8,6 +8,7 @@ use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::{EventContext, Identity};
 use crate::p2p::peers::{Peer, Peers};
+use crate::rules::heard::EarlierSeals;
 use crate::rules::names::Names;
 use crate::rules::refusal::Refusal;
 use crate::rules::sealed::SealedState;
@@ -17,7 +18,7 @@ use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};
 use crate::types::key::{PublicKey, SecretKey, Verifier};
 use crate::types::name::title;
 use crate::types::network::{Network, Source};
-use crate::types::tx::{Body, Tx};
+use crate::types::tx::{Body, Statement, Subject, Tx, TxKey};
 
 /// Our identity, peers and chain. Only `peers` and `blocks` change while the node runs.
 pub(super) struct Replica {
@@ -89,6 +90,17 @@ impl Replica {
     /// Whether blocks may contain messages that our key has signed.
     pub(super) fn is_eligible_sender(&self) -> bool {
         self.blocks.chain().sealed().state.may_send(&self.own_address, &self.network)
+    }
+
+    /// Whether we hold a member's heartbeat for the present round or the one before, given as
+    /// `round`, that counts on our chain (§6). It need not be in a block yet.
+    pub(crate) fn has_counting_heartbeat(&self, member: &PublicKey, round: Round) -> bool {
+        let statement = Statement { round, sender: *member, subject: Subject::Heartbeat };
+        let [named, anchor] =
+            [round, round.previous()].map(|it| self.chain().state().anchor_of(it));
+        let (earlier, newest) = (EarlierSeals { named, anchor }, self.chain().sealed().seal);
+        let held = self.blocks.mempool().by_key(&TxKey::Statement(statement));
+        held.is_some_and(|(heartbeat, _)| earlier.is_heard_by(heartbeat, newest, &self.network))
     }
 
     /// Whether the members decide who joins, rather than a PoW ledger.

@@ -5,13 +5,14 @@
 //! that it is shown. This file decides where to look for those: in what peers send, in
 //! certificates, and at the start in the database.
 
+mod earning;
 mod restore;
 
 use super::replica::Replica;
 use super::setup::Setup;
 use crate::consensus::{Consensus, ConsensusOutcome, VoterInputs};
 use crate::contract::event::PeerId;
-use crate::contract::event::step::{RestoreProgress, RestoredKey};
+use crate::contract::event::step::{IntendedRegistration, RestoreProgress, RestoredKey};
 use crate::contract::event_context::EventContext;
 use crate::contract::note::{ClockDistrust, MissReason, Note};
 use crate::contract::tables::{self, Reader, Table};
@@ -19,6 +20,7 @@ use crate::homes::presence::Presence;
 use crate::registry::readers::RegistrySources;
 use crate::rules::beacon::commitment_to;
 use crate::rules::beats::Beats;
+use crate::rules::heard::{has_strict_shares, heartbeat_tag};
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Monotonic, Now, Round, Timestamp};
 use crate::types::evidence::Evidence;
@@ -33,6 +35,7 @@ use crate::validator::newcomer::NewcomerSeal;
 use crate::validator::slot_schedule::SlotSchedule;
 use crate::validator::timekeeper::Timekeeper;
 use crate::validator::waking::WakeHeartbeats;
+use earning::Earning;
 use restore::RestoreWait;
 
 /// How many masternodes this node can serve at once, as announced in its heartbeat.
@@ -52,6 +55,7 @@ pub(super) struct Signing {
     consensus: Consensus,
     schedule: SlotSchedule,
     wake_heartbeats: WakeHeartbeats,
+    earning: Earning,
     /// The index of the seal after which our operator allows one block without peers
     /// (`Request::ForgeAlone`).
     may_forge_alone_after_seal: Option<u64>,
@@ -80,6 +84,7 @@ impl Signing {
             consensus: Consensus::new(network.clone(), key.clone(), verifier.clone()),
             schedule: SlotSchedule::open(replica.own_address, network, now, db),
             wake_heartbeats: WakeHeartbeats::new(chain.sealed(), &key.public(), sign_state.vote),
+            earning: Earning::open(replica, db),
             may_forge_alone_after_seal: None,
         }
     }
@@ -108,6 +113,10 @@ impl Signing {
         &self.wake_heartbeats
     }
 
+    pub(super) fn earning(&self) -> &Earning {
+        &self.earning
+    }
+
     /// Notes that our key comes from a backup file, or what its owner has said since.
     pub(super) fn set_restored_key(&mut self, key: RestoredKey) {
         self.restore.get_or_insert_default().key = key;
@@ -120,7 +129,8 @@ impl Signing {
 
     /// When voting, forging or the heartbeat next has work.
     pub(super) fn due(&self, now: Now) -> Monotonic {
-        self.consensus.due().min(now.mono.plus(self.schedule.due_in_ms(now.wall)))
+        let due = self.consensus.due().min(now.mono.plus(self.schedule.due_in_ms(now.wall)));
+        self.earning.due(now.mono).map_or(due, |it| it.min(due))
     }
 
     /// Decides whether the wall clock can be trusted. Returns true if there is no change to report.
@@ -253,6 +263,7 @@ impl Signing {
         &mut self,
         ctx: &mut EventContext,
         replica: &mut Replica,
+        intended: &IntendedRegistration,
     ) -> Option<Round> {
         let (round, _) = replica.network.clock.at(ctx.now.wall)?;
         if self.schedule.has_sent_heartbeat(round) || round < replica.network.first_round {
@@ -268,6 +279,11 @@ impl Signing {
         let may_sign =
             self.sign_state.protection == ProtectionState::Proven && replica.knows_rules_of(round);
         if !replica.is_eligible_sender() || !may_sign || !self.is_clock_trusted() {
+            return None;
+        }
+        if has_strict_shares(&replica.network)
+            && !self.earning.allows_heartbeat(replica, intended, round, ctx.now.mono)
+        {
             return None;
         }
         if self.schedule.take_due_heartbeat(
@@ -292,11 +308,12 @@ impl Signing {
             .due_of(round)
             .map(|due| replica.verifier.round_secret(&replica.key, &replica.network.id(), due));
         let commitment = secret.as_ref().map(commitment_to).unwrap_or_default();
-        let body = Body::Heartbeat {
-            version: version::OWN,
-            commitment,
-            capacity: ADVERTISED_PEER_CAPACITY,
+        let is_strict = has_strict_shares(&replica.network);
+        let capacity = match is_strict {
+            true => heartbeat_tag(&replica.chain().state().anchor_of(round), &replica.key.public()),
+            false => ADVERTISED_PEER_CAPACITY,
         };
+        let body = Body::Heartbeat { version: version::OWN, commitment, capacity };
         // We must remember this heartbeat, whatever happens to the database. If our clock is ahead
         // now, it is for a round that is still to come. In that round a peer may show it to us, and
         // we would think that another node signs with our key.
@@ -308,7 +325,9 @@ impl Signing {
         }
         // After a restart, this heartbeat may be in the chain already. Then it is refused, and
         // nothing is lost.
-        let _ = replica.publish(ctx, round, body);
+        if replica.publish(ctx, round, body).is_ok() && is_strict {
+            self.earning.on_heartbeat_sent(ctx, replica, round);
+        }
     }
 
     /// Sends our votes to a member that has just connected.
@@ -322,6 +341,12 @@ impl Signing {
 
     pub(super) fn on_seal_adopted(&mut self, replica: &Replica) {
         self.wake_heartbeats.on_seal_adopted(replica.chain().sealed(), &replica.key.public());
+        // Only a node that took part in the voting has seen who else did.
+        let sealed = replica.chain().sealed();
+        if self.sign_state.vote.is_some_and(|it| it.index == sealed.seal.index) {
+            let is_connected = |key: &_| replica.peers.member(key).is_some();
+            self.consensus.mute_voters.record_seal(&sealed.state.voters, is_connected);
+        }
     }
 
     /// Answers a member's `WantVotes` with the votes that it lacks.

@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::contract::pruned::{self, Floor};
 use crate::contract::tables::{self, Reader};
 use crate::rules::figures::{Figures, MemberFigures};
-use crate::rules::sealed::genesis_state;
+use crate::rules::heard::{EarlierSeals, has_strict_shares};
+use crate::rules::sealed::{Anchor, genesis_state};
 use crate::types::address::Address;
 use crate::types::checkpoint::{Checkpoint, Registered};
 use crate::types::clock::{Height, Round};
@@ -132,7 +133,8 @@ impl StoredSeals<'_> {
         let above =
             if gone == 1 { Height(0) } else { last_round_seal_up_to(self.db, gone - 1)?.height };
         let seal = last_round_seal_up_to(self.db, gone)?;
-        let mut rounds = BTreeSet::new();
+        let is_strict = has_strict_shares(self.network);
+        let (mut rounds, mut earlier_seals) = (BTreeSet::new(), None);
         // Only beats, the rounds in which every member must be heard, count for the figures.
         let beats =
             self.counters_at(gone)?.rounds.saturating_sub(self.counters_at(gone - 1)?.rounds);
@@ -141,7 +143,16 @@ impl StoredSeals<'_> {
             let header = tables::header(self.db, &point)?.header.header;
             let has_forged =
                 !header.is_further() && self.network.address_of(&header.forger) == address;
-            let is_own = |message: &Tx| message.sender_address(self.network) == address;
+            let earlier = match earlier_seals {
+                Some((round, seals)) if round == header.round => seals,
+                _ if is_strict => self.seals_of_block(Height(height.0 - 1))?,
+                _ => EarlierSeals::only(header.seal),
+            };
+            earlier_seals = Some((header.round, earlier));
+            let is_own = |message: &Tx| {
+                message.sender_address(self.network) == address
+                    && earlier.is_heard_by(message, header.seal, self.network)
+            };
             let is_new = !rounds.contains(&header.round);
             if has_forged || is_new && tables::body(self.db, &point)?.iter().any(is_own) {
                 rounds.insert(header.round);
@@ -152,8 +163,36 @@ impl StoredSeals<'_> {
         }
         let rounds = beats.min(rounds.len() as u64);
         figures.rounds += rounds;
-        figures.shares += rounds * u64::from(entry.weight);
+        if !is_strict || self.registry_of(self.registry_seal_index(gone - 1)?)?.contains(&entry) {
+            figures.shares += rounds * u64::from(entry.weight);
+        }
         Some(Leaver { entry, figures, until: seal.round })
+    }
+
+    /// The seals whose tags count in the round after the block at this height.
+    fn seals_of_block(&self, height: Height) -> Option<EarlierSeals> {
+        if height.0 == 0 {
+            return Some(EarlierSeals::only(Anchor::genesis(self.network).seal));
+        }
+        let block = pruned::header_at(self.db, height)?;
+        // Nothing proves the stored anchor of an old block that was fetched or imported. So we
+        // take it from the block before its round, unless that is pruned.
+        let mut below = (1..height.0).rev().map_while(|it| pruned::header_at(self.db, Height(it)));
+        let before = below.find(|it| it.header.header.round < block.header.header.round);
+        let anchor = before.map_or(block.anchor, |before| {
+            let mut restarts = self.network.checkpoints.iter().filter(|it| it.voters.is_some());
+            let restart = restarts.find(|it| it.checkpoint.point() == before.header.point());
+            restart.map_or(before.header.header.seal, |it| it.checkpoint.seal())
+        });
+        Some(EarlierSeals { named: block.header.header.seal, anchor })
+    }
+
+    /// The registry that the seal of this index has brought.
+    fn registry_of(&self, index: u64) -> Option<Vec<Registered>> {
+        match index {
+            0 => Some(genesis_state(self.network).registry),
+            _ => Some(tables::registry_at(self.db, index)?.1),
+        }
     }
 
     /// The members to whom a seal has given another reward address, with their old entries. Anybody
@@ -210,10 +249,7 @@ impl StoredSeals<'_> {
         let mut found = BTreeMap::new();
         loop {
             let at = self.registry_seal_index(index)?;
-            let registry = match at {
-                0 => genesis_state(self.network).registry,
-                _ => tables::registry_at(self.db, at)?.1,
-            };
+            let registry = self.registry_of(at)?;
             let fitting = registry.into_iter().filter(|hn| wanted.remove(&hn.address));
             found.extend(fitting.map(|hn| (hn.address, hn)));
             if wanted.is_empty() || at == 0 {

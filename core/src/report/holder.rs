@@ -6,9 +6,11 @@
 //! |---|---|
 //! | Where does my registration stand? | `holder/stage.rs` |
 //! | What do I send, and is what is registered mine? | `holder/transaction.rs` |
+//! | Why do I earn nothing? | `holder/earning.rs` |
 //! | When is my turn, is the ledger fresh, and may seals stop? | `holder/outlook.rs` |
 //! | Whom does my node believe, and can anybody join or leave? | `holder/registry.rs` |
 
+mod earning;
 mod outlook;
 mod registry;
 mod stage;
@@ -28,6 +30,7 @@ use crate::rules::sealed::SealedState;
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
 use crate::types::extension::inquiry::Facts;
+use crate::types::key::PublicKey;
 use crate::types::network::Network;
 use crate::types::pow::{LedgerTip, PowAddress};
 
@@ -72,6 +75,12 @@ pub(crate) struct HolderInputs<'a> {
     pub status: &'a NodeStatus,
     pub state: &'a SealedState,
     pub presence: &'a Presence,
+    /// Whether a voter has been connected for several seals without voting.
+    pub is_mute: &'a dyn Fn(&PublicKey) -> bool,
+    /// Whether we send no heartbeats under an entry, because it pays somebody else.
+    pub is_refused: &'a dyn Fn(&Registered) -> bool,
+    /// Whether our last heartbeats have not counted, although their rounds are sealed.
+    pub are_heartbeats_lost: bool,
     pub intended: &'a IntendedRegistration,
     pub view: Option<LedgerView>,
     /// The end of our own ledger, also if `view` is from the readers.
@@ -97,7 +106,7 @@ impl HolderStatus {
             let next = "Do not send the transaction yet: a refused one still costs the fee.";
             registration.next = Some(next.to_owned());
         }
-        HolderStatus {
+        let mut status = HolderStatus {
             address: inputs.address.to_string(),
             register_with: inputs.network.register_command().map(str::to_owned),
             leave: entry.and_then(|entry| inputs.leave_transaction(entry)),
@@ -108,7 +117,9 @@ impl HolderStatus {
             registry,
             registration,
             transaction,
-        }
+        };
+        inputs.explain_earnings(&mut status, entry);
+        status
     }
 
     /// What the holder must be told. None of it makes the node unhealthy: the updater would blame a
@@ -127,6 +138,7 @@ impl HolderStatus {
             ("registration_refused", at_stage(&[Stage::Refused])),
             ("registration_ended", at_stage(&[Stage::Ending, Stage::Ended])),
             ("registration_differs", warning(&["owner_differs", "reward_differs"])),
+            ("not_heard", warning(&["not_heard"])),
             ("registration_moved", warning(&["ip_differs"])),
             ("ledger_stale", (ledger.fresh == Some(false)).then(|| ledger.message.clone())),
             ("registry_stuck", registry.stuck_text()),

@@ -236,6 +236,9 @@ const REASONS: &[ReasonKind] = &[
     warning("registration_differs", "The rewards go to another address")
         .when("the registered owner or reward address is not the one that you have given")
         .alerts_at_once(),
+    warning("not_heard", "This board earns nothing")
+        .when("two heartbeats in a row have not [counted](../use/pow-ledger.md#turns-and-shares)")
+        .alerts(),
     suggestion("registration_moved", "This board has another IP than it has registered")
         .when("the registered IP is no longer the node's. It earns all the same")
         .alerts(),

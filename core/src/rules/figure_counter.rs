@@ -76,10 +76,14 @@ impl MemberStatsCounter {
         self.active_this_round.insert(header.forger);
     }
 
-    /// Counts the messages of any block of the current round.
-    pub(crate) fn count_messages(&mut self, messages: &[Tx], network: &Network) {
+    /// Counts a member as heard in the current round.
+    pub(crate) fn count_as_heard(&mut self, member: PublicKey) {
+        self.active_this_round.insert(member);
+    }
+
+    /// Counts the test reports among the messages of any block of the current round.
+    pub(crate) fn count_test_reports(&mut self, messages: &[Tx], network: &Network) {
         for message in messages {
-            self.active_this_round.insert(message.sender);
             if let (Body::TestReports(list), Some(reports)) =
                 (&message.body, &mut self.test_reports)
             {

@@ -33,7 +33,7 @@ pub struct MemberFigures {
     pub address: Address,
     /// The round in which counting began. It is reset when the member leaves and joins again.
     pub since: Round,
-    /// Rounds in which it was heard: it forged a block, or a block had a message of it.
+    /// Rounds in which it was heard: it forged a block, or had a message that counts (§6) in one.
     pub rounds: u64,
     /// Slots in which it was the juror, which means that only it could produce a block. Rounds
     /// without any block do not count.

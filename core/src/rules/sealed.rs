@@ -52,8 +52,8 @@ pub const STATE_BYTES_MAX: usize = 16 * 1024 * 1024;
 pub struct Heard {
     pub address: Address,
     pub public_key: PublicKey,
-    /// Round of the last block that it forged or that holds a message of it. Founders begin with
-    /// the round before the first.
+    /// Round of the last block in which it was heard (§6). Founders begin with the round before the
+    /// first.
     pub last_round: Round,
 }
 

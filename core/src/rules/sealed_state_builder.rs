@@ -1,6 +1,6 @@
 //! Computes the state after the next seal: who is registered, who draws tickets and who votes
 //! (`docs/protocol.md` §6, §10). A ticket is a chance to forge, that is, to produce a block. A
-//! member is *heard* when it forges a block or has a message in one.
+//! member is *heard* when it forges a block or has a message that counts (`heard.rs`) in one.
 //!
 //! Voters sign the digest of the new state, so each of them must come to exactly the same one. It
 //! follows from three things only: the state at the last seal, the blocks since then in their
@@ -45,6 +45,7 @@ use crate::rules::beats::{Beats, BlockBeats};
 use crate::rules::decisions::{self, Ballot, Ballots, Decided};
 use crate::rules::figure_counter::MemberStatsCounter;
 use crate::rules::figures::Figures;
+use crate::rules::heard::{EarlierSeals, has_strict_shares};
 use crate::rules::plan::Plan;
 use crate::rules::quorum::is_two_thirds;
 use crate::rules::sealed::{Anchor, Commitment, Heard, Penalty, SealedState, Writer};
@@ -73,6 +74,8 @@ pub struct SealedStateBuilder {
     /// The round and slot of the last juror's block added, or `None` before the first.
     last_juror_slot: Option<(Round, Slot)>,
     beats: BlockBeats,
+    /// The seals whose tags count in the round of the last block.
+    earlier_seals: EarlierSeals,
     /// Whether any block added so far is in a round that is a beat.
     has_block_in_beat_round: bool,
     /// The tree over the hashes of all blocks so far.
@@ -82,8 +85,7 @@ pub struct SealedStateBuilder {
     last_referenced_seal: SealRef,
     /// Round of the first block since the last seal.
     first_round: Option<Round>,
-    /// The members heard since the last seal: those that forged a block or have a message in one.
-    /// With the round of the last such block.
+    /// The members heard since the last seal, each with the last round in which it was heard.
     last_seen_rounds: BTreeMap<PublicKey, Round>,
     beacon: Beacon,
     commitments: BTreeMap<(Round, PublicKey), Hash>,
@@ -108,6 +110,7 @@ impl SealedStateBuilder {
         SealedStateBuilder {
             last_block_round: state.round,
             beats: BlockBeats::always(state.round),
+            earlier_seals: EarlierSeals::only(before.seal),
             has_block_in_beat_round: false,
             last_juror_slot: None,
             block_hash_tree: state.history.clone(),
@@ -151,29 +154,34 @@ impl SealedStateBuilder {
     /// Prepares for the first block of the round that has this plan. The plan of the round before
     /// says which tests its blocks report on.
     pub fn begin_round(&mut self, network: &Network, plan: &Plan, plan_before: Rc<Plan>) {
-        self.begin_round_with_beats(BlockBeats::always(plan.round), network, plan, plan_before);
+        let beats = BlockBeats::always(plan.round);
+        self.begin_round_with_beats(beats, self.earlier_seals, network, plan, plan_before);
     }
 
-    /// Like `begin_round`, but with a schedule of beats, so that it also works under rules 2.
+    /// Like `begin_round`, but with the beats and the seals that the rules after version 1 need.
     pub(crate) fn begin_round_with_beats(
         &mut self,
         beats: BlockBeats,
+        earlier_seals: EarlierSeals,
         network: &Network,
         plan: &Plan,
         plan_before: Rc<Plan>,
     ) {
-        (self.last_block_round, self.beats) = (plan.round, beats);
+        (self.last_block_round, self.beats, self.earlier_seals) =
+            (plan.round, beats, earlier_seals);
         self.forget_before(plan.round);
         match beats.is_beat() {
             true => self.figures.begin_round(
                 plan,
                 plan_before,
                 network,
-                weight_lookup(&self.previous_seal),
+                weight_lookup(&self.previous_seal, network),
             ),
-            false => {
-                self.figures.skip_round(plan.round, network, weight_lookup(&self.previous_seal))
-            }
+            false => self.figures.skip_round(
+                plan.round,
+                network,
+                weight_lookup(&self.previous_seal, network),
+            ),
         }
     }
 
@@ -191,14 +199,19 @@ impl SealedStateBuilder {
         let is_jurors_first = !is_marked && self.last_juror_slot.replace(at) != Some(at);
         if self.beats.is_beat() {
             self.has_block_in_beat_round = true;
-            self.figures.count_messages(messages, network);
+            self.figures.count_test_reports(messages, network);
             if is_jurors_first {
                 self.figures.count_block(header, network);
                 header.reveal.iter().for_each(|secret| self.beacon.add_revealed_secret(secret));
             }
         }
         for message in messages {
-            self.last_seen_rounds.insert(message.sender, header.round);
+            if self.earlier_seals.is_heard_by(message, header.seal, network) {
+                self.last_seen_rounds.insert(message.sender, header.round);
+                if self.beats.is_beat() {
+                    self.figures.count_as_heard(message.sender);
+                }
+            }
             match message.key() {
                 TxKey::Statement(statement) => {
                     self.included_message_keys.insert(statement);
@@ -306,8 +319,11 @@ impl SealedStateBuilder {
         state.heard = members.collect();
         state.writers = self.writers(network, &state);
         let members = state.members().map(|member| member.address);
-        state.figures =
-            self.figures.current_figures(network, weight_lookup(&self.previous_seal), members);
+        state.figures = self.figures.current_figures(
+            network,
+            weight_lookup(&self.previous_seal, network),
+            members,
+        );
         state
     }
 
@@ -436,9 +452,16 @@ impl SealedStateBuilder {
     }
 }
 
-/// Returns a function that looks up a member's weight at this seal. Non-members weigh 0.
-fn weight_lookup(anchor: &Anchor) -> impl Fn(&Address) -> u64 {
-    |address| anchor.state.member(address).map_or(0, |member| u64::from(member.weight))
+/// Returns a function that looks up how many shares a member earns in a round after this seal.
+fn weight_lookup(anchor: &Anchor, network: &Network) -> impl Fn(&Address) -> u64 {
+    |address| {
+        // The collateral of a voter that has left the registry may already earn for another node.
+        let entry = match has_strict_shares(network) {
+            true => anchor.state.registered(address),
+            false => anchor.state.member(address),
+        };
+        entry.map_or(0, |it| u64::from(it.weight))
+    }
 }
 
 /// The voters after this seal: all registered members that were heard lately, with their weights.

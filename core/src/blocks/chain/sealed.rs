@@ -17,6 +17,7 @@ use super::{Chain, ChainTip};
 use crate::blocks::history;
 use crate::contract::tables::Reader;
 use crate::rules::beats::BlockBeats;
+use crate::rules::heard::EarlierSeals;
 use crate::rules::plan::Plan;
 use crate::rules::sealed::{Anchor, Heard, SealedState};
 use crate::rules::sealed_state_builder::SealedStateBuilder;
@@ -66,8 +67,14 @@ impl CachedStateBuilder {
             let plan = chain.seals.plans().at(&anchors[0], round)?;
             let plan_before = chain.seals.plans().at(&anchors[1], round.previous())?;
             let [present, before] = anchors.map(|anchor| chain.seals.beats_at(&anchor));
+            // After a restart `parent.seal` is its checkpoint, and not the seal in the header.
+            let named = match parent.at {
+                Some(_) => chain.store.header_at(&parent.point, db)?.header.seal,
+                None => parent.seal,
+            };
             self.builder.begin_round_with_beats(
                 BlockBeats { round, present, before },
+                EarlierSeals { named, anchor: parent.anchor },
                 &chain.network,
                 &plan,
                 plan_before,

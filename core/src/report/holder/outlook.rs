@@ -7,6 +7,8 @@ use serde::{Deserialize, Serialize};
 use super::{AnswerSource, HolderInputs};
 use crate::contract::status::LedgerState;
 use crate::report::progress::{SEAL_OVERDUE_ROUNDS, seal_age};
+use crate::report::signing;
+use crate::rules::beats::Beats;
 use crate::types::address::Address;
 use crate::types::checkpoint::Voter;
 use crate::types::clock::{Round, Slot, Timestamp, words};
@@ -52,7 +54,7 @@ pub struct QuorumMargin {
     /// The weight of all voters.
     pub weight: u64,
     /// The weight of the voters that were heard in the last two sealed rounds, and are not known to
-    /// have gone since. Null unless seals arrive.
+    /// have gone since or to be mute. Null unless seals arrive.
     pub heard_weight: Option<u64>,
     pub spare_weight: Option<u64>,
     pub voters: u64,
@@ -208,7 +210,9 @@ impl HolderInputs<'_> {
         if status.seal.adopted == 0 {
             return margin(QuorumState::Unknown, "No round is sealed yet.");
         }
-        let heard: Vec<u64> = self.heard_voters().map(|it| u64::from(it.weight)).collect();
+        let (mute, heard): (Vec<&Voter>, Vec<&Voter>) =
+            self.heard_voters().partition(|it| self.would_not_vote(&it.public_key));
+        let heard: Vec<u64> = heard.iter().map(|it| u64::from(it.weight)).collect();
         let heard_weight: u64 = heard.iter().sum();
         let spare = heard_weight.saturating_sub(2 * weight / 3 + 1);
         let is_thin =
@@ -220,8 +224,16 @@ impl HolderInputs<'_> {
             }
             _ => format!("A further weight of {spare} out of {weight} may fail before seals stop."),
         };
-        let message =
-            format!("{} of {} voters were heard lately. {outlook}", heard.len(), voters.len());
+        let mute = match mute.len() {
+            0 => String::new(),
+            1 => " One more runs, but does not vote.".to_owned(),
+            count => format!(" {count} more run, but do not vote."),
+        };
+        let message = format!(
+            "{} of {} voters were heard lately.{mute} {outlook}",
+            heard.len(),
+            voters.len()
+        );
         QuorumMargin {
             heard_weight: Some(heard_weight),
             spare_weight: Some(spare),
@@ -230,16 +242,27 @@ impl HolderInputs<'_> {
         }
     }
 
+    fn would_not_vote(&self, voter: &PublicKey) -> bool {
+        match *voter == self.status.public_key {
+            true => signing::why_unsigned(self.status).is_some(),
+            false => (self.is_mute)(voter),
+        }
+    }
+
     /// The voters that have shown lately that they run. In a large network we are connected with
     /// few of them, but the chain has the heartbeats of all. One may slip into the next round.
     fn heard_voters(&self) -> impl Iterator<Item = &Voter> {
         let HolderInputs { state, presence, .. } = self;
+        // Between beats, nobody has to send a heartbeat.
+        let last_beat =
+            Round(state.round.0 - state.round.0 % Beats::of(state, self.network).rounds());
+        let since = last_beat.min(state.round.previous());
         // Founders count as heard at genesis, whether or not they have ever run.
         let has_run = |address| state.figures.of(address).is_some_and(|it| it.rounds > 0);
         let heard = state.heard.iter().filter(|it| match state.is_void(&it.address) {
             // Blocks take no heartbeats of a voided voter.
             true => it.address == self.address || presence.is_there(&it.public_key),
-            false => it.last_round >= state.round.previous() && has_run(&it.address),
+            false => it.last_round >= since && has_run(&it.address),
         });
         let keys: BTreeSet<PublicKey> =
             heard.map(|it| it.public_key).filter(|key| presence.away(key).is_none()).collect_tree();

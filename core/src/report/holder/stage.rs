@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::{AnswerSource, HolderInputs};
 use crate::contract::status::Standing;
 use crate::report::signing;
+use crate::rules::heard::has_strict_shares;
 use crate::types::checkpoint::Registered;
 use crate::types::clock::{Timestamp, words};
 use crate::types::extension::inquiry::{EndCause, Ending, Facts, RefusedRow};
@@ -199,7 +200,11 @@ impl HolderInputs<'_> {
 
     fn without_any_row(&self, is_founder: bool) -> RegistrationStatus {
         if is_founder {
-            let message = "This node seals as a founder. No registration of it is in force.";
+            let mut message =
+                "This node seals as a founder. No registration of it is in force.".to_owned();
+            if has_strict_shares(self.network) && self.state.registered(&self.address).is_none() {
+                message += " So it earns nothing.";
+            }
             let next = "Keep it running, and register it if you have not, or it loses its place to \
                         those who do.";
             let answer = self.answer(Stage::Founder, message, None).with_next(next, None);
@@ -361,6 +366,10 @@ impl HolderInputs<'_> {
             (Some(_), _) => (
                 Stage::Ending,
                 "Keep the node running. A seal has yet to take that in, and to decide whether its vote is still needed.",
+            ),
+            (None, Some(_)) if has_strict_shares(self.network) => (
+                Stage::Ending,
+                "It earns nothing any more, but seals still need its vote. Keep it running until others take over.",
             ),
             (None, Some(_)) => (
                 Stage::Ending,

@@ -1,0 +1,63 @@
+//! Finds the voters that run but do not vote, so that the margin before a standstill leaves them
+//! out. No rule depends on this.
+//!
+//! Certificates cannot tell, since they hold only the quickest two thirds, and late votes are not
+//! forwarded. But a voter sends its own votes to all its peers, and these change with each round.
+//! So a seal counts against a voter only if we were connected with it.
+
+use std::collections::BTreeMap;
+
+use crate::types::checkpoint::Voter;
+use crate::types::compact::CollectTree;
+use crate::types::key::PublicKey;
+
+/// A voter is mute after this many seals since its last vote. The first is the one it voted on.
+const SEALS_UNTIL_MUTE: u8 = 4;
+
+/// Counts for each voter the seals at which it was connected, since we last saw a vote of it.
+#[derive(Default)]
+pub(crate) struct MuteVoters {
+    seals_since_vote: BTreeMap<PublicKey, u8>,
+}
+
+impl MuteVoters {
+    pub(crate) fn contains(&self, voter: &PublicKey) -> bool {
+        self.seals_since_vote.get(voter).is_some_and(|it| *it >= SEALS_UNTIL_MUTE)
+    }
+
+    pub(super) fn record_vote(&mut self, voter: &PublicKey) {
+        self.seals_since_vote.remove(voter);
+    }
+
+    /// Counts a round seal, and forgets those who are no longer among its `voters`.
+    pub(crate) fn record_seal(
+        &mut self,
+        voters: &[Voter],
+        is_connected: impl Fn(&PublicKey) -> bool,
+    ) {
+        let count = |Voter { public_key: key, .. }: &Voter| {
+            let before = self.seals_since_vote.get(key).copied().unwrap_or(0);
+            (*key, before.saturating_add(is_connected(key).into()))
+        };
+        self.seals_since_vote = voters.iter().map(count).collect_tree();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_connected_voter_becomes_mute_and_one_vote_clears_it() {
+        let [near, far] = [1, 2].map(|byte| PublicKey([byte; 32]));
+        let voters = [near, far].map(|public_key| Voter { public_key, weight: 1 });
+        let mut mute = MuteVoters::default();
+        for _ in 0..SEALS_UNTIL_MUTE {
+            assert!(!mute.contains(&near));
+            mute.record_seal(&voters, |key| *key == near);
+        }
+        assert!(mute.contains(&near) && !mute.contains(&far));
+        mute.record_vote(&near);
+        assert!(!mute.contains(&near));
+    }
+}

@@ -1,0 +1,145 @@
+//! Decides when to hold our heartbeat back, on a network where it earns shares (`rules/heard.rs`).
+//!
+//! - A node that cannot vote sends none, so that the others stop counting on its vote.
+//! - A node that is behind waits. It has one heartbeat for the round, and the tag of an old seal
+//!   would waste it.
+//! - A node does not begin to work for a reward address that its owner does not want. Anybody can
+//!   copy a pending registration with another address, and would then earn on this board.
+
+use crate::contract::event::step::IntendedRegistration;
+use crate::contract::event_context::EventContext;
+use crate::contract::pruned;
+use crate::contract::tables::{Reader, RowKind};
+use crate::node::replica::Replica;
+use crate::rules::heard::has_strict_shares;
+use crate::types::checkpoint::Registered;
+use crate::types::clock::{Monotonic, Round};
+use crate::types::hash::hash;
+use crate::validator::forging::has_quorum_alone;
+
+/// What a node remembers about the heartbeats with which it earns.
+pub(in crate::node) struct Earning {
+    /// A digest of the reward address for which we last sent a heartbeat. Mirrors a database row.
+    worked_for: Option<u64>,
+    /// When we stop waiting to catch up, and the round whose heartbeat waits.
+    wait: Option<(Monotonic, Round)>,
+    /// The rounds of our last heartbeats since the start, newest first.
+    sent_in: [Option<Round>; 4],
+}
+
+impl Earning {
+    pub(super) fn open(replica: &Replica, db: &dyn Reader) -> Earning {
+        let worked_for = pruned::get(db, RowKind::WorkedFor, &replica.key.public().0);
+        Earning { worked_for, wait: None, sent_in: [None; 4] }
+    }
+
+    /// When a heartbeat that waits is sent at the latest.
+    pub(super) fn due(&self, now: Monotonic) -> Option<Monotonic> {
+        self.wait.map(|(until, _)| until).filter(|until| *until > now)
+    }
+
+    /// Whether the heartbeat of this round may be sent now.
+    pub(super) fn allows_heartbeat(
+        &mut self,
+        replica: &Replica,
+        intended: &IntendedRegistration,
+        round: Round,
+        now: Monotonic,
+    ) -> bool {
+        let wait = self.wait.take().filter(|(_, of)| *of == round);
+        let entry = replica.sealed_state().registered(&replica.own_address);
+        if replica.blocks.halt().is_halted()
+            || replica.chain().needs_update()
+            || entry.is_some_and(|it| self.refuses(it, intended, replica))
+            || is_cut_off(replica)
+        {
+            return false;
+        }
+        if has_caught_up(replica, round, now) {
+            return true;
+        }
+        // A peer can always claim to be ahead, so the wait must end in time for a block.
+        let clock = &replica.network.clock;
+        let longest_ms = clock.slot_ms * u64::from(clock.slots) / 2;
+        let (until, _) = *self.wait.insert(wait.unwrap_or((now.plus(longest_ms), round)));
+        now >= until
+    }
+
+    pub(super) fn on_heartbeat_sent(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        round: Round,
+    ) {
+        self.sent_in.rotate_right(1);
+        self.sent_in[0] = Some(round);
+        let digest = replica.sealed_state().registered(&replica.own_address).map(reward_digest);
+        if let Some(digest) = digest.filter(|it| self.worked_for != Some(*it)) {
+            self.worked_for = Some(digest);
+            pruned::put(&mut ctx.db, RowKind::WorkedFor, &replica.key.public().0, &digest);
+        }
+    }
+
+    /// Whether we send no heartbeats under this entry of ours. An owner who changes the settings of
+    /// a node that earns already does not stop it.
+    pub(in crate::node) fn refuses(
+        &self,
+        entry: &Registered,
+        intended: &IntendedRegistration,
+        replica: &Replica,
+    ) -> bool {
+        let network = &replica.network;
+        let read = |text: &Option<String>| network.address_forms().read(text.as_ref()?);
+        // A program that sends registrations chooses the owner itself.
+        let owner = read(&intended.owner).filter(|_| network.register_command().is_none());
+        let is_unwanted = match read(&intended.reward) {
+            Some(reward) => reward != entry.reward,
+            None => owner.is_some_and(|it| it != entry.owner && it != entry.reward),
+        };
+        let has_worked_for_it = match self.worked_for {
+            Some(digest) => digest == reward_digest(entry),
+            // The database may be new, and then only the seal tells whether we have earned.
+            None => {
+                replica.sealed_state().figures.of(&entry.address).is_some_and(|it| it.shares > 0)
+            }
+        };
+        let is_founders = entry.since == 0;
+        has_strict_shares(network) && is_unwanted && !has_worked_for_it && !is_founders
+    }
+
+    /// Whether two of our heartbeats in a row have not counted, although their rounds are sealed.
+    pub(in crate::node) fn are_heartbeats_lost(&self, replica: &Replica) -> bool {
+        let state = replica.sealed_state();
+        let heard_in = state.active_at(&replica.own_address).map(|it| it.last_round);
+        let sealed = self.sent_in.iter().flatten().filter(|round| **round <= state.round);
+        sealed.filter(|round| heard_in < Some(**round)).count() >= 2
+    }
+}
+
+fn reward_digest(entry: &Registered) -> u64 {
+    hash("worked-for", &[&entry.reward.0]).leading_u64()
+}
+
+/// Whether no peer has told us its tip, although others could seal without us.
+fn is_cut_off(replica: &Replica) -> bool {
+    replica.peers.ready().all(|peer| peer.tip.is_none())
+        && !has_quorum_alone(replica.sealed_state(), &replica.key.public())
+}
+
+/// Whether the others will accept the tag of our anchor for this round, as far as we can tell.
+fn has_caught_up(replica: &Replica, round: Round, now: Monotonic) -> bool {
+    let chain = replica.chain();
+    if chain.is_behind() {
+        return false;
+    }
+    if chain.sealed().checkpoint.round.next() >= round {
+        return true;
+    }
+    // After a power cut, our first peers may be just as far behind as we are.
+    let has_met_peers = now.since(replica.started_at) >= replica.network.clock.slot_ms
+        || 2 * replica.peers.count_sharing_tip(&chain.tip().point).1
+            >= replica.peers.dial_list_len();
+    let peers = replica.peers.ready().filter(|peer| peer.masternode || peer.dialled);
+    has_met_peers
+        && peers.filter_map(|it| it.tip).all(|it| it.seal.index <= chain.certified_index())
+}

@@ -1,0 +1,70 @@
+//! Says why a registered node earns nothing for its owner, and whether a new key is the way out.
+//! `node/signing/earning.rs` decides when the node holds its heartbeats back.
+
+use super::{HolderInputs, HolderStatus, QuorumState, Stage, Warning};
+use crate::report::signing;
+use crate::rules::heard::has_strict_shares;
+use crate::types::checkpoint::Registered;
+
+impl HolderInputs<'_> {
+    /// Adds to the answers what keeps the node from earning under `entry`, its registration.
+    pub(super) fn explain_earnings(&self, answers: &mut HolderStatus, entry: Option<&Registered>) {
+        let Some(entry) = entry.filter(|_| has_strict_shares(self.network)) else { return };
+        let (registration, is_refused) = (&mut answers.registration, (self.is_refused)(entry));
+        if is_refused {
+            let next = "It sends no heartbeats, because they would earn for another address.";
+            "Registered for another address".clone_into(&mut registration.title);
+            (registration.next, registration.next_at) = (Some(next.to_owned()), None);
+        } else if signing::why_unsigned(self.status).is_some() {
+            if registration.stage == Stage::Active {
+                let next =
+                    "It signs nothing at present, and so earns nothing. Its health says why.";
+                (registration.next, registration.next_at) = (Some(next.to_owned()), None);
+            }
+        } else if self.are_heartbeats_lost {
+            (registration.next, registration.next_at) = (None, None);
+            answers.warnings.push(warning(
+                "not_heard",
+                "This node has earned nothing lately: its heartbeats came too late, or not at all.",
+                "If that lasts, check its internet connection and its clock.",
+            ));
+        }
+        advise_on_other_address(answers, is_refused);
+    }
+}
+
+/// Says what to do about a registration with another owner or reward address than the given one.
+fn advise_on_other_address(answers: &mut HolderStatus, is_refused: bool) {
+    let is_needed = answers.registration.voting && answers.quorum.state != QuorumState::Safe;
+    let mut action = match is_refused {
+        true => {
+            "The node does not work for that address. If it is yours, correct the \
+                 addresses that you gave."
+        }
+        false => {
+            "If that registration is yours, correct the addresses that you gave, or \
+                  end it and register again."
+        }
+    }
+    .to_owned();
+    if is_needed {
+        action += " If not, keep the node and its key for now, since seals need its vote.";
+    }
+    let differs = |it: &Warning| matches!(&*it.code, "owner_differs" | "reward_differs");
+    answers
+        .warnings
+        .iter_mut()
+        .filter(|it| differs(it))
+        .for_each(|it| it.action.clone_from(&action));
+    if !is_needed && answers.warnings.iter().any(differs) {
+        answers.warnings.push(warning(
+            "new_key",
+            "If somebody has copied your registration, this node needs a new key.",
+            "Set it up again with the network's join line, and register its new address.",
+        ));
+    }
+}
+
+fn warning(code: &str, message: &str, action: &str) -> Warning {
+    Warning { code: code.to_owned(), message: message.to_owned(), action: action.to_owned() }
+}
