@@ -19,7 +19,6 @@ use crate::types::extension::restart::Restart;
 use crate::types::key::PublicKey;
 use crate::types::network::Network;
 use crate::types::point::Point;
-use crate::types::tx::{Statement, Subject, TxKey};
 use crate::types::version::FIRST_WITH_READERS;
 
 /// Seals have stalled when this many finished rounds have none.
@@ -156,10 +155,7 @@ impl Node {
     /// Whether a member is connected, or has just sent a heartbeat and was not missed since.
     fn is_running(&self, key: &PublicKey, now: Now) -> bool {
         let replica = &self.replica;
-        let has_heartbeat = |round: Round| {
-            let statement = Statement { round, sender: *key, subject: Subject::Heartbeat };
-            replica.blocks.mempool().contains_key(&TxKey::Statement(statement))
-        };
+        let has_heartbeat = |round| replica.has_counting_heartbeat(key, round);
         let round = replica.voting_round(now);
         *key == self.public_key()
             || replica.peers.with_key(key).is_some()
