@@ -10,6 +10,7 @@ mod blocks;
 mod decisions;
 mod draw;
 mod figures;
+pub(crate) mod heard;
 mod listed;
 mod proposers;
 mod quick;
@@ -28,7 +29,6 @@ use hypernode_core::types::address::Address;
 use hypernode_core::types::block::genesis;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::{Height, Round, Slot, Timestamp};
-use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::header::{Header, SignedHeader};
@@ -71,7 +71,7 @@ pub(crate) struct CheckedBlock {
     /// Whether the block's round is a beat.
     is_in_beat_round: bool,
     pub keys: Vec<TxKey>,
-    /// The senders of the block's messages.
+    /// The members that are heard by a message in this block.
     pub senders: BTreeSet<PublicKey>,
     /// The commitments in the block's heartbeats: the round in which the secret must be revealed,
     /// the sender, and the hash.
@@ -222,7 +222,7 @@ impl Oracle {
                     ),
                 is_in_beat_round,
                 keys: messages.iter().map(Tx::key).collect(),
-                senders: messages.iter().map(|message| message.sender).collect_tree(),
+                senders: self.heard_senders(header, messages),
                 commitments: messages.iter().filter_map(commitment).filter_map(due).collect(),
                 ballots: messages.iter().filter_map(ballot).collect(),
                 records: messages.iter().filter_map(record_of).collect(),

@@ -11,6 +11,7 @@ use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::member_test::Outcome;
 use hypernode_core::types::network::{Network, TestKind};
 
+use super::heard::is_new_ledger_network;
 use super::{CheckedBlock, ValidSeal, blocks_after_seal};
 
 /// Computes the figures of all members on a chain. `seals` are the seals below its tip, from
@@ -71,7 +72,8 @@ fn count_round(
     let all: BTreeSet<Address> = heard.iter().chain(jurors).copied().collect_tree();
     for address in all {
         let registered = state.registry.iter().filter(|it| !state.voids.contains(&it.address));
-        let mut entries = registered.chain(&state.leaving);
+        let leaving = state.leaving.iter().filter(|_| !is_new_ledger_network(network));
+        let mut entries = registered.chain(leaving);
         let weight = entries.find(|it| it.address == address).map_or(0, |it| u64::from(it.weight));
         let entry = members.entry(address).or_insert(MemberFigures::new(address, blocks[0].round));
         let is_heard = heard.contains(&address);

@@ -136,7 +136,7 @@ pub(crate) fn state_after(
     }
 }
 
-/// The members that forged a block or had a message in one, in round `since` or later.
+/// The members that forged a block or had a message that counts in one, in round `since` or later.
 fn members_heard_since(
     network: &Network,
     chain: &[&CheckedBlock],
@@ -162,7 +162,7 @@ fn members_heard_since(
     last.into_iter().map(with_address).collect_tree()
 }
 
-/// Whether `key` forged one of these blocks, or has a message in one.
+/// Whether `key` forged one of these blocks, or has a message that counts in one.
 fn appears_in(blocks: &[&CheckedBlock], key: &PublicKey) -> bool {
     blocks.iter().any(|block| block.forger == *key || block.senders.contains(key))
 }

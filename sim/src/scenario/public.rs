@@ -7,6 +7,7 @@
 //! May import: `membership`.
 
 mod coin;
+mod shares;
 mod stage;
 
 use hypernode_core::contract::event::step::Input;

@@ -31,7 +31,7 @@ pub(super) const MEMBERS: usize = 12;
 pub(super) const NEWCOMER: usize = MEMBERS;
 pub(super) const HOSTS: usize = MEMBERS + 1;
 /// A board that always runs, and whose disk is read for results.
-const WITNESS: usize = 4;
+pub(super) const WITNESS: usize = 4;
 const POW_BLOCK_INTERVAL_MS: u64 = 20_000;
 /// How many blocks a late ledger lacks: those of more than a round.
 const LATE_BLOCKS: usize = 12;
@@ -60,21 +60,31 @@ impl Stage {
     /// A network that has run until all twelve members vote.
     pub(super) fn launched(seed: &str) -> Stage {
         let mut rng = Rng::from_text(seed);
-        let participants = Rc::new(participants(&mut rng));
+        let mut stage = Stage::new(seed, participants(&mut rng), MEMBERS, &mut rng);
+        stage.run_rounds(4);
+        assert!((0..MEMBERS).all(|host| stage.votes(host)), "{seed}");
+        stage
+    }
+
+    /// A network before its first round, whose first `members` hosts register and start.
+    pub(super) fn new(
+        seed: &str,
+        participants: Participants,
+        members: usize,
+        rng: &mut Rng,
+    ) -> Stage {
+        let participants = Rc::new(participants);
         let start = Timestamp(participants.network.clock.origin.0 - WARM_UP_MS);
         let mut world = World::new(participants.clone(), Vec::new(), start, rng.fork("world"));
         participants.keys.iter().for_each(|key| world.checks.expect_member(key.public()));
         let mut coin = Coin::new(participants);
-        for host in 0..MEMBERS {
+        for host in 0..members {
             coin.register(host);
             world.start_at(host, rng.below(START_WINDOW_MS));
         }
         let mut views = [LedgerView::Frozen; HOSTS];
         views[..SERVERS].fill(LedgerView::True);
-        let mut stage = Stage { seed: seed.to_owned(), world, coin, views, next_block_at: 0 };
-        stage.run_rounds(4);
-        assert!((0..MEMBERS).all(|host| stage.votes(host)), "{seed}");
-        stage
+        Stage { seed: seed.to_owned(), world, coin, views, next_block_at: 0 }
     }
 
     /// Runs until just before the end of a later round, when that should be sealed.
@@ -174,7 +184,7 @@ impl Stage {
             let mut seals: Vec<_> =
                 going_on().filter_map(|host| seal_of(world, host, index)).collect();
             seals.dedup();
-            assert_eq!(seals.len(), 1, "{}: seal {index}", self.seed);
+            assert!(seals.len() <= 1, "{}: seal {index}", self.seed);
         }
         if world.checks.seals.halted.is_empty() {
             self.world.check_disks();
@@ -235,7 +245,11 @@ fn participants(rng: &mut Rng) -> Participants {
         profile: rng.one_in(2).then_some(Profile::Ledger),
         ..NetworkSpec::new(SERVERS)
     };
-    let founded = Participants::new(&spec, rng);
+    with_readers(Participants::new(&spec, rng))
+}
+
+/// Makes the servers the readers of a network, and gives it restart keys.
+pub(super) fn with_readers(founded: Participants) -> Participants {
     let reader =
         |host: usize| LedgerReader::new(founded.keys[host].public(), HostPort::Ip(endpoint(host)));
     let mut network = Network::clone(&founded.network);

@@ -1,0 +1,45 @@
+//! The oracle's rule for the messages that make their senders heard (`docs/protocol.md` §6).
+
+use std::collections::BTreeSet;
+
+use hypernode_core::internal::network::begins_with_todays_rules;
+use hypernode_core::types::compact::CollectTree;
+use hypernode_core::types::hash::hash;
+use hypernode_core::types::header::Header;
+use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::network::{Network, Source};
+use hypernode_core::types::point::SealRef;
+use hypernode_core::types::tx::{Body, Tx};
+
+use super::Oracle;
+
+impl Oracle {
+    /// The senders of those of a block's messages that count.
+    pub(super) fn heard_senders(&self, header: &Header, messages: &[Tx]) -> BTreeSet<PublicKey> {
+        let mut seals = vec![header.seal];
+        if let Some(last) = self.last_before(&header.previous, header.round) {
+            seals.push(last.seal);
+            seals
+                .extend(Some(self.anchor(&last.point.hash, last.round)).filter(|it| it.index != 0));
+        } else {
+            seals.push(self.genesis_seal_ref);
+        }
+        let has_tag = |tx: &Tx| {
+            let Body::Heartbeat { capacity, .. } = tx.body else { return false };
+            seals.iter().any(|seal| tag(seal, &tx.sender) == capacity)
+        };
+        let counting =
+            messages.iter().filter(|tx| !is_new_ledger_network(&self.network) || has_tag(tx));
+        counting.map(|tx| tx.sender).collect_tree()
+    }
+}
+
+pub(super) fn is_new_ledger_network(network: &Network) -> bool {
+    begins_with_todays_rules(network) && network.source == Source::Ledger
+}
+
+/// The tag with which a heartbeat shows that its sender knows a seal.
+pub(crate) fn tag(seal: &SealRef, sender: &PublicKey) -> u16 {
+    let digest = hash("heard", &[&[seal.checkpoint.0, sender.0].concat()]).0;
+    256 * u16::from(digest[0]) + u16::from(digest[1])
+}
