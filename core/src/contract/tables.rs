@@ -152,6 +152,8 @@ pub(crate) enum RowKind {
     /// Position in the order of arrival ‖ number of a part ‖ that part of a trust list → 0. The list
     /// is in the keys because release 0.4.0 takes any other value than a number for damage.
     TrustList = b'T',
+    /// Our public key → a digest of the reward address for which we last sent a heartbeat.
+    WorkedFor = b'W',
     /// Digest of a snapshot's description → the members that hold it, until they are a quorum.
     Holders = b'a',
     /// Topic ‖ 0 ‖ inverted height → a snapshot that a quorum of members holds.

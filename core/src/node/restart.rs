@@ -18,7 +18,6 @@ use crate::types::extension::restart::Restart;
 use crate::types::extension::trust::TrustSummary;
 use crate::types::key::PublicKey;
 use crate::types::point::Point;
-use crate::types::tx::{Statement, Subject, TxKey};
 use crate::types::version::{FIRST_WITH_READERS, FIRST_WITH_TRUST_LISTS};
 
 /// Seals have stalled when this many finished rounds have none.
@@ -221,10 +220,9 @@ impl<'a> Standstill<'a> {
     fn has_recent_heartbeat(&self, key: &PublicKey) -> bool {
         let replica = &self.node.replica;
         let round = replica.voting_round(self.now);
-        [round, round.previous()].into_iter().any(|round| {
-            let statement = Statement { round, sender: *key, subject: Subject::Heartbeat };
-            replica.blocks.mempool().contains_key(&TxKey::Statement(statement))
-        })
+        [round, round.previous()]
+            .into_iter()
+            .any(|round| replica.has_counting_heartbeat(key, round))
     }
 
     /// The block on which the voters were about to agree, if we have it.
