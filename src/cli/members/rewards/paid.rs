@@ -94,12 +94,15 @@ pub(super) fn find(directory: &Path) -> Result<Payouts, Failure> {
             continue;
         }
         let name = path.file_name().unwrap_or_default().to_string_lossy().to_ascii_lowercase();
-        match Payout::parse(&name)
-            .map_or_else(|| read_content(&path, &name), |it| Ok(Content::Payout(it)))?
-        {
-            Content::Payout(payout) => of_files.push((payout, path)),
-            Content::RoundsUnknown => unclear.push(path),
-            Content::Unrelated => {}
+        let named = Payout::parse(&name);
+        of_files.extend(named.clone().map(|it| (it, path.clone())));
+        match read_content(&path, &name)? {
+            Content::Payout(Payout { to, from, network }) => {
+                let network = network.or(named.and_then(|it| it.network));
+                of_files.push((Payout { to, from, network }, path));
+            }
+            Content::RoundsUnknown if named.is_none() => unclear.push(path),
+            Content::RoundsUnknown | Content::Unrelated => {}
         }
     }
     // Such a file is explained by the other file of its pair, or by the directory's record.
@@ -208,7 +211,7 @@ fn list_entries(directory: &Path) -> Result<BTreeSet<PathBuf>, Failure> {
     Ok(entries)
 }
 
-/// Looks into a file whose name is not that of a payout.
+/// Looks into a file that may belong to a payout, since its name may have been changed.
 fn read_content(path: &Path, name: &str) -> Result<Content, Failure> {
     let is_small_file =
         fs::metadata(path).is_ok_and(|it| it.is_file() && it.len() <= FILE_BYTES_MAX);
