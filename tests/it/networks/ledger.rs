@@ -2,6 +2,7 @@
 //! lags, is missing, or differs. Blocks and seals go on throughout, and all nodes agree.
 
 mod coin;
+mod holders;
 
 use std::collections::BTreeSet;
 

@@ -52,9 +52,14 @@ pub fn owner(node: usize) -> String {
 impl Coin {
     /// `ledgers` says which ledger each founder reads, and which the newcomer fay.
     pub fn launch(ledgers: [Option<&str>; 6]) -> Coin {
+        Coin::launch_with(ledgers, "")
+    }
+
+    /// Like [`Coin::launch`], with more tables in the network file.
+    pub fn launch_with(ledgers: [Option<&str>; 6], tables: &str) -> Coin {
         let settings = format!(
             "source = \"ledger\"\n[ledger]\ndepth = 2\nstep = 1\nfirst_height = 1\n\
-             controller = \"{CONTROLLER}\"\naddresses = \"all\"\n"
+             controller = \"{CONTROLLER}\"\naddresses = \"all\"\n{tables}"
         );
         let mut coin = Coin {
             mining: Mining::Copied,
