@@ -108,7 +108,7 @@ pub(crate) fn table(registry: &[RegisteredRow]) -> Table {
         };
         table.add_row(vec![
             hn.address.to_string(),
-            format!("{}:{}", hn.ip, hn.port),
+            if hn.ip == "0.0.0.0" { "-".to_owned() } else { format!("{}:{}", hn.ip, hn.port) },
             hn.weight.to_string(),
             hn.owner.clone(),
             reward,
