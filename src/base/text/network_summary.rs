@@ -44,7 +44,8 @@ impl NetworkSummary {
             (
                 "restart key",
                 "More than half of the restart keys can name new voters. That revives a stalled \
-                 network, but could also take it over.",
+                 network, but could also take it over. They can replace readers and each other, \
+                 and may have done so since this was published.",
                 network.restart_keys().iter().map(ToString::to_string).collect(),
             ),
             (

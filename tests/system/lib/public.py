@@ -261,7 +261,7 @@ class Stage:
         lost, new = self.restart_keys.pop(position), self.network.directory / name
         public = json.loads(run(self.network.program, "key", "show", lost, "--json"))["public_key"]
         lost.unlink()
-        self.sign_list(self.restart_keys, "--remove", public, "--add-key", self._make_key(new))
+        self.sign_list(self.restart_keys, "--remove", public, "--add-key", self._make_key(new), "--key", new)
         self.restart_keys.insert(position, new)
 
     def sign_list(self, keys, *changes):

@@ -74,7 +74,7 @@ impl FileKind {
         let message = format!("no node here can check this {}", self.name);
         if !is_allowed {
             return Err(Failure::new(Exit::Failed, "unchecked", message).action(
-                "name your node with --config or --api. For a key that stays offline, first run \
+                "start your node, or name it with --config. For a key that stays offline, first run \
                  this without --key beside your node, and then sign with --unchecked",
             ));
         }
@@ -88,7 +88,7 @@ impl FileKind {
         let message = format!("the file is cut off, damaged, or no {}", self.name);
         Failure::new(Exit::Damaged, self.code, message)
             .with_cause(error)
-            .action("give --file a new name, or the file that this command has written")
+            .action("get the file again from the keeper who has made it with this command")
     }
 }
 
@@ -129,8 +129,8 @@ pub(super) fn ask_own_node<T: DeserializeOwned>(
 }
 
 /// The failure when keys have signed, more have to, and no file would keep the signatures.
-pub(super) fn unsigned(missing: usize, example_file: &str) -> Failure {
-    Failure::new(Exit::Failed, "unsigned", format!("{missing} more of the restart keys must sign"))
+pub(super) fn unsigned(missing: usize, keys: &str, example_file: &str) -> Failure {
+    Failure::new(Exit::Failed, "unsigned", format!("{missing} more of the {keys} must sign"))
         .action(format!(
             "give --key for each, or collect the signatures with --file {example_file}"
         ))

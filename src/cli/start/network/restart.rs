@@ -90,7 +90,7 @@ impl Restart {
         let network_file = match missing_signatures {
             0 => self.submit(global, &document)?,
             _ if self.file.is_some() || self.key.is_empty() => None,
-            missing => return Err(keeper::unsigned(missing, "restart.json")),
+            missing => return Err(keeper::unsigned(missing, "restart keys", "restart.json")),
         };
         if let Some(path) = &self.file {
             FILE.write(path, &document)?;

@@ -5,6 +5,7 @@
 //! restart, a file can carry it from one keeper to the next, and each one's node checks it.
 
 mod edit;
+mod signers;
 mod text;
 
 use std::path::PathBuf;
@@ -23,12 +24,13 @@ use crate::base::input::{api, file, network_file};
 use crate::base::text::output::Output;
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::keepers::TrustDocument;
+use signers::Signers;
 
 const FILE: FileKind =
     FileKind { name: "trust list", schema: "hypernode.trust/1", code: "bad_list" };
 
 /// Show or replace the readers, restart keys and hosts of a public network. More than half of the
-/// present restart keys sign, and more than half of the new ones. All nodes follow by themselves.
+/// present restart keys sign, and each one that is added. All nodes follow by themselves.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "trust")]
 pub(crate) struct Trust {
@@ -69,7 +71,7 @@ pub(crate) struct Trust {
     #[argh(switch)]
     pub unchecked: bool,
 
-    /// if there are two lists with one number, do without the keys and the nodes of the other
+    /// do without the signatures of added keys, and of the keys of a second list with one number
     #[argh(switch)]
     pub force: bool,
 }
@@ -95,18 +97,24 @@ impl Trust {
         let keys = Keys::read(&self.key)?;
         let (mut document, is_checked) = self.check(global, self.read_or_draft(global)?)?;
         let network = FILE.parse_network(&document.network)?;
-        let groups = self.signing_groups(&document, &network);
+        let signers = Signers::of(&document, &network, self.force);
         let is_sent = list_number(&network) == document.next.list.number;
         if !is_sent {
-            for key in keys.among(&groups.concat(), &network)? {
+            for key in keys.among(&signers.all(), &network)? {
                 document.next.sign(key, &network);
             }
         }
-        let mut report = TrustReport::new(&document, &network, &groups)?;
+        let mut report = TrustReport::new(&document, &network, &signers)?;
         match report.missing_signatures {
             0 if is_checked => report.network_file = Some(self.submit(global, &document)?),
             _ if self.file.is_some() || self.key.is_empty() => {}
-            missing => return Err(keeper::unsigned(missing, "list.json")),
+            missing => {
+                return Err(keeper::unsigned(
+                    missing,
+                    "present and added restart keys",
+                    "list.json",
+                ));
+            }
         }
         if let Some(path) = self.file.as_ref().filter(|_| !is_sent) {
             FILE.write(path, &document)?;
@@ -123,6 +131,11 @@ impl Trust {
 
     fn read_or_draft(&self, global: &GlobalOptions) -> Result<TrustDocument, Failure> {
         let Some(given) = FILE.read::<TrustDocument>(self.file.as_deref())? else {
+            if self.file.is_some() && !self.key.is_empty() && !self.has_changes() {
+                return Err(Failure::usage("no change is given for that list").action(
+                    "check the file's name; to make a list without changes, leave out --key first",
+                ));
+            }
             let mut draft: TrustDocument = global.client()?.fetch_json("/v1/trust")?;
             return self.edit(&mut draft.next.list).map(|()| draft);
         };
@@ -159,12 +172,6 @@ impl Trust {
         ))
     }
 
-    /// The groups of keys, of each of which more than half must sign.
-    fn signing_groups(&self, document: &TrustDocument, network: &Network) -> Vec<Vec<PublicKey>> {
-        let lists = document.rival.iter().filter(|_| !self.force).chain([&document.next.list]);
-        lists.map(|it| it.restart_keys.clone()).chain([network.restart_keys().to_vec()]).collect()
-    }
-
     /// Gives the list to the node, writes the new network file, and returns its path.
     fn submit(&self, global: &GlobalOptions, document: &TrustDocument) -> Result<PathBuf, Failure> {
         let signed = &document.next;
@@ -186,25 +193,16 @@ impl TrustReport {
     fn new(
         document: &TrustDocument,
         network: &Network,
-        groups: &[Vec<PublicKey>],
+        signers: &Signers,
     ) -> Result<TrustReport, Failure> {
         let signed = &document.next;
         let after = signed.apply_to(network).map_err(|error| FILE.changed().with_cause(&error))?;
-        let mut may_sign = Vec::new();
-        for key in groups.iter().filter(|keys| signed.missing_signatures(keys) > 0).flatten() {
-            if !signed.signatures.contains_key(key) && !may_sign.contains(key) {
-                may_sign.push(*key);
-            }
-        }
         Ok(TrustReport {
             in_force: list_number(network),
             list: signed.list.clone(),
             id: signed.list.id(),
-            missing_signatures: groups
-                .iter()
-                .map(|it| signed.missing_signatures(it))
-                .fold(0, usize::max),
-            may_sign,
+            missing_signatures: signers.missing(signed),
+            may_sign: signers.wanted(signed),
             warnings: text::warnings(&after, document.rival.as_ref()),
             network_file: None,
         })

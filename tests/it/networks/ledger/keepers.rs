@@ -87,7 +87,12 @@ fn list_replaces_a_reader_and_a_key_on_all_nodes_and_in_the_join_line() {
     let changes =
         format!("--remove {lost} --add-key {new} --remove 127.1.0.1 --add-reader {ben}@127.1.0.2");
     coin.refuses(ANNA, &format!("network trust --remove {new}"), "usage");
-    coin.signs(ANNA, &format!("{sign} ../2.pem {changes}"), 1);
+    coin.refuses(
+        ANNA,
+        &format!("network trust {changes} --key ../2.pem --key ../3.pem"),
+        "unsigned",
+    );
+    coin.signs(ANNA, &format!("{sign} ../2.pem {changes}"), 2);
     coin.refuses(OFFLINE, &format!("{sign} ../3.pem"), "unchecked");
     coin.signs(OFFLINE, &format!("{sign} ../4.pem --unchecked"), 1);
     let sent = coin.signs(CLEO, &format!("{sign} ../3.pem"), 0);

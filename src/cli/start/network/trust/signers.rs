@@ -1,0 +1,52 @@
+//! Whose signatures a trust list needs before `network trust` sends it.
+
+use hypernode_core::internal::trust::SignedList;
+use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::network::Network;
+
+use crate::documents::keepers::TrustDocument;
+
+/// The keys that are asked to sign one list.
+pub(super) struct Signers {
+    /// More than half of each group must sign. The present keys come first.
+    groups: Vec<Vec<PublicKey>>,
+    /// Nodes do not ask that each added key signs. But nothing else shows that it is typed rightly,
+    /// and that somebody holds it.
+    added: Vec<PublicKey>,
+}
+
+impl Signers {
+    pub(super) fn of(document: &TrustDocument, network: &Network, is_forced: bool) -> Signers {
+        let (present, new) = (network.restart_keys(), &document.next.list.restart_keys);
+        let mut signers =
+            Signers { groups: vec![present.to_vec(), new.clone()], added: Vec::new() };
+        if !is_forced {
+            signers.added.extend(new.iter().filter(|key| !present.contains(key)));
+            signers.groups.extend(document.rival.as_ref().map(|it| it.restart_keys.clone()));
+        }
+        signers
+    }
+
+    pub(super) fn all(&self) -> Vec<PublicKey> {
+        self.groups.concat()
+    }
+
+    /// How many more signatures the list needs at least.
+    pub(super) fn missing(&self, signed: &SignedList) -> usize {
+        let added = self.added.iter().filter(|key| !signed.signatures.contains_key(key)).count();
+        let of_groups = self.groups.iter().map(|keys| signed.missing_signatures(keys));
+        of_groups.fold(signed.missing_signatures(&self.groups[0]) + added, usize::max)
+    }
+
+    /// The keys whose signatures would help.
+    pub(super) fn wanted(&self, signed: &SignedList) -> Vec<PublicKey> {
+        let open = self.groups.iter().filter(|keys| signed.missing_signatures(keys) > 0);
+        let mut wanted = Vec::new();
+        for key in self.added.iter().chain(open.flatten()) {
+            if !signed.signatures.contains_key(key) && !wanted.contains(key) {
+                wanted.push(*key);
+            }
+        }
+        wanted
+    }
+}
