@@ -127,8 +127,8 @@ const REASONS: &[ReasonKind] = &[
     degraded("no_ipv4", "This board has only IPv6")
         .when("the node has only IPv6, and knows no host of its public network that has IPv6")
         .advice(
-            "The nodes that it knows have only IPv4. Switch IPv4 on in your router, or ask the \
-             network's maintainers for a join line with an IPv6 host.",
+            "The nodes that it knows have only IPv4. Switch IPv4 on in your router, or look for \
+             a newer join line that has an IPv6 host.",
         ),
     degraded("sealed_ahead", "A future round is sealed")
         .when(
