@@ -47,8 +47,9 @@ function summarize(overview, { registration, warnings, turn, quorum, ledger }, m
   // An active board that is not heard has a reason with a title of its own.
   const elsewhere = ["ip_differs", stage === "active" && "not_heard"];
   const cautions = warnings.filter((it) => !elsewhere.includes(it.code)).map((it) => `${it.message} ${it.action}`);
+  const offersKey = warnings.some((it) => it.code === "new_key");
   /** @type {Summary["link"]} */
-  const link = warnings.some((it) => it.code === "new_key") ? ["Get a new key", "#/settings/start-over"] : undefined;
+  const link = offersKey ? ["Get a new key", "#/settings/start-over/new-key"] : undefined;
   if (stage !== "active") {
     const due = next_at === null ? "" : ` Expected ${expected(next_at, overview.time)}.`;
     const tone = STAGE_TONES[stage] ?? (cautions.length > 0 ? "warn" : "idle");
