@@ -11,7 +11,7 @@ use crate::contract::tables::Reader;
 use crate::finality::restarts::Restarts;
 use crate::finality::trust_lists::TrustLists;
 use crate::p2p::peers::{Peer, Peers};
-use crate::report::trust::TrustFacts;
+use crate::report::facts::TrustFacts;
 use crate::types::extension::ExtensionMessage;
 use crate::types::extension::restart::Restart;
 use crate::types::extension::trust::{TrustMessage, TrustSummary};

@@ -3,11 +3,11 @@
 use super::health::Reason;
 use super::holder::HolderStatus;
 use super::status::NodeStatus;
-use super::trust::TrustFacts;
 use crate::contract::event::step::RestoreStage;
 use crate::homes::line::LineState;
 use crate::membership::admission::AdmissionProgress;
 use crate::types::clock::Height;
+use crate::types::hash::Hash;
 
 /// What is known about a node at one moment.
 pub struct Facts {
@@ -73,6 +73,23 @@ pub(crate) struct SpaceFacts {
     pub refused_by_members: Option<Writers>,
     pub short_of_space: Vec<String>,
     pub evicted_below: Option<Height>,
+}
+
+/// How this node's trust list compares with its restarts, and with the lists of its peers.
+#[derive(Default)]
+pub(crate) struct TrustFacts {
+    /// The number of the list in force.
+    pub number: u32,
+    /// A restart that the list has voided, and that we follow.
+    pub unlisted_restart: Option<Hash>,
+    /// A restart that the list has voided, and that a connected member follows.
+    pub missed_restart: Option<Hash>,
+    /// Whether the keys have signed another list with this number.
+    pub has_rival: bool,
+    /// Whether most connected members trust other keys, and are not merely behind.
+    pub is_outnumbered: bool,
+    /// Whether we are a founder or reader of a network whose file has the older form.
+    pub maintains_older_form: bool,
 }
 
 /// Those whose records are refused.

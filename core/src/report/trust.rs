@@ -1,24 +1,6 @@
 //! Says when the nodes of a public network do not trust the same keys, and what that network lacks.
 
 use super::facts::Facts;
-use crate::types::hash::Hash;
-
-/// How this node's trust list compares with its restarts, and with the lists of its peers.
-#[derive(Default)]
-pub(crate) struct TrustFacts {
-    /// The number of the list in force.
-    pub number: u32,
-    /// A restart that the list has voided, and that we follow.
-    pub unlisted_restart: Option<Hash>,
-    /// A restart that the list has voided, and that a connected member follows.
-    pub missed_restart: Option<Hash>,
-    /// Whether the keys have signed another list with this number.
-    pub has_rival: bool,
-    /// Whether most connected members trust other keys, and are not merely behind.
-    pub is_outnumbered: bool,
-    /// Whether we are a founder or reader of a network whose file has the older form.
-    pub maintains_older_form: bool,
-}
 
 pub(super) fn division(Facts { trust, .. }: &Facts) -> Option<String> {
     let number = trust.number;

@@ -11,6 +11,8 @@ use serde_json::{Value, json};
 
 use super::coin::{Coin, MAIN};
 use crate::harness::mesh::{ANNA, BEN, CLEO, DORA, EVE, FAY, key};
+use crate::harness::process::hypernode;
+use crate::harness::released::json_in;
 
 /// A machine on which no node runs, until fay's is opened.
 const OFFLINE: usize = FAY;
@@ -108,9 +110,13 @@ fn list_replaces_a_reader_and_a_key_on_all_nodes_and_in_the_join_line() {
     coin.refuses(FAY, "network trust --key ../1.pem --key ../2.pem", "not_a_restart_key");
 
     let line = coin.says(FAY, "invite")["line"].as_str().unwrap().to_owned();
-    coin.says(FAY, &format!("join {line} --no-start --dir ../new"));
-    assert_eq!(coin.says(FAY, "network show --config ../new")["trust_list"], 1);
-    coin.refuses(FAY, "join network.toml --no-start --dir ../new", "older_line");
+    let folder = coin.mesh.folder.path();
+    json_in(folder, &format!("join {line} --no-start --dir new"));
+    assert_eq!(json_in(folder, "network show --config new")["trust_list"], 1);
+    let [first_file, dir] =
+        ["fay/network.toml", "new"].map(|it| folder.join(it).display().to_string());
+    let refusal = hypernode(&["join", &first_file, "--no-start", "--dir", &dir]);
+    assert!(String::from_utf8_lossy(&refusal.stderr).contains("is older"), "{refusal:?}");
 }
 
 #[test]
