@@ -72,7 +72,7 @@ def test_network_of_release_0_4_0_goes_on_beside_its_nodes(network):
         for board in old:
             stage.register(board)
         stage.settle("beside the release", rounds=12)
-        assert len({it.ask("network", "show")["id"] for it in stage.running()}) == 1
+        assert len({it.ask("seal", "1")["id"] for it in stage.running()}) == 1
         assert "older form" in stage.servers[0].say("status")
         assert "older form" not in stage.holders[0].say("status")
 
