@@ -66,11 +66,16 @@ static FILES: &[(&str, &str)] = include_files![
     "ways.js",
 ];
 
+/// The package in `programs/wallet` as one file, which `build.rs` makes.
+static WALLET_TOOL: &str = include_str!(concat!(env!("OUT_DIR"), "/bitcoin_ledger.py"));
+
 /// The media type and the text of the file at a path.
 pub(crate) fn file(path: &str) -> Option<(&'static str, &'static str)> {
     let name = match path {
         "/" => "index.html",
         "/status" => "status.html",
+        // As `text/plain`, some browsers would save it with the ending `.txt`.
+        "/page/bitcoin_ledger.py" => return Some(("text/x-python; charset=utf-8", WALLET_TOOL)),
         _ => path.strip_prefix("/page/")?,
     };
     let (_, text) = FILES.iter().find(|(it, _)| *it == name)?;
