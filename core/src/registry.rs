@@ -7,9 +7,11 @@
 //! 3. The voters seal that registry (`consensus/proposal_check.rs`), and only then it counts.
 //!
 //! Meanwhile `inquiry.rs` asks where our own registration stands, for `report/holder.rs`.
+//! `growth.rs` tells whether a ledger has stopped growing.
 //!
 //! May import: `types`, `rules`, `contract`, `p2p`.
 
+mod growth;
 pub(crate) mod inquiry;
 pub mod leavers;
 pub mod ledger;

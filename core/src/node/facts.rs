@@ -59,6 +59,7 @@ impl Node {
             intended: inquiry.intended(),
             view: inquiry.view(members.ledger(), now),
             own_tip: members.ledger().readable_tip(),
+            is_own_ledger_fresh: members.ledger().is_fresh(now),
             answering_readers: inquiry.answering_readers(mono),
             last_seen_height: inquiry.last_seen_height(),
             observed_ip: inquiry.observed_ip(own_ip),

@@ -115,6 +115,7 @@ impl Members {
             |ledger: &LedgerFollower| !ledger.is_unreadable() && ledger.damage().is_none();
         let before = is_whole(&self.ledger);
         self.ledger.receive(news);
+        self.ledger.observe_growth(ctx.now.mono);
         let after = is_whole(&self.ledger);
         let height = self.ledger.tip().map_or(0, |tip| tip.height);
         if before != after {

@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 
+use super::growth::Growth;
 use super::ledger::LedgerFollower;
 use crate::contract::event::PeerId;
 use crate::contract::event::step::IntendedRegistration;
@@ -54,7 +55,7 @@ const ANSWER_COST_BYTES: u64 = 64 * 1024;
 pub(crate) struct LedgerView {
     pub report: LedgerReport,
     pub is_from_readers: bool,
-    /// Whether the ledger is still growing. `None` if no majority of readers says either.
+    /// Whether the ledger is still growing. `None` if we cannot tell yet, or the readers differ.
     pub is_fresh: Option<bool>,
     /// Whether the report's balance can be relied on.
     pub is_balance_agreed: bool,
@@ -111,7 +112,9 @@ struct Received {
     lifetime: Lifetime,
     report: LedgerReport,
     /// Whether the reader's newest block was recent when the report came.
-    is_fresh: bool,
+    is_fresh: Option<bool>,
+    /// When the height in this reader's reports last grew.
+    growth: Growth,
 }
 
 impl Inquiry {
@@ -167,14 +170,14 @@ impl Inquiry {
     /// The report of our own ledger, or that of the readers if ours is missing or further behind.
     pub(crate) fn view(&self, ledger: &LedgerFollower, now: Now) -> Option<LedgerView> {
         let own = ledger.report(&self.own_address, self.question).map(|report| LedgerView {
-            is_fresh: Some(report.tip.is_fresh(now.wall, self.network.clock.round_ms())),
+            is_fresh: ledger.is_fresh(now),
             is_from_readers: false,
             is_balance_agreed: true,
             report,
         });
         let is_better = |theirs: &LedgerView| {
             own.as_ref().is_none_or(|own| {
-                own.is_fresh == Some(false) && own.report.tip.height < theirs.report.tip.height
+                own.is_fresh != Some(true) && own.report.tip.height < theirs.report.tip.height
             })
         };
         let agreed = self.agreed.as_ref().filter(|(lifetime, _)| now.mono <= lifetime.end());
@@ -287,9 +290,11 @@ impl Inquiry {
     }
 
     fn on_report(&mut self, now: Now, reader: PublicKey, report: LedgerReport) {
-        let is_fresh = report.tip.is_fresh(now.wall, self.network.clock.round_ms());
+        let before = self.reports.get(&reader).map(|it| it.growth);
+        let growth = Growth::observe(before, report.tip.height, now.mono);
+        let is_fresh = growth.is_fresh(&report.tip, now, self.network.clock.round_ms());
         let lifetime = Lifetime { received_at: now.mono, refresh_ms: self.refresh_ms(now.mono) };
-        self.reports.insert(reader, Received { lifetime, report, is_fresh });
+        self.reports.insert(reader, Received { lifetime, report, is_fresh, growth });
         let Some((lifetime, view)) = self.find_agreement(now.mono) else { return };
         if self.agreed.as_ref().is_some_and(|(_, old)| old.report.facts != view.report.facts) {
             self.owner_waits_since = Some(now.mono);
@@ -316,7 +321,7 @@ impl Inquiry {
         let view = LedgerView {
             report,
             is_from_readers: true,
-            is_fresh: find_common(&all, needed, |it| it.is_fresh),
+            is_fresh: find_common(&all, needed, |it| it.is_fresh).flatten(),
             is_balance_agreed: balance.is_some(),
         };
         Some((agreeing[needed - 1].lifetime, view))

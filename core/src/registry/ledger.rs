@@ -32,6 +32,7 @@ use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
 
+use super::growth::Growth;
 use crate::contract::ledger_news::{LedgerFault, LedgerNews};
 use crate::contract::status::{LedgerState, LedgerStatus, RegistryMismatch};
 use crate::rules::registration::IpRule;
@@ -111,6 +112,8 @@ pub struct LedgerFollower {
     is_caught_up: bool,
     /// Like `is_caught_up`, but it stays true during a rollback.
     has_reached_end: bool,
+    /// When the height last grew. `None` until we have reached the end.
+    growth: Option<Growth>,
     /// Grows whenever an answer may have changed, so that callers can keep an answer as long as it
     /// stays the same.
     revision: u64,
@@ -131,6 +134,7 @@ impl LedgerFollower {
             fault: None,
             is_caught_up: false,
             has_reached_end: false,
+            growth: None,
             revision: 0,
             unreported_undone_blocks: 0,
         }

@@ -87,6 +87,8 @@ pub(crate) struct HolderInputs<'a> {
     pub view: Option<LedgerView>,
     /// The end of our own ledger, also if `view` is from the readers.
     pub own_tip: Option<LedgerTip>,
+    /// Whether our own ledger still grows, if we can tell.
+    pub is_own_ledger_fresh: Option<bool>,
     /// How many readers answer, and how many there are.
     pub answering_readers: (usize, usize),
     /// The height at which we last saw ourselves registered since the start.

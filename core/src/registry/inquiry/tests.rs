@@ -99,3 +99,16 @@ fn unregistered_board_only_visits_its_readers_whether_or_not_they_agree() {
         assert_eq!(in_third_hour.count(), seconds_connected);
     }
 }
+
+#[test]
+fn board_goes_by_when_the_heights_of_its_readers_grew() {
+    let (mut board, block_ms) = (board(), 600_000);
+    let said = [(9, 100), (10, 101), (30, 101), (31, 101), (32, 102)].map(|(pauses, height)| {
+        let ms = pauses * block_ms;
+        let now = Now { wall: START.wall.plus(ms), mono: Monotonic(ms), ..START };
+        let report = LedgerReport { tip: LedgerTip { height, block_ms, ..truth().tip }, ..truth() };
+        (1..=3).for_each(|reader| board.on_report(now, key(reader), report.clone()));
+        view(&board, now).unwrap().is_fresh
+    });
+    assert_eq!(said, [true, true, true, false, true].map(Some));
+}

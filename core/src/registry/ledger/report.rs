@@ -6,11 +6,12 @@ use serde::{Deserialize, Serialize};
 use super::LedgerFollower;
 use super::history::{LedgerEvent, Subject};
 use crate::contract::ledger_news::LedgerFault;
+use crate::registry::growth::Growth;
 use crate::rules::registration::{IpRule, Removal, Verdict};
 use crate::rules::registry::Registry;
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
-use crate::types::clock::{Round, Timestamp};
+use crate::types::clock::{Monotonic, Now, Round, Timestamp};
 use crate::types::extension::inquiry::{
     EndCause, Ending, Facts, LedgerReport, Question, RefusedRow, TEXT_BYTES_MAX, shorten,
 };
@@ -84,6 +85,20 @@ impl LedgerFollower {
         }
         let newest = self.journal.iter().rev().take(LedgerTip::SAMPLE_BLOCKS);
         LedgerTip::new(self.tip()?.height, newest.filter_map(|entry| entry.mined_at))
+    }
+
+    /// Notes the height after news. The blocks that the file had at our start are no growth.
+    pub(crate) fn observe_growth(&mut self, now: Monotonic) {
+        if let Some(tip) = self.tip().filter(|_| self.has_reached_end) {
+            self.growth = Some(Growth::observe(self.growth, tip.height, now));
+        }
+    }
+
+    /// Whether the ledger still grows. `None` while we cannot tell.
+    pub(crate) fn is_fresh(&self, now: Now) -> Option<bool> {
+        let tip = self.readable_tip()?;
+        let growth = Growth::observe(self.growth, tip.height, now.mono);
+        growth.is_fresh(&tip, now, self.network.clock.round_ms())
     }
 
     /// What the ledger says about a node.

@@ -34,6 +34,9 @@ pub struct Turn {
     pub message: String,
 }
 
+const STALE_LEDGER_ADVICE: &str = "Check that the PoW node runs and is in sync. If the service \
+    hypernode-follow writes the ledger, check that too.";
+
 /// The newest block of the node's own ledger, or else of its readers' ledgers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -133,9 +136,7 @@ impl HolderInputs<'_> {
             return without_tip(AnswerSource::Ledger, Some(false), message);
         }
         let (source, tip, fresh) = match (self.own_tip, &self.view) {
-            (Some(tip), _) => {
-                (AnswerSource::Ledger, tip, Some(tip.is_fresh(now, self.status.round_ms)))
-            }
+            (Some(tip), _) => (AnswerSource::Ledger, tip, self.is_own_ledger_fresh),
             (None, Some(view)) => (AnswerSource::Readers, view.report.tip, view.is_fresh),
             (None, None) => return without_tip(AnswerSource::None, None, self.why_no_view()),
         };
@@ -143,7 +144,7 @@ impl HolderInputs<'_> {
             AnswerSource::Readers => {
                 ("The readers' ledger", "Nobody can register or leave meanwhile.")
             }
-            _ => ("The ledger", "Check that the PoW node runs and is in sync."),
+            _ => ("The ledger", STALE_LEDGER_ADVICE),
         };
         let (height, age) = (tip.height, tip.describe_age(now));
         let message = match fresh {
@@ -151,7 +152,7 @@ impl HolderInputs<'_> {
             Some(false) => {
                 format!("{whose} is stale: {age}. {advice}")
             }
-            None => "The readers differ on whether the ledger is fresh.".to_owned(),
+            None => format!("{whose} may have stopped growing: {age}."),
         };
         LedgerFreshness {
             source,

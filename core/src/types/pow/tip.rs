@@ -2,15 +2,18 @@
 //!
 //! No fixed age fits all coins: Bismuth has a block a minute, and Bitcoin's median time is an hour
 //! behind the clock. So the age of the newest block is compared with the ledger's own pace.
+//! A running node also watches the height (`core/src/registry/growth.rs`), and so knows sooner.
 
 use serde::{Deserialize, Serialize};
 
 use crate::types::clock::{DAY_MS, Timestamp, words};
 use crate::types::compact::CompactSort;
 
-/// A ledger is stale when this many blocks should have come. By chance, that happens about once in
-/// 500 million blocks.
+/// A ledger is stale when this many blocks should have come, and none has.
 const STALE_AFTER_BLOCKS: u64 = 20;
+/// How many usual pauses a block's date may lie before its arrival. For a median time, five are
+/// normal.
+const DATE_LAG_BLOCKS_MAX: u64 = 20;
 /// No ledger is stale before this age, since a PoW node needs time to restart.
 const STALE_AFTER_MIN_MS: u64 = 60_000;
 /// A pause counts as at most this many usual ones, so that a past outage does not distort the pace.
@@ -48,10 +51,20 @@ impl LedgerTip {
         format!("its newest block, {}, is {age} old", self.height)
     }
 
-    /// Whether the newest block is recent. A pause shorter than a round delays no registration.
+    /// Whether the newest block's date is recent enough for a ledger that still grows.
     pub fn is_fresh(&self, now: Timestamp, round_ms: u64) -> bool {
-        let limit = self.block_ms.saturating_mul(STALE_AFTER_BLOCKS).max(round_ms);
-        now.since(self.mined_at) <= limit.clamp(STALE_AFTER_MIN_MS, DAY_MS)
+        let blocks = STALE_AFTER_BLOCKS + DATE_LAG_BLOCKS_MAX;
+        now.since(self.mined_at) <= self.time_limit_ms(blocks, round_ms)
+    }
+
+    /// For how long the height of a fresh ledger may stand still.
+    pub(crate) fn longest_pause_ms(&self, round_ms: u64) -> u64 {
+        self.time_limit_ms(STALE_AFTER_BLOCKS, round_ms)
+    }
+
+    /// The time of so many blocks, but at least a round: a shorter pause delays no registration.
+    fn time_limit_ms(&self, blocks: u64, round_ms: u64) -> u64 {
+        self.block_ms.saturating_mul(blocks).max(round_ms).clamp(STALE_AFTER_MIN_MS, DAY_MS)
     }
 }
 

@@ -1,6 +1,7 @@
 //! What the follower says about one node, through rollbacks, restarts and floods of rows.
 
 use super::*;
+use crate::types::clock::{Monotonic, Now};
 use crate::types::extension::inquiry::{EndCause, Facts, Question};
 
 fn node(key: u8) -> Address {
@@ -77,5 +78,19 @@ fn expected_seal_is_the_first_whose_registry_has_the_node() {
             let report = follower.report(&node(number), Question::default()).unwrap();
             assert_eq!(report.sealed_at, Some(sealed_at));
         }
+    }
+}
+
+#[test]
+fn reading_the_ledger_at_a_start_is_no_growth() {
+    let wall = network().clock.origin.plus(35 * BLOCK_MS);
+    let now = Now { wall, mono: Monotonic(0), synchronised: true };
+    let mut follower = LedgerFollower::new(network());
+    follower.receive(&LedgerNews::Blocks { after: None, blocks: blocks(5), end: false });
+    follower.observe_growth(now.mono);
+    for (height, expected) in [(6, None), (7, Some(true))] {
+        feed_blocks(&mut follower, vec![block(height, 0, Vec::new())]);
+        follower.observe_growth(now.mono);
+        assert_eq!(follower.is_fresh(now), expected);
     }
 }
