@@ -1,67 +1,113 @@
-"""A holder's commands: `register`, `lock` and `leave`."""
+"""Finds a wallet's collaterals, and keeps them from being spent like other coins.
 
-import argparse
+A wallet picks coins from all its addresses, and most wallets forget their locks when they stop. So a collateral goes
+to a second wallet where possible, the vault, which is loaded only while one of our commands needs it. Locks only steer
+the wallet's choice of coins: we check the inputs of each transaction ourselves before it is signed.
+"""
+
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from decimal import Decimal
 
 from .common import Failure, Json, log
-from .network import PAYABLE_SCRIPT, Network, owner_of, reward_address_of
-from .rpc import Rpc
+from .network import Network
+from .registration import Node, find_registration
+from .rpc import Rpc, RpcFailure
+from .wallet import has_keys, is_encrypted
 
 
-def lock_collaterals(network: Network, rpc: Rpc) -> dict[str, str]:
-    """Keeps the wallet from spending its collaterals like other coins. Returns their nodes by transaction id."""
-    nodes, locked = {}, rpc.call("listlockunspent")
-    large = [output for output in rpc.call("listunspent", 0) if output["amount"] >= network.collateral]
-    for txid in (output["txid"] for output in locked + large if output.get("vout") == 0):
-        node = network.find_registration(rpc.call("decoderawtransaction", rpc.call("gettransaction", txid)["hex"]))
-        if node and rpc.call("gettxout", txid, 0):
-            nodes[txid] = node
-            if (outpoint := {"txid": txid, "vout": 0}) not in locked:
-                rpc.call("lockunspent", False, [outpoint])
-    return nodes
+@dataclass(frozen=True)
+class Collateral:
+    node: Node
+    txid: str
+    vout: int
+    amount: Decimal
+
+    @property
+    def outpoint(self) -> Json:
+        return {"txid": self.txid, "vout": self.vout}
 
 
-def send(rpc: Rpc, inputs: list[Json], outputs: list[Json], options: Json) -> str:
-    """Lets the wallet fund, sign and send a transaction, and returns its id."""
-    funded = rpc.call("fundrawtransaction", rpc.call("createrawtransaction", inputs, outputs), options)
-    return str(rpc.call("sendrawtransaction", rpc.call("signrawtransactionwithwallet", funded["hex"])["hex"]))
+def find_collaterals(network: Network, rpc: Rpc) -> list[Collateral]:
+    """Goes by the payloads, since a restored wallet has no labels, and a raised fee changes ids and positions."""
+    large = [coin for coin in rpc.call("listunspent", 0) if coin["amount"] >= network.collateral]
+    outpoints = {(coin["txid"], coin["vout"]) for coin in rpc.call("listlockunspent") + large if "vout" in coin}
+    collaterals = []
+    for txid, vout in sorted(outpoints):
+        transaction = rpc.call("decoderawtransaction", rpc.call("gettransaction", txid, True)["hex"])
+        registration = find_registration(network, transaction)
+        if registration and registration.vout == vout and (unspent := rpc.call("gettxout", txid, vout)):
+            collaterals.append(Collateral(registration.node, txid, vout, unspent["value"]))
+    return collaterals
 
 
-def register(options: argparse.Namespace, network: Network, rpc: Rpc) -> Json:
-    """Register a node. The collateral stays in your wallet."""
-    payload = network.encode(options.node)
-    ip, _, node_address = options.node.split(":")
-    for node in lock_collaterals(network, rpc).values():
-        if node.startswith(f"{ip}:") or node.endswith(node_address):
-            raise Failure(f"this wallet has registered {node} already; end that with `leave` first")
-    address = options.to or rpc.call("getnewaddress", f"{network.name} collateral")
-    script = rpc.call("validateaddress", address).get("scriptPubKey", "")
-    if not PAYABLE_SCRIPT.fullmatch(script):
-        raise Failure(f"{address!r} is no ordinary address of this coin; give one with --to")
-    coins = options.weight * network.collateral
-    # `getbalance` would count locked collaterals too.
-    balance = sum(output["amount"] for output in rpc.call("listunspent", 0) if output.get("safe", True))
-    if balance <= coins:
-        raise Failure(f"the wallet can spend {balance:f} coins, and needs {coins} and a fee; add coins first")
-    txid = send(rpc, [], [{address: coins}, {"data": payload.hex()}], {"changePosition": 2})
-    if not options.to:
-        rpc.call("lockunspent", False, [{"txid": txid, "vout": 0}])
-    log("Sent. A wallet may spend the collateral like other coins, so run `lock` after each start of the wallet.")
-    return {"transaction": txid, "address": address, "owner": owner_of(txid), "reward": reward_address_of(script)}
+def lock_collaterals(network: Network, rpc: Rpc) -> list[Collateral]:
+    collaterals, locked = find_collaterals(network, rpc), rpc.call("listlockunspent")
+    if outpoints := [it.outpoint for it in collaterals if it.outpoint not in locked]:
+        try:
+            # Bitcoin and Dash can store a lock. Other coins refuse the third argument.
+            rpc.call("lockunspent", False, outpoints, True)
+        except RpcFailure:
+            rpc.call("lockunspent", False, outpoints)
+    return collaterals
 
 
-def lock(_: argparse.Namespace, network: Network, rpc: Rpc) -> Json:
-    """List the wallet's collaterals, and keep it from spending them until it stops."""
-    nodes = lock_collaterals(network, rpc)
-    log(f"locked collaterals: {len(nodes)}")
-    return nodes
+def refuse_to_spend(collaterals: list[Collateral], transaction: Json) -> None:
+    inputs = {(spent.get("txid"), spent.get("vout")) for spent in transaction["vin"]}
+    for it in collaterals:
+        if (it.txid, it.vout) in inputs:
+            raise Failure(f"the wallet would spend the collateral of {it.node}, so nothing is sent; use another wallet")
 
 
-def leave(options: argparse.Namespace, network: Network, rpc: Rpc) -> Json:
-    """End a registration, by moving its collateral to a new address of your wallet."""
-    txids = [txid for txid, node in lock_collaterals(network, rpc).items() if node == options.node]
-    if not txids:
-        raise Failure(f"this wallet has no collateral for {options.node!r}; `lock` lists those that it has")
-    output = {rpc.call("getnewaddress"): sum(rpc.call("gettxout", txid, 0)["value"] for txid in txids)}
-    inputs = [{"txid": txid, "vout": 0} for txid in txids]
-    rpc.call("lockunspent", True, inputs)
-    return {"transaction": send(rpc, inputs, [output], {"subtractFeeFromOutputs": [0]})}
+def vault_name(rpc: Rpc) -> str:
+    # A wallet's name may be empty, or a path.
+    name = re.sub(r"[/\\:]", "_", rpc.call("getwalletinfo").get("walletname", ""))
+    return f"{name}-hypernode-collateral".lstrip("-")
+
+
+def has_vault(rpc: Rpc) -> bool:
+    listed = rpc.call_optional("listwalletdir")
+    return bool(listed) and vault_name(rpc) in (wallet["name"] for wallet in listed["wallets"])
+
+
+def find_vault_obstacle(rpc: Rpc) -> str | None:
+    """Why no vault can be created for this wallet, or why coins would be less safe in it."""
+    if not rpc.call_optional("listwalletdir"):
+        return "this coin's node cannot manage several wallets"
+    if not has_keys(rpc):
+        return "this wallet's keys are kept elsewhere"
+    if is_encrypted(rpc):
+        return "this wallet is encrypted, and a new one would not be"
+    if rpc.call("getblockchaininfo").get("pruned"):
+        return "a node that prunes cannot load a wallet that was closed for long"
+    return None
+
+
+def pin_wallet(rpc: Rpc) -> Rpc:
+    """Names the wallet in the URL, since a node has no default wallet while the vault is loaded too."""
+    return rpc.for_wallet(rpc.call("getwalletinfo")["walletname"])
+
+
+@contextmanager
+def open_wallets(network: Network, rpc: Rpc, create_vault: bool = False) -> Iterator[list[Rpc]]:
+    """Gives the holder's wallet, and then its vault if it has one."""
+    exists = network.has_rules and has_vault(rpc)
+    if not exists and not create_vault:
+        yield [rpc]
+        return
+    wallet, name = pin_wallet(rpc), vault_name(rpc)
+    vault, was_loaded = rpc.for_wallet(name), name in rpc.call("listwallets")
+    if not was_loaded:
+        # A wallet that was closed for months has many blocks to read.
+        rpc.call("loadwallet" if exists else "createwallet", name, timeout=None)
+    try:
+        yield [wallet, vault]
+    finally:
+        try:
+            if not was_loaded:
+                vault.call("unloadwallet")
+        except RpcFailure as failure:
+            # An error here would hide that a transaction was sent.
+            log(f"warning: the wallet {name} is still loaded: {failure}")

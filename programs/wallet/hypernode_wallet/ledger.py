@@ -1,14 +1,15 @@
-"""The command `follow`, and the ledger file that it writes."""
+"""The ledger file, which turns the coin's blocks into the rows that hypernode reads (docs/reference/ledger.md)."""
 
-import argparse
 import sqlite3
-import time
 from decimal import Decimal
 from pathlib import Path
 
+from .blocks import fetch_block
+from .coins import require_same_coin
 from .common import Failure, Json, log
-from .network import PAYABLE_SCRIPT, WEIGHT_MAX, Network, owner_of, reward_address_of
-from .rpc import Rpc, RpcFailure
+from .network import SAMPLE_BLOCKS, Network
+from .registration import PAYABLE_SCRIPT, WEIGHT_MAX, Registration, find_registration, owner_of, reward_address_of
+from .rpc import Rpc, Unavailable
 
 BLOCKS_PER_COMMIT = 100
 
@@ -45,56 +46,82 @@ class Ledger:
     def advance(self) -> bool:
         """Takes back orphaned blocks and adds new ones, in one commit. Returns whether the ledger has caught up."""
         chain = self.rpc.call("getblockchaininfo")
-        # A node that rebuilds its index would look like a reorganisation of the whole chain.
-        if chain.get("initialblockdownload"):
-            raise RpcFailure("the coin's node is not in sync yet")
         with self.db:
             self.db.execute("BEGIN IMMEDIATE")
             self.check_origin()
+            if chain.get("initialblockdownload"):
+                raise Unavailable("the coin's node is not in sync yet")
+            self.remove_orphans(chain["blocks"])
             height, tip = self.tip()
-            while tip and (height > chain["blocks"] or self.rpc.call("getblockhash", height) != tip):
-                self.db.execute("DELETE FROM transactions WHERE block_height = ?", [height])
-                log(f"block {height} is orphaned")
-                height, tip = self.tip()
             for next_height in range(height + 1, min(height + BLOCKS_PER_COMMIT, chain["blocks"]) + 1):
-                block = self.rpc.call("getblock", self.rpc.call("getblockhash", next_height), 2)
+                block = fetch_block(self.rpc, next_height)
                 if tip and block["previousblockhash"] != tip:
                     return False
                 self.add_block(block)
                 tip = block["hash"]
         return bool(self.tip()[0] >= chain["blocks"])
 
+    def remove_orphans(self, node_height: int) -> None:
+        """Removes blocks only if the node has others in their place. After a crash it may just have fewer."""
+        height = self.tip()[0]
+        shared = compared = min(height, node_height)
+        query = "SELECT block_hash FROM transactions WHERE block_height = ?"
+        while (row := self.db.execute(query, [shared]).fetchone()) and row[0] != self.rpc.call("getblockhash", shared):
+            shared -= 1
+        # Coins that have split from each other have the same block 0.
+        if not row and compared - shared > SAMPLE_BLOCKS:
+            raise Failure(f"the coin's node runs another chain: it has no block of {self.path}; check --rpc")
+        if shared < compared:
+            self.db.execute("DELETE FROM transactions WHERE block_height > ?", [shared])
+            log(f"blocks {shared + 1} to {height} are orphaned")
+        elif node_height < height and height >= self.network.start_height:
+            raise Unavailable(f"the coin's node is behind the ledger, and has yet to reach block {height}")
+
     def check_origin(self) -> None:
         """Keeps the rows of two chains, or of two networks, out of one file."""
-        origin = f"{self.network} on {self.rpc.call('getblockhash', 0)}"
+        origin = f"{self.network.describe()} on {self.rpc.call('getblockhash', 0)}"
         stored = self.db.execute("SELECT description FROM origin").fetchone()
         if not stored:
+            require_same_coin(self.network, self.rpc)
             self.db.execute("INSERT INTO origin VALUES (?)", [origin])
         elif stored[0] != origin:
             raise Failure(f"{self.path} was made for {stored[0]}; check --network and --rpc, or name a new file")
 
     def add_block(self, block: Json) -> None:
-        def add_row(operation: str, sender: str = "", recipient: str = "", amount: str = "0", data: str = "") -> None:
-            # Miners may date a block before its parent. The median time never goes back.
-            row = [block["height"], block["mediantime"], sender, recipient, amount, "0", str(int(operation == "mine"))]
-            row += [block["hash"], operation, data]
-            self.db.execute("INSERT INTO transactions VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", row)
-
         for transaction in block["tx"]:
-            for owner in (owner_of(spent["txid"]) for spent in transaction["vin"] if spent.get("vout") == 0):
+            for owner in (owner_of(spent["txid"], spent["vout"]) for spent in transaction["vin"] if "vout" in spent):
                 query = "SELECT amount FROM transactions WHERE operation = 'deposit' AND recipient = ?"
                 if deposit := self.db.execute(query, [owner]).fetchone():
-                    add_row("spend", sender=owner, amount=deposit[0])
+                    self.add_row(block, "spend", sender=owner, amount=deposit[0])
                     log(f"block {block['height']} spends the collateral of {owner}")
-            if node := self.network.find_registration(transaction):
-                owner, output = owner_of(transaction["txid"]), transaction["vout"][0]
-                # More gives no more weight, and hypernode takes a huge amount for damage.
-                amount = Decimal(min(output["value"], WEIGHT_MAX * self.network.collateral))
-                reward = self.remember_script(output["scriptPubKey"]["hex"])
-                add_row("deposit", recipient=owner, amount=f"{amount:.8f}")
-                add_row("hypernode:register", sender=owner, data=f"{node},reward={reward}")
-                log(f"block {block['height']} has a registration of {node}")
-        add_row("mine")
+            if registration := find_registration(self.network, transaction):
+                self.add_registration(block, transaction, registration)
+                log(f"block {block['height']} has a registration of {registration.node}")
+        self.add_row(block, "mine")
+
+    def add_registration(self, block: Json, transaction: Json, registration: Registration) -> None:
+        """A faulty registration gets a row too, so that its holder learns why it is refused."""
+        txid, vout, script = transaction["txid"], registration.vout, registration.reward_script
+        owner, data = owner_of(txid, vout or 0), str(registration.node)
+        if script is not None:
+            data += f",reward={self.remember_script(script)}"
+            if self.network.has_rules and PAYABLE_SCRIPT.fullmatch(script):
+                data += f",script={script}"
+        if vout is not None:
+            # More gives no more weight, and hypernode takes a huge amount for damage.
+            amount = Decimal(min(transaction["vout"][vout]["value"], WEIGHT_MAX * self.network.collateral))
+            self.add_row(block, "deposit", recipient=owner, amount=f"{amount:.8f}")
+            if self.network.has_rules:
+                data += f",output={txid}:{vout}"
+        self.add_row(block, "hypernode:register", sender=owner, data=data)
+
+    def add_row(
+        self, block: Json, operation: str, sender: str = "", recipient: str = "", amount: str = "0", data: str = ""
+    ) -> None:
+        # Miners may date a block before its parent. The median time never goes back.
+        row = [block["height"], block["mediantime"], sender, recipient, amount, "0", str(int(operation == "mine"))]
+        row += [block["hash"], operation, data]
+        self.db.execute("INSERT INTO transactions VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", row)
 
     def remember_script(self, script: str) -> str:
         """Returns a script's reward address. It outlasts reorganisations, since its member may have earned by then."""
@@ -102,23 +129,3 @@ class Ledger:
             return "unpayable"
         self.db.execute("INSERT OR IGNORE INTO reward_scripts VALUES (?, ?)", [reward_address_of(script), script])
         return reward_address_of(script)
-
-
-def follow(options: argparse.Namespace, network: Network, rpc: Rpc) -> Json:
-    """Keep a ledger file up to date with the coin's chain."""
-    ledger, last_state = Ledger(options.ledger, network, rpc), ""
-    while True:
-        try:
-            while not ledger.advance():
-                log(f"at block {ledger.tip()[0]}")
-            if options.once:
-                return {"height": ledger.tip()[0]}
-            state = "following the chain"
-        except RpcFailure as failure:
-            if options.once:
-                raise
-            state = f"waiting: {failure}"
-        if state != last_state:
-            log(state)
-        last_state = state
-        time.sleep(1)

@@ -9,7 +9,8 @@ from pathlib import Path
 
 from .collateral import lock_collaterals
 from .common import Failure, Json, log, read_text
-from .network import Network, reward_address_of
+from .network import Network
+from .registration import reward_address_of
 from .rpc import Rpc, RpcFailure
 
 PAYOUT_NAME = re.compile(r"payout-([0-9a-f]{8})-(\d+)-(\d+)")

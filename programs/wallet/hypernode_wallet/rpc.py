@@ -1,52 +1,120 @@
-"""Calls to the coin's node."""
+"""Calls to the coin's node. A failure says what to do, and whether waiting can help."""
 
 import base64
 import http.client
 import json
 import re
 from decimal import Decimal
+from http import HTTPStatus
 from pathlib import Path
 from typing import Any
-from urllib.parse import urlsplit
+from urllib.parse import quote, urlsplit
 
 from .common import Failure, read_text
 
+# Error codes, from Bitcoin's src/rpc/protocol.h.
+RPC_METHOD_NOT_FOUND, RPC_DESERIALIZATION_ERROR, RPC_IN_WARMUP = -32601, -22, -28
+# Advice by a part of the node's message, since one code stands for many causes.
+RPC_ADVICE = {
+    "pruned data": "use a node without `prune`, or copy the ledger file of a reader that you trust",
+    "wallet file not specified": "name one with --wallet",
+    "multiple wallets are loaded": "name one with --wallet",
+    "is not loaded": "load it with `loadwallet`, or name another with --wallet",
+    "method not found": "if this is a wallet's call, see whether the node has a wallet",
+    "no available keys": "name an address with --to",
+    "change-address key": "name an address for the change with --change",
+    "needs a change address": "name an address for the change with --change",
+}
+
 
 class RpcFailure(Failure):
-    """The coin's node did not answer, or refused a call."""
+    """A call has failed. It has a code if the coin's node has read the call and refused it."""
+
+    def __init__(self, text: str, code: int | None = None) -> None:
+        super().__init__(text)
+        self.code = code
+
+
+class Unavailable(RpcFailure):
+    """The coin's node is down, starting, busy or behind, so the same call may work later."""
 
 
 class Rpc:
     """The coin's node, and one of its wallets."""
 
     def __init__(self, url: str, cookie: Path) -> None:
-        self.url, self.cookie = urlsplit(url if "://" in url else f"http://{url}"), cookie.expanduser()
-        if self.url.scheme != "http" or not re.fullmatch(r"[^@]+:\d{1,5}", self.url.netloc):
+        found = re.fullmatch(r"(?ai)(?:http://)?((?:[\w.-]+|\[[\da-f:.]+\]):(\d{1,5})(?:/.*)?)", url.strip())
+        if not found or int(found[2]) >= 2**16:
             raise Failure("--rpc: expected http://HOST:PORT; a user and password go into the file of --cookie")
+        self.url, self.cookie = urlsplit(f"http://{found[1]}"), cookie.expanduser()
+
+    def for_wallet(self, name: str) -> "Rpc":
+        return Rpc(f"{self.url.netloc}/wallet/{quote(name, safe='')}", self.cookie)
 
     def read_login(self) -> str:
         """The node writes a new cookie at each start, or none if its configuration has a password."""
         text = read_text(self.cookie)
-        settings = dict(re.findall(r"(?m)^ *rpc(user|password) *=(.*)", text))
+        settings = parse_rpc_settings(text)
         if "password" in settings:
-            return f"{settings.get('user', '').strip()}:{settings['password'].strip()}"
+            return f"{settings.get('user', '')}:{settings['password']}"
         return text.strip()
 
-    def call(self, method: str, *params: object) -> Any:
-        connection = http.client.HTTPConnection(self.url.netloc, timeout=120)
+    def call(self, method: str, *params: object, timeout: float | None = 120) -> Any:
+        request = json.dumps({"id": 0, "method": method, "params": params}, default=lambda coins: f"{coins:.8f}")
+        status, body = self.post(request, timeout)
         try:
-            login = base64.b64encode(self.read_login().encode()).decode()
-            body = json.dumps({"id": 0, "method": method, "params": params}, default=lambda coins: f"{coins:.8f}")
-            connection.request("POST", self.url.path or "/", body, {"Authorization": f"Basic {login}"})
+            answer = json.loads(body, parse_float=Decimal)
+            if not answer.get("error"):
+                return answer["result"]
+            code, message = answer["error"].get("code"), str(answer["error"]["message"])
+        except (AttributeError, KeyError, ValueError):
+            raise explain_http_failure(status, body) from None
+        if code == RPC_IN_WARMUP:
+            raise Unavailable(f"the coin's node is starting: {message}", code)
+        advice = next((f"; {advice}" for part, advice in RPC_ADVICE.items() if part in message.lower()), "")
+        raise RpcFailure(f"the coin's node refuses {method}: {message.rstrip('.')}{advice}", code)
+
+    def call_optional(self, method: str, *params: object) -> Any:
+        """Returns None if this coin has no such call."""
+        try:
+            return self.call(method, *params)
+        except RpcFailure as failure:
+            if failure.code == RPC_METHOD_NOT_FOUND:
+                return None
+            raise
+
+    def post(self, request: str, timeout: float | None) -> tuple[int, bytes]:
+        try:
+            login, problem = self.read_login(), f"the coin's node refuses the login in {self.cookie}"
+        except OSError as error:
+            # A node that is down has no cookie. So the path is wrong only if the node answers.
+            login, problem = "", f"the coin's node runs, but its login cannot be read ({error})"
+        headers = {"Authorization": f"Basic {base64.b64encode(login.encode()).decode()}"}
+        connection = http.client.HTTPConnection(self.url.netloc, timeout=timeout)
+        try:
+            connection.request("POST", quote(self.url.path or "/", safe="/%"), request, headers)
             response = connection.getresponse()
-            if response.status == http.HTTPStatus.UNAUTHORIZED:
-                raise RpcFailure(f"the coin's node refuses the login in {self.cookie}; check --cookie")
-            answer = json.loads(response.read(), parse_float=Decimal)
+            if response.status == HTTPStatus.UNAUTHORIZED:
+                raise RpcFailure(f"{problem}; check --cookie, and give the .conf file if that has a password")
+            return response.status, response.read()
         except (OSError, ValueError, http.client.HTTPException) as error:
-            advice = "see whether it runs, and check --rpc; without a cookie, give its .conf file as --cookie"
-            raise RpcFailure(f"no answer from the coin's node ({error}); {advice}") from None
+            advice = "see whether it runs, and check --rpc; a desktop wallet needs server=1 in its .conf file"
+            raise Unavailable(f"no answer from the coin's node at {self.url.netloc} ({error}); {advice}") from None
         finally:
             connection.close()
-        if answer.get("error"):
-            raise RpcFailure(f"the coin's node refuses {method}: {answer['error']['message']}")
-        return answer["result"]
+
+
+def parse_rpc_settings(text: str) -> dict[str, str]:
+    """The values of `rpcuser`, `rpcpassword` and `rpcport` in a .conf file, without the `rpc`."""
+    lines = re.findall(r"(?m)^[ \t]*rpc(user|password|port)[ \t]*=(.*)", text)
+    return {key: re.sub(r"\s#.*", "", value).strip() for key, value in lines}
+
+
+def explain_http_failure(status: int, body: bytes) -> RpcFailure:
+    if b"Work queue" in body:
+        return Unavailable("the coin's node is busy: its work queue is full; try again, or raise its rpcworkqueue")
+    if status >= HTTPStatus.INTERNAL_SERVER_ERROR or status == HTTPStatus.TOO_MANY_REQUESTS:
+        return Unavailable(f"the coin's node is busy or stopping (HTTP {status}); try again")
+    if status == HTTPStatus.FORBIDDEN:
+        return RpcFailure("the coin's node takes no calls from this machine; check its rpcallowip")
+    return RpcFailure(f"the answer is no JSON-RPC (HTTP {status}); check the port and the path of --rpc")

@@ -1,0 +1,79 @@
+"""Finds the coin's node on this machine, and tells which coin a node runs."""
+
+import os
+import re
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+
+from .common import Failure, read_text
+from .encoding import decode_base58
+from .network import Network
+from .rpc import Rpc, parse_rpc_settings
+from .wallet import address_of
+
+
+@dataclass(frozen=True)
+class KnownCoin:
+    folder: str
+    rpc_port: int
+    # P2PKH-BYTE,P2SH-BYTE[,BECH32-PREFIX]
+    address_form: str
+
+
+KNOWN_COINS = {
+    "bitcoin": KnownCoin("Bitcoin", 8332, "0,5,bc"),
+    "litecoin": KnownCoin("Litecoin", 9332, "48,50,ltc"),
+    "dogecoin": KnownCoin("Dogecoin", 22555, "30,22"),
+    "dash": KnownCoin("DashCore", 9998, "76,16"),
+}
+
+
+def locate_node(network: Network, url: str | None, cookie: Path | None) -> Rpc:
+    """Fills in --rpc and --cookie if the network names its coin. Any other wallet here could hold the wrong coin."""
+    if url and cookie:
+        return Rpc(url, cookie)
+    coin = KNOWN_COINS.get(network.coin)
+    if not coin:
+        example = "--rpc 127.0.0.1:9332 --cookie ~/.litecoin/.cookie"
+        raise Failure(f"say where the coin's node is, and where its login is. For Litecoin that is: {example}")
+    folder = cookie.expanduser().parent if cookie else find_data_folder(coin)
+    file = folder / f"{network.coin}.conf"
+    # Sections such as `[test]` are for other chains.
+    settings = parse_rpc_settings(re.sub(r"(?m)^\[(?!main\])[^[]*", "", read_text(file))) if file.exists() else {}
+    port = settings.get("port", str(coin.rpc_port))
+    rpc = Rpc(url or f"127.0.0.1:{port}", cookie or (file if "password" in settings else folder / ".cookie"))
+    if not cookie and rpc.url.netloc not in (f"{host}:{port}" for host in ("127.0.0.1", "localhost", "[::1]")):
+        raise Failure(f"give --cookie too: the login in {folder} is sent only to port {port} of this machine")
+    return rpc
+
+
+def find_data_folder(coin: KnownCoin) -> Path:
+    if sys.platform == "win32":
+        roaming, local = (Path(os.environ[name], coin.folder) for name in ("APPDATA", "LOCALAPPDATA"))
+        return roaming if roaming.exists() else local
+    if sys.platform == "darwin":
+        return Path.home() / "Library/Application Support" / coin.folder
+    return Path.home() / f".{coin.folder.lower()}"
+
+
+def ask_address_form(rpc: Rpc) -> str:
+    """Learns how the coin writes addresses, by letting its node write one of each kind."""
+    scripts = (script.format("11" * 20) for script in ("76a914{}88ac", "a914{}87", "0014{}"))
+    p2pkh, p2sh, segwit = (address_of(rpc, script) or "" for script in scripts)
+    try:
+        [first], [second] = decode_base58(p2pkh)[:-24], decode_base58(p2sh)[:-24]
+    except ValueError:
+        raise Failure(f"hypernode cannot show addresses such as {p2pkh!r}; make the network without --coin") from None
+    return f"{first},{second},{segwit.rpartition('1')[0]}".rstrip(",")
+
+
+def require_same_coin(network: Network, rpc: Rpc) -> None:
+    """Compares only the first byte of P2PKH addresses, since the other kinds differ between releases of one coin."""
+    if not network.coin:
+        return
+    expected = KNOWN_COINS[network.coin].address_form if network.coin in KNOWN_COINS else network.coin
+    found = ask_address_form(rpc)
+    if found.split(",")[0] != expected.split(",")[0].strip():
+        problem = f"the network's coin is {network.coin}, but this node's is {found}"
+        raise Failure(f"the coin's node runs another chain: {problem}; check --rpc")

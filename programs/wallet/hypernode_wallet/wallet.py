@@ -1,0 +1,80 @@
+"""A wallet's addresses, coins and signatures, by calls that Bitcoin, Litecoin, Dogecoin and Dash all understand."""
+
+from decimal import Decimal
+from pathlib import Path
+
+from .common import Failure, Json, log
+from .registration import PAYABLE_SCRIPT
+from .rpc import Rpc
+
+
+def address_of(rpc: Rpc, script: str) -> str | None:
+    decoded = rpc.call("decodescript", script)
+    return decoded.get("address") or next(iter(decoded.get("addresses", [])), None)
+
+
+def script_of(rpc: Rpc, address: str, option: str) -> str:
+    script = str(rpc.call("validateaddress", address).get("scriptPubKey", ""))
+    if not PAYABLE_SCRIPT.fullmatch(script):
+        raise Failure(f"{address!r} is no ordinary address of this coin; give one with {option}")
+    return script
+
+
+def has_address(rpc: Rpc, address: str) -> bool:
+    facts = rpc.call_optional("getaddressinfo", address) or rpc.call("validateaddress", address)
+    return bool(facts.get("ismine") or facts.get("iswatchonly"))
+
+
+def has_keys(rpc: Rpc) -> bool:
+    return bool(rpc.call("getwalletinfo").get("private_keys_enabled", True))
+
+
+def is_encrypted(rpc: Rpc) -> bool:
+    return "unlocked_until" in rpc.call("getwalletinfo")
+
+
+def require_coins(rpc: Rpc, needed: int | Decimal) -> None:
+    """Says what is missing, where the wallet would only say "Insufficient funds" beside a large balance."""
+    coins = [coin for coin in rpc.call("listunspent", 0) if coin.get("safe", True)]
+    balance = Decimal(sum(coin["amount"] for coin in coins if "vout" in coin))
+    hidden = sum(coin["amount"] for coin in coins if "vout" not in coin)
+    if balance <= needed:
+        advice = f"{hidden:f} more are in MWEB: send them to an ordinary address of yours" if hidden else "add coins"
+        raise Failure(f"the wallet can spend {balance:f} coins, and needs {needed} and a fee; {advice} first")
+
+
+def fund(rpc: Rpc, inputs: list[Json], outputs: Json, options: Json) -> Json:
+    """Lets the wallet add inputs and change. Returns the decoded transaction, with its `hex` and its `fee`."""
+    # Wallets before Bitcoin 0.17 take the outputs only as one object.
+    funded = rpc.call("fundrawtransaction", rpc.call("createrawtransaction", inputs, outputs), options)
+    return {**rpc.call("decoderawtransaction", funded["hex"]), **funded}
+
+
+def sign(rpc: Rpc, unsigned: str) -> str:
+    signed = rpc.call_optional("signrawtransactionwithwallet", unsigned) or rpc.call("signrawtransaction", unsigned)
+    if not signed["complete"]:
+        raise Failure("this wallet lacks a key for its coins, so nothing is sent; use the wallet that has the keys")
+    return str(signed["hex"])
+
+
+def make_psbt(rpc: Rpc, unsigned: str) -> str:
+    """Adds what an offline signer must know: the coins that are spent, and the paths of their keys."""
+    psbt = rpc.call_optional("converttopsbt", unsigned)
+    if not psbt:
+        raise Failure("this coin's node cannot write a PSBT; to keep a collateral in a cold wallet, use --to ADDRESS")
+    return str(rpc.call("walletprocesspsbt", psbt, False)["psbt"])
+
+
+def require_signer(rpc: Rpc, psbt_file: Path | None) -> None:
+    if psbt_file and psbt_file.exists():
+        raise Failure(f"{psbt_file} exists already; give --psbt a new name")
+    if not psbt_file and not has_keys(rpc):
+        raise Failure("this wallet only watches, and cannot sign; add --psbt FILE, and sign that where the keys are")
+
+
+def send_or_export(rpc: Rpc, unsigned: str, psbt_file: Path | None) -> Json:
+    if not psbt_file:
+        return {"transaction": rpc.call("sendrawtransaction", sign(rpc, unsigned))}
+    psbt_file.write_text(make_psbt(rpc, unsigned))
+    log(f"Nothing is sent yet. Sign {psbt_file} with the wallet that has the keys, and broadcast the result.")
+    return {"psbt": str(psbt_file)}
