@@ -91,12 +91,15 @@ mod tests {
             // Miners have the same chance in every ten seconds.
             let tries = std::iter::repeat_with(|| rng.one_in(60)).take_while(|found| !found);
             let next = arrival + (tries.count() as u64 + 1) * BLOCK_MS / 60;
-            let dates = times.iter().rev().skip(5).map(|it| Timestamp(*it));
-            let tip = LedgerTip::new(height, dates).unwrap();
             let seen = *growth.insert(Growth::observe(growth, height, Monotonic(arrival)));
-            let is_old = |ms| Timestamp(ms).since(tip.mined_at) > tip.longest_pause_ms(ROUND_MS);
-            by_date += u64::from(!is_old(arrival) && is_old(next));
-            by_growth += u64::from(seen.is_fresh(&tip, at(next), ROUND_MS) == Some(false));
+            // No limit is shorter than a round, so most blocks need no closer look.
+            if next - times[times.len() - 6] > ROUND_MS {
+                let dates = times.iter().rev().skip(5).map(|it| Timestamp(*it));
+                let tip = LedgerTip::new(height, dates).unwrap();
+                let too_old_at = tip.mined_at.0 + tip.longest_pause_ms(ROUND_MS);
+                by_date += u64::from((arrival..next).contains(&too_old_at));
+                by_growth += u64::from(seen.is_fresh(&tip, at(next), ROUND_MS) == Some(false));
+            }
             times.remove(0);
             times.push(next);
         }
