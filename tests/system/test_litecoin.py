@@ -1,17 +1,21 @@
 """A public network on a real PoW coin: Litecoin Core in regtest mode, with `examples/bitcoin_ledger.py`.
 
-ledger   the example alone: registrations, spending, reorganisations, and a coin's node that restarts
-payout   the example alone: each file is paid exactly and once
+ledger   the tool alone: registrations, spending, reorganisations, and a coin's node that restarts
+payout   the tool alone: each file is paid exactly and once
+holder   the tool alone: hot, encrypted and cold wallets, a raised fee, and coins in MWEB
+reader   the tool alone: a node that has crashed, refuses the login, or gives only raw blocks
+check    the tool alone: what a node can and cannot do
 stage    three servers and boards without a ledger (--size boards, 9)
 """
 
 import json
 import sqlite3
+import subprocess
 from decimal import Decimal
 
 import pytest
 from lib.commands import REPOSITORY, run
-from lib.litecoin import COLLATERAL, MWEB_HEIGHT, Litecoin
+from lib.litecoin import COLLATERAL, MWEB_HEIGHT, RPC_PORT, Litecoin
 from lib.public import Stage
 from lib.public_alerts import TEXTS
 from lib.waiting import wait
@@ -27,6 +31,13 @@ def coin(network):
     return coin
 
 
+@pytest.fixture
+def new_coin(coin):
+    """The same, with a network file that has the table `[rules]`."""
+    coin.file.write_text(coin.file.read_text() + "[rules]\nbeat_rounds = 1\npace_ms = 0\nprivate = false\n")
+    return coin
+
+
 def ask(coin, *words):
     return json.loads(run(coin.network.program, *words, "--network", coin.file, "--json"))
 
@@ -39,6 +50,14 @@ def make_node(coin, number):
 
 def read_rows(ledger):
     return sqlite3.connect(ledger).execute("SELECT * FROM transactions").fetchall()
+
+
+def mine_and_list_rewards(coin):
+    """The reward addresses of all members, as hypernode reads them after one more block."""
+    coin.mine()
+    height = coin.ask("follow", "--ledger", coin.ledger("reader"), "--once")["height"]
+    listed = ask(coin, "registry", "list", "--ledger", coin.ledger("reader"), "--height", str(height))
+    return {it["reward"] for it in listed["registry"]}
 
 
 def test_ledger_follows_the_chain(coin):
@@ -104,6 +123,140 @@ def test_payout_is_sent_once_and_spares_the_collateral(coin):
     coin.ask(*pay("10-12", "0.00000001"), "--send", "--at-least", "0.0001")
     coin.mine()
     assert coin.received("holder") == COLLATERAL + Decimal("0.12355678")
+
+
+def test_holder_raises_the_fee_and_empties_the_wallet_and_stays_registered(new_coin):
+    coin, nodes = new_coin, [make_node(new_coin, 1), make_node(new_coin, 2).replace(".2:", ".1:")]
+    coin.stop_node()
+    coin.start_node("-walletrbf")
+    first = coin.register("holder", nodes[0])
+    coin.fund("holder", 60)
+    second = coin.ask("register", nodes[1], "--weight", 2, wallet="holder")
+    raised = coin.call("bumpfee", second["transaction"], wallet="holder")["txid"]
+    assert coin.ask("lock", wallet="holder")[raised] == nodes[1]
+    assert "already" in coin.refusal("register", nodes[1], wallet="holder")
+    coin.mine()
+
+    coin.stop_node()
+    coin.start_node()
+    balance = str(coin.call("getbalance", wallet="holder"))
+    coin.call("sendtoaddress", coin.mining_address, balance, "", "", True, wallet="holder")
+    assert mine_and_list_rewards(coin) == {first.reward, second["reward"]}
+
+    for other in "miner", "hidden":
+        coin.call("unloadwallet", other)
+    coin.ask("leave", nodes[1].split(":")[2], "--rpc", f"127.0.0.1:{RPC_PORT}")
+    assert mine_and_list_rewards(coin) == {first.reward}
+    assert 49 < coin.call("getbalance") < 50, "the coins are back, and the node has one wallet again"
+
+
+def test_holder_with_a_passphrase_keeps_the_collateral_behind_it(new_coin):
+    coin, node = new_coin, make_node(new_coin, 1)
+    coin.fund("holder", 26)
+    coin.call("encryptwallet", "secret", wallet="holder")
+    own = coin.call("getnewaddress", wallet="holder")
+    assert "another wallet" in coin.refusal("register", node, "--reward", own, wallet="holder")
+    assert "passphrase" in coin.refusal("register", node, "--reward", coin.mining_address, wallet="holder")
+    coin.call("walletpassphrase", "secret", 600, wallet="holder")
+    sent = coin.ask("register", node, "--reward", coin.mining_address, wallet="holder")
+    assert mine_and_list_rewards(coin) == {sent["reward"]}
+    coin.call("walletlock", wallet="holder")
+    assert "passphrase" in coin.refusal("leave", node, wallet="holder")
+    assert coin.call("listlockunspent", wallet="holder") == [{"txid": sent["transaction"], "vout": 0}]
+
+
+@pytest.mark.parametrize("kind", ["bech32", "legacy"])
+def test_holder_registers_and_leaves_with_a_cold_wallet(new_coin, kind):
+    coin, node, file = new_coin, make_node(new_coin, 1), new_coin.network.directory / "unsigned.psbt"
+    address = coin.call("getnewaddress", "", kind, wallet=coin.wallet("cold"))
+    descriptor = coin.call("getaddressinfo", address, wallet="cold")["desc"]
+    coin.call("unloadwallet", "cold")
+    coin.call("createwallet", "watch", True)
+    coin.call("importmulti", [{"desc": descriptor, "timestamp": "now", "watchonly": True}], wallet="watch")
+    coin.confirm(coin.call("sendtoaddress", address, 26, wallet="miner"), "miner")
+
+    def sign_and_send():
+        assert coin.call("getrawmempool") == []
+        assert all("bip32_derivs" in it for it in coin.call("decodepsbt", file.read_text())["inputs"])
+        coin.call("loadwallet", "cold")
+        signed = coin.call("walletprocesspsbt", file.read_text(), wallet="cold")["psbt"]
+        coin.call("unloadwallet", "cold")
+        coin.call("sendrawtransaction", coin.call("finalizepsbt", signed)["hex"])
+
+    words = ["register", node]
+    for option in ("--psbt", file), ("--reward", coin.mining_address), ("--to", address), ("--change", address):
+        assert option[0] in coin.refusal(*words, wallet="watch")
+        words += option
+    written = coin.ask(*words, wallet="watch")
+    sign_and_send()
+    assert mine_and_list_rewards(coin) == {written["reward"]}
+
+    assert "exists already" in coin.refusal("leave", node, "--psbt", file, wallet="watch")
+    file.unlink()
+    coin.ask("leave", node, "--psbt", file, "--to", address, wallet="watch")
+    sign_and_send()
+    assert mine_and_list_rewards(coin) == set()
+
+
+def test_holder_with_coins_in_mweb_is_told_how_to_use_them(new_coin):
+    coin, node = new_coin, make_node(new_coin, 1)
+    coin.call("sendtoaddress", coin.call("getnewaddress", "", "mweb", wallet="hidden"), 70, wallet="miner")
+    coin.mine()
+    assert "in MWEB" in coin.refusal("register", node, wallet="hidden")
+    coin.call("sendtoaddress", coin.call("getnewaddress", wallet="hidden"), 40, wallet="hidden")
+    coin.mine(7)
+    sent = coin.ask("register", node, wallet="hidden")
+    assert mine_and_list_rewards(coin) == {sent["reward"]}
+
+
+def test_reader_keeps_its_rows_after_a_crash_and_stops_on_a_wrong_login(new_coin):
+    coin, ledger = new_coin, new_coin.ledger("reader")
+    coin.stop_node()
+    coin.start_node()
+    mine_and_list_rewards(coin)
+    rows, lost = read_rows(ledger), coin.call("getblock", coin.call("getbestblockhash"), 0)
+    coin.node.kill()
+    coin.node.wait()
+    coin.start_node()
+    assert "behind the ledger" in coin.refusal("follow", "--ledger", ledger, "--once")
+    assert read_rows(ledger) == rows
+    coin.call("submitblock", lost)
+    coin.ask("follow", "--ledger", ledger, "--once")
+
+    command = coin.command("follow", "--ledger", ledger, "--cookie", coin.directory / "missing")
+    assert [subprocess.run(command + once, timeout=60).returncode for once in ([], ["--once"])] == [78, 1]
+
+
+def test_reader_decodes_raw_blocks_as_the_node_does(new_coin, monkeypatch):
+    monkeypatch.syspath_prepend(REPOSITORY / "programs/wallet")
+    from hypernode_wallet.blocks import decode_block
+
+    def outputs(transactions):
+        return [(output["value"], output["scriptPubKey"]["hex"]) for it in transactions for output in it["vout"]]
+
+    for height in range(MWEB_HEIGHT - 1, new_coin.register("holder", make_node(new_coin, 1)).height + 1):
+        raw, short, full = (new_coin.call("getblock", new_coin.call("getblockhash", height), it) for it in range(3))
+        assert outputs(decode_block(bytes.fromhex(raw), short["tx"])) == outputs(full["tx"])
+
+
+def test_check_spends_nothing_and_names_what_will_not_work(new_coin):
+    def failed_report(wallet):
+        done = subprocess.run(coin.command("check", wallet=wallet), capture_output=True)
+        assert done.returncode == 1
+        return json.loads(done.stdout)
+
+    coin = new_coin
+    coin.fund("payer", 2)
+    report = coin.ask("check", wallet="payer")
+    assert report["coin"] == "111,58,rltc"
+    assert {report[it] for it in ("follow", "register", "lock", "leave", "pay", "psbt")} == {"works"}
+    assert coin.call("getrawmempool") == coin.call("listlockunspent", wallet="payer") == []
+    assert failed_report(coin.wallet("empty"))["pay"].startswith("not tried")
+
+    coin.stop_node()
+    coin.start_node("-datacarriersize=42")
+    report = failed_report("payer")
+    assert "would not relay" in report["register"] and report["pay"] == "works"
 
 
 def test_stage_runs_on_litecoin(network, size, monkeypatch):

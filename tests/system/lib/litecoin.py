@@ -41,9 +41,9 @@ class Litecoin:
         self.call("setmocktime", 0)
         self.mine()
 
-    def start_node(self):
+    def start_node(self, *options):
         words = ["-listen=0", "-connect=0", "-dnsseed=0", "-fallbackfee=0.001", "-keypool=5", "-dbcache=16"]
-        words += ["-regtest", f"-datadir={self.directory}"]
+        words += ["-regtest", f"-datadir={self.directory}", *options]
         # Debian's wrapper writes into the home directory.
         environment = self.network.environment | {"HOME": str(self.directory)}
         self.node = self.network.spawn_here("litecoind", "litecoind", *words, env=environment)
@@ -66,7 +66,7 @@ class Litecoin:
             self.call("-named", "createwallet", f"wallet_name={name}", "load_on_startup=true")
         return name
 
-    # The example
+    # The tool
 
     def command(self, name, *words, wallet="miner"):
         options = ["--rpc", f"127.0.0.1:{RPC_PORT}/wallet/{wallet}", "--cookie", self.directory / "regtest/.cookie"]
@@ -111,8 +111,11 @@ class Litecoin:
 
     def sell(self, name):
         """An ordinary payment, for which the wallet needs the collateral."""
-        self.call("lockunspent", True, wallet=name)
-        return self.confirm(self.call("sendtoaddress", self.mining_address, COLLATERAL, wallet=name), name)
+        wallet = self.registered[name].get("wallet", name)
+        if wallet != name:
+            self.call("loadwallet", wallet)
+        self.call("lockunspent", True, wallet=wallet)
+        return self.confirm(self.call("sendtoaddress", self.mining_address, COLLATERAL - 1, wallet=wallet), wallet)
 
     # The chain
 
@@ -135,8 +138,8 @@ class Litecoin:
             self.mine(orphans + 1)
 
     def received(self, name):
-        """All that has arrived at the address of a holder's collateral."""
-        return self.call("getreceivedbyaddress", self.registered[name]["address"], wallet=name)
+        """All that has arrived at a holder's reward address."""
+        return self.call("getreceivedbyaddress", self.registered[name]["rewards_to"], wallet=name)
 
     def _keep_mining(self):
         while not self.is_over.wait(BLOCK_SECONDS):

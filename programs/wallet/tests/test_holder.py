@@ -1,0 +1,66 @@
+"""The guards of `register`, on a wallet that has only Dogecoin's calls and ignores locks."""
+
+import io
+import unittest
+from argparse import Namespace
+from contextlib import redirect_stderr
+
+from hypernode_wallet.common import Failure
+from hypernode_wallet.holder import register
+from hypernode_wallet.registration import Node, encode_payload
+from samples import NEW_FORM, NODE, REWARD_SCRIPT, SCRIPT, TXID, FakeNode, transaction
+
+
+class Registering(unittest.TestCase):
+    def setUp(self):
+        # The wallet holds the collateral of another node at the same IP, in output 2.
+        neighbour = Node(NEW_FORM.prefix, bytes(20), Node.parse(NEW_FORM, NODE).endpoint)
+        earlier = transaction(40, encode_payload(NEW_FORM, neighbour, 1, SCRIPT), 25)
+        self.node, self.sent, self.change, self.spends = FakeNode(), [], 14, [0]
+        self.said = self.enterContext(redirect_stderr(io.StringIO()))
+        self.node.methods = {
+            "getwalletinfo": dict,
+            "listlockunspent": list,
+            "lockunspent": lambda *_: True,
+            "listunspent": lambda _: [{"txid": TXID, "vout": 0, "amount": 40}, {"txid": TXID, "vout": 2, "amount": 25}],
+            "gettransaction": lambda *_: {"hex": earlier},
+            "gettxout": lambda _, vout: earlier["vout"][vout],
+            "decoderawtransaction": lambda it: it,
+            "getnewaddress": lambda _: "new",
+            "validateaddress": lambda it: {
+                "scriptPubKey": SCRIPT if it == "new" else REWARD_SCRIPT,
+                "ismine": it != "other",
+            },
+            "createrawtransaction": lambda _, outputs: outputs["data"],
+            "fundrawtransaction": lambda data, _: {
+                "hex": transaction(bytes.fromhex(data), self.change, 25, spends=self.spends)
+            },
+            "signrawtransaction": lambda it: {"hex": it, "complete": True},
+            "sendrawtransaction": lambda it: self.sent.append(it) or "sent",
+        }
+
+    def register(self, reward="other"):
+        options = Namespace(node=NODE, weight=1, reward=reward, to=None, change=None, psbt=None)
+        return register(options, NEW_FORM, self.node)
+
+    def assert_refused(self, cause, **options):
+        self.assertRaisesRegex(Failure, cause, self.register, **options)
+        self.assertEqual(self.sent, [])
+
+    def test_owner_is_the_output_where_the_wallet_has_put_the_collateral(self):
+        self.assertEqual(self.register()["output"], "sent:2")
+
+    def test_single_wallet_without_reward_address_gets_a_warning(self):
+        self.register(reward=None)
+        self.assertIn("spending a reward may spend the collateral", self.said.getvalue())
+
+    def test_reward_address_of_the_same_wallet_is_refused(self):
+        self.assert_refused("another wallet", reward="mine")
+
+    def test_ignored_lock_costs_no_collateral(self):
+        self.spends = [0, 2]
+        self.assert_refused("would spend the collateral")
+
+    def test_change_that_equals_the_collateral_is_refused(self):
+        self.change = 25
+        self.assert_refused("from the change")

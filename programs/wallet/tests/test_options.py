@@ -1,0 +1,66 @@
+"""What --network takes, and where the coin's node is looked for."""
+
+import tempfile
+import textwrap
+import unittest
+from dataclasses import replace
+from pathlib import Path
+from unittest.mock import patch
+
+from hypernode_wallet.coins import locate_node, require_same_coin
+from hypernode_wallet.common import Failure
+from hypernode_wallet.network import Network
+from samples import NEW_FORM, FakeNode
+
+SAMPLE = Path(__file__).parents[3] / "tests/system/join_line"
+# From `hypernode network line`.
+LINE = (
+    "hnet1qt8qztqzprrda5ka4xnulvsddqpzvqsqpqpqyvs2pspquqqsqqfqy9qqlcpqqqq2qqpqgpsgq0gqup6sqg2pzqzqqgzqyqnsvpsxqcrqv"
+    "psxqcrqvpsxqcrqvpsxqcrqvpsxqcrqvpsxqcrqvpsxqcrqvpsxqcrqvpsxqcrqvpsxqcrqvpsxqcrqvqpkfqv89a0yelk8kp6ad9anljrlahr"
+    "d9r6srnxy4psv7jn0az8skpszqm0dejszqgpqr9squgphymqqqgxd3jkgem9wgqmysxrj7hjvlmrmqawkj7elepl7m3kj3agpenz2scx0ffh73"
+    "rctqcqevq8zqdexcqqqqq4jj3v078"
+)
+LITECOIN = replace(NEW_FORM, coin="litecoin")
+
+
+class JoinLine(unittest.TestCase):
+    def test_line_gives_the_network_of_its_file(self):
+        self.assertEqual(Network.read(str(SAMPLE / "line.txt")), Network.read(str(SAMPLE / "network.toml")))
+
+    def test_line_is_found_in_a_message(self):
+        quoted = "\r\n> ".join(textwrap.wrap(LINE, 60))
+        for text in LINE, LINE.upper(), f"It begins with hnet1:\n> {quoted}\nBye", f'"{LINE}", again: {LINE}':
+            self.assertEqual(Network.read(text), NEW_FORM)
+
+    def test_bad_line_is_refused_with_the_cause(self):
+        two, typo = LINE + (SAMPLE / "line.txt").read_text(), LINE.replace("qq", "qp", 1)
+        for text, cause in (LINE[:-1], "cut off"), (typo, "damaged"), (two, "several"), ("coin.tmol", "neither"):
+            self.assertRaisesRegex(Failure, cause, Network.read, text)
+
+
+class Defaults(unittest.TestCase):
+    def setUp(self):
+        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.enterContext(patch("hypernode_wallet.coins.find_data_folder", return_value=self.folder))
+
+    def test_named_coin_has_its_usual_port_and_cookie(self):
+        rpc = locate_node(LITECOIN, None, None)
+        self.assertEqual((rpc.url.netloc, rpc.cookie), ("127.0.0.1:9332", self.folder / ".cookie"))
+
+    def test_configuration_gives_port_and_password(self):
+        (self.folder / "litecoin.conf").write_text("rpcuser=a\nrpcpassword=b # mine\nrpcport=7\n[test]\nrpcport=8\n")
+        rpc = locate_node(LITECOIN, None, None)
+        self.assertEqual((rpc.url.port, rpc.read_login()), (7, "a:b"))
+
+    def test_coin_is_never_guessed(self):
+        self.assertRaisesRegex(Failure, "--rpc", locate_node, NEW_FORM, None, None)
+
+    def test_default_login_is_for_no_other_server(self):
+        for url in "127.0.0.2:9332", "127.0.0.1:7":
+            self.assertRaisesRegex(Failure, "--cookie", locate_node, LITECOIN, url, None)
+
+    def test_node_of_another_coin_is_refused(self):
+        node = FakeNode()
+        node.methods["decodescript"] = lambda _: {"address": "1A1zP1eP5QGefi2DMPTfTL5SLmv7DivfNa"}
+        require_same_coin(replace(NEW_FORM, coin="bitcoin"), node)
+        self.assertRaisesRegex(Failure, "another chain", require_same_coin, LITECOIN, node)
