@@ -1,0 +1,78 @@
+"""Chooses the coins for a part of a payout, and has the wallet sign its transaction."""
+
+from decimal import Decimal
+
+from .collateral import lock_collaterals
+from .common import Failure
+from .network import Network
+from .payout import Part
+from .payout_history import Attempt, CoinId, coins_spent_by
+from .rpc import Rpc, RpcFailure
+
+# An input with this sequence number lets the wallet's `bumpfee` replace the transaction (BIP 125).
+REPLACEABLE_SEQUENCE = 0xFFFFFFFD
+
+
+def list_free_coins(network: Network, rpc: Rpc) -> dict[CoinId, Decimal]:
+    """The coins that a payout may spend, oldest first. No collateral is among them, even if its lock has no effect."""
+    # The last argument leaves out unconfirmed coins from strangers. Litecoin's confidential coins have no `vout`.
+    coins = [it for it in rpc.call("listunspent", 0, 2**31 - 1, [], False) if it["spendable"] and "vout" in it]
+    coins.sort(key=lambda it: (-it["confirmations"], it["txid"], it["vout"]))
+    collaterals = {(txid, 0) for txid in lock_collaterals(network, rpc)}
+    return {coin: it["amount"] for it in coins if (coin := (it["txid"], it["vout"])) not in collaterals}
+
+
+def choose_coins(free: dict[CoinId, Decimal], required: set[CoinId], total: Decimal) -> set[CoinId]:
+    """The required coins, the oldest one, and as many of the largest as it takes to exceed the total."""
+    chosen = required | set(list(free)[:1])
+    for coin in sorted(free, key=lambda it: -free[it]):
+        if sum(free[it] for it in chosen) > total:
+            break
+        chosen.add(coin)
+    return chosen
+
+
+def require_funds(free: dict[CoinId, Decimal], total: Decimal) -> None:
+    if (balance := sum(free.values(), Decimal(0))) <= total:
+        raise Failure(
+            f"Insufficient funds: the wallet can spend {balance:f} coins, and needs {total:f} and a fee; add coins "
+            "first. Collaterals, locked coins and coins in Litecoin's MWEB do not count"
+        )
+
+
+def sign_part(rpc: Rpc, part: Part, free: dict[CoinId, Decimal], required: set[CoinId]) -> Attempt:
+    """Makes a transaction that spends the required coins, and only free ones. Nothing is sent."""
+    chosen = choose_coins(free, required, part.total)
+    if not all(rpc.call("gettxout", *coin) for coin in chosen):
+        raise Failure(
+            "the wallet lists coins that are spent, so it may have missed a payout; try again, "
+            "and if this stays, let the wallet rescan the chain"
+        )
+    inputs = [{"txid": txid, "vout": vout, "sequence": REPLACEABLE_SEQUENCE} for txid, vout in sorted(chosen)]
+    outputs = {it.address: it.coins for it in part.payments} | {"data": part.mark.encode().hex()}
+    try:
+        funded = rpc.call("fundrawtransaction", rpc.call("createrawtransaction", inputs, outputs))["hex"]
+    except RpcFailure as failure:
+        raise explain_refusal(failure) from None
+    # The wallet adds the change, and further coins if the fee needs them.
+    transaction = rpc.call("decoderawtransaction", funded)
+    if not coins_spent_by(transaction) <= free.keys():
+        raise Failure("the wallet would pay the fee from a collateral or another reserved coin; add coins first")
+    if not chosen <= coins_spent_by(transaction) or not part.is_paid_by(transaction):
+        raise Failure("the wallet has changed the payout's coins or payments, so it is not sent; use another wallet")
+    signed = rpc.call("signrawtransactionwithwallet", funded)["hex"]
+    return Attempt(rpc.call("decoderawtransaction", signed)["txid"], part.mark, signed)
+
+
+def explain_refusal(failure: RpcFailure) -> Failure:
+    """Adds what to do to the reason for which a transaction was not funded or not sent."""
+    reason = str(failure)
+    if "too small" in reason or "dust" in reason:
+        advice = "round small amounts up with --at-least 0.0001, or more if the coin needs it"
+    elif "too large" in reason or "tx-size" in reason:
+        advice = "merge the wallet's small coins by sending them to yourself, and try again"
+    elif "mempool chain" in reason or "too-long-mempool-chain" in reason:
+        advice = "run the same command again after the next block"
+    else:
+        advice = "it is safe to try again"
+    return Failure(f"{reason}; {advice}")

@@ -1,0 +1,111 @@
+"""Finds the earlier attempts to pay, in the wallet and in the store, and what has become of each."""
+
+from collections import defaultdict
+from dataclasses import dataclass
+from functools import cached_property
+
+from .common import Json
+from .payout import Mark, Part, Period
+from .payout_store import PayoutStore
+from .rpc import Rpc
+
+# An attempt has failed for good once a transaction that conflicts with it has this many confirmations.
+CONFLICT_DEPTH = 6
+
+# The transaction that made a coin, and the number of its output.
+CoinId = tuple[str, int]
+
+
+@dataclass(frozen=True)
+class Attempt:
+    """A signed transaction that pays a part of a payout, whether or not it was ever sent."""
+
+    txid: str
+    mark: Mark
+    signed: str
+    is_abandoned: bool = False
+
+
+def coins_spent_by(transaction: Json) -> set[CoinId]:
+    # Litecoin's confidential inputs name no transaction.
+    return {(spent["txid"], spent["vout"]) for spent in transaction["vin"] if "txid" in spent}
+
+
+class PayoutHistory:
+    """What the wallet and the store know at one moment."""
+
+    def __init__(self, rpc: Rpc, store: PayoutStore) -> None:
+        self.rpc = rpc
+        entries = sorted(rpc.call("listsinceblock")["transactions"], key=lambda entry: entry["time"])
+        # A negative number counts the confirmations of a conflicting transaction.
+        self.confirmations: dict[str, int] = {entry["txid"]: entry["confirmations"] for entry in entries}
+        # The outputs of each transaction that spends this wallet's coins. Anybody can write a mark into the others.
+        self.sent: dict[str, list[Json]] = defaultdict(list)
+        for entry in entries:
+            # Dash says "coinjoin" if the coins were mixed.
+            if entry["category"] in ("send", "coinjoin"):
+                self.sent[entry["txid"]].append(entry)
+        self.attempts = {txid: Attempt(txid, mark, signed) for txid, mark, signed in store.read()}
+        self.attempts |= {txid: attempt for txid in self.sent if (attempt := self.read_attempt(txid))}
+
+    def read_attempt(self, txid: str) -> Attempt | None:
+        outputs = self.sent[txid]
+        commented = Period.parse(outputs[0].get("comment", ""))
+        # A mark is an output without coins, so ordinary payments need not be fetched.
+        if not commented and all(output["amount"] for output in outputs):
+            return None
+        signed = self.rpc.call("gettransaction", txid)["hex"]
+        mark = Mark(commented) if commented else Mark.find(self.rpc.call("decoderawtransaction", signed))
+        return Attempt(txid, mark, signed, outputs[0].get("abandoned", False)) if mark else None
+
+    @cached_property
+    def mempool(self) -> set[str]:
+        return set(self.rpc.call("getrawmempool"))
+
+    @cached_property
+    def coins_spent_for_good(self) -> set[CoinId]:
+        """This reads all that the wallet has ever sent, so it is the last resort."""
+        deep = (txid for txid in self.sent if self.confirmations[txid] >= CONFLICT_DEPTH)
+        return {coin for txid in deep for coin in self.inputs_of(self.rpc.call("gettransaction", txid)["hex"])}
+
+    def inputs_of(self, signed: str) -> set[CoinId]:
+        return coins_spent_by(self.rpc.call("decoderawtransaction", signed))
+
+    def is_accepted(self, attempt: Attempt) -> bool:
+        """Whether the attempt is in a block, or waits for one in the node's mempool."""
+        return self.confirmations.get(attempt.txid, 0) > 0 or attempt.txid in self.mempool
+
+    def has_failed(self, attempt: Attempt) -> bool:
+        """Whether an attempt that is not accepted can never be mined. An evicted or abandoned one still can."""
+        inputs = self.inputs_of(attempt.signed)
+        itself_and_parents = [attempt.txid, *(txid for txid, _ in inputs)]
+        if any(self.confirmations.get(txid, 0) <= -CONFLICT_DEPTH for txid in itself_and_parents):
+            return True
+        # The wallet reports no conflicts for a transaction that it has never seen.
+        if all(self.rpc.call("gettxout", *coin) for coin in inputs):
+            return False
+        return bool(inputs & self.coins_spent_for_good)
+
+    def find_rivals(self, mark: Mark) -> list[Attempt]:
+        """The attempts that must not be mined together with a new transaction that has this mark."""
+        return [attempt for attempt in self.attempts.values() if attempt.mark.excludes(mark)]
+
+    def find_accepted(self, mark: Mark) -> Attempt | None:
+        return next(filter(self.is_accepted, self.find_rivals(mark)), None)
+
+    def find_unmarked_twin(self, part: Part) -> str | None:
+        """A transaction that made exactly these payments, and does not say for which rounds.
+
+        Release 0.4.0 wrote only a comment, which Dash ignores and a restored wallet has lost. Rounds are paid in order,
+        so that cannot concern a payout that follows a marked one.
+        """
+        period = part.mark.period
+        marked = [attempt.mark.period for attempt in self.attempts.values() if attempt.mark.digest]
+        if any(it.network == period.network and it.first <= period.first for it in marked):
+            return None
+        payments = {(payment.address, payment.coins) for payment in part.payments}
+        for txid, outputs in self.sent.items():
+            is_unexplained = txid not in self.attempts and self.confirmations[txid] >= 0
+            if is_unexplained and payments <= {(output.get("address"), -output["amount"]) for output in outputs}:
+                return txid
+        return None
