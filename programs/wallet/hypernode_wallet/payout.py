@@ -11,8 +11,8 @@ from pathlib import Path
 from .common import Failure, Json, read_text
 
 PAYOUT_NAME = re.compile(r"payout-([0-9a-f]{8})-(\d+)-(\d+)", re.IGNORECASE)
-# The prefix, the network, the first and last round, the digest and the part. Older coins relay only 40 bytes.
-MARK_LAYOUT = struct.Struct(">4s4sQQ8sH")
+# The prefix, and then the fields of `Mark` in their order. Older coins relay only 40 bytes.
+MARK_LAYOUT = struct.Struct(">4s4sQQ8sHH")
 MARK_PREFIX = b"HNPY"
 # Nodes relay transactions of up to 100 kB. These outputs take at most 43 kB, which leaves room for the inputs.
 # Marks on the chain refer to parts of this size, so it must never change.
@@ -55,15 +55,16 @@ class Mark:
     # A hash of the file's amounts. It is empty for a payout of release 0.4.0, which has only a comment.
     digest: bytes = b""
     part: int = 0
+    part_count: int = 1
 
     def encode(self) -> bytes:
-        network = bytes.fromhex(self.period.network)
-        return MARK_LAYOUT.pack(MARK_PREFIX, network, self.period.first, self.period.last, self.digest, self.part)
+        period = bytes.fromhex(self.period.network), self.period.first, self.period.last
+        return MARK_LAYOUT.pack(MARK_PREFIX, *period, self.digest, self.part, self.part_count)
 
     @staticmethod
     def decode(data: bytes) -> "Mark":
-        _, network, first, last, digest, part = MARK_LAYOUT.unpack(data)
-        return Mark(Period(network.hex(), first, last), digest, part)
+        _, network, first, last, digest, part, part_count = MARK_LAYOUT.unpack(data)
+        return Mark(Period(network.hex(), first, last), digest, part, part_count)
 
     @staticmethod
     def find(transaction: Json) -> "Mark | None":
@@ -117,10 +118,8 @@ def split_payout(period: Period, owed: list[Payment], at_least: Decimal) -> list
     owed = sorted(owed, key=lambda it: (it.coins, it.script))
     digest = hashlib.sha256("".join(f"{it.script},{it.coins:.8f}\n" for it in owed).encode()).digest()[:8]
     payments = [Payment(it.address, it.script, max(it.coins, at_least)) for it in owed]
-    return [
-        Part(Mark(period, digest, number), payments[start : start + OUTPUTS_PER_PART])
-        for number, start in enumerate(range(0, len(payments), OUTPUTS_PER_PART))
-    ]
+    groups = [payments[start : start + OUTPUTS_PER_PART] for start in range(0, len(payments), OUTPUTS_PER_PART)]
+    return [Part(Mark(period, digest, number, len(groups)), group) for number, group in enumerate(groups)]
 
 
 def read_payout(path: Path) -> dict[str, Decimal]:
