@@ -60,6 +60,19 @@ def mine_and_list_rewards(coin):
     return {it["reward"] for it in listed["registry"]}
 
 
+def raise_fee(coin, txid, wallet):
+    """Replaces a registration and reorders its outputs. Litecoin 0.21.2 crashes if its `bumpfee` meets an OP_RETURN."""
+    old = coin.call("gettransaction", txid, True, True, wallet=wallet)["decoded"]
+    collateral, payload, change = old["vout"]
+    outputs = {
+        change["scriptPubKey"]["addresses"][0]: str(change["value"] - Decimal("0.001")),
+        "data": payload["scriptPubKey"]["hex"][4:],
+        collateral["scriptPubKey"]["addresses"][0]: str(collateral["value"]),
+    }
+    unsigned = coin.call("createrawtransaction", old["vin"], outputs)
+    return coin.call("sendrawtransaction", coin.call("signrawtransactionwithwallet", unsigned, wallet=wallet)["hex"])
+
+
 def test_ledger_follows_the_chain(coin):
     ledger, nodes = coin.ledger("running"), [make_node(coin, number) for number in (1, 2)]
     coin.ask("follow", "--ledger", ledger, "--once")
@@ -128,11 +141,11 @@ def test_payout_is_sent_once_and_spares_the_collateral(coin):
 def test_holder_raises_the_fee_and_empties_the_wallet_and_stays_registered(new_coin):
     coin, nodes = new_coin, [make_node(new_coin, 1), make_node(new_coin, 2).replace(".2:", ".1:")]
     coin.stop_node()
-    coin.start_node("-walletrbf")
+    coin.start_node("-walletrbf", "-mempoolreplacement=1")
     first = coin.register("holder", nodes[0])
     coin.fund("holder", 60)
     second = coin.ask("register", nodes[1], "--weight", 2, wallet="holder")
-    raised = coin.call("bumpfee", second["transaction"], wallet="holder")["txid"]
+    raised = raise_fee(coin, second["transaction"], "holder")
     assert coin.ask("lock", wallet="holder")[raised] == nodes[1]
     assert "already" in coin.refusal("register", nodes[1], wallet="holder")
     coin.mine()

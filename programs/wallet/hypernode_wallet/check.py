@@ -13,9 +13,14 @@ from .coins import KNOWN_COINS, ask_address_form, require_same_coin
 from .collateral import find_collaterals, find_vault_obstacle
 from .common import Failure, Json
 from .network import Network
+from .pay import require_whole_history
+from .payout import Payment, Period, split_payout
+from .payout_funding import list_free_coins, sign_part
+from .payout_history import PayoutHistory
+from .payout_store import default_store_path, open_store
 from .registration import PAYLOAD_BYTES_MAX, SHORT_PAYLOAD_BYTES, find_registration
 from .rpc import RPC_DESERIALIZATION_ERROR, Rpc, RpcFailure, Unavailable
-from .wallet import fund, has_address, has_keys, make_psbt, script_of, sign
+from .wallet import address_of, fund, has_address, has_keys, make_psbt, script_of, sign
 
 # Stands in before a network is made, since `network new` needs the coin that `check` prints.
 PLANNED_NETWORK = Network("check", prefix=0x7F, collateral=10**11, start_height=2**63, has_rules=True)
@@ -104,8 +109,15 @@ class Trials:
     def pay(self) -> str:
         self.require_keys()
         self.lock()
-        self.rpc.call("listsinceblock")
-        return self.register()
+        require_whole_history(self.rpc)
+        self.rpc.call("getrawmempool")
+        with open_store(default_store_path(self.rpc), create=False) as store:
+            PayoutHistory(self.rpc, store)
+        script = script_of(self.rpc, self.address, "--to")
+        if address_of(self.rpc, script) != self.address:
+            raise Failure("the coin's node does not turn a reward script back into its address")
+        [part] = split_payout(Period("00000000", 0, 0), [Payment(self.address, script, self.amount)], Decimal(0))
+        return self.try_sending(sign_part(self.rpc, part, list_free_coins(self.network, self.rpc), set()).signed)
 
     def psbt(self) -> str:
         make_psbt(self.rpc, self.fund_registration())

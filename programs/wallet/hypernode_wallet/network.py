@@ -40,15 +40,18 @@ class Network:
         except (AttributeError, KeyError, TypeError, ValueError) as error:
             if LINE_PREFIX in text.lower():
                 return Network.from_keys(read_join_line(text))
-            raise Failure(f"{source} is no network file of a coin ({error}); see `hypernode network check`") from None
+            cause = f"it lacks {error}" if isinstance(error, KeyError) else error
+            problem = f"{source} has no join line, and is no network file of a coin ({cause})"
+            raise Failure(f"{problem}; see `hypernode network check`") from None
 
     @staticmethod
     def from_keys(file: Json) -> "Network":
         rules, prefix = file["ledger"], int(file.get("constants", {}).get("prefix", 0x7F))
-        start = rules["first_height"] - rules["depth"] - rules["step"] - SAMPLE_BLOCKS
+        first_height, depth, step = (int(str(rules[key])) for key in ("first_height", "depth", "step"))
+        start = first_height - depth - step - SAMPLE_BLOCKS
         collateral = int(str(rules.get("collateral", 10_000)))
-        if collateral < 1 or prefix not in range(256) or not isinstance(start, int):
-            raise ValueError("its collateral, prefix or heights are out of bounds")
+        if collateral < 1 or prefix not in range(256):
+            raise ValueError("its collateral or prefix is out of bounds")
         coin = file.get("coin", "").strip().lower()
         return Network(file["name"], prefix, collateral, max(1, start), "rules" in file, coin)
 
