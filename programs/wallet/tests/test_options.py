@@ -15,10 +15,10 @@ from samples import NEW_FORM, FakeNode
 SAMPLE = Path(__file__).parents[3] / "tests/system/join_line"
 # From `hypernode network line`.
 LINE = (
-    "hnet1qt8qztqzprrda5ka4xnulvsddqpzvqsqpqpqyvs2pspquqqsqqfqy9qqlcpqqqq2qqpqgpsgq0gqup6sqg2pzqzqqgzqyqnsvpsxqcrqv"
+    "hnet1qtuq2tqzprrda5ka4xnulvsddqpzvqsqpqpqyvs2pspquqqsqqfqy9qqlcpqqqq2qqpqgpsgq0gqup6sqg2pzqzqqgzqyqnsvpsxqcrqv"
     "psxqcrqvpsxqcrqvpsxqcrqvpsxqcrqvpsxqcrqvpsxqcrqvpsxqcrqvpsxqcrqvpsxqcrqvpsxqcrqvqpkfqv89a0yelk8kp6ad9anljrlahr"
     "d9r6srnxy4psv7jn0az8skpszqm0dejszqgpqr9squgphymqqqgxd3jkgem9wgqmysxrj7hjvlmrmqawkj7elepl7m3kj3agpenz2scx0ffh73"
-    "rctqcqevq8zqdexcqqqqq4jj3v078"
+    "rctqcqevq8zqdexcqqqqqqpvcnzvfvx5uzcunvw33se8m7l2sg"
 )
 LITECOIN = replace(NEW_FORM, coin="litecoin")
 
@@ -30,7 +30,7 @@ class JoinLine(unittest.TestCase):
     def test_line_is_found_in_a_message(self):
         quoted = "\r\n> ".join(textwrap.wrap(LINE, 60))
         for text in LINE, LINE.upper(), f"It begins with hnet1:\n> {quoted}\nBye", f'"{LINE}", again: {LINE}':
-            self.assertEqual(Network.read(text), NEW_FORM)
+            self.assertEqual(Network.read(text), replace(NEW_FORM, coin="111,58,rltc"))
 
     def test_bad_line_is_refused_with_the_cause(self):
         two, typo = LINE + (SAMPLE / "line.txt").read_text(), LINE.replace("qq", "qp", 1)
