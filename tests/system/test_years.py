@@ -3,7 +3,7 @@
 import os
 import shutil
 
-from lib.commands import released_program
+from lib.commands import released_program, run
 from lib.public import Stage
 from lib.waiting import wait
 
@@ -82,11 +82,11 @@ def test_network_of_release_0_4_0_goes_on_beside_its_nodes(network):
         payout = assert_same_payouts(stage, stage.running(), 0)
         assert all(stage.facts[it].address in payout for it in old)
 
-        # After a power cut the release checks every row, also those of the list.
+        # After a rollback, the release must not take the rows of the list for damage.
         rolled_back = stage.holders[0]
         assert rolled_back.ask("network", "trust")["in_force"] == 1
         stage.cut_power(rolled_back)
         rolled_back.program = program
-        rolled_back.ask("db", "check")
+        run(program, "db", "check", "--config", rolled_back.directory)
         stage.restore_power(rolled_back)
         wait_for_seals(stage, [rolled_back], 1)
