@@ -186,7 +186,8 @@ def restart_by_file(launch):
     path.write_text(re.sub(r'"weight":\d', '"weight":9', text, count=1))
     assert "was changed" in launch.run(*restart, "--key", "b/key.pem").stderr
     path.write_text(text)
-    assert launch.ask(*restart, "--api", "none.sock", "--key", "b/key.pem") == first | {"missing_signatures": 0, "votes": None}
+    signed = launch.ask(*restart, "--api", "none.sock", "--key", "b/key.pem")
+    assert signed == first | {"missing_signatures": 0, "votes": None}
     sent = launch.ask(*restart, "--config", "one")
     assert launch.ask(*restart, "--config", "one") == sent | {"votes": None}, "sending it again does no harm"
     assert launch.ask("network", "show", "--network", sent["network_file"])["checkpoints"][0]["id"] == first["id"]

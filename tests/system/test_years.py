@@ -17,9 +17,9 @@ def put_copy_of_card_back(board):
 
 
 def wait_for_seals(stage, boards, count):
-    goal = stage.sealed_round() + count
+    goal, seconds = stage.sealed_round() + count, stage.network.rounds(count + 8)
     for board in boards:
-        wait(f"round {goal} at {board}", stage.network.rounds(count + 8), lambda it=board: stage.sealed_round(it) >= goal)
+        wait(f"round {goal} at {board}", seconds, lambda it=board: stage.sealed_round(it) >= goal)
 
 
 def assert_same_payouts(stage, boards, first):

@@ -319,11 +319,8 @@ impl SealedStateBuilder {
         state.heard = members.collect();
         state.writers = self.writers(network, &state);
         let members = state.members().map(|member| member.address);
-        state.figures = self.figures.current_figures(
-            network,
-            weight_lookup(&self.previous_seal, network),
-            members,
-        );
+        let weight_of = weight_lookup(&self.previous_seal, network);
+        state.figures = self.figures.current_figures(network, weight_of, members);
         state
     }
 
