@@ -49,6 +49,7 @@ mod status;
 mod tokens;
 mod turns;
 mod vote;
+pub(crate) mod wallet;
 mod watch;
 
 pub(crate) use figures::PeriodDocument;

@@ -12,6 +12,7 @@ pub use crate::fetch::serve::queue::WAITING_FRAMES_BYTES;
 pub use crate::node::outage_view::OutageView;
 pub use crate::node::turns::TurnView;
 pub use crate::types::allowance::Allowance;
+pub use crate::types::pow::coin::Coin;
 
 pub mod homes {
     pub use crate::homes::*;

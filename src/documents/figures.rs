@@ -1,5 +1,6 @@
 //! Statistics of each member over a period of rounds: presence, blocks and test results.
 
+use super::wallet::AddressBook;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,6 +47,9 @@ pub(crate) struct PeriodDocument {
     /// With `left`: the id of the network. Nodes up to release 0.3.0 do not send it.
     #[serde(default)]
     pub network_id: Option<Hash>,
+    /// With `left`, if the network names its coin: the address for each `reward` that is known here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub coin_addresses: Option<BTreeMap<String, String>>,
 }
 
 /// The statistics of one member over a period.
@@ -146,7 +150,15 @@ impl PeriodDocument {
             left: left.collect(),
             by_days,
             network_id: Some(network.id()),
+            coin_addresses: None,
         })
+    }
+
+    /// Adds the coin's addresses. `reward` stays a hash, since all nodes must write equal payouts.
+    pub(crate) fn add_coin_addresses(&mut self, book: &AddressBook) {
+        let hashes = self.figures.members.iter().chain(&self.left).flat_map(|it| &it.reward);
+        let known = hashes.filter_map(|hash| Some((hash.clone(), book.find(hash)?)));
+        self.coin_addresses = Some(known.collect_tree());
     }
 
     /// Those among whom a reward is shared: one entry for each member and reward address. Former

@@ -9,6 +9,7 @@
 //! can tell that it was cut off.
 
 use bech32::{ByteIterExt, Fe32, Fe32IterExt};
+use hypernode_core::internal::Coin;
 use hypernode_core::internal::trust::ListMark;
 use hypernode_core::types::checkpoint::{Checkpoint, Voter};
 use hypernode_core::types::codec;
@@ -31,6 +32,8 @@ const CHECKSUM_CHARS: usize = 8;
 const VERSION: u8 = 0;
 /// The version of a line in which the mark of a trust list follows the content.
 const VERSION_WITH_LIST: u8 = 1;
+/// The version of a line in which an optional mark and the coin follow the content.
+const VERSION_WITH_COIN: u8 = 2;
 /// How many places in a text are tried as the beginning of a join line.
 const START_POSITIONS_MAX: usize = 64;
 
@@ -88,8 +91,12 @@ struct Content {
 /// The join line of a network.
 pub(crate) fn encode(network: &Network) -> Result<String, LineError> {
     check_joinable(network)?;
-    let mark = ListMark::of(network).map(codec::encode).unwrap_or_default();
-    let content = to_base32(&[codec::encode(&Content::new(network)), mark].concat());
+    let (version, rest) = match (ListMark::of(network), Coin::of(network)) {
+        (None, None) => (VERSION, Vec::new()),
+        (Some(mark), None) => (VERSION_WITH_LIST, codec::encode(mark)),
+        (mark, Some(coin)) => (VERSION_WITH_COIN, codec::encode(&(mark, coin.to_string()))),
+    };
+    let content = to_base32(&[codec::encode(&Content::new(version, network)), rest].concat());
     let chars = HEAD_CHARS + content.len() + CHECKSUM_CHARS;
     if chars > CHARS_MAX {
         return Err(LineError::TooLong { chars });
@@ -170,14 +177,14 @@ impl ReadError {
 }
 
 impl Content {
-    fn new(network: &Network) -> Content {
+    fn new(version: u8, network: &Network) -> Content {
         // The newest checkpoint fixes all history below it. Of the older ones a node needs only
         // those that replace the voters, since the chain does not say who these are.
         let is_needed =
             |it: &&Listed| it.voters.is_some() || network.checkpoints.last() == Some(it);
         let needed = network.checkpoints.iter().filter(is_needed);
         Content {
-            version: ListMark::of(network).map_or(VERSION, |_| VERSION_WITH_LIST),
+            version,
             definition: network.definition(),
             endpoints: network.founders.iter().map(|it| it.endpoint).collect(),
             peers: network.peers.clone(),
@@ -191,7 +198,7 @@ impl Content {
         }
     }
 
-    fn into_network(self) -> Option<Network> {
+    fn into_network(self, mark: Option<ListMark>, coin: Option<Coin>) -> Option<Network> {
         let mut network = Network::from_definition(&self.definition).ok()?;
         if self.endpoints.len() != network.founders.len() {
             return None;
@@ -212,8 +219,15 @@ impl Content {
         }
         let listed = |(checkpoint, voters, parameters)| Listed { checkpoint, voters, parameters };
         network.checkpoints = self.checkpoints.into_iter().map(listed).collect();
+        if let Some(coin) = coin {
+            coin.put_into(&mut network);
+        }
         // Read it as the node will, which checks the bounds of everything outside the definition.
-        Network::parse(&network.to_toml()).ok()
+        let mut network = Network::parse(&network.to_toml()).ok()?;
+        if let Some(mark) = mark {
+            mark.put_into(&mut network);
+        }
+        Some(network)
     }
 }
 
@@ -237,12 +251,15 @@ fn decode(join_line: &str) -> Option<Network> {
     let digits = from_base32(&join_line[HEAD_CHARS..join_line.len() - CHECKSUM_CHARS])?;
     let bytes: Vec<u8> = digits.into_iter().fes_to_bytes().collect();
     match *bytes.first()? {
-        VERSION => codec::decode::<Content>(&bytes, CHARS_MAX).ok()?.into_network(),
+        VERSION => codec::decode::<Content>(&bytes, CHARS_MAX).ok()?.into_network(None, None),
         VERSION_WITH_LIST => {
             let (content, mark) = codec::decode::<(Content, ListMark)>(&bytes, CHARS_MAX).ok()?;
-            let mut network = content.into_network()?;
-            mark.put_into(&mut network);
-            Some(network)
+            content.into_network(Some(mark), None)
+        }
+        VERSION_WITH_COIN => {
+            let (content, mark, coin): (Content, _, String) =
+                codec::decode(&bytes, CHARS_MAX).ok()?;
+            content.into_network(mark, Some(coin.parse().ok()?))
         }
         _ => None,
     }

@@ -15,6 +15,7 @@ use hypernode_core::types::hash::Hash;
 use hypernode_core::types::network::Network;
 use serde::{Deserialize, Serialize};
 
+use super::wallet::WalletDocument;
 use super::{FigureDocument, PeriodDocument, TurnsDocument};
 use crate::units::number::format_count;
 
@@ -27,6 +28,9 @@ pub(crate) struct MasternodeDocument {
     pub status: HolderStatus,
     pub given: GivenDocument,
     pub shares: SharesDocument,
+    /// Null where wallets send an operation and data, as Bismuth's does.
+    #[serde(default)]
+    pub wallet: Option<WalletDocument>,
 }
 
 /// What the operator has said that the registration should contain.

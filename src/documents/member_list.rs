@@ -30,6 +30,7 @@ use super::members::{
 use super::outages::fraction;
 use super::presence::uptime_fraction;
 use super::vote::WantedDecision;
+use super::wallet::AddressBook;
 use crate::settings::followed::is_followed;
 use crate::units::short_form::ShortForm;
 
@@ -75,7 +76,8 @@ pub(crate) struct ListedMember {
     /// Whether the owner gets alerts about this member. Among friends, that is so for all.
     #[serde(default)]
     pub followed: bool,
-    /// What the member has registered on the ledger. Null among friends, and for founders.
+    /// What the member has registered on the ledger. Null among friends, for founders, and where
+    /// this node knows only a hash of the coin's address.
     owner: Option<String>,
     reward: Option<String>,
     registered_ip: Option<IpAddr>,
@@ -226,6 +228,13 @@ impl MemberList {
             for (listed, (_, history)) in self.members.iter_mut().zip(histories) {
                 listed.present = history.tally(since, now.wall).uptime_per_mille().map(fraction);
             }
+        }
+    }
+
+    /// Replaces the hashes of owners and reward addresses with what a wallet shows.
+    pub(crate) fn use_coin_addresses(&mut self, book: &AddressBook) {
+        for shown in self.members.iter_mut().flat_map(|it| [&mut it.owner, &mut it.reward]) {
+            *shown = shown.as_deref().and_then(|hash| book.find(hash));
         }
     }
 

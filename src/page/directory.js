@@ -72,7 +72,7 @@ function Member({ row, onFollow }) {
   ];
   const facts = Object.entries({
     Address: row.address,
-    Owner: row.owner,
+    [row.owner?.includes(":") ? "Collateral" : "Owner"]: row.owner,
     "Rewards to": row.reward,
     IP: row.registered_ip,
   });

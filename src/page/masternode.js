@@ -8,7 +8,7 @@ import { useFacts } from "./home.js";
 import { LogIn } from "./login.js";
 import { Needs, findNeeds } from "./needs.js";
 import { Registered, Registering, useMasternode } from "./registration.js";
-import { Card, Problem, html, useState } from "./ui.js";
+import { Card, Problem, hint, html, legend, useState } from "./ui.js";
 
 /** @import { Summary } from "./health.js" */
 /** @import { Masternode, Monitor, Overview, Reason, Shares } from "./types.js" */
@@ -113,7 +113,7 @@ function Period({ id, title, shares }) {
 function Share({ shares }) {
   return html`<${Card} id="share" title="Your share of the rewards">
     <dl class="pair"><${Period} id="today" title="Today" shares=${shares.today} /><${Period} id="week" title="Last 7 days" shares=${shares.week} /></dl>
-    <p class="soft small">Each sealed round in which this board is heard earns as many shares as its weight. Days are in UTC.</p>
+    ${hint("Each sealed round in which this board is heard earns as many shares as its weight. Days are in UTC.")}
   <//>`;
 }
 
@@ -132,7 +132,7 @@ function Turn({ turn: { at, last_block_at, blocks, message }, now }) {
         <dd class="soft small">${count(blocks, "block")} so far</dd>
       </div>
     </dl>
-    <p class="soft small">${message.replace(/^Its next turn is in [^.]+\. ?/, "")}</p>
+    ${hint(message.replace(/^Its next turn is in [^.]+\. ?/, ""))}
   <//>`;
 }
 
@@ -144,14 +144,11 @@ function Quorum({ masternode: { quorum, registry } }) {
       heard_weight !== null &&
       html`<div>
         <div class="tally ${QUORUM_STATES[state][0]}" aria-hidden="true"><span style=${{ width: `${(100 * heard_weight) / weight}%` }} /><i /></div>
-        <p class="spread soft small"><span>Weight ${number(heard_weight)} of ${number(weight)} heard</span><span>Seals need ${number(Math.floor((2 * weight) / 3) + 1)}</span></p>
+        ${legend(`Weight ${number(heard_weight)} of ${number(weight)} heard`, `Seals need ${number(Math.floor((2 * weight) / 3) + 1)}`)}
       </div>`
     }
     <p>${message}</p>
-    ${
-      registry.restart_keys > 0 &&
-      html`<p class="soft small">After a standstill, the holders of its restart keys can start the network again. They could also take it over.</p>`
-    }
+    ${registry.restart_keys > 0 && hint("After a standstill, the holders of its restart keys can start the network again. They could also take it over.")}
   <//>`;
 }
 
@@ -189,7 +186,7 @@ function Ledger({ masternode: { ledger, registry } }) {
 export function MasternodeHome({ live, overview }) {
   const [votes, setVotes] = useState(0);
   const facts = useFacts(overview, votes);
-  const { masternode, error, refresh } = useMasternode(overview);
+  const { masternode, error, refresh } = useMasternode();
   const reasons = overview.reasons.filter((it) => !isAboutRegistration(it));
   const hasTrouble = !live.isFresh || reasons.some((it) => it.health !== "healthy");
   // An answer that could not be renewed says nothing about the present.
@@ -197,12 +194,9 @@ export function MasternodeHome({ live, overview }) {
     masternode && !error ? summarize(overview, masternode, facts.monitors ?? []) : summarizeForGuest(overview);
   /** A phone shows the second column below the first. @param {Masternode} masternode */
   function columns(masternode) {
-    const {
-      registration: { stage, cause },
-      turn,
-      shares,
-    } = masternode;
-    const props = { overview, masternode, onSaved: refresh };
+    const { registration, turn, shares } = masternode;
+    const { stage, cause } = registration;
+    const props = { masternode, onSaved: refresh };
     const hasTurns = stage === "ending" || stage === "founder" || (stage === "active" && turn.blocks > 0);
     // The first line and the network's card say these already.
     const isShown = (/** @type {Reason} */ it) =>

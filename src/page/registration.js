@@ -4,23 +4,23 @@
 
 import { ask } from "./api.js";
 import { coins, expected } from "./format.js";
-import { every, useAction, useAnswer } from "./live.js";
+import { every, useAnswer, useOverview } from "./live.js";
 import { Checklist } from "./steps.js";
-import { Field, IfWriting, Outcome, submitting } from "./tools.js";
-import { Card, Copyable, Problem, html, useRef, useState } from "./ui.js";
+import { Field, IfWriting, Outcome, Switch, download, useControls } from "./tools.js";
+import { Card, Copyable, Fold, Problem, caption, hint, html, useRef, useState } from "./ui.js";
 
-/** @import { Masternode, Overview, Transaction } from "./types.js" */
-/** @typedef {{overview: Overview, masternode: Masternode, onSaved: () => void}} Props */
+/** @import { Masternode, Transaction } from "./types.js" */
+/** @typedef {{masternode: Masternode, onSaved: () => void}} Props */
 
 /** The verdicts on a transaction that say nothing against sending it. */
 const UNJUDGED = ["unchecked", "no_owner"];
 
 /**
  * What the node knows of its registration and its earnings. `refresh` asks again at once.
- * @param {Overview} overview
  * @returns {{masternode: Masternode | null, error: import("./api.js").Failure | null, refresh: () => void}}
  */
-export function useMasternode(overview) {
+export function useMasternode() {
+  const overview = useOverview();
   const [saves, setSaves] = useState(0);
   const { answer, error } = useAnswer(
     overview.access === "none" ? null : "v1/masternode",
@@ -29,32 +29,35 @@ export function useMasternode(overview) {
   return { masternode: answer, error, refresh: () => setSaves((it) => it + 1) };
 }
 
-/** @param {Props} props */
-function AddressForm({ overview, masternode: { given, transaction, register_with }, onSaved }) {
-  const { isBusy, error, run } = useAction();
-  if (given.configured)
-    return html`<p class="soft small">This is fixed in the board's configuration, so the page cannot change it.</p>`;
+/** @param {Props & {id: string, children: unknown}} props */
+function GivenForm({ id, onSaved, children }) {
+  const { Form, Button, problem } = useControls();
   const save = (/** @type {object} */ values) => ask("v1/masternode", values).then(onSaved);
-  const ownerLabel = register_with ? "Owner, as the command has printed it" : "PoW address that holds your coins";
-  const rewardLabel = register_with
-    ? "Reward address, as the command has printed it"
-    : "PoW address for rewards, if it is another one";
-  return html`<${IfWriting} overview=${overview}>
-    <form id="addresses" class="stack" onSubmit=${submitting(run, save)}>
-      <${Field} name="owner" required=${!register_with} defaultValue=${given.owner ?? ""} label=${ownerLabel} />
-      <details open=${Boolean(given.reward || given.ip)}>
-        <summary class="opens small">Reward address and IP address</summary>
-        <${Field} name="reward" defaultValue=${given.reward ?? ""} label=${rewardLabel} />
-        <${Field} name="ip" defaultValue=${given.ip ?? ""} placeholder=${transaction?.ip} label="Public IP address of this board" />
-      </details>
-      <${Problem} error=${error} />
-      <button class="primary" aria-disabled=${isBusy}>Save</button>
-    </form>
-  <//>`;
+  return html`<${IfWriting}><${Form} id=${id} action=${save}>${children}${problem}<${Button} class="primary">Save<//><//><//>`;
+}
+
+/** @param {Props} props */
+function AddressForm({ masternode: { given, transaction, register_with, wallet }, onSaved }) {
+  if (given.configured) return hint("This is fixed in the board's configuration, so the page cannot change it.");
+  /** @param {"owner" | "reward"} name @param {string} label */
+  const field = (name, label, required = false) =>
+    html`<${Field} ...${{ name, label, required }} defaultValue=${given[name] ?? ""} />`;
+  const [owner, reward] = register_with
+    ? ["Owner, as the command has printed it", "Reward address, as the command has printed it"]
+    : ["PoW address that holds your coins", "PoW address for rewards, if it is another one"];
+  const fields = wallet?.coin
+    ? html`${field("reward", "Your address for rewards", true)}<input type="hidden" name="owner" />
+        ${hint("Take it from another wallet than the collateral's, or spending a reward may spend the collateral.")}`
+    : html`${field("owner", owner, !register_with)}
+        <${Fold} title="Reward address and IP address" open=${Boolean(given.reward || given.ip)}>
+          ${field("reward", reward)}
+          <${Field} name="ip" defaultValue=${given.ip ?? ""} placeholder=${transaction?.ip} label="Public IP address of this board" />
+        <//>`;
+  return html`<${GivenForm} id="addresses" onSaved=${onSaved}>${fields}<//>`;
 }
 
 /**
- * The addresses that the owner has given. The form is folded away unless the owner's address `isNeeded` and missing.
+ * The addresses that the owner has given. The form is folded away unless an address `isNeeded`.
  * @param {Props & {isNeeded: boolean}} props
  */
 function Addresses({ isNeeded, ...props }) {
@@ -68,32 +71,18 @@ function Addresses({ isNeeded, ...props }) {
   const form = html`<${AddressForm} ...${props} onSaved=${onSaved} />`;
   return html`<div tabindex="-1" ref=${frame}>
     ${
-      isNeeded && !given.owner
+      isNeeded
         ? form
-        : html`<details id="change" key=${JSON.stringify(given)}>
-            <summary class="opens small">${given.owner ? "Change your addresses" : "Enter your addresses"}</summary>
-            <p class="soft small">This changes nothing on the ledger. The board warns you if what is registered differs from them.</p>
-            ${form}
-          </details>`
+        : html`<${Fold} id="change" key=${JSON.stringify(given)} title="${given.owner || given.reward ? "Change" : "Enter"} your addresses">
+            ${hint("This changes nothing on the ledger. The board warns you if what is registered differs from them.")}${form}
+          <//>`
     }
   </div>`;
 }
 
-/** @param {Props} props */
-function IpForm({ overview, onSaved }) {
-  const { isBusy, error, run } = useAction();
-  return html`<${IfWriting} overview=${overview}>
-    <form id="ip" class="stack" onSubmit=${submitting(run, (values) => ask("v1/masternode", values).then(onSaved))}>
-      <${Field} name="ip" required label="Your public IPv4 address, as your router shows it" />
-      <${Problem} error=${error} />
-      <button class="primary" aria-disabled=${isBusy}>Save</button>
-    </form>
-  <//>`;
-}
-
 /** @param {{id: string, label: string, rows: number, text: string}} props */
 function WalletField({ id, label, rows, text }) {
-  return html`<div class="wallet-field" id=${id}><span class="soft small">${label}</span><${Copyable} key=${text} label=${label} rows=${rows} text=${text} /></div>`;
+  return html`<div class="wallet-field" id=${id}>${caption(label)}<${Copyable} key=${text} label=${label} rows=${rows} text=${text} /></div>`;
 }
 
 /** @param {{operation: string, data: string}} props */
@@ -104,84 +93,110 @@ function WalletFields({ operation, data }) {
   `;
 }
 
+/** A command, with the files that it needs. @param {{text: string, wallet: Masternode["wallet"]}} props */
+function Command({ text, wallet }) {
+  const file = wallet?.network_file;
+  const name = /[\w.-]+\.toml/.exec(text)?.[0] ?? "coin.toml";
+  return html`
+    <a class="button" href="page/bitcoin_ledger.py" download>Download the tool</a>
+    ${file && html`<button id="network-file" onClick=${() => download(name, file)}>Download ${name}</button>`}
+    <${WalletField} id="command" label="Run this where your wallet is" rows=${5} text=${text} />
+    ${hint("It needs Python 3.11, and server=1 in the wallet's .conf file. Set --rpc and --cookie to your wallet's port and .cookie file.")}
+  `;
+}
+
+/** The two ways to register on one of Bitcoin's relatives. @param {{wallet: NonNullable<Masternode["wallet"]>}} props */
+function CoinTransaction({ wallet }) {
+  const [chosen, choose] = useState("0");
+  const { amount, payload, command } = wallet.choices[Number(chosen)];
+  const options = wallet.choices.map((it) => ({ title: `Weight ${it.weight}` }));
+  return html`
+    <${Switch} label="Weight" options=${options} chosen=${chosen} onChoose=${choose} />
+    <p>Send one transaction with these two outputs, in any order. The coins go to a wallet of yours that you use for nothing else.</p>
+    <${WalletField} id="amount" label="Exact amount, with the fee on top" rows=${1} text=${amount} />
+    <${WalletField} id="payload" label="OP_RETURN in hex, with 0 coins" rows=${5} text=${payload} />
+    <${Fold} id="tool" title="Or let our tool do it"><div class="stack">
+      <${Command} text=${command} wallet=${wallet} />
+      ${hint("For a cold or watch-only wallet, add --psbt FILE. Sign that file offline, and send it with your wallet.")}
+    </div><//>
+  `;
+}
+
 /** @param {Props & {transaction: Transaction}} props */
-function Send({ transaction, ...props }) {
+function Send({ transaction, masternode: { wallet }, onSaved }) {
   const { verdict, message, command, data, collateral, missing, ip } = transaction;
   // With coins missing, a registration may still be accepted, but with less weight.
   const tone = verdict === "ok" && !missing ? "good" : UNJUDGED.includes(verdict) ? "idle" : "warn";
-  const fields = command
-    ? html`<${WalletField} id="command" label="Run this where your wallet is" rows=${5} text=${command} />`
-    : html`<p>With your wallet, send 0 coins from that address to itself, with these two fields:</p><${WalletFields} ...${transaction} />`;
+  const fields = wallet?.coin
+    ? html`<${CoinTransaction} wallet=${wallet} />`
+    : command
+      ? html`<${Command} text=${command} wallet=${wallet} />`
+      : html`<p>With your wallet, send 0 coins from that address to itself, with these two fields:</p><${WalletFields} ...${transaction} />`;
   return html`<div id="transaction" class="stack" data-verdict=${verdict}>
-    <${Outcome} tone=${tone} text=${!(command && verdict === "ok" && ip !== "0.0.0.0") && message} />
+    <${Outcome} tone=${tone} text=${!(wallet && verdict === "ok" && ip !== "0.0.0.0") && message} />
     ${
       data === null
-        ? html`<${IpForm} ...${props} />`
+        ? html`<${GivenForm} id="ip" onSaved=${onSaved}><${Field} name="ip" required label="Your public IPv4 address, as your router shows it" /><//>`
         : tone === "warn"
-          ? html`<details id="anyway"><summary class="opens small">Show the transaction anyway</summary><div class="stack">${fields}</div></details>`
+          ? html`<${Fold} id="anyway" title="Show the transaction anyway"><div class="stack">${fields}</div><//>`
           : fields
     }
-    <p class="soft small">
-      Each ${coins(collateral)} coins give a weight of 1, up to 3. They stay in your wallet. If you spend them, the registration ends.
-    </p>
+    ${hint(`Each ${coins(collateral)} coins give a weight of 1, up to 3. They stay in your wallet. If you spend them, the registration ends.`)}
   </div>`;
 }
 
 /** The steps up to the first block. Only the first one that is not done asks for anything. @param {Props} props */
 export function Registering(props) {
-  const { registration, given, transaction, turn, register_with } = props.masternode;
+  const { registration, given, transaction, turn, register_with, wallet } = props.masternode;
   const { stage, height, next_at, cause, data } = registration;
-  const [now, isSent, isCounted] = [
-    props.overview.time,
-    transaction === null,
-    stage === "counted" || stage === "active",
-  ];
-  const hasOwner = isSent || Boolean(given.owner || register_with);
+  const now = useOverview().time;
+  const isSent = transaction === null;
+  const isCounted = stage === "counted" || stage === "active";
+  const coin = wallet?.coin;
+  const isByCommand = register_with && !coin;
+  const hasAddress = isSent || (coin ? transaction.verdict !== "no_reward" : Boolean(given.owner || isByCommand));
   const address = {
     id: "owner",
-    title: "Say where your coins are",
-    isDone: hasOwner,
-    about: hasOwner
-      ? !isSent && html`<code>${given.owner}</code>`
+    title: coin ? "Say where your rewards go" : "Say where your coins are",
+    isDone: hasAddress,
+    about: hasAddress
+      ? !isSent && html`<code>${coin ? given.reward : given.owner}</code>`
       : `You need ${coins(transaction?.collateral ?? "")} coins and a small fee. Never enter a private key here.`,
-    body: !isSent && html`<${Addresses} ...${props} isNeeded />`,
+    body: !isSent && html`<${Addresses} ...${props} isNeeded=${!hasAddress} />`,
   };
   const due = (/** @type {string} */ during, /** @type {number | null} */ at) =>
     stage === during && at !== null && `Expected ${expected(at, now)}.`;
   const refused = cause?.startsWith("bad_") && data && html`The refused one had this data: <code>${data}</code>`;
   const steps = [
-    ...(register_with ? [] : [address]),
+    ...(isByCommand ? [] : [address]),
     {
       id: "send",
       title: stage === "refused" || stage === "ended" ? "Send a new registration" : "Send the registration",
       isDone: isSent,
       about: isSent ? height !== null && `It is in block ${height} of the ledger.` : refused,
       body:
-        hasOwner &&
+        hasAddress &&
         transaction &&
-        html`<${Send} ...${props} transaction=${transaction} />${register_with && html`<${Addresses} ...${props} />`}`,
+        html`<${Send} ...${props} transaction=${transaction} />${isByCommand && html`<${Addresses} ...${props} />`}`,
     },
     { id: "counted", title: "The network counts it", isDone: isCounted, about: due("seen", next_at) },
     { id: "active", title: "This board gets its turns", isDone: stage === "active", about: due("counted", next_at) },
     { id: "block", title: "It forges its first block", isDone: false, about: due("active", turn.at) },
   ];
-  const aside = html`<span class="soft small">${steps.filter((it) => it.isDone).length} of ${steps.length} done</span>`;
+  const aside = `${steps.filter((it) => it.isDone).length} of ${steps.length} done`;
   return html`<${Card} id="registering" title="Register this board" aside=${aside}><${Checklist} steps=${steps} /><//>`;
 }
 
 /** What the ledger has. Somebody can copy a pending registration and be first, so this is never hidden. @param {Props} props */
 export function Registered(props) {
-  const {
-    address,
-    registration: { entry, stage, voting },
-    transaction,
-  } = props.masternode;
+  const { address, registration, transaction, wallet } = props.masternode;
+  const { entry, stage, voting } = registration;
   return (
     entry &&
     html`<${Card} id="registered" title=${stage === "ended" || stage === "ending" ? "What was registered" : "Registration"}>
       <dl class="facts">
-        <dt>Owner</dt><dd><code>${entry.owner}</code></dd>
-        <dt>Rewards to</dt><dd>${entry.reward === entry.owner ? "the owner" : html`<code>${entry.reward}</code>`}</dd>
+        <dt>${wallet?.coin ? "Collateral" : "Owner"}</dt><dd><code>${entry.owner}</code></dd>
+        <dt>Rewards to</dt><dd>${entry.reward === entry.owner && !wallet?.coin ? "the owner" : html`<code>${entry.reward}</code>`}</dd>
         <dt>Weight</dt><dd>${entry.weight}${voting && ", with a vote on seals"}</dd>
         <dt>This board</dt><dd><code>${address}</code><br /><span class="soft">${entry.ip !== "0.0.0.0" && `at ${entry.ip}:${entry.port}`}</span></dd>
       </dl>
@@ -190,19 +205,20 @@ export function Registered(props) {
   );
 }
 
-/** @param {{overview: Overview}} props */
-export function Unregister({ overview }) {
-  const { masternode, error } = useMasternode(overview);
+export function Unregister() {
+  const { masternode, error } = useMasternode();
   /** @param {Masternode} it */
-  function steps({ registration, leave, register_with }) {
+  function steps({ registration, leave, wallet }) {
     if (!["seen", "counted", "active"].includes(registration.stage))
       return html`<p>${registration.message} ${registration.next}</p>`;
     return html`
       ${
-        leave && !register_with
+        leave
           ? html`<p>With your wallet, send 0 coins from <code>${leave.from}</code> to itself, with these two fields. Spending the collateral has the same effect.</p>
               <${WalletFields} ...${leave} />`
-          : html`<p>Spend the collateral with your wallet. That ends the registration.</p>`
+          : html`<p>Spend the collateral with your wallet. That ends the registration.</p>
+              <p>If the wallet has locked it, unlock it under coin control, or use the tool's <code>leave</code>, which does both.</p>
+              ${wallet?.leave_command && html`<${Command} text=${wallet.leave_command} wallet=${wallet} />`}`
       }
       <p class="note warn">Keep this board running until its registration has ended. Until then, the network counts on its vote.</p>
     `;

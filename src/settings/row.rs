@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use hypernode_core::internal::Coin;
 use hypernode_core::types::pow::AddressForms;
 
 use super::Settings;
@@ -13,6 +14,8 @@ pub(crate) struct Given<'a> {
     pub path: PathBuf,
     /// The PoW addresses that the network accepts.
     pub forms: AddressForms,
+    /// The coin that the network names.
+    pub coin: Option<Coin>,
 }
 
 /// One row of the table of settings.
@@ -49,7 +52,7 @@ pub(crate) struct OnPage {
 
 impl Given<'_> {
     pub(crate) fn text(text: &str) -> Given<'_> {
-        Given { text: text.trim(), path: text.into(), forms: AddressForms::All }
+        Given { text: text.trim(), path: text.into(), forms: AddressForms::All, coin: None }
     }
 }
 

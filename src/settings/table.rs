@@ -28,7 +28,7 @@ use super::followed::parse_followed;
 use super::log_levels::LogLevels;
 use super::mailbox::{MailboxChoice, parse_stun_servers};
 use super::memory::MemoryClass;
-use super::pow_address::parse_pow_address;
+use super::pow_address::{parse_owner, parse_reward};
 use super::row::Form::{List, Path, Switch, Text};
 use super::row::{Given, Row, key, settings};
 use super::value::{self, AUTO, CompactAfter, HttpPortConfig, parse_bool};
@@ -99,9 +99,9 @@ settings! {
     Readers => readers: Vec<LedgerReader> = from_text(LedgerReader::parse_list),
         key("readers", List).default("");
     /// `/v1/masternode` can set this and `reward`.
-    Owner => owner: Option<String> = pow_address,
+    Owner => owner: Option<String> = owner_address,
         key("owner", Text);
-    Reward => reward: Option<String> = pow_address,
+    Reward => reward: Option<String> = reward_address,
         key("reward", Text);
     SecondContact => second_contact: Option<Contact> = optional(parse_contact_leniently),
         key("second_contact", Text)
@@ -145,8 +145,12 @@ fn optional_path(given: &Given) -> Result<Option<PathBuf>, String> {
     Ok((!given.text.is_empty()).then(|| given.path.clone()))
 }
 
-fn pow_address(given: &Given) -> Result<Option<String>, String> {
-    parse_pow_address(given.text, given.forms)
+fn owner_address(given: &Given) -> Result<Option<String>, String> {
+    parse_owner(given.text, given.forms, given.coin.as_ref())
+}
+
+fn reward_address(given: &Given) -> Result<Option<String>, String> {
+    parse_reward(given.text, given.forms, given.coin.as_ref())
 }
 
 fn to_strings(values: impl IntoIterator<Item = impl ToString>) -> Vec<String> {

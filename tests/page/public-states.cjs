@@ -34,7 +34,11 @@ const DATA = `203.0.113.1:6969:${address}`;
 
 /** A member that earns. @param {any} node the answers of a node among friends */
 function earning(node) {
-  Object.assign(node.overview, { network: "coin", public: true, member_count: 500 });
+  Object.assign(node.overview, {
+    network: "coin",
+    public: true,
+    member_count: 500,
+  });
   node.overview.members[0].name = address.slice(0, 8);
   node["v1/members"] = {
     own: address,
@@ -43,13 +47,24 @@ function earning(node) {
     requests: [],
     decisions: [],
   };
-  node["v1/settings"] = { contact: "https://ntfy.sh/x", system_time_zone: "UTC", follow: [], configured: [] };
+  node["v1/settings"] = {
+    contact: "https://ntfy.sh/x",
+    system_time_zone: "UTC",
+    follow: [],
+    configured: [],
+  };
   node["v1/invitations"] = {
-    port: { state: "closed", number: 6969, local_ip: "192.168.1.11", router_ip: "192.168.1.1" },
+    port: {
+      state: "closed",
+      number: 6969,
+      local_ip: "192.168.1.11",
+      router_ip: "192.168.1.1",
+    },
   };
   node["v1/masternode"] = {
     address,
     register_with: null,
+    wallet: null,
     transaction: null,
     warnings: [],
     given: { owner, reward: null, ip: null, configured: false },
@@ -94,7 +109,10 @@ function earning(node) {
         missed_slots: 1,
       },
     },
-    ledger: { fresh: true, message: "The readers' newest block is 44120, mined a minute ago." },
+    ledger: {
+      fresh: true,
+      message: "The readers' newest block is 44120, mined a minute ago.",
+    },
     quorum: {
       state: "safe",
       weight: 979,
@@ -106,7 +124,10 @@ function earning(node) {
       stuck: null,
       readers_needed: 2,
       restart_keys: 3,
-      readers: [1, 2, 3].map((it) => ({ host: `reader${it}.example.org:6969`, state: "agrees" })),
+      readers: [1, 2, 3].map((it) => ({
+        host: `reader${it}.example.org:6969`,
+        state: "agrees",
+      })),
     },
   };
   return node;
@@ -119,7 +140,8 @@ function publicStates(village) {
     const node = earning(village());
     const answer = node["v1/masternode"];
     for (const [key, value] of changes.flatMap(Object.entries))
-      answer[key] = value?.constructor === Object ? { ...answer[key], ...value } : value;
+      answer[key] =
+        value?.constructor === Object ? { ...answer[key], ...value } : value;
     return node;
   }
   const outside = {
@@ -147,7 +169,10 @@ function publicStates(village) {
       cause: "bad_port",
       data: "<b>no port</b>",
     },
-    transaction: { verdict: "no_collateral", message: "0.011 coins are missing." },
+    transaction: {
+      verdict: "no_collateral",
+      message: "0.011 coins are missing.",
+    },
   };
   const seen = {
     registration: {
@@ -160,6 +185,12 @@ function publicStates(village) {
   };
   const byCommand = {
     register_with: "register",
+    wallet: {
+      coin: null,
+      choices: [],
+      leave_command: null,
+      network_file: 'name = "coin"',
+    },
     given: { owner: null },
     transaction: { command: `python3 bitcoin_ledger.py register ${DATA}` },
   };
@@ -185,11 +216,23 @@ function publicStates(village) {
     ],
     "holder-send": [holder(outside), "", "It would be accepted", "1 of 5 done"],
     "holder-no-ip": [
-      holder(outside, { transaction: { data: null, verdict: "no_ip", message: "No IP address is known." } }),
+      holder(outside, {
+        transaction: {
+          data: null,
+          verdict: "no_ip",
+          message: "No IP address is known.",
+        },
+      }),
       "",
       "as your router shows it",
     ],
-    "holder-command": [holder(outside, byCommand), "", "Run this where your wallet is", "0 of 4 done"],
+    "holder-command": [
+      holder(outside, byCommand),
+      "",
+      "Run this where your wallet is",
+      "Download coin.toml",
+      "0 of 4 done",
+    ],
     "holder-refused": [
       holder(outside, refused),
       "",
@@ -197,14 +240,25 @@ function publicStates(village) {
       "Send a new registration",
       "0.011 coins are missing",
     ],
-    "holder-seen": [holder(outside, seen), "", "2 of 5 done", "Expected in about"],
+    "holder-seen": [
+      holder(outside, seen),
+      "",
+      "2 of 5 done",
+      "Expected in about",
+    ],
     "holder-copied": [
-      holder({ warnings: [{ message: "Another owner has registered this node.", action: "" }] }),
+      holder({
+        warnings: [
+          { message: "Another owner has registered this node.", action: "" },
+        ],
+      }),
       "",
       "Check your registration",
     ],
     "holder-unsure": [
-      holder({ quorum: { state: "unknown", message: "No voter was heard yet." } }),
+      holder({
+        quorum: { state: "unknown", message: "No voter was heard yet." },
+      }),
       "",
       "No voter was heard yet",
     ],
@@ -235,7 +289,8 @@ async function checkPublicState(tab, name) {
   const [text] = await tab.texts("#page");
   assert.doesNotMatch(text, WORDS_FOR_FRIENDS, name);
   assert.equal(text.includes("is well"), name === "holder-well", name);
-  if (["holder-new", "holder-send", "holder-members"].includes(name)) await tab.checkKeyboard();
+  if (["holder-new", "holder-send", "holder-members"].includes(name))
+    await tab.checkKeyboard();
   if (name === "holder-members") await useListOfMembers(tab);
 }
 

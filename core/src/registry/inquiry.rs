@@ -140,8 +140,8 @@ impl Inquiry {
     }
 
     pub(crate) fn set_intended(&mut self, intended: IntendedRegistration) {
-        let forms = self.network.address_forms();
-        self.question.owner = intended.owner.as_deref().and_then(|it| forms.read(it));
+        self.question.owner =
+            intended.owner.as_deref().and_then(|it| self.network.read_given_address(it));
         self.intended = intended;
         (self.owner_waits_since, self.visit_began_at) = (None, None);
         self.next_tick_at = Monotonic(0);

@@ -32,6 +32,7 @@ use crate::types::checkpoint::Registered;
 use crate::types::extension::inquiry::Facts;
 use crate::types::key::PublicKey;
 use crate::types::network::Network;
+use crate::types::pow::coin::Coin;
 use crate::types::pow::{LedgerTip, PowAddress};
 
 pub use outlook::{LedgerFreshness, QuorumMargin, QuorumState, Turn};
@@ -181,13 +182,22 @@ impl HolderInputs<'_> {
         newest.filter(|_| matches!(stage, Stage::Seen | Stage::Counted | Stage::Active))
     }
 
-    /// An address as the wallet writes it. An entry holds only the digest of a `Bis1` address, so a
-    /// text is taken only if it has that digest.
+    /// An address as the wallet writes it. An entry may hold only a digest of that, so a text is
+    /// taken only if it has this digest.
     fn text_of(&self, address: &PowAddress) -> String {
         let reported = self.facts().into_iter().flat_map(|it| it.address_texts.iter().flatten());
         let mut texts = reported.chain(&self.intended.owner).chain(&self.intended.reward);
+        if let Some(coin) = self.coin() {
+            let mut shown = texts.map(|it| coin.show(it).unwrap_or_else(|| it.clone()));
+            let text = shown.find(|it| coin.read(it) == Some(*address));
+            return text.unwrap_or_else(|| "(not known yet)".to_owned());
+        }
         let text = texts.find(|it| self.network.address_forms().read(it) == Some(*address));
         text.cloned().unwrap_or_else(|| address.to_string())
+    }
+
+    fn coin(&self) -> Option<&Coin> {
+        Coin::of(self.network)
     }
 
     /// Whether more than two rounds of blocks are missing, so that our sealed state is history.

@@ -25,6 +25,7 @@ use crate::rules::registration::{IpRule, Registration, Removal, Terms, Verdict};
 use crate::types::address::Address;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered};
 use crate::types::network::{DEFAULT_COLLATERAL, Network};
+use crate::types::pow::coin::{Coin, hash_preimage};
 use crate::types::pow::{AddressForms, COIN, Order, OrderKind, PowAddress, PowBlock, PowRow};
 
 /// The default of [`Network::collateral`]: the coins to hold for each unit of weight.
@@ -51,6 +52,8 @@ pub struct Registry {
     collateral_units: i128,
     /// The text of each `Bis1` address ever registered. Former members may still be owed rewards.
     address_texts: BTreeMap<PowAddress, String>,
+    /// The same for the outpoints and scripts of Bitcoin's relatives (`types/pow/coin.rs`).
+    preimages: BTreeMap<PowAddress, String>,
     balances: Balances,
     /// The registered members. `owners` has exactly one entry for each of them.
     by_owner: BTreeMap<PowAddress, Registered>,
@@ -83,6 +86,13 @@ pub struct Applied {
     pub verdicts: Vec<Verdict>,
     /// Masternodes dropped because their owner holds too little, sorted by owner.
     pub dropped: Vec<Registered>,
+}
+
+impl Coin {
+    /// An owner or a reward address as a wallet writes it, if it was ever in this registry.
+    pub fn look_up(&self, registry: &Registry, address: &PowAddress) -> Option<String> {
+        self.show(registry.preimage_of(address)?)
+    }
 }
 
 impl Scope {
@@ -123,6 +133,7 @@ impl Registry {
             ip_rule: IpRule::Unique,
             collateral_units: COLLATERAL * COIN,
             address_texts: BTreeMap::new(),
+            preimages: BTreeMap::new(),
             balances: Balances::default(),
             by_owner: BTreeMap::new(),
             owners: BTreeMap::new(),
@@ -159,15 +170,20 @@ impl Registry {
         Some(self)
     }
 
-    /// Adds the texts of `Bis1` addresses.
+    /// Adds the texts of `Bis1` addresses, and preimages.
     pub(crate) fn with_address_texts(mut self, texts: &[String]) -> Registry {
         texts.iter().for_each(|text| self.remember_address_text(text));
         self
     }
 
-    /// The texts of all `Bis1` addresses that were ever registered.
+    /// The texts of all `Bis1` addresses and preimages that were ever registered.
     pub(crate) fn address_texts(&self) -> impl Iterator<Item = &String> {
-        self.address_texts.values()
+        self.address_texts.values().chain(self.preimages.values())
+    }
+
+    /// The option of a registration's row whose hash is this owner or reward address.
+    pub(crate) fn preimage_of(&self, address: &PowAddress) -> Option<&String> {
+        self.preimages.get(address)
     }
 
     /// An address as the ledger writes it. A `Bis1` address that was never registered here is shown
@@ -300,6 +316,11 @@ impl Registry {
         let weight = self.judge(&registration)?;
         Registration::address_texts(order).for_each(|text| self.remember_address_text(text));
         let Registration { owner, endpoint, address, reward } = registration;
+        // On the older form, our answers must equal those of readers that know no preimages.
+        if self.ip_rule == IpRule::Hint {
+            let fits = |it: &&str| hash_preimage(it).is_some_and(|it| it == owner || it == reward);
+            order.data.split(',').filter(fits).for_each(|text| self.remember_address_text(text));
+        }
         let (ip, port) = (*endpoint.ip(), endpoint.port());
         let entry =
             Registered { address, name: None, ip, port, weight, owner, reward, since: height };
@@ -332,6 +353,8 @@ impl Registry {
     fn remember_address_text(&mut self, text: &str) {
         if let Some(address) = self.address_forms.read(text).filter(PowAddress::is_digest) {
             self.address_texts.insert(address, text.to_owned());
+        } else if let Some(address) = hash_preimage(text) {
+            self.preimages.insert(address, text.to_owned());
         }
     }
 

@@ -14,6 +14,7 @@ use super::host_port::HostPort;
 use super::key::PublicKey;
 use super::name::Name;
 use super::pow::AddressForms;
+use super::pow::coin::Coin;
 
 mod bounds;
 pub(crate) mod file;
@@ -77,6 +78,7 @@ pub struct Network {
     restart_keys: Vec<PublicKey>,
     trust_list: Option<trust_list::ListMark>,
     register_command: Option<String>,
+    coin: Option<Coin>,
     address_forms: AddressForms,
     collateral: u64,
     id: Hash,

@@ -16,6 +16,7 @@ use super::hash::Hash;
 use super::hex;
 
 mod bis1;
+pub(crate) mod coin;
 mod tip;
 
 pub use bis1::AddressForms;

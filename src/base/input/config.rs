@@ -8,6 +8,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use hypernode_core::internal::Coin;
 use hypernode_core::types::host_port;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::AddressForms;
@@ -139,8 +140,9 @@ impl Layers {
             let Some(setting) = self.raw.get(key) else { continue };
             let is_address = matches!(key, SettingKey::Owner | SettingKey::Reward);
             let network = is_address.then(|| self.network().ok()).flatten();
+            let coin = network.as_ref().and_then(|it| Coin::of(it).cloned());
             let forms = network.map_or(AddressForms::All, |it| it.address_forms());
-            let given = Given { text: setting.text.trim(), path: self.path(key), forms };
+            let given = Given { text: setting.text.trim(), path: self.path(key), forms, coin };
             settings.set(key, &given).map_err(|why| {
                 let message = format!("{}: {}: {why}", setting.source, key.name());
                 Failure::new(Exit::Configuration, "configuration", message)

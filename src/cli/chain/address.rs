@@ -34,7 +34,8 @@ pub(crate) struct Address {
     #[argh(option)]
     pub check: Option<String>,
 
-    /// address or name of a member, or a public key in hex: 32 bytes, or 64 of the Python network
+    /// address or name of a member, its reward address on one of Bitcoin's relatives, or a public
+    /// key in hex: 32 bytes, or 64 of the Python network
     #[argh(positional)]
     pub subject: Option<String>,
 }

@@ -2,6 +2,7 @@
 //! were there.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
@@ -101,7 +102,7 @@ impl Rewards {
         let open = |path| PayoutDirectory::open(path, self.from.is_some());
         let payouts = self.payout.as_deref().map(open).transpose()?;
         payouts.iter().for_each(PayoutDirectory::warn_of_missing_files);
-        let period =
+        let mut period =
             self.fetch_period(&api, payouts.as_ref().and_then(PayoutDirectory::next_round))?;
         let FiguresDocument { from, to, rounds, .. } = period.figures;
         if payouts.is_some() {
@@ -116,6 +117,7 @@ impl Rewards {
             return Err(empty_period_failure(from > to, is_quiet));
         }
         let (network_id, amount) = (period.network_id, self.amount.unwrap_or(DEFAULT_AMOUNT));
+        let coin_addresses = period.coin_addresses.take();
         let rewards = share(amount, period.into_payees())?;
         let mut answer = Answer { from, to, amount: format_amount(amount), rewards, file: None };
         answer.file = payouts.map(|it| it.write(network_id, &answer)).transpose()?;
@@ -132,7 +134,12 @@ impl Rewards {
             };
             out.line(format_args!(
                 "{what} for {period} ({counted} with blocks)\n\n{}",
-                render_table(&answer.rewards, out.columns(), self.amount.is_none())
+                render_table(
+                    &answer.rewards,
+                    coin_addresses.as_ref(),
+                    out.columns(),
+                    self.amount.is_none()
+                )
             ))?;
             if let Some(own) = status.filter(|_| self.amount.is_none()) {
                 out.line(format_args!("\n{}", describe_own_share(&answer.rewards, &own.address)))?;
@@ -253,13 +260,24 @@ fn print_csv(rewards: &[Reward], out: &mut Output) -> Result<(), Failure> {
 }
 
 /// A table that is wider than `columns` gets short addresses, but only if it shows percentages:
-/// whoever pays amounts needs the whole addresses.
-fn render_table(rewards: &[Reward], columns: usize, is_percent: bool) -> String {
+/// whoever pays amounts needs the whole addresses. Those of the coin stay whole, to be searched for.
+fn render_table(
+    rewards: &[Reward],
+    coin_addresses: Option<&BTreeMap<String, String>>,
+    columns: usize,
+    is_percent: bool,
+) -> String {
     let render = |show: fn(&str) -> String| {
         let unit = if is_percent { ">percent" } else { ">amount" };
         let mut table = Table::new(&["member", ">rounds", unit, "to"]);
         for Reward { name, address, reward_address, rounds, amount } in rewards {
-            let to = reward_address.as_deref().map_or_else(|| "-".to_owned(), show);
+            let to = match (reward_address, coin_addresses) {
+                (None, _) => "-".to_owned(),
+                (Some(hash), Some(known)) => {
+                    known.get(hash).map_or("(not known here)", String::as_str).to_owned()
+                }
+                (Some(address), None) => show(address),
+            };
             table.add_row(vec![
                 title(*name, &show(address)),
                 rounds.to_string(),

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_core::internal::Coin;
 use hypernode_core::types::cold_key::ColdAnswer;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
@@ -229,7 +230,7 @@ impl Join {
         out.line(match (node.config_existed, updated) {
             (true, true) => "Its network file is updated.".to_owned(),
             (true, false) => "It is on this network already, so nothing has changed.".to_owned(),
-            (false, _) if network.register_command().is_some() => {
+            (false, _) if network.register_command().is_some() || Coin::of(network).is_some() => {
                 format!(
                     "Once it runs, its page and `hypernode status{config}` show how to register it."
                 )

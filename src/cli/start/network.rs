@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_core::internal::Coin;
 use hypernode_core::internal::network::{GenesisRules, genesis_rules};
 use hypernode_core::internal::trust::list_number;
 use hypernode_core::types::key::PublicKey;
@@ -134,6 +135,7 @@ struct NetworkReport<'a> {
     /// The number of the trust list that the file stands for, or 0. A node may follow a later one.
     trust_list: u32,
     register_with: Option<&'a str>,
+    coin: Option<String>,
 }
 
 /// A checkpoint that the network file lists.
@@ -266,6 +268,7 @@ fn report(network: &Definition) -> NetworkReport<'_> {
         restart_keys: network.restart_keys(),
         trust_list: list_number(network),
         register_with: network.register_command(),
+        coin: Coin::of(network).map(Coin::to_string),
     }
 }
 
@@ -320,6 +323,7 @@ fn print(network: &Definition, out: &mut Output) -> Result<(), Failure> {
             "trust list   {number}; `hypernode network trust` shows the node's newest"
         ))?;
     }
+    Coin::of(network).iter().try_for_each(|coin| out.line(format_args!("coin         {coin}")))?;
     if let Some(command) = network.register_command() {
         out.line(format_args!("to register  {command}"))?;
     }

@@ -89,9 +89,9 @@ impl Earning {
         replica: &Replica,
     ) -> bool {
         let network = &replica.network;
-        let read = |text: &Option<String>| network.address_forms().read(text.as_ref()?);
+        let read = |text: &Option<String>| network.read_given_address(text.as_ref()?);
         // A program that sends registrations chooses the owner itself.
-        let owner = read(&intended.owner).filter(|_| network.register_command().is_none());
+        let owner = read(&intended.owner).filter(|_| network.registers_by_operation());
         let is_unwanted = match read(&intended.reward) {
             Some(reward) => reward != entry.reward,
             None => owner.is_some_and(|it| it != entry.owner && it != entry.reward),

@@ -29,7 +29,7 @@ pub struct LedgerExtract {
     /// Whether `rows` and `dropped` reach back to the start of the ledger.
     pub complete: bool,
     registered: Vec<Registered>,
-    /// The `Bis1` addresses whose digests the entries hold.
+    /// The `Bis1` addresses and the preimages whose digests the entries hold.
     address_texts: Vec<String>,
     /// The requested address with its balance in coins.
     balance: Option<(PowAddress, String)>,
@@ -94,13 +94,14 @@ impl LedgerFollower {
         let last_entry = entry.or(ending.as_ref().map(|it| it.entry));
         let changed_at = entry.map(|it| it.since).or(ending.as_ref().map(|it| it.height));
         let owned = question.owner.and_then(|owner| registry.entry_owned_by(&owner));
+        let text_of =
+            |it| registry.preimage_of(&it).cloned().unwrap_or_else(|| registry.text_of(&it));
         let facts = Facts {
             refusal: self.refusal_of(node, question.owner.or(last_entry.map(|it| it.owner))),
             other_node: owned.map(|it| it.address).filter(|it| it != node),
             has_forgotten_rows: !self.history.is_complete(),
             is_ip_taken: question.ip.is_some_and(|ip| registry.is_ip_taken(ip)),
-            address_texts: last_entry
-                .map(|it| [it.owner, it.reward].map(|it| registry.text_of(&it))),
+            address_texts: last_entry.map(|it| [it.owner, it.reward].map(text_of)),
             entry,
             ending,
         };

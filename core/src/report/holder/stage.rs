@@ -233,6 +233,10 @@ impl HolderInputs<'_> {
 
     fn refused(&self, row: &RefusedRow) -> RegistrationStatus {
         let next = match &*row.code {
+            "no_collateral" if self.needs_exact_output(row) => {
+                "It has cost only the fee. Send it again with exactly one output of the amount \
+                 shown, and do not let the wallet take the fee from that."
+            }
             "no_collateral" => "Add coins, also for the fee, and send it again.",
             "sender_taken" => "Unregister the other node first, or use another owner.",
             "ip_taken" => "Each member needs an IP of its own. Send it again with another one.",
@@ -246,14 +250,25 @@ impl HolderInputs<'_> {
         let answer = self.answer(Stage::Refused, self.describe_refusal(row), None);
         RegistrationStatus {
             height: Some(row.height),
-            missing: (row.missing > 0).then(|| coins(row.missing)),
-            data: Some(row.data.clone()),
+            missing: (row.missing > 0 && !self.needs_exact_output(row)).then(|| coins(row.missing)),
+            data: self.coin().is_none().then(|| row.data.clone()),
             ..answer.with_cause(&row.code).with_next(next, None)
         }
     }
 
+    /// Whether the row stands for a transaction whose collateral is one output, and no balance.
+    fn needs_exact_output(&self, row: &RefusedRow) -> bool {
+        self.coin().is_some()
+            || !self.network.registers_by_operation() && row.data.contains(",script=")
+    }
+
     pub(super) fn describe_refusal(&self, row: &RefusedRow) -> String {
         let why = match &*row.code {
+            "no_collateral" if self.needs_exact_output(row) => &format!(
+                "exactly one of its outputs must hold {} coins times the weight, and none or \
+                 several did",
+                self.network.collateral()
+            ),
             "no_collateral" => &format!(
                 "after the fee, {} coins were missing from the collateral of {}",
                 coins(row.missing),
@@ -281,6 +296,7 @@ impl HolderInputs<'_> {
             OrderKind::Unregister => "request to unregister",
         };
         let sender = match &self.intended.owner {
+            _ if self.needs_exact_output(row) => String::new(),
             Some(owner) if *owner == row.sender => String::new(),
             Some(_) => format!(" It came from {}, not from the owner.", plain(&row.sender)),
             None => format!(" It came from {}.", plain(&row.sender)),
@@ -397,6 +413,9 @@ impl HolderInputs<'_> {
             return answer.with_next(next, None);
         };
         let (code, why, missing) = match cause {
+            EndCause::Sold { .. } if self.coin().is_some() => {
+                ("sold", "its collateral was spent".to_owned(), None)
+            }
             EndCause::Sold { missing } => {
                 let missing = coins(*missing);
                 let why = format!("the owner's balance fell {missing} coins below the collateral");

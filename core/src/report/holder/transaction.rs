@@ -39,7 +39,7 @@ pub struct RegisterTransaction {
     /// What the owner lacks for weight 1, or for a weight that the fee would cost.
     pub missing: Option<String>,
     pub weight: Option<u8>,
-    /// `ok`, `no_ip`, `no_owner`, `unchecked`, or the code with which it would be refused.
+    /// `ok`, `no_ip`, `no_owner`, `no_reward`, `unchecked`, or the code of its refusal.
     pub verdict: String,
     pub message: String,
 }
@@ -75,7 +75,7 @@ pub fn read_registration(order: &Order, network: &Network) -> Result<Registratio
 
 impl RegisterTransaction {
     pub(super) fn would_be_refused(&self) -> bool {
-        !matches!(&*self.verdict, "ok" | "no_ip" | "no_owner" | "unchecked")
+        !matches!(&*self.verdict, "ok" | "no_ip" | "no_owner" | "no_reward" | "unchecked")
     }
 }
 
@@ -93,8 +93,8 @@ impl Warning {
 impl HolderInputs<'_> {
     pub(super) fn register_transaction(&self) -> RegisterTransaction {
         let (intended, program) = (self.intended, self.network.register_command());
-        // Such a program chooses the owner, the reward address and the fee itself.
-        let is_by_wallet = program.is_none();
+        // On other coins, the transaction itself decides the owner and the fee.
+        let is_by_wallet = self.network.registers_by_operation();
         let known_ip = intended.ip.or(self.observed_ip);
         // Until it has heard of the ledger, a node with IPv4 may still learn its address.
         let goes_without = self.is_ip_a_hint() && (self.has_only_ipv6 || self.view.is_some());
@@ -132,7 +132,7 @@ impl HolderInputs<'_> {
     }
 
     pub(super) fn leave_transaction(&self, entry: &Registered) -> Option<LeaveTransaction> {
-        self.network.register_command().is_none().then(|| LeaveTransaction {
+        self.network.registers_by_operation().then(|| LeaveTransaction {
             from: self.text_of(&entry.owner),
             operation: OrderKind::Unregister.operation().to_owned(),
             data: format!("{}:{}", entry.endpoint(), entry.address),
@@ -158,8 +158,9 @@ impl HolderInputs<'_> {
             }));
         };
         let mut warnings = Vec::new();
+        let differs = |given: &str, held| self.network.read_given_address(given) != Some(held);
         let [owner, reward] = [entry.owner, entry.reward].map(|it| self.text_of(&it));
-        if let Some(given) = self.intended.owner.as_ref().filter(|it| **it != owner) {
+        if let Some(given) = self.intended.owner.as_ref().filter(|it| differs(it, entry.owner)) {
             let message = format!(
                 "This node is registered by {owner}, not by {given}, and its rewards go to {reward}."
             );
@@ -167,7 +168,7 @@ impl HolderInputs<'_> {
                           was first: set the node up again with a new key, and register that.";
             warnings.push(Warning::new("owner_differs", message, action));
         }
-        if let Some(given) = self.intended.reward.as_ref().filter(|it| **it != reward) {
+        if let Some(given) = self.intended.reward.as_ref().filter(|it| differs(it, entry.reward)) {
             let message = format!("The rewards of this node go to {reward}, not to {given}.");
             let action = "To change that, end the registration and register again.";
             warnings.push(Warning::new("reward_differs", message, action));
@@ -215,7 +216,13 @@ impl HolderInputs<'_> {
     /// Whether the ledger would accept the transaction: a code and a sentence.
     fn judge(&self, transaction: &RegisterTransaction) -> (&'static str, String) {
         let RegisterTransaction { ip, from, balance, missing, weight, .. } = transaction;
-        let is_by_wallet = self.network.register_command().is_none();
+        let is_by_wallet = self.network.registers_by_operation();
+        let reward = self.intended.reward.as_deref().unwrap_or_default();
+        if self.coin().is_some_and(|coin| coin.script_of(reward).is_err()) {
+            let message = "Give the address for your rewards. Take it from another wallet than the \
+                           collateral's, or spending a reward may spend the collateral.";
+            return ("no_reward", message.to_owned());
+        }
         let Some(ip) = *ip else {
             let message = "This node does not know its public IPv4 address yet. Wait until it has \
                            peers, or give the one that your router shows.";
@@ -254,6 +261,7 @@ impl HolderInputs<'_> {
             return refused("ip_taken", format!("another member is registered at {ip}"));
         }
         match (weight, missing) {
+            (None, None) if self.coin().is_some() => ("ok", "You can send it now.".to_owned()),
             (None, None) => ("ok", "Run the command where your wallet is.".to_owned()),
             (None, Some(missing)) => {
                 let why = format!("{missing} coins are missing for the collateral and the fee");

@@ -67,6 +67,7 @@ pub(crate) struct Facts {
     /// Whether old rows were evicted, so that an ending or a refusal may be missing.
     pub has_forgotten_rows: bool,
     /// The owner and the reward address of `entry` or `ending`, as the ledger writes them.
+    /// Where the row has their preimages (`types/pow/coin.rs`), it is these.
     pub address_texts: Option<[String; 2]>,
 }
 

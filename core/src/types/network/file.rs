@@ -25,6 +25,7 @@ use crate::types::host_port::{HostPort, PEERS_MAX};
 use crate::types::key::PublicKey;
 use crate::types::name::Name;
 use crate::types::pow::AddressForms;
+use crate::types::pow::coin::Coin;
 
 /// The longest definition of a network, in bytes: 4,096 founders of 55 bytes, and 1 KiB for the
 /// rest.
@@ -71,6 +72,8 @@ struct NetworkFile {
     restart_keys: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     register_with: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    coin: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     rules: Option<GenesisRules>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -197,6 +200,7 @@ impl Network {
             restart_keys: Vec::new(),
             trust_list: None,
             register_with: None,
+            coin: None,
             checkpoint: Vec::new(),
         })
     }
@@ -300,6 +304,7 @@ fn to_file(network: &Network) -> NetworkFile {
             .collect(),
         trust_list: with_keys.and_then(|it| it.trust_list.clone()),
         register_with: with_keys.and_then(|it| it.register_command.clone()),
+        coin: network.coin.as_ref().map(ToString::to_string),
         name: network.name.clone(),
         origin: network.clock.origin.0 / 1000,
         slot_seconds: network.clock.slot_ms / 1000,
@@ -341,6 +346,7 @@ fn validate(file: NetworkFile) -> Result<Network, NetworkError> {
     if let Some(rules) = file.rules {
         rules.check(&clock, file.source).map_err(|bound| value_error(None, bound))?;
     }
+    let coin = parse_coin(&file).map_err(|why| value_error(None, ("coin", why.to_owned())))?;
     let profile = file.kind.as_deref().map(Profile::from_name).transpose();
     let mut network = Network {
         id: Default::default(),
@@ -363,6 +369,7 @@ fn validate(file: NetworkFile) -> Result<Network, NetworkError> {
         restart_keys: Vec::new(),
         trust_list: file.trust_list,
         register_command: None,
+        coin,
     };
     network.parse_trusted_keys(&file.readers, &file.restart_keys)?;
     if let Some(command) = &file.register_with {
@@ -373,6 +380,13 @@ fn validate(file: NetworkFile) -> Result<Network, NetworkError> {
     }
     network.id = hash("network", &[&network.definition()]);
     Ok(network)
+}
+
+fn parse_coin(file: &NetworkFile) -> Result<Option<Coin>, &'static str> {
+    if file.coin.is_some() && (file.rules.is_none() || file.source != Source::Ledger) {
+        return Err("only for a file with the tables [rules] and [ledger]; remove it");
+    }
+    file.coin.as_deref().map(str::parse).transpose()
 }
 
 fn syntax_error(text: &str, error: &toml::de::Error) -> NetworkError {

@@ -2,15 +2,42 @@
 //! data as Bismuth's does. A node only shows it to its owner, and never runs it.
 //!
 //! Like the keys in `trusted.rs`, it is no part of the id, and a comment in the older form.
+//!
+//! A relative of Bitcoin needs no such command if the file names its [`Coin`]. That is no part of
+//! the id either, and only the new form has it.
 
 use super::trusted::labelled_comments;
 use super::{Network, NetworkError};
+use crate::types::pow::PowAddress;
+use crate::types::pow::coin::Coin;
 
 const LABEL: &str = "Register with";
 /// The longest command. People must be able to read it before they run it.
 const COMMAND_BYTES_MAX: usize = 200;
 
+impl Coin {
+    /// The coin that a network's file names.
+    pub fn of(network: &Network) -> Option<&Coin> {
+        network.coin.as_ref()
+    }
+
+    /// Names the coin of a network, which keeps its id.
+    pub fn put_into(self, network: &mut Network) {
+        network.coin = Some(self);
+    }
+}
+
 impl Network {
+    /// Whether the owner registers by sending an operation and data, as on Bismuth.
+    pub(crate) fn registers_by_operation(&self) -> bool {
+        self.register_command.is_none() && self.coin.is_none()
+    }
+
+    /// Reads an owner or a reward address that a holder has given, also in the coin's own form.
+    pub(crate) fn read_given_address(&self, text: &str) -> Option<PowAddress> {
+        self.address_forms.read(text).or_else(|| self.coin.as_ref()?.read(text))
+    }
+
     /// The command that registers a node when `IP:PORT:ADDRESS` is appended, if the file names one.
     pub fn register_command(&self) -> Option<&str> {
         self.register_command.as_deref()

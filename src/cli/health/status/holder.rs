@@ -12,6 +12,7 @@ use hypernode_core::types::text::plain;
 use super::Lines;
 use crate::base::text::output::shell_quote;
 use crate::documents::MasternodeDocument;
+use crate::documents::wallet::WeightChoice;
 use crate::units::duration::words;
 
 /// Adds all answers for the holder.
@@ -22,7 +23,7 @@ pub(super) fn add_holder(
     config: Option<&Path>,
 ) {
     let HolderStatus { turn, ledger, quorum, registration, registry, .. } = &document.status;
-    add_registration(lines, &document.status, now, config);
+    add_registration(lines, document, 1, now, config);
     if registration.voting || turn.every_ms.is_some() || registration.stage == Stage::Active {
         lines.add("turn", &turn.message, true);
     }
@@ -39,13 +40,17 @@ pub(super) fn add_holder(
     lines.add("quorum", &quorum.message, quorum.state == QuorumState::Safe);
 }
 
-/// Adds where the registration stands, and what to send.
+/// Adds where the registration stands, and what to send. `weight` counts only where the
+/// transaction names it.
 pub(crate) fn add_registration(
     lines: &mut Lines,
-    holder: &HolderStatus,
+    document: &MasternodeDocument,
+    weight: u8,
     now: Timestamp,
     config: Option<&Path>,
 ) {
+    let (holder, coin) =
+        (&document.status, document.wallet.as_ref().filter(|it| it.coin.is_some()));
     let (registration, style) = (&holder.registration, lines.style);
     let title = plain(&registration.title);
     let title = match registration.stage {
@@ -65,10 +70,17 @@ pub(crate) fn add_registration(
         lines.add("next", &format!("{next}{when}"), true);
     }
     if let Some(entry) = &registration.entry {
-        lines.add_unwrapped("owner", &entry.owner);
+        lines.add_unwrapped(if coin.is_some() { "output" } else { "owner" }, &entry.owner);
         lines.add_unwrapped("reward to", &entry.reward);
     }
-    holder.transaction.iter().for_each(|transaction| lines.add_transaction(transaction, config));
+    if let Some(transaction) = &holder.transaction {
+        match coin.map(|it| it.choices.iter().find(|it| it.weight == weight)) {
+            Some(Some(choice)) => lines.add_choice(choice),
+            Some(None) => {}
+            None => lines.add_transaction(transaction),
+        }
+        lines.add_verdict(transaction, config);
+    }
     holder.warnings.iter().for_each(|warning| lines.add("warning", &warning.text(), false));
 }
 
@@ -82,8 +94,25 @@ pub(super) fn remove_repeated_reasons(holder: &HolderStatus, verdict: &mut Verdi
 }
 
 impl Lines {
-    fn add_transaction(&mut self, transaction: &RegisterTransaction, config: Option<&Path>) {
-        let RegisterTransaction { collateral, message, verdict, .. } = transaction;
+    fn add_choice(&mut self, WeightChoice { weight, amount, payload, command }: &WeightChoice) {
+        self.add(
+            "weight",
+            &format!("{weight}; `registry register --weight N` shows another"),
+            true,
+        );
+        let outputs = format!(
+            "One transaction with two outputs: exactly {amount} coins to a wallet of yours that you \
+             use for nothing else, and an OP_RETURN with this payload in hex."
+        );
+        self.add("send", &outputs, true);
+        self.add_unwrapped("payload", payload);
+        self.add_unwrapped("or run", command);
+        let advice = "This node's page has that tool at /page/bitcoin_ledger.py. Set --rpc and \
+                      --cookie for your wallet. For a cold wallet, add --psbt FILE.";
+        self.add("", advice, true);
+    }
+
+    fn add_transaction(&mut self, transaction: &RegisterTransaction) {
         if let Some(command) = &transaction.command {
             self.add_unwrapped("run", command);
         } else if let Some(data) = &transaction.data {
@@ -91,6 +120,10 @@ impl Lines {
             self.add_unwrapped("operation", &transaction.operation);
             self.add_unwrapped("data", data);
         }
+    }
+
+    fn add_verdict(&mut self, transaction: &RegisterTransaction, config: Option<&Path>) {
+        let RegisterTransaction { collateral, message, verdict, .. } = transaction;
         let mut needs = format!("{collateral} coins for each unit of weight");
         needs.extend(transaction.fee.iter().map(|fee| format!(", and a fee of {fee}")));
         needs.extend(transaction.balance.iter().map(|it| format!("; the owner has {it}")));
@@ -98,6 +131,7 @@ impl Lines {
         self.add("verdict", message, verdict == "ok");
         let option = match verdict.as_str() {
             "no_owner" => "--owner ADDRESS",
+            "no_reward" => "--reward ADDRESS",
             "no_ip" => "--ip IP",
             _ => return,
         };

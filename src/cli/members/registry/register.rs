@@ -4,6 +4,7 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_core::internal::Coin;
 use hypernode_core::internal::network::begins_with_todays_rules;
 use hypernode_core::internal::report::holder::{read_registration, registration_fee};
 use hypernode_core::rules::registration::{Registration, Verdict};
@@ -24,6 +25,7 @@ use crate::base::input::network_file;
 use crate::base::text::output::Output;
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::GivenChange;
+use crate::documents::wallet::tool_options;
 use crate::settings::pow_address::has_bad_checksum;
 use crate::units::number::parse_unsigned;
 
@@ -51,6 +53,10 @@ pub(crate) struct Register {
     /// who is to receive its rewards on the PoW chain; the owner by default
     #[argh(option)]
     pub reward: Option<String>,
+
+    /// on one of Bitcoin's relatives: 1, 2 or 3 times the collateral; 1 by default
+    #[argh(option, from_str_fn(parse_weight))]
+    pub weight: Option<u8>,
 
     /// the PoW ledger, to check collateral and who has registered
     #[argh(option)]
@@ -105,8 +111,9 @@ impl Register {
         if !is_offline && self.ledger.is_none() && matches!(extent, ReplayExtent::Everything) {
             let api = global.client()?;
             let change = GivenChange { owner: self.owner, reward: self.reward, ip: self.ip };
-            return prepare_registration(&api, &change, global, out);
+            return prepare_registration(&api, &change, self.weight, global, out);
         }
+        self.refuse_coin_offline(global)?;
         let report = self.check_offline(global, extent)?;
         if global.json {
             out.json("registry.register", &report)?;
@@ -114,6 +121,21 @@ impl Register {
             print(&report, out)?;
         }
         Ok(if report.code == "ok" { Exit::Done } else { Exit::Failed })
+    }
+
+    /// Bitcoin's relatives have no operation and data that could be checked without a node.
+    fn refuse_coin_offline(&self, global: &GlobalOptions) -> Result<(), Failure> {
+        let network = self.network_of(global, self.address.as_deref().unwrap_or_default()).ok();
+        let action = match network.as_ref().and_then(Coin::of) {
+            Some(coin) => format!(
+                "give only --reward and --weight, or run `hypernode-wallet register --reward \
+                 ADDRESS {} IP:PORT:NODE`",
+                tool_options(coin, "FILE")
+            ),
+            None if self.weight.is_some() => "leave out --weight".to_owned(),
+            None => return Ok(()),
+        };
+        Err(Failure::usage("only the running node shows such a registration").action(action))
     }
 
     fn check_offline(
@@ -263,6 +285,11 @@ impl RegisterReport {
         };
         Ok(())
     }
+}
+
+fn parse_weight(text: &str) -> Result<u8, String> {
+    let weight = text.trim().parse().ok().filter(|it| (1..=WEIGHT_MAX).contains(it));
+    weight.ok_or_else(|| "expected 1, 2 or 3".to_owned())
 }
 
 /// How many units are missing for the weight that a balance would have without the fee.

@@ -83,6 +83,7 @@ fn fetch_replay(
 pub(super) fn prepare_registration(
     api: &ApiClient,
     change: &GivenChange,
+    weight: Option<u8>,
     global: &GlobalOptions,
     out: &mut Output,
 ) -> CommandResult {
@@ -90,26 +91,38 @@ pub(super) fn prepare_registration(
         api.post("/v1/masternode", change).map_err(name_bad_option)?;
     }
     let mut polls = 0..POLLS_MAX;
-    let (text, holder) = loop {
+    let (text, document) = loop {
         let text = api.fetch_text("/v1/masternode")?;
-        let holder = api::parse::<MasternodeDocument>(&text)?.status;
+        let document: MasternodeDocument = api::parse(&text)?;
+        let holder = &document.status;
         let is_unchecked = holder.transaction.as_ref().is_some_and(|it| it.verdict == "unchecked");
         if !is_unchecked || holder.ledger.fresh != Some(true) || polls.next().is_none() {
-            break (text, holder);
+            break (text, document);
         }
         sleep(POLL_PAUSE);
     };
+    let (holder, coin) =
+        (&document.status, document.wallet.as_ref().filter(|it| it.coin.is_some()));
+    if weight.is_some() && coin.is_none() {
+        return Err(Failure::usage("--weight is for a network whose file names its `coin`")
+            .action("leave it out"));
+    }
     if global.json {
         out.line(text)?;
     } else {
         let mut lines = Lines::new(out.style());
         holder::add_registration(
             &mut lines,
-            &holder,
+            &document,
+            weight.unwrap_or(1),
             SystemClock::start().now().wall,
             global.config(),
         );
         out.line(lines.render().trim_end())?;
+        if let Some(command) = coin.and_then(|it| it.leave_command.as_ref()) {
+            out.line("to leave  spend that output; if your wallet has locked it, run")?;
+            out.line(format_args!("          {}", plain(command)))?;
+        }
         if let Some(leave) = &holder.leave {
             let [operation, data] = [&leave.operation, &leave.data].map(|it| plain(it));
             out.line(format_args!("to leave  send {operation} from the owner, with the data"))?;
@@ -117,7 +130,9 @@ pub(super) fn prepare_registration(
         }
     }
     let is_well = match &holder.transaction {
-        Some(transaction) => matches!(&*transaction.verdict, "ok" | "unchecked" | "no_owner"),
+        Some(transaction) => {
+            matches!(&*transaction.verdict, "ok" | "unchecked" | "no_owner" | "no_reward")
+        }
         None => !matches!(holder.registration.stage, Stage::Ending | Stage::Ended),
     };
     Ok(if is_well { Exit::Done } else { Exit::Failed })

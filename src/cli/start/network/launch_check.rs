@@ -1,6 +1,7 @@
 //! Finds what would go wrong at the launch of a network with a PoW ledger, as far as its file
 //! tells. What the ledger tells is in `ledger_check.rs`.
 
+use hypernode_core::internal::Coin;
 use hypernode_core::internal::network::begins_with_todays_rules;
 use hypernode_core::types::endpoint::is_public;
 use hypernode_core::types::host_port::HostPort;
@@ -74,6 +75,14 @@ pub(super) fn notes(network: &Network) -> Vec<String> {
     if begins_with_todays_rules(network) && join_line::hosts(network).iter().all(is_ipv4) {
         notes.push(
             "boards with only IPv6 cannot join until `peers` names a server's IPv6 address"
+                .to_owned(),
+        );
+    }
+    let has_only_command = network.register_command().is_some() && Coin::of(network).is_none();
+    if has_only_command && begins_with_todays_rules(network) {
+        notes.push(
+            "on one of Bitcoin's relatives, set `coin` to what `hypernode-wallet check` prints: \
+             holders can then use any wallet, and see their own addresses. The id stays the same"
                 .to_owned(),
         );
     }

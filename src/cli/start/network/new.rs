@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_core::internal::Coin;
 use hypernode_core::internal::network::with_todays_rules;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
@@ -109,7 +110,11 @@ pub(crate) struct New {
     /// the PoW address that may unregister any member; nobody by default
     #[argh(option)]
     pub controller: Option<String>,
-    /// the command with which holders register, if their wallet is not like Bismuth's
+    /// for one of Bitcoin's relatives: bitcoin, litecoin, dogecoin, dash, or the value that
+    /// `hypernode-wallet check` prints
+    #[argh(option)]
+    pub coin: Option<Coin>,
+    /// the command with which holders register, on a coin that is like neither Bismuth nor Bitcoin
     #[argh(option)]
     pub register_with: Option<String>,
 

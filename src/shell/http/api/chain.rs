@@ -19,6 +19,7 @@ use serde::Serialize;
 use super::answer::{ApiResult, ask_core, no_storage_error, ok};
 use super::request::ApiRequest;
 use super::{ApiError, figures, lookup, past};
+use crate::documents::wallet::AddressBook;
 use crate::documents::{
     AccountDocument, BlockDocument, BlocksDocument, FoundDocument, HeaderDocument, HeadersDocument,
     ListingDocument, MempoolDocument, ProofDocument, RecentDocument, RoundWithOutcomes,
@@ -141,7 +142,9 @@ pub(crate) fn serve_account(request: &ApiRequest<'_>) -> ApiResult {
     let from = request.query.number("from").map(Height);
     let engine = request.engine();
     let (node, network) = (engine.node()?, engine.network());
-    let address = &lookup::expand_member(node, &request.decoded_parameter(), Purpose::Show)?;
+    let typed = request.decoded_parameter();
+    let payee = lookup::find_payee(node, network, &typed)?;
+    let address = &lookup::expand_member(node, payee.as_deref().unwrap_or(&typed), Purpose::Show)?;
     let member = find_member(node.sealed_state().members(), address).map(|hn| Ok(hn.address));
     let address =
         member.unwrap_or_else(|| Address::parse(address, network.prefix())).map_err(|error| {
@@ -155,8 +158,14 @@ pub(crate) fn serve_account(request: &ApiRequest<'_>) -> ApiResult {
     let state = (node.sealed_state(), round);
     let mut account =
         engine.read(|db| AccountDocument::search(db, network, state, &address, from))?;
+    let book = AddressBook::new((node, network), request.now(), &typed);
     for shown in account.registered.iter_mut().flat_map(|it| [&mut it.owner, &mut it.reward]) {
-        figures::expand_pow_address(node.ledger().registry(), shown);
+        match &book {
+            Some(book) => {
+                *shown = book.find(shown).unwrap_or_else(|| "(not known here)".to_owned())
+            }
+            None => figures::expand_pow_address(node.ledger().registry(), shown),
+        }
     }
     ok("hypernode.account/1", account)
 }

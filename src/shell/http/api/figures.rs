@@ -9,6 +9,7 @@ use hypernode_core::types::pow::PowAddress;
 use super::ApiError;
 use super::answer::{ApiResult, ok};
 use super::request::ApiRequest;
+use crate::documents::wallet::AddressBook;
 use crate::documents::{FiguresDocument, PeriodDocument};
 use crate::units::date::format_to_second;
 
@@ -62,7 +63,11 @@ pub(crate) fn serve_member_statistics(request: &ApiRequest<'_>) -> ApiResult {
     // Finding former members means reading old seals, so it is done only on request.
     if request.query.number("left").is_some_and(|left| left > 0) {
         let found = engine.read(|db| PeriodDocument::read(db, (network, ledger), (from, to)));
-        return ok("hypernode.figures/1", found?.ok_or_else(not_sealed)?);
+        let mut period = found?.ok_or_else(not_sealed)?;
+        if let Some(book) = AddressBook::new((node, network), request.now(), "") {
+            period.add_coin_addresses(&book);
+        }
+        return ok("hypernode.figures/1", period);
     }
     let found = engine.read(|db| FiguresDocument::read(db, (network, state), (from, to)));
     let mut document = found?.ok_or_else(not_sealed)?;

@@ -6,11 +6,13 @@
 use std::collections::BTreeSet;
 
 use hypernode_core::contract::tables::{self, Reader};
+use hypernode_core::internal::Coin;
 use hypernode_core::node::Node;
 use hypernode_core::types::block::genesis;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::hash::{Hash, TxId};
 use hypernode_core::types::hex;
+use hypernode_core::types::network::Network;
 
 use super::ApiError;
 use super::request::{ApiRequest, parse_number};
@@ -49,6 +51,26 @@ pub(crate) fn expand_member(node: &Node, who: &str, purpose: Purpose) -> Result<
     let mut known =
         members.chain([(None, node.address())]).map(|(name, it)| (name, it.to_string()));
     Ok(short_form::expand_address(who, &mut known, purpose)?)
+}
+
+/// The member whose rewards go to an address of the coin. `None` if the text is no such address.
+pub(super) fn find_payee(
+    node: &Node,
+    network: &Network,
+    text: &str,
+) -> Result<Option<String>, ApiError> {
+    let Some(reward) = Coin::of(network).and_then(|coin| coin.read(text)) else { return Ok(None) };
+    let paid = node.sealed_state().members().filter(|it| it.reward == reward);
+    let mut members: Vec<String> = paid.map(|it| it.address.to_string()).collect();
+    match members.len() {
+        0 => Err(ApiError::not_found("no member's rewards go to this address")
+            .with_advice("a new registration shows here once a seal has it")),
+        1 => Ok(members.pop()),
+        _ => {
+            let message = format!("this address gets the rewards of {}", members.join(", "));
+            Err(ApiError::bad_request("ambiguous", message).with_advice("name one of them"))
+        }
+    }
 }
 
 /// The request's option `member`, with a short address expanded.

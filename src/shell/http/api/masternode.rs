@@ -3,6 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use hypernode_core::contract::event::Request;
+use hypernode_core::internal::Coin;
 use hypernode_core::internal::network::begins_with_todays_rules;
 use hypernode_core::internal::report::facts::Facts;
 use hypernode_core::internal::report::holder::HolderStatus;
@@ -12,10 +13,11 @@ use hypernode_core::types::network::Source;
 use super::ApiError;
 use super::answer::{ApiResult, ask_core, ok};
 use super::request::ApiRequest;
+use crate::documents::wallet::WalletDocument;
 use crate::documents::{
     GivenChange, GivenDocument, LedgerDocument, MasternodeDocument, SharesDocument,
 };
-use crate::settings::pow_address::parse_pow_address;
+use crate::settings::pow_address::{parse_owner, parse_reward};
 
 pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
     let holder = Facts::gather(request.engine().node()?, request.now()).holder;
@@ -34,13 +36,19 @@ pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
         return Err(ApiError::conflict("configured", message, "change them there"));
     }
     let forms = request.engine().network().address_forms();
-    let parse = |code, typed: String| {
-        parse_pow_address(&typed, forms)
-            .map_err(|why| ApiError::bad_request(code, why).with_advice("copy it from your wallet"))
+    let coin = Coin::of(request.engine().network()).cloned();
+    let refuse = |code, why: String| {
+        ApiError::bad_request(code, why).with_advice("copy it from your wallet")
     };
     let mut intended = settings.saved().registration.clone();
-    intended.owner = owner.map_or(Ok(intended.owner), |typed| parse("bad_owner", typed))?;
-    intended.reward = reward.map_or(Ok(intended.reward), |typed| parse("bad_reward", typed))?;
+    if let Some(typed) = owner {
+        intended.owner =
+            parse_owner(&typed, forms, coin.as_ref()).map_err(|why| refuse("bad_owner", why))?;
+    }
+    if let Some(typed) = reward {
+        intended.reward =
+            parse_reward(&typed, forms, coin.as_ref()).map_err(|why| refuse("bad_reward", why))?;
+    }
     let is_hint = begins_with_todays_rules(request.engine().network());
     intended.ip = ip.map_or(Ok(intended.ip), |typed| parse_ip(typed.trim(), is_hint))?;
     settings.change(request.context(), |it| it.registration = intended)?;
@@ -88,7 +96,9 @@ pub(super) fn describe(
         intended: settings.registration(),
         configured: settings.configured.has_registration(),
     };
-    let mut document = MasternodeDocument { status: holder, given, shares };
+    let reward = given.intended.reward.as_deref().unwrap_or_default();
+    let wallet = WalletDocument::new(engine.network(), (&node.address(), &holder), reward);
+    let mut document = MasternodeDocument { status: holder, given, shares, wallet };
     if let Some(turns) = engine.turns(request.now().wall) {
         document.add_turns(&turns, request.now().wall);
     }

@@ -20,6 +20,7 @@ use super::lookup;
 use super::node_handle::NodeHandle;
 use super::request::ApiRequest;
 use super::{ApiContext, ApiError};
+use crate::documents::wallet::AddressBook;
 use crate::documents::{
     LineDocument, ListingDocument, MemberList, MemberQuery, OutagesDocument, OwnerDocument,
     RecoveryOrder, VoteError, VoteOrder, WantedDecision, WatchAnswer, WatchDocument, WatchOrder,
@@ -37,6 +38,9 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
     let mut members = MemberList::new(known, &request.handle.settings.in_force().follow, now);
     if request.query.number("figures") != Some(0) {
         engine.read(|db| members.add_figures(db, known, &engine.line, now))?;
+    }
+    if let Some(book) = AddressBook::new(known, now, &query.search) {
+        members.use_coin_addresses(&book);
     }
     members.select(&query);
     let reach = OutageView::new(node, &engine.line).connectivity(now);

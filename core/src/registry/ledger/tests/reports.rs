@@ -2,6 +2,9 @@
 
 use super::*;
 use crate::types::extension::inquiry::{EndCause, Facts, Question};
+use crate::types::network::Profile;
+use crate::types::network::file::with_todays_rules;
+use crate::types::pow::coin::hash_preimage;
 
 fn node(key: u8) -> Address {
     Address::of_bytes(&[key; 32], 0x19)
@@ -78,4 +81,25 @@ fn expected_seal_is_the_first_whose_registry_has_the_node() {
             assert_eq!(report.sealed_at, Some(sealed_at));
         }
     }
+}
+
+#[test]
+fn preimages_are_reported_if_their_hashes_match_also_after_a_restart() {
+    let network = Rc::new(with_todays_rules(&network(), Profile::Ledger).unwrap());
+    let (output, script) = (format!("output={:064}:2", 7), format!("script=0014{:040}", 7));
+    let [holder, reward] = [&output, &script].map(|it| hash_preimage(it).unwrap());
+    let mut rows = Vec::new();
+    for (number, sender, reward) in [(1, holder, reward), (2, owner(2), owner(3))] {
+        let mut row = order(sender, OrderKind::Register, (number, number));
+        row.order.as_mut().unwrap().data += &format!(",reward={reward},{script},{output}");
+        rows.extend([pay(sender, 10_000), row]);
+    }
+    let [mut follower, mut restarted] = [network.clone(), network].map(LedgerFollower::new);
+    let journal = empty_blocks(2..=JOURNAL + 1);
+    feed_blocks(&mut follower, [vec![block(1, 0, rows)], journal.clone()].concat());
+    restarted.resume(&follower.summary().unwrap());
+    feed_blocks(&mut restarted, journal);
+    assert_eq!(facts(&restarted, 1).address_texts, Some([output, script]));
+    assert_eq!(facts(&restarted, 2).address_texts, Some([2, 3].map(|it| owner(it).to_string())));
+    assert_eq!(restarted.registry().text_of(&reward), reward.to_string(), "payouts have the hash");
 }

@@ -203,3 +203,12 @@ fn comment_that_a_script_appends_to_the_new_form_counts() {
     let text = format!("{}# Restart key: {}\n", launched().to_toml(), PublicKey([4; 32]));
     assert_eq!(Network::parse(&text).unwrap().restart_keys().len(), 3);
 }
+
+#[test]
+fn coin_is_outside_the_id_and_only_in_the_new_form() {
+    let with_coin = |it: Network| Network::parse(&format!("coin = \"dash\"\n{}", it.to_toml()));
+    let network = with_coin(launched()).unwrap();
+    assert_eq!(network.id(), launched().id());
+    assert!(network.to_toml().contains("coin = \"dash\""));
+    assert!(with_coin(Network::main()).unwrap_err().to_string().contains("[rules]"));
+}

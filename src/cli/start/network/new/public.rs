@@ -1,5 +1,6 @@
 //! The part of `network new` that makes a public network, whose members register on a PoW ledger.
 
+use hypernode_core::internal::Coin;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{Founder, LedgerReader, LedgerRules, Network, NetworkError};
@@ -11,6 +12,7 @@ use super::{New, invalid_network};
 use crate::base::failure::Failure;
 use crate::base::text::output::{Output, shell_quote};
 use crate::cli::start::hints;
+use crate::documents::wallet::tool_options;
 use crate::services::new_node::{NewNode, systemd};
 use crate::units::date;
 use crate::units::duration::words;
@@ -53,6 +55,7 @@ impl New {
             ("--step", self.step.is_some()),
             ("--first-height", self.first_height.is_some()),
             ("--controller", self.controller.is_some()),
+            ("--coin", self.coin.is_some()),
             ("--register-with", self.register_with.is_some()),
         ];
         let Some((option, _)) = given.iter().find(|(_, is_given)| *is_given) else { return Ok(()) };
@@ -77,7 +80,7 @@ impl New {
         )
     }
 
-    /// Gives the network its readers, its restart keys and the command that registers.
+    /// Gives the network its readers, its restart keys, its coin and the command that registers.
     pub(super) fn complete_public(&self, network: &mut Network) -> Result<(), Failure> {
         let readers = match self.readers.as_slice() {
             [] => network.founders.iter().filter_map(to_reader).take(DEFAULT_READERS_MAX).collect(),
@@ -88,6 +91,9 @@ impl New {
         let invalid = |error: NetworkError| invalid_network(&error);
         network.set_readers(readers).map_err(invalid)?;
         network.set_restart_keys(self.restart_keys.clone()).map_err(invalid)?;
+        if let Some(coin) = self.coin.clone() {
+            coin.put_into(network);
+        }
         self.register_with
             .iter()
             .try_for_each(|it| network.set_register_command(it))
@@ -109,18 +115,10 @@ impl New {
         out.line(format_args!("Your key is {}. Keep a copy of it.", node.key.display()))?;
         hints::print_contact_and_page(node, self.contact.as_ref(), out)?;
         let file = &node.network_file();
-        let (path, coins) = (shell_quote(file), network.collateral());
+        let path = shell_quote(file);
         let ledger = self.ledger.as_ref().map_or("FILE".to_owned(), shell_quote);
         out.line("\nBefore it begins:")?;
-        out.line(format_args!(
-            "1. Register each founder on the ledger, from an address of its own that holds {coins} coins plus the fee:"
-        ))?;
-        let how = network.register_command().unwrap_or("operation hypernode:register, data");
-        for founder in &network.founders {
-            let (who, data) =
-                (founder_title(network, founder), registration_data(network, founder));
-            out.line(format_args!("     {who}: {how} {data}"))?;
-        }
+        print_registrations(network, &path, out)?;
         out.line(format_args!(
             "2. Check the launch once they are mined: hypernode network check {path} --ledger {ledger}"
         ))?;
@@ -149,6 +147,32 @@ impl New {
         }
         Ok(())
     }
+}
+
+/// Prints the first step of a launch. `path` is that of the network file.
+fn print_registrations(network: &Network, path: &str, out: &mut Output) -> Result<(), Failure> {
+    let (source, how) = match Coin::of(network) {
+        Some(coin) => (
+            "a wallet",
+            format!("hypernode-wallet register --reward ADDRESS {}", tool_options(coin, path)),
+        ),
+        None => (
+            "an address",
+            network.register_command().unwrap_or("operation hypernode:register, data").to_owned(),
+        ),
+    };
+    out.line(format_args!(
+        "1. Register each founder on the ledger, from {source} of its own that holds {} coins plus the fee:",
+        network.collateral()
+    ))?;
+    for founder in &network.founders {
+        let (who, data) = (founder_title(network, founder), registration_data(network, founder));
+        out.line(format_args!("     {who}: {how} {data}"))?;
+    }
+    if Coin::of(network).is_some() {
+        out.line("   ADDRESS gets the rewards, and must be of another wallet. For a cold wallet, add --psbt FILE.")?;
+    }
+    Ok(())
 }
 
 fn to_reader(founder: &Founder) -> Option<LedgerReader> {

@@ -1,0 +1,144 @@
+//! What the holder of one of Bitcoin's relatives needs: the transaction that registers, for any
+//! wallet or for our tool, and the registry's addresses as a wallet writes them.
+
+use hypernode_core::internal::Coin;
+use hypernode_core::internal::report::facts::Facts;
+use hypernode_core::internal::report::holder::{HolderStatus, RegisterTransaction};
+use hypernode_core::node::Node;
+use hypernode_core::rules::registry::{Registry, WEIGHT_MAX};
+use hypernode_core::types::address::Address;
+use hypernode_core::types::clock::Now;
+use hypernode_core::types::hex;
+use hypernode_core::types::network::Network;
+use hypernode_core::types::pow::PowAddress;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+
+use super::join_line;
+
+/// How a holder runs the file that the page offers.
+const TOOL: &str = "python3 bitcoin_ledger.py";
+
+/// How to register and to leave on a coin whose wallet is not like Bismuth's.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct WalletDocument {
+    /// Null if the network file has only `register_with`.
+    pub coin: Option<String>,
+    /// One for each weight, while the node is to be registered and has a reward address.
+    pub choices: Vec<WeightChoice>,
+    /// The command that unlocks and spends the collateral.
+    pub leave_command: Option<String>,
+    /// The text of the network file, unless the commands have the join line in its place.
+    pub network_file: Option<String>,
+}
+
+/// The registration with one weight.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct WeightChoice {
+    pub weight: u8,
+    /// The coins that exactly one output must hold.
+    pub amount: String,
+    /// The data of the `OP_RETURN` output, in hex.
+    pub payload: String,
+    /// The command that makes such a transaction.
+    pub command: String,
+}
+
+/// Finds the addresses and outpoints whose hashes the registry holds. A node without a ledger
+/// knows only its own, from the readers.
+pub(crate) struct AddressBook<'a> {
+    coin: &'a Coin,
+    ledger: &'a Registry,
+    known: Vec<(PowAddress, String)>,
+}
+
+impl WalletDocument {
+    /// `None` where wallets send an operation and data.
+    pub(crate) fn new(
+        network: &Network,
+        (node, holder): (&Address, &HolderStatus),
+        reward: &str,
+    ) -> Option<WalletDocument> {
+        let Some(coin) = Coin::of(network) else {
+            let network_file = Some(network.register_command().map(|_| network.to_toml())?);
+            return Some(WalletDocument { network_file, ..WalletDocument::default() });
+        };
+        let line = join_line::encode(network).ok();
+        let options = tool_options(coin, line.as_deref().unwrap_or("coin.toml"));
+        let choice = |weight: u8| {
+            let (transaction, script) =
+                (holder.transaction.as_ref()?, coin.script_of(reward).ok()?);
+            let data = transaction.data.as_ref()?;
+            Some(WeightChoice {
+                weight,
+                amount: (u64::from(weight) * network.collateral()).to_string(),
+                payload: hex::encode(&encode_payload(network, node, weight, &script, transaction)?),
+                command: format!(
+                    "{TOOL} register --reward {reward} --weight {weight} {options} {data}"
+                ),
+            })
+        };
+        let entry = holder.registration.entry.as_ref().filter(|_| holder.transaction.is_none());
+        Some(WalletDocument {
+            coin: Some(coin.to_string()),
+            choices: (1..=WEIGHT_MAX).filter_map(choice).collect(),
+            leave_command: entry
+                .map(|it| format!("{TOOL} leave {options} {}:{}:{node}", it.ip, it.port)),
+            network_file: line.is_none().then(|| network.to_toml()),
+        })
+    }
+}
+
+impl<'a> AddressBook<'a> {
+    /// `None` unless the network names its coin. `typed` is what somebody is looking for.
+    pub(crate) fn new(
+        (node, network): (&'a Node, &'a Network),
+        now: Now,
+        typed: &str,
+    ) -> Option<AddressBook<'a>> {
+        let coin = Coin::of(network)?;
+        let own = Facts::gather(node, now).holder.and_then(|it| it.registration.entry);
+        let texts =
+            own.into_iter().flat_map(|it| [it.owner, it.reward]).chain([typed.trim().to_owned()]);
+        let known = texts.filter_map(|text| Some((coin.read(&text)?, text))).collect();
+        Some(AddressBook { coin, ledger: node.ledger().registry(), known })
+    }
+
+    /// The address or outpoint that has this hash, which is in hex.
+    pub(crate) fn find(&self, hash: &str) -> Option<String> {
+        let hash = PowAddress::parse(hash)?;
+        let known = self.known.iter().find(|(it, _)| *it == hash);
+        self.coin.look_up(self.ledger, &hash).or_else(|| known.map(|(_, text)| text.clone()))
+    }
+}
+
+/// The options that every command of the tool takes. Those for the coin's node are its defaults on
+/// Linux, or placeholders if we do not know the coin.
+pub(crate) fn tool_options(coin: &Coin, line_or_file: &str) -> String {
+    let (port, cookie) = match coin.to_string().as_str() {
+        "bitcoin" => ("8332", "~/.bitcoin/.cookie"),
+        "litecoin" => ("9332", "~/.litecoin/.cookie"),
+        "dogecoin" => ("22555", "~/.dogecoin/.cookie"),
+        "dash" => ("9998", "~/.dashcore/.cookie"),
+        _ => ("RPC-PORT", "COOKIE-FILE"),
+    };
+    format!("--rpc 127.0.0.1:{port} --cookie {cookie} --network {line_or_file}")
+}
+
+/// The payload of a registration (`docs/reference/ledger.md`).
+fn encode_payload(
+    network: &Network,
+    node: &Address,
+    weight: u8,
+    script: &[u8],
+    transaction: &RegisterTransaction,
+) -> Option<Vec<u8>> {
+    let tag = Sha256::digest(format!("hypernode {}", network.name));
+    let (key_hash, length) = (&node.0[1..21], u8::try_from(script.len()).ok()?);
+    let mut payload = [&tag[..4], key_hash, &[weight, length], script].concat();
+    if let Some(ip) = transaction.ip.filter(|ip| !ip.is_unspecified()) {
+        payload.extend_from_slice(&ip.octets());
+        payload.extend_from_slice(&transaction.port.to_be_bytes());
+    }
+    Some(payload)
+}
