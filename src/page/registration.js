@@ -217,7 +217,7 @@ export function Unregister() {
           ? html`<p>With your wallet, send 0 coins from <code>${leave.from}</code> to itself, with these two fields. Spending the collateral has the same effect.</p>
               <${WalletFields} ...${leave} />`
           : html`<p>Spend the collateral with your wallet. That ends the registration.</p>
-              <p>If the wallet has locked it, unlock it under coin control, or use the tool's <code>leave</code>, which does both.</p>
+              <p>If it is locked, or our tool has put it into a wallet of its own, use the tool's <code>leave</code>. For a cold wallet, add --psbt FILE.</p>
               ${wallet?.leave_command && html`<${Command} text=${wallet.leave_command} wallet=${wallet} />`}`
       }
       <p class="note warn">Keep this board running until its registration has ended. Until then, the network counts on its vote.</p>
