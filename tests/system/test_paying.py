@@ -138,27 +138,33 @@ def treasury(network, monkeypatch):
 
 
 def test_killed_before_and_after_each_call(treasury):
-    def count_new_steps(steps):
-        """Each earlier payout adds calls that read it. If all of them counted, the end would never be reached."""
-        return len(set(zip(steps, steps[1:], steps[2:], strict=False))) + min(len(steps), 2)
-
     for number in itertools.count(1):
+        # Earlier payouts would add calls, so each run has a new wallet and a new store.
+        treasury.coin.call("unloadwallet", treasury.wallet)
+        treasury.wallet = f"payer-{number}"
+        treasury.coin.fund(treasury.wallet, 1)
+        treasury.lose_store()
         file = treasury.write(number)
-        steps = treasury.kill(file, lambda steps, number=number: count_new_steps(steps) == number)
-        if steps[-1] == "after sendrawtransaction":
+        if treasury.kill(file, lambda steps, number=number: len(steps) == number)[-1] == "after sendrawtransaction":
             break
         treasury.pay(file)
-        treasury.coin.mine()
-    print(f"killed at {number} steps")
     assert "paid already" in treasury.refusal(file)
-    treasury.assert_paid_once(*range(1, number + 1))
+
+    # The command that finds a stored transaction is killed at each of its steps too.
+    stored, _ = treasury.sign_only(file := treasury.write(0))
+    for repeat in itertools.count(1):
+        if treasury.kill(file, lambda steps, repeat=repeat: len(steps) == repeat)[-1] == "after sendrawtransaction":
+            break
+    assert f"paid already, in transaction {stored}" in treasury.refusal(file)
+    treasury.assert_paid_once(*range(number + 1))
+    print(f"killed at {number} steps, and at {repeat} steps of a repeat")
 
 
 def test_restored_wallet_finds_its_payouts_and_ignores_a_forged_mark(treasury):
     for name in ("first", "second", "third"):
         treasury.back_up(name)
     file = treasury.write(10, 19)
-    mark = struct.pack(">4s4sQQ8sH", b"HNPY", bytes.fromhex(NETWORK_ID), 0, 99, bytes(8), 0).hex()
+    mark = struct.pack(">4s4sQQ8sHH", b"HNPY", bytes.fromhex(NETWORK_ID), 0, 99, bytes(8), 0, 1).hex()
     treasury.send([], {treasury.call("getnewaddress"): 1, "data": mark}, "miner")
     treasury.coin.mine()
 
@@ -220,7 +226,7 @@ def test_stored_transaction_is_sent_again_or_replaced(treasury):
     treasury.empty_mempool()
     treasury.lose_store()
     again = attempt(*treasury.command(treasury.write(3)))
-    assert evicted in again.stdout and "no payment of rounds 4 to 4" in again.stderr
+    assert evicted in again.stdout and "not finished paying rounds 4 to 4" in again.stderr
     treasury.call("prioritisetransaction", cheap, 0, -(10**8))
     assert "abandontransaction" in treasury.refusal(treasury.write(4))
     treasury.call("abandontransaction", cheap)

@@ -20,12 +20,14 @@ from decimal import Decimal
 from pathlib import Path
 
 from .common import Failure, Json, log
-from .network import Network, reward_address_of
+from .network import Network
 from .payout import Part, Payment, Period, read_payout, split_payout
 from .payout_funding import explain_refusal, list_free_coins, require_funds, sign_part
 from .payout_history import CONFLICT_DEPTH, Attempt, CoinId, PayoutHistory
 from .payout_store import PayoutStore, default_store_path, open_store
-from .rpc import Rpc, RpcFailure
+from .registration import reward_address_of
+from .rpc import Rpc, RpcFailure, Unavailable
+from .wallet import address_of
 
 
 def pay(options: argparse.Namespace, network: Network, rpc: Rpc) -> Json:
@@ -82,6 +84,8 @@ def send_again(rpc: Rpc, attempt: Attempt, part: Part) -> bool:
         return False
     try:
         rpc.call("sendrawtransaction", attempt.signed)
+    except Unavailable as failure:
+        raise explain_refusal(failure) from None
     except RpcFailure as failure:
         log(f"The earlier transaction {attempt.txid} cannot be sent: {failure}")
         return False
@@ -137,10 +141,9 @@ def refuse_unmarked_twin(history: PayoutHistory, part: Part) -> None:
 
 def warn_of_unfinished_payouts(history: PayoutHistory, current: Period) -> None:
     """A payout can drop out of the mempool long after its command has ended, and nobody would notice."""
-    marks = [it.mark for it in history.attempts.values() if not history.is_accepted(it)]
-    for period in dict.fromkeys(mark.period for mark in marks if not history.find_accepted(mark)):
+    for period in history.find_unfinished_periods():
         if period.network == current.network and not period.overlaps(current):
-            log(f"warning: this wallet sees no payment of {period} on the chain; run `pay` on {period.file_name} again")
+            log(f"warning: this wallet has not finished paying {period}; run `pay` on {period.file_name} again")
 
 
 def require_whole_history(rpc: Rpc) -> None:
@@ -166,8 +169,7 @@ def find_payment(ledger: sqlite3.Connection, rpc: Rpc, reward_address: str, coin
     row = ledger.execute("SELECT script FROM reward_scripts WHERE reward_address = ?", [reward_address]).fetchone()
     if not row or reward_address_of(row[0]) != reward_address:
         raise Failure(f"the ledger has no reward address {reward_address}; use that of a reader that ran at the time")
-    script = rpc.call("decodescript", row[0])
-    address = script.get("address") or script.get("addresses", [None])[0]
+    address = address_of(rpc, row[0])
     if not address:
         raise Failure(f"this coin has no address for {reward_address}, so it cannot be paid; delete its line")
     return Payment(address, row[0], coins)

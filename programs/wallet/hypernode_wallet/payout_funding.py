@@ -8,6 +8,7 @@ from .network import Network
 from .payout import Part
 from .payout_history import Attempt, CoinId, coins_spent_by
 from .rpc import Rpc, RpcFailure
+from .wallet import fund, sign
 
 # An input with this sequence number lets the wallet's `bumpfee` replace the transaction (BIP 125).
 REPLACEABLE_SEQUENCE = 0xFFFFFFFD
@@ -18,7 +19,7 @@ def list_free_coins(network: Network, rpc: Rpc) -> dict[CoinId, Decimal]:
     # The last argument leaves out unconfirmed coins from strangers. Litecoin's confidential coins have no `vout`.
     coins = [it for it in rpc.call("listunspent", 0, 2**31 - 1, [], False) if it["spendable"] and "vout" in it]
     coins.sort(key=lambda it: (-it["confirmations"], it["txid"], it["vout"]))
-    collaterals = {(txid, 0) for txid in lock_collaterals(network, rpc)}
+    collaterals = {(it.txid, it.vout) for it in lock_collaterals(network, rpc)}
     return {coin: it["amount"] for it in coins if (coin := (it["txid"], it["vout"])) not in collaterals}
 
 
@@ -36,7 +37,7 @@ def require_funds(free: dict[CoinId, Decimal], total: Decimal) -> None:
     if (balance := sum(free.values(), Decimal(0))) <= total:
         raise Failure(
             f"Insufficient funds: the wallet can spend {balance:f} coins, and needs {total:f} and a fee; add coins "
-            "first. Collaterals, locked coins and coins in Litecoin's MWEB do not count"
+            "first. Collaterals do not count, nor do coins that are locked, only watched, or in Litecoin's MWEB"
         )
 
 
@@ -51,16 +52,15 @@ def sign_part(rpc: Rpc, part: Part, free: dict[CoinId, Decimal], required: set[C
     inputs = [{"txid": txid, "vout": vout, "sequence": REPLACEABLE_SEQUENCE} for txid, vout in sorted(chosen)]
     outputs = {it.address: it.coins for it in part.payments} | {"data": part.mark.encode().hex()}
     try:
-        funded = rpc.call("fundrawtransaction", rpc.call("createrawtransaction", inputs, outputs))["hex"]
+        transaction = fund(rpc, inputs, outputs, {})
     except RpcFailure as failure:
         raise explain_refusal(failure) from None
     # The wallet adds the change, and further coins if the fee needs them.
-    transaction = rpc.call("decoderawtransaction", funded)
     if not coins_spent_by(transaction) <= free.keys():
         raise Failure("the wallet would pay the fee from a collateral or another reserved coin; add coins first")
     if not chosen <= coins_spent_by(transaction) or not part.is_paid_by(transaction):
         raise Failure("the wallet has changed the payout's coins or payments, so it is not sent; use another wallet")
-    signed = rpc.call("signrawtransactionwithwallet", funded)["hex"]
+    signed = sign(rpc, transaction["hex"])
     return Attempt(rpc.call("decoderawtransaction", signed)["txid"], part.mark, signed)
 
 

@@ -1,7 +1,7 @@
 """Finds the earlier attempts to pay, in the wallet and in the store, and what has become of each."""
 
 from collections import defaultdict
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 
 from .common import Json
@@ -92,6 +92,11 @@ class PayoutHistory:
 
     def find_accepted(self, mark: Mark) -> Attempt | None:
         return next(filter(self.is_accepted, self.find_rivals(mark)), None)
+
+    def find_unfinished_periods(self) -> list[Period]:
+        """The payouts that were begun, and have a part without an accepted transaction."""
+        marks = (replace(it.mark, part=part) for it in self.attempts.values() for part in range(it.mark.part_count))
+        return list(dict.fromkeys(mark.period for mark in marks if not self.find_accepted(mark)))
 
     def find_unmarked_twin(self, part: Part) -> str | None:
         """A transaction that made exactly these payments, and does not say for which rounds.
