@@ -1,6 +1,7 @@
 //! What the follower says about one node, through rollbacks, restarts and floods of rows.
 
 use super::*;
+use crate::types::clock::{Monotonic, Now};
 use crate::types::extension::inquiry::{EndCause, Facts, Question};
 use crate::types::network::Profile;
 use crate::types::network::file::with_todays_rules;
@@ -102,4 +103,18 @@ fn preimages_are_reported_if_their_hashes_match_also_after_a_restart() {
     assert_eq!(facts(&restarted, 1).address_texts, Some([output, script]));
     assert_eq!(facts(&restarted, 2).address_texts, Some([2, 3].map(|it| owner(it).to_string())));
     assert_eq!(restarted.registry().text_of(&reward), reward.to_string(), "payouts have the hash");
+}
+
+#[test]
+fn reading_the_ledger_at_a_start_is_no_growth() {
+    let wall = network().clock.origin.plus(35 * BLOCK_MS);
+    let now = Now { wall, mono: Monotonic(0), synchronised: true };
+    let mut follower = LedgerFollower::new(network());
+    follower.receive(&LedgerNews::Blocks { after: None, blocks: blocks(5), end: false });
+    follower.observe_growth(now.mono);
+    for (height, expected) in [(6, None), (7, Some(true))] {
+        feed_blocks(&mut follower, vec![block(height, 0, Vec::new())]);
+        follower.observe_growth(now.mono);
+        assert_eq!(follower.is_fresh(now), expected);
+    }
 }
