@@ -112,8 +112,8 @@ function CoinTransaction({ wallet }) {
   const options = wallet.choices.map((it) => ({ title: `Weight ${it.weight}` }));
   return html`
     <${Switch} label="Weight" options=${options} chosen=${chosen} onChoose=${choose} />
-    <p>Send one transaction with these two outputs, in any order. The coins go to a wallet of yours that you use for nothing else.</p>
-    <${WalletField} id="amount" label="Exact amount, with the fee on top" rows=${1} text=${amount} />
+    <p>Send one transaction with these two outputs, in any order. The coins go to a wallet of yours that you use for nothing else. The fee must not be taken from them.</p>
+    <${WalletField} id="amount" label="Exact amount" rows=${1} text=${amount} />
     <${WalletField} id="payload" label="OP_RETURN in hex, with 0 coins" rows=${5} text=${payload} />
     <${Fold} id="tool" title="Or let our tool do it"><div class="stack">
       <${Command} text=${command} wallet=${wallet} />
