@@ -113,9 +113,9 @@ class Treasury:
             raw = self.coin.call(method, raw, wallet=wallet)["hex"]
         return self.call("sendrawtransaction", raw)
 
-    def spend_inputs_of(self, signed):
+    def spend_inputs_of(self, signed, outputs):
         inputs = [{"txid": it["txid"], "vout": it["vout"]} for it in self.call("decoderawtransaction", signed)["vin"]]
-        self.send(inputs, {self.coin.mining_address: 0.1}, self.wallet)
+        return self.send(inputs, outputs, self.wallet)
 
     def assert_paid_once(self, *first_rounds, void=()):
         """The signed transactions in `void` must be impossible to mine by now."""
@@ -203,18 +203,22 @@ def test_payouts_of_release_0_4_0_count(treasury):
 
 
 def test_stored_transaction_is_sent_again_or_replaced(treasury):
-    stored, _ = treasury.sign_only(file := treasury.write(0, 1))
+    stored, first = treasury.sign_only(file := treasury.write(0, 1))
     assert f"pay {file.name} first" in treasury.refusal(treasury.write(1, 5))
     (folder := treasury.directory / "moved").mkdir()
     assert treasury.pay(file := file.rename(folder / f"Copy of {file.name}")) == stored
-    bumped = treasury.call("bumpfee", stored)["txid"]
+    # Litecoin's `bumpfee` cannot copy an OP_RETURN, so the fee is raised by hand, with the outputs in another order.
+    treasury.empty_mempool()
+    treasury.call("settxfee", 0.002)
+    mark = first[first.index(b"HNPY".hex()) :][:72]
+    bumped = treasury.spend_inputs_of(first, {"data": mark, treasury.address: str(amount_for(0))})
     assert bumped in treasury.refusal(file)
     treasury.coin.mine(6)
     assert bumped in treasury.refusal(file)
     assert "use the wallet that signed it" in treasury.refusal(file, "--rpc", f"127.0.0.1:{RPC_PORT}/wallet/miner")
 
     _, conflicted = treasury.sign_only(file := treasury.write(2))
-    treasury.spend_inputs_of(conflicted)
+    treasury.spend_inputs_of(conflicted, {treasury.coin.mining_address: 0.1})
     treasury.coin.mine(5)
     assert "6 confirmations" in treasury.refusal(file)
     treasury.coin.mine()
@@ -231,7 +235,7 @@ def test_stored_transaction_is_sent_again_or_replaced(treasury):
     assert "abandontransaction" in treasury.refusal(treasury.write(4))
     treasury.call("abandontransaction", cheap)
     assert treasury.pay(treasury.write(4)) != cheap
-    treasury.assert_paid_once(0, 2, 3, 4, void=[conflicted, abandoned])
+    treasury.assert_paid_once(0, 2, 3, 4, void=[first, conflicted, abandoned])
 
 
 def test_commands_at_once_pay_once(treasury):

@@ -13,6 +13,7 @@ from .coins import KNOWN_COINS, ask_address_form, require_same_coin
 from .collateral import find_collaterals, find_vault_obstacle
 from .common import Failure, Json
 from .network import Network
+from .payout_funding import list_wallet_coins
 from .registration import PAYLOAD_BYTES_MAX, SHORT_PAYLOAD_BYTES, find_registration
 from .rpc import RPC_DESERIALIZATION_ERROR, Rpc, RpcFailure, Unavailable
 from .wallet import fund, has_address, has_keys, make_psbt, script_of, sign
@@ -105,6 +106,8 @@ class Trials:
         self.require_keys()
         self.lock()
         self.rpc.call("listsinceblock")
+        self.rpc.call("getrawmempool")
+        list_wallet_coins(self.rpc)
         return self.register()
 
     def psbt(self) -> str:

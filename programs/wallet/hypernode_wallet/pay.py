@@ -38,7 +38,7 @@ def pay(options: argparse.Namespace, network: Network, rpc: Rpc) -> Json:
         history = PayoutHistory(rpc, store)
         unpaid = find_unpaid_parts(history, parts)
         if not options.not_paid_before:
-            refuse_unmarked_twin(history, parts[0])
+            refuse_unmarked_twin(history, unpaid[0])
         warn_of_unfinished_payouts(history, parts[0].mark.period)
         total = sum(part.total for part in unpaid)
         if not options.send:

@@ -43,6 +43,9 @@ class Period:
     def file_name(self) -> str:
         return f"payout-{self.network}-{self.first}-{self.last}.csv"
 
+    def precedes(self, other: "Period") -> bool:
+        return self.network == other.network and self.last < other.first
+
     def overlaps(self, other: "Period") -> bool:
         return self.network == other.network and self.first <= other.last and other.first <= self.last
 

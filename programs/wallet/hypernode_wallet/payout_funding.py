@@ -3,22 +3,22 @@
 from decimal import Decimal
 
 from .collateral import lock_collaterals
-from .common import Failure
+from .common import Failure, Json
 from .network import Network
 from .payout import Part
 from .payout_history import Attempt, CoinId, coins_spent_by
 from .rpc import Rpc, RpcFailure
 from .wallet import fund, sign
 
-# An input with this sequence number lets the wallet's `bumpfee` replace the transaction (BIP 125).
-REPLACEABLE_SEQUENCE = 0xFFFFFFFD
+
+def list_wallet_coins(rpc: Rpc) -> list[Json]:
+    # The last argument leaves out unconfirmed coins from strangers. Litecoin's confidential coins have no `vout`.
+    return [it for it in rpc.call("listunspent", 0, 2**31 - 1, [], False) if it["spendable"] and "vout" in it]
 
 
 def list_free_coins(network: Network, rpc: Rpc) -> dict[CoinId, Decimal]:
     """The coins that a payout may spend, oldest first. No collateral is among them, even if its lock has no effect."""
-    # The last argument leaves out unconfirmed coins from strangers. Litecoin's confidential coins have no `vout`.
-    coins = [it for it in rpc.call("listunspent", 0, 2**31 - 1, [], False) if it["spendable"] and "vout" in it]
-    coins.sort(key=lambda it: (-it["confirmations"], it["txid"], it["vout"]))
+    coins = sorted(list_wallet_coins(rpc), key=lambda it: (-it["confirmations"], it["txid"], it["vout"]))
     collaterals = {(it.txid, it.vout) for it in lock_collaterals(network, rpc)}
     return {coin: it["amount"] for it in coins if (coin := (it["txid"], it["vout"])) not in collaterals}
 
@@ -49,7 +49,8 @@ def sign_part(rpc: Rpc, part: Part, free: dict[CoinId, Decimal], required: set[C
             "the wallet lists coins that are spent, so it may have missed a payout; try again, "
             "and if this stays, let the wallet rescan the chain"
         )
-    inputs = [{"txid": txid, "vout": vout, "sequence": REPLACEABLE_SEQUENCE} for txid, vout in sorted(chosen)]
+    # We do not ask for a replaceable transaction: Litecoin 0.21 crashes in `bumpfee` if one has an OP_RETURN.
+    inputs = [{"txid": txid, "vout": vout} for txid, vout in sorted(chosen)]
     outputs = {it.address: it.coins for it in part.payments} | {"data": part.mark.encode().hex()}
     try:
         transaction = fund(rpc, inputs, outputs, {})
@@ -68,7 +69,7 @@ def explain_refusal(failure: RpcFailure) -> Failure:
     """Adds what to do to the reason for which a transaction was not funded or not sent."""
     reason = str(failure)
     if "too small" in reason or "dust" in reason:
-        advice = "round small amounts up with --at-least 0.0001, or more if the coin needs it"
+        advice = "round small amounts up with --at-least 0.0001, or 0.01 on Dogecoin"
     elif "too large" in reason or "tx-size" in reason:
         advice = "merge the wallet's small coins by sending them to yourself, and try again"
     elif "mempool chain" in reason or "too-long-mempool-chain" in reason:

@@ -1,5 +1,6 @@
 """Finds the earlier attempts to pay, in the wallet and in the store, and what has become of each."""
 
+import math
 from collections import defaultdict
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -101,16 +102,14 @@ class PayoutHistory:
     def find_unmarked_twin(self, part: Part) -> str | None:
         """A transaction that made exactly these payments, and does not say for which rounds.
 
-        Release 0.4.0 wrote only a comment, which Dash ignores and a restored wallet has lost. Rounds are paid in order,
-        so that cannot concern a payout that follows a marked one.
+        It may have been sent by hand, or by release 0.4.0, whose comment Dash ignores and a restored wallet has lost.
+        Rounds are paid in order, so a transaction that is older than a payout of earlier rounds is no suspect.
         """
-        period = part.mark.period
-        marked = [attempt.mark.period for attempt in self.attempts.values() if attempt.mark.digest]
-        if any(it.network == period.network and it.first <= period.first for it in marked):
-            return None
+        earlier = [it for it in self.attempts.values() if it.mark.period.precedes(part.mark.period)]
+        depth = min((self.confirmations.get(it.txid, 0) for it in earlier if self.is_accepted(it)), default=math.inf)
         payments = {(payment.address, payment.coins) for payment in part.payments}
         for txid, outputs in self.sent.items():
-            is_unexplained = txid not in self.attempts and self.confirmations[txid] >= 0
+            is_unexplained = txid not in self.attempts and 0 <= self.confirmations[txid] <= depth
             if is_unexplained and payments <= {(output.get("address"), -output["amount"]) for output in outputs}:
                 return txid
         return None
