@@ -144,6 +144,9 @@ class Trials:
         taken = {(it.txid, it.vout) for it in find_collaterals(self.network, self.rpc)}
         coins: list[Json] = self.rpc.call("listunspent")
         coins = [it for it in coins if "vout" in it and (it["txid"], it["vout"]) not in taken]
+        if has_keys(self.rpc):
+            # An older wallet may also watch coins for which it cannot sign.
+            coins = [it for it in coins if it.get("spendable", True)]
         if not coins:
             raise NotTried("the wallet has no confirmed coins to spare; send it a few, to an ordinary address")
         return max(coins, key=lambda it: it["amount"])

@@ -14,7 +14,7 @@ from decimal import Decimal
 from .common import Failure, Json, log
 from .network import Network
 from .registration import Node, find_registration
-from .rpc import Rpc, RpcFailure
+from .rpc import RPC_INVALID_ADDRESS_OR_KEY, Rpc, RpcFailure, Unavailable
 from .wallet import has_keys, is_encrypted
 
 
@@ -36,7 +36,13 @@ def find_collaterals(network: Network, rpc: Rpc) -> list[Collateral]:
     outpoints = {(coin["txid"], coin["vout"]) for coin in rpc.call("listlockunspent") + large if "vout" in coin}
     collaterals = []
     for txid, vout in sorted(outpoints):
-        transaction = rpc.call("decoderawtransaction", rpc.call("gettransaction", txid, True)["hex"])
+        try:
+            transaction = rpc.call("decoderawtransaction", rpc.call("gettransaction", txid, True)["hex"])
+        except RpcFailure as failure:
+            # Dogecoin lets a user lock any output, even of a transaction that the wallet does not have.
+            if failure.code == RPC_INVALID_ADDRESS_OR_KEY:
+                continue
+            raise
         registration = find_registration(network, transaction)
         if registration and registration.vout == vout and (unspent := rpc.call("gettxout", txid, vout)):
             collaterals.append(Collateral(registration.node, txid, vout, unspent["value"]))
@@ -45,12 +51,15 @@ def find_collaterals(network: Network, rpc: Rpc) -> list[Collateral]:
 
 def lock_collaterals(network: Network, rpc: Rpc) -> list[Collateral]:
     collaterals, locked = find_collaterals(network, rpc), rpc.call("listlockunspent")
-    if outpoints := [it.outpoint for it in collaterals if it.outpoint not in locked]:
+    if outpoints := [it.outpoint for it in collaterals]:
         try:
-            # Bitcoin and Dash can store a lock. Other coins refuse the third argument.
+            # Bitcoin and Dash can store a lock, also one that was temporary. Other coins refuse the third argument.
             rpc.call("lockunspent", False, outpoints, True)
+        except Unavailable:
+            raise
         except RpcFailure:
-            rpc.call("lockunspent", False, outpoints)
+            if unlocked := [it for it in outpoints if it not in locked]:
+                rpc.call("lockunspent", False, unlocked)
     return collaterals
 
 

@@ -13,7 +13,7 @@ from urllib.parse import quote, urlsplit
 from .common import Failure, read_text
 
 # Error codes, from Bitcoin's src/rpc/protocol.h.
-RPC_METHOD_NOT_FOUND, RPC_DESERIALIZATION_ERROR, RPC_IN_WARMUP = -32601, -22, -28
+RPC_METHOD_NOT_FOUND, RPC_DESERIALIZATION_ERROR, RPC_IN_WARMUP, RPC_INVALID_ADDRESS_OR_KEY = -32601, -22, -28, -5
 # Advice by a part of the node's message, since one code stands for many causes.
 RPC_ADVICE = {
     "pruned data": "use a node without `prune`, or copy the ledger file of a reader that you trust",
@@ -71,6 +71,9 @@ class Rpc:
             raise explain_http_failure(status, body) from None
         if code == RPC_IN_WARMUP:
             raise Unavailable(f"the coin's node is starting: {message}", code)
+        # A Bitcoin node that starts from a snapshot reports that it is in sync before it has the older blocks.
+        if "not fully downloaded" in message:
+            raise Unavailable("the coin's node is still downloading older blocks", code)
         advice = next((f"; {advice}" for part, advice in RPC_ADVICE.items() if part in message.lower()), "")
         raise RpcFailure(f"the coin's node refuses {method}: {message.rstrip('.')}{advice}", code)
 

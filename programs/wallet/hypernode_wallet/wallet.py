@@ -14,8 +14,10 @@ def address_of(rpc: Rpc, script: str) -> str | None:
 
 
 def script_of(rpc: Rpc, address: str, option: str) -> str:
-    script = str(rpc.call("validateaddress", address).get("scriptPubKey", ""))
-    if not PAYABLE_SCRIPT.fullmatch(script):
+    facts = rpc.call("validateaddress", address)
+    script = str(facts.get("scriptPubKey", ""))
+    # Dash gives a script for a Platform address too, but a payment to that script does not reach Platform.
+    if facts.get("isplatform") or not PAYABLE_SCRIPT.fullmatch(script):
         raise Failure(f"{address!r} is no ordinary address of this coin; give one with {option}")
     return script
 

@@ -1,0 +1,65 @@
+"""Answers that only some of Bitcoin's relatives give."""
+
+import unittest
+from unittest.mock import Mock
+
+from hypernode_wallet.blocks import fetch_block
+from hypernode_wallet.check import Trials
+from hypernode_wallet.collateral import find_collaterals, lock_collaterals
+from hypernode_wallet.common import Failure
+from hypernode_wallet.registration import Node, encode_payload
+from hypernode_wallet.rpc import Unavailable
+from hypernode_wallet.wallet import script_of
+from samples import NEW_FORM, NODE, SCRIPT, TXID, FakeNode, refusal, transaction
+
+COLLATERAL = {"txid": TXID, "vout": 0}
+
+
+class Families(unittest.TestCase):
+    def setUp(self):
+        registration = transaction(25, encode_payload(NEW_FORM, Node.parse(NEW_FORM, NODE), 1, SCRIPT))
+        unknown = refusal(-5, "Invalid or non-wallet transaction id")
+        self.node, self.coins, self.locked, self.lock = FakeNode(), [], [COLLATERAL], Mock(return_value=True)
+        self.node.methods |= {
+            "getwalletinfo": dict,
+            "listunspent": lambda *_: self.coins,
+            "listlockunspent": lambda: self.locked,
+            "lockunspent": self.lock,
+            "gettransaction": lambda txid, _: {"hex": registration} if txid == TXID else unknown,
+            "decoderawtransaction": lambda it: it,
+            "gettxout": lambda *_: {"value": 25},
+        }
+
+    def test_block_that_bitcoin_has_yet_to_download_is_waited_for(self):
+        self.node.methods["getblock"] = lambda *_: refusal(-1, "Block not available (not fully downloaded)")
+        self.assertRaises(Unavailable, fetch_block, self.node, 0)
+
+    def test_dash_platform_address_is_refused(self):
+        self.node.methods["validateaddress"] = lambda _: {"isplatform": True, "scriptPubKey": f"76a914{'aa' * 20}88ac"}
+        self.assertRaisesRegex(Failure, "no ordinary address", script_of, self.node, "dash1", "--reward")
+
+    def test_lock_on_an_unknown_transaction_is_skipped(self):
+        self.locked.append({"txid": "00" * 32, "vout": 0})
+        self.assertEqual([it.outpoint for it in find_collaterals(NEW_FORM, self.node)], [COLLATERAL])
+
+    def test_busy_node_hides_no_collateral(self):
+        self.node.methods["gettransaction"] = lambda *_: (503, b"")
+        self.assertRaises(Unavailable, find_collaterals, NEW_FORM, self.node)
+
+    def test_temporary_lock_is_stored(self):
+        lock_collaterals(NEW_FORM, self.node)
+        self.lock.assert_called_once_with(False, [COLLATERAL], True)
+
+    def test_wallet_that_cannot_store_locks_is_not_asked_to_lock_twice(self):
+        self.lock.return_value = refusal(-1, "lockunspent unlock ( transactions )")
+        self.assertEqual(len(lock_collaterals(NEW_FORM, self.node)), 1)
+
+    def test_busy_node_gets_no_temporary_lock_in_place_of_a_stored_one(self):
+        self.coins, self.locked, self.lock.side_effect = [COLLATERAL | {"amount": 25}], [], [(503, b""), True]
+        self.assertRaises(Unavailable, lock_collaterals, NEW_FORM, self.node)
+
+    def test_check_uses_a_watched_coin_only_in_a_wallet_without_keys(self):
+        self.coins = [{"txid": TXID, "vout": it, "amount": it, "spendable": it == 2} for it in (2, 3)]
+        self.assertEqual(Trials(NEW_FORM, self.node).spare_coin["vout"], 2)
+        self.node.methods["getwalletinfo"] = lambda: {"private_keys_enabled": False}
+        self.assertEqual(Trials(NEW_FORM, self.node).spare_coin["vout"], 3)
