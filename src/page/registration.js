@@ -98,7 +98,7 @@ function Command({ text, wallet }) {
   const file = wallet?.network_file;
   const name = /[\w.-]+\.toml/.exec(text)?.[0] ?? "coin.toml";
   return html`
-    <a class="button" href="page/bitcoin_ledger.py" download>Download the tool</a>
+    <a class="button" href="page/bitcoin_ledger.py" download="bitcoin_ledger.py">Download the tool</a>
     ${file && html`<button id="network-file" onClick=${() => download(name, file)}>Download ${name}</button>`}
     <${WalletField} id="command" label="Run this where your wallet is" rows=${5} text=${text} />
     ${hint("It needs Python 3.11, and server=1 in the wallet's .conf file. Set --rpc and --cookie to your wallet's port and .cookie file.")}
