@@ -96,7 +96,7 @@ fn preimages_are_reported_if_their_hashes_match_also_after_a_restart() {
         rows.extend([pay(sender, 10_000), row]);
     }
     let [mut follower, mut restarted] = [network.clone(), network].map(LedgerFollower::new);
-    let journal = empty_blocks(2..=JOURNAL + 1);
+    let journal = [empty_blocks(2..=JOURNAL), vec![block(JOURNAL + 1, 0, Vec::new())]].concat();
     feed_blocks(&mut follower, [vec![block(1, 0, rows)], journal.clone()].concat());
     restarted.resume(&follower.summary().unwrap());
     feed_blocks(&mut restarted, journal);
