@@ -19,7 +19,7 @@ from .payout_funding import list_free_coins, sign_part
 from .payout_history import PayoutHistory
 from .payout_store import default_store_path, open_store
 from .registration import PAYLOAD_BYTES_MAX, SHORT_PAYLOAD_BYTES, find_registration
-from .rpc import RPC_DESERIALIZATION_ERROR, Rpc, RpcFailure, Unavailable
+from .rpc import RPC_DESERIALIZATION_ERROR, RPC_WALLET_NOT_FOUND, RPC_WALLET_NOT_SPECIFIED, Rpc, RpcFailure, Unavailable
 from .wallet import address_of, fund, has_address, has_keys, make_psbt, script_of, sign
 
 # Stands in before a network is made, since `network new` needs the coin that `check` prints.
@@ -55,6 +55,8 @@ def run_trial(trial: Callable[[], str]) -> str:
     except (NotTried, Unavailable) as failure:
         return f"not tried: {failure}"
     except Failure as failure:
+        if isinstance(failure, RpcFailure) and failure.code in (RPC_WALLET_NOT_FOUND, RPC_WALLET_NOT_SPECIFIED):
+            return "not tried: load a wallet in the coin's node, and name it with --wallet"
         return f"will not work: {failure}"
     except (LookupError, TypeError) as error:
         return f"will not work: an answer of the coin's node has an unknown form ({error!r})"

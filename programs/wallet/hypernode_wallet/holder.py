@@ -39,6 +39,7 @@ def register(options: argparse.Namespace, network: Network, rpc: Rpc) -> Json:
     if txid := result.get("transaction"):
         result |= {"output": f"{txid}:{found.vout}", "owner": owner_of(txid, found.vout)}
         relock(network, rpc)
+        log("Sent. The node's page shows the registration once it is mined.")
     advise_holder(vault, obstacle, shares_address=address == reward)
     return result | {"reward": reward_address_of(script)} | ({"wallet": vault} if vault else {})
 
@@ -78,7 +79,7 @@ def choose_addresses(options: argparse.Namespace, network: Network, rpc: Rpc, us
 
 def advise_holder(vault: str | None, obstacle: str | None, shares_address: bool) -> None:
     if vault:
-        log(f"Sent. The collateral is in a wallet of its own, {vault}, until you run `leave`.")
+        log(f"The collateral is in a wallet of its own, {vault}, until you run `leave`.")
         log("BACK UP THAT WALLET NOW: the backup of your usual wallet does not have its keys.")
         return
     if obstacle:
@@ -122,7 +123,10 @@ def leave(options: argparse.Namespace, network: Network, rpc: Rpc) -> Json:
             try:
                 funded = fund(wallet, inputs, {address: sum(it.amount for it in ending)}, funding)
                 refuse_to_spend([it for it in held if it not in ending], funded)
-                return send_or_export(wallet, funded["hex"], options.psbt) | {"address": address}
+                result = send_or_export(wallet, funded["hex"], options.psbt)
+                if "transaction" in result:
+                    log("Sent. The node's vote may still be needed, so check its page before you switch it off.")
+                return result | {"address": address}
             finally:
                 relock(network, wallet)
     raise Failure(f"this wallet has no collateral for {options.node!r}; `lock` lists those that it has")

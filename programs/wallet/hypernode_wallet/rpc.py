@@ -14,12 +14,14 @@ from .common import Failure, read_text
 
 # Error codes, from Bitcoin's src/rpc/protocol.h.
 RPC_METHOD_NOT_FOUND, RPC_DESERIALIZATION_ERROR, RPC_IN_WARMUP, RPC_INVALID_ADDRESS_OR_KEY = -32601, -22, -28, -5
+RPC_WALLET_NOT_FOUND, RPC_WALLET_NOT_SPECIFIED = -18, -19
 # Advice by a part of the node's message, since one code stands for many causes.
 RPC_ADVICE = {
     "pruned data": "use a node without `prune`, or copy the ledger file of a reader that you trust",
     "wallet file not specified": "name one with --wallet",
     "multiple wallets are loaded": "name one with --wallet",
     "is not loaded": "load it with `loadwallet`, or name another with --wallet",
+    "wallet passphrase": "unlock the wallet with `walletpassphrase PASSPHRASE 60` in its console, and try again",
     "method not found": "if this is a wallet's call, see whether the node has a wallet",
     "no available keys": "name an address with --to",
     "change-address key": "name an address for the change with --change",
@@ -45,7 +47,9 @@ class Rpc:
     def __init__(self, url: str, cookie: Path) -> None:
         found = re.fullmatch(r"(?ai)(?:http://)?((?:[\w.-]+|\[[\da-f:.]+\]):(\d{1,5})(?:/.*)?)", url.strip())
         if not found or int(found[2]) >= 2**16:
-            raise Failure("--rpc: expected http://HOST:PORT; a user and password go into the file of --cookie")
+            if "@" in url:
+                raise Failure("--rpc: expected http://HOST:PORT; a user and password go into the file of --cookie")
+            raise Failure("--rpc: expected http://HOST:PORT with the coin's RPC port, such as 9332 for Litecoin")
         self.url, self.cookie = urlsplit(f"http://{found[1]}"), cookie.expanduser()
 
     def for_wallet(self, name: str) -> "Rpc":
@@ -69,6 +73,9 @@ class Rpc:
             code, message = answer["error"].get("code"), str(answer["error"]["message"])
         except (AttributeError, KeyError, ValueError):
             raise explain_http_failure(status, body) from None
+        # Other servers answer in JSON too, such as a node's page.
+        if status == HTTPStatus.METHOD_NOT_ALLOWED:
+            raise explain_http_failure(status, body)
         if code == RPC_IN_WARMUP:
             raise Unavailable(f"the coin's node is starting: {message}", code)
         # A Bitcoin node that starts from a snapshot reports that it is in sync before it has the older blocks.
@@ -101,8 +108,10 @@ class Rpc:
                 raise RpcFailure(f"{problem}; check --cookie, and give the .conf file if that has a password")
             return response.status, response.read()
         except (OSError, ValueError, http.client.HTTPException) as error:
+            # The text of this error is whatever the other side has sent, which may be binary.
+            cause = "what listens there does not speak HTTP" if type(error) is http.client.BadStatusLine else error
             advice = "see whether it runs, and check --rpc; a desktop wallet needs server=1 in its .conf file"
-            raise Unavailable(f"no answer from the coin's node at {self.url.netloc} ({error}); {advice}") from None
+            raise Unavailable(f"no answer from the coin's node at {self.url.netloc} ({cause}); {advice}") from None
         finally:
             connection.close()
 

@@ -15,6 +15,8 @@ def address_of(rpc: Rpc, script: str) -> str | None:
 
 def script_of(rpc: Rpc, address: str, option: str) -> str:
     facts = rpc.call("validateaddress", address)
+    if facts.get("isvalid") is False:
+        raise Failure(f"{option}: {address!r} is mistyped, or is not an address of this coin; copy it from your wallet")
     script = str(facts.get("scriptPubKey", ""))
     # Dash gives a script for a Platform address too, but a payment to that script does not reach Platform.
     if facts.get("isplatform") or not PAYABLE_SCRIPT.fullmatch(script):

@@ -54,6 +54,14 @@ class Registering(unittest.TestCase):
         self.register(reward=None)
         self.assertIn("spending a reward may spend the collateral", self.said.getvalue())
 
+    def test_holder_without_a_second_wallet_is_told_that_it_was_sent(self):
+        self.register()
+        self.assertIn("Sent.", self.said.getvalue())
+
+    def test_mistyped_address_is_refused_with_its_option(self):
+        self.node.methods["validateaddress"] = lambda _: {"isvalid": False}
+        self.assert_refused("--reward: 'other' is mistyped")
+
     def test_reward_address_of_the_same_wallet_is_refused(self):
         self.assert_refused("another wallet", reward="mine")
 
