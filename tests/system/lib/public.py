@@ -85,6 +85,9 @@ class Stage:
 
     # The truth
 
+    def has_older_form(self):
+        return "rules" not in tomllib.loads(self.file.read_text())
+
     def running(self):
         return [board for board, facts in self.facts.items() if facts.runs]
 
@@ -335,9 +338,11 @@ class Stage:
             while more := server.get(f"/v1/blocks?start={len(blocks) + 1}&count=64")["blocks"]:
                 blocks += more
             self.sealed_blocks = blocks[:sealed_height]
+        is_older_form = self.has_older_form()
         for block in blocks:
+            counted = [it for it in block["messages"] if is_older_form or it["kind"] == "heartbeat"]
             heard = rounds.setdefault(block["round"], Counter())
-            heard.update({it["sender_address"]: 0 for it in block["messages"]} | {block["forger_address"]: 1})
+            heard.update({it["sender_address"]: 0 for it in counted} | {block["forger_address"]: 1})
         return {number: heard for number, heard in rounds.items() if number <= last_round}
 
     def read_credited(self, last_round):
