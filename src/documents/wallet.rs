@@ -112,17 +112,11 @@ impl<'a> AddressBook<'a> {
     }
 }
 
-/// The options that every command of the tool takes. Those for the coin's node are its defaults on
-/// Linux, or placeholders if we do not know the coin.
+/// The options that every command of the tool takes. It finds the node of a named coin by itself.
 pub(crate) fn tool_options(coin: &Coin, line_or_file: &str) -> String {
-    let (port, cookie) = match coin.to_string().as_str() {
-        "bitcoin" => ("8332", "~/.bitcoin/.cookie"),
-        "litecoin" => ("9332", "~/.litecoin/.cookie"),
-        "dogecoin" => ("22555", "~/.dogecoin/.cookie"),
-        "dash" => ("9998", "~/.dashcore/.cookie"),
-        _ => ("RPC-PORT", "COOKIE-FILE"),
-    };
-    format!("--rpc 127.0.0.1:{port} --cookie {cookie} --network {line_or_file}")
+    let is_named = !coin.to_string().contains(',');
+    let node = if is_named { "" } else { "--rpc 127.0.0.1:RPC-PORT --cookie COOKIE-FILE " };
+    format!("{node}--network {line_or_file}")
 }
 
 /// The payload of a registration (`docs/reference/ledger.md`).

@@ -101,7 +101,7 @@ function Command({ text, wallet }) {
     <a class="button" href="page/bitcoin_ledger.py" download="bitcoin_ledger.py">Download the tool</a>
     ${file && html`<button id="network-file" onClick=${() => download(name, file)}>Download ${name}</button>`}
     <${WalletField} id="command" label="Run this where your wallet is" rows=${5} text=${text} />
-    ${hint("It needs Python 3.11, and server=1 in the wallet's .conf file. Set --rpc and --cookie to your wallet's port and .cookie file.")}
+    ${hint("It needs Python 3.11, and server=1 in the wallet's .conf file. Where needed, --rpc and --cookie name its port and .cookie file.")}
   `;
 }
 

@@ -146,7 +146,7 @@ impl Rewards {
             }
             if let Some(file) = &answer.file {
                 let (csv, json) = (escape_path(file), escape_path(&file.with_extension("json")));
-                out.line(format_args!("\nWrote {csv}. Pay it with the coin's wallet."))?;
+                out.line(format_args!("\nWrote {csv}. Pay it with the coin's wallet, or on Bitcoin's relatives with `hypernode-wallet pay`."))?;
                 out.line(format_args!("Wrote {json}. Publish it, so that holders can check it."))?;
             }
         }

@@ -107,8 +107,8 @@ impl Lines {
         self.add("send", &outputs, true);
         self.add_unwrapped("payload", payload);
         self.add_unwrapped("or run", command);
-        let advice = "This node's page has that tool at /page/bitcoin_ledger.py. Set --rpc and \
-                      --cookie for your wallet. For a cold wallet, add --psbt FILE.";
+        let advice = "This node's page has that tool at /page/bitcoin_ledger.py. For a cold \
+                      wallet, add --psbt FILE. Its command `leave` ends the registration.";
         self.add("", advice, true);
     }
 

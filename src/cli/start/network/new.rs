@@ -60,7 +60,7 @@ pub(crate) struct New {
     #[argh(option, long = "for", from_str_fn(parse_profile))]
     pub profile: Option<Profile>,
     /// how long a slot takes, in which one member may add a block; 10s by default, 1s for programs,
-    /// 3m for a coin
+    /// 3m for a coin, 6m for Bitcoin
     #[argh(option, from_str_fn(parse_slot))]
     pub slot: Option<Duration>,
     /// slots in a round, 5 by default, 19 for a coin; one more follows in which it is sealed
@@ -208,6 +208,10 @@ impl New {
     fn round_shape(&self) -> (u64, u64) {
         let main = Network::main().clock;
         let (seconds, slots) = match self.profile {
+            // A registration counts only if a round outlasts the lag of the blocks' median time.
+            _ if self.coin.as_ref().is_some_and(|it| it.to_string() == "bitcoin") => {
+                (2 * main.slot_ms / 1000, main.slots.into())
+            }
             _ if self.is_public() => (main.slot_ms / 1000, main.slots.into()),
             Some(Profile::Programs) => (1, 5),
             _ => (10, 5),
