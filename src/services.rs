@@ -12,6 +12,7 @@ pub(crate) mod first_boot;
 pub(crate) mod migrate;
 pub(crate) mod new_node;
 mod prober;
+pub(crate) mod rescue;
 pub(crate) mod setup;
 pub(crate) mod update;
 pub(crate) mod watch;

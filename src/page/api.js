@@ -7,6 +7,7 @@ const WRITE_TIMEOUT_MS = 15000;
 const SLOW_ROUTES = [
   "claim",
   "login",
+  "rescue",
   "setup",
   "setup/preview",
   "setup/restore",
@@ -113,6 +114,7 @@ export async function ask(path, body, headers = {}) {
     clearTimeout(timer);
   }
   if (response.ok) return answer;
+  if (path.split("?")[0] === "overview" && answer?.error?.code === "cannot_start") location.reload();
   if (response.status === 401 && token && token === session.token) setToken(null, true);
   const { message = `the board answers with status ${response.status}`, action = "", code = "" } = answer?.error ?? {};
   throw new Failure(response.status, message, action, code);

@@ -1,5 +1,5 @@
-//! Changes that a node cannot make while it runs: becoming a new node, listing a checkpoint, and
-//! correcting its sign state.
+//! Changes that a node cannot make while it runs: becoming a new node, listing a checkpoint,
+//! correcting its sign state, and replacing a damaged file (`repair`).
 //!
 //! Each has two halves. The running node prepares files in the folder `next` (`prepare`), and
 //! writes a [`Plan`] there last. Until then nothing has changed, so a bad invitation costs nothing.
@@ -17,12 +17,15 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use crate::base::failure::Failure;
+use crate::base::input::config::Layers;
 use crate::base::input::file;
 use crate::shell::disk::directory;
 use crate::shell::disk::file_io::if_found;
 
 pub(crate) mod install;
+pub(crate) mod last_good;
 pub(crate) mod prepare;
+pub(crate) mod repair;
 
 /// `hypernode-change.service` names this folder and this file too.
 const NEXT_DIR: &str = "next";
@@ -39,6 +42,10 @@ enum Plan {
     ReplaceNetworkFile,
     /// Treat the key like one from a backup file, which signs once all members have answered.
     SignAgain,
+    /// Put back the node's own key, in place of a damaged file.
+    ReplaceKey,
+    /// Put back the last good copy of each damaged configuration file.
+    RestoreConfiguration,
 }
 
 /// The folder in which a change is prepared. It has the layout of a node's own directory.
@@ -56,6 +63,8 @@ impl NextFolder {
     fn read_plan(&self) -> Option<Plan> {
         match file::read(&self.join(PLAN_FILE), PLAN_BYTES_MAX, "plan").ok()?.as_str() {
             "list checkpoint" => Some(Plan::ReplaceNetworkFile),
+            "replace key" => Some(Plan::ReplaceKey),
+            "restore configuration" => Some(Plan::RestoreConfiguration),
             "sign again" => Some(Plan::SignAgain),
             text => text.strip_prefix("start over ")?.parse().ok().map(Plan::StartOver),
         }
@@ -65,6 +74,8 @@ impl NextFolder {
         let text = match plan {
             Plan::StartOver(number) => &format!("start over {number}"),
             Plan::ReplaceNetworkFile => "list checkpoint",
+            Plan::ReplaceKey => "replace key",
+            Plan::RestoreConfiguration => "restore configuration",
             Plan::SignAgain => "sign again",
         };
         write_private(&self.join(PLAN_FILE), text.as_bytes())
@@ -82,6 +93,17 @@ impl NextFolder {
 /// The folder in `dir` for the files that a change has replaced.
 fn old_folder(dir: &Path, number: u32) -> PathBuf {
     dir.join(format!("old/{number}"))
+}
+
+/// Copies those of these files that exist into a new folder for old files, and returns its number.
+fn keep(layers: &Layers, files: &[(&Path, &str)]) -> Result<u32, Failure> {
+    let dirs = [layers.sign_state_dir(), layers.data_dir()];
+    let is_free = |number: &u32| dirs.iter().all(|dir| !old_folder(dir, *number).exists());
+    let number = (1..).find(is_free).expect("there are more numbers than folders");
+    let folder = old_folder(&dirs[0], number);
+    let mut found = files.iter().filter(|(path, _)| path.exists());
+    found.try_for_each(|(path, name)| copy(path, &folder.join(name)))?;
+    Ok(number)
 }
 
 /// Writes a file that only its owner may read, and makes its folder if needed.

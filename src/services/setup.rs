@@ -6,7 +6,7 @@
 //!
 //! The server only validates the wish and leaves it in `WishFiles`. On a card a root service
 //! fulfils it from there; anywhere else this process does. All state is in files, so after a power
-//! cut everything goes on where it was. `server` answers the requests, and `restore` turns a backup
+//! cut everything goes on where it was. `routes` answers the requests, and `restore` turns a backup
 //! file into a wish.
 //!
 //! May import: `first_boot`.
@@ -19,6 +19,7 @@ use smol::Timer;
 use smol::future::FutureExt;
 
 use super::first_boot::join::{CommandArguments, NodeMaker};
+use super::first_boot::open_first_claim;
 use super::first_boot::wish_files::WishFiles;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
@@ -31,10 +32,12 @@ use crate::shell::host::container;
 use crate::shell::host::process::{Control, ControlSignals};
 use crate::shell::net::discovery::route;
 use crate::shell::net::tcp;
+use routes::SetupRoutes;
 use server::Server;
 
 pub(crate) mod restore;
-mod server;
+mod routes;
+pub(crate) mod server;
 
 /// Holds the address of the page, for `hypernode page`.
 const ADDRESS_FILE: &str = "setup-address";
@@ -106,7 +109,9 @@ impl SetupPage {
         let mut signals = ControlSignals::new().map_err(cannot_listen)?;
         let listener = tcp::bind(at).and_then(TryInto::try_into).map_err(cannot_listen)?;
         file::replace(&dir.join(ADDRESS_FILE), at.to_string().as_bytes(), 0o600)?;
-        let server = Server::new(self)?;
+        open_first_claim(dir)?;
+        let routes = SetupRoutes::new(self);
+        let server = Server::new(&self.port, dir, &routes);
         print_stderr(format_args!("there is no node yet: set it up at {}", port_url(at)));
         let made = async {
             match maker {

@@ -46,6 +46,7 @@ use crate::settings::value::HttpPortConfig;
 
 mod alarm;
 mod error;
+mod lost_history;
 mod reload;
 mod report;
 mod watching;
@@ -215,10 +216,12 @@ impl Driver {
         let key = key_file::read_key(&settings.key).map_err(RunError::Key)?;
         mount::check(&settings.sign_dir, &settings.data_dir).map_err(RunError::Unmounted)?;
         service_manager.starting("opening the database");
-        let store = Store::open(&settings.data_dir, network.id(), launch.bounds.map_bytes)
+        let mut store = Store::open(&settings.data_dir, network.id(), launch.bounds.map_bytes)
             .map_err(RunError::Store)?;
         let guard = SignStateFile::open(&settings.sign_dir, network.id(), key.public())
             .map_err(RunError::SignStateFile)?;
+        let signed = guard.state();
+        lost_history::mirror_into_new_database(&mut store, key.public(), &signed)?;
         mount::remember(&settings.sign_dir, &settings.data_dir);
         let listener = listen(settings.listen)?;
         let socket = api::bind(&settings.api_socket).map_err(RunError::Socket)?;
@@ -242,6 +245,7 @@ impl Driver {
         service_manager.starting("reading the chain");
         let opened = Engine::open_with(parts, clock.now(), random_seed(), launch.recorder.take());
         let engine = Rc::new(RefCell::new(opened.map_err(RunError::Engine)?));
+        lost_history::wait_if_all_is_lost(&settings.data_dir, &signed, &engine.borrow())?;
         let mut tcp = Tcp::new(executor, network.id(), &launch.bounds);
         tcp.listen_with(&tasks, listener).map_err(RunError::System)?;
         let (sender, submissions) = smol::channel::bounded(QUEUED_SUBMISSIONS_MAX);
@@ -255,7 +259,6 @@ impl Driver {
         let apps = Apps::new();
         let service = ApiState::with_apps(handle, apps.routes());
         let api = Api::start_with(executor, socket, &settings.api_socket, Rc::new(service));
-        let ledger_poller = watch_ledger(settings);
         let (name, at, socket) = (&network.name, settings.listen, settings.api_socket.display());
         log::info!("{address} on network {name} listens on {at}, answers on {socket}");
         Ok(Driver {
@@ -269,7 +272,7 @@ impl Driver {
             tasks,
             reporter: HealthReporter::default(),
             submissions,
-            ledger_poller,
+            ledger_poller: watch_ledger(settings),
             pending_replies: BTreeMap::new(),
             last_request_id: 0,
             control,

@@ -59,7 +59,7 @@ impl Layers {
     /// Like [`Layers::read`], but keeps errors in the files for [`Layers::faults`] instead of
     /// failing.
     pub(crate) fn read_leniently(file: Option<&Path>) -> Result<Layers, Failure> {
-        let file = choose_file(file, Path::new(FILE), Path::new(CONFIG_FILE_NAME));
+        let file = main_file(file);
         let file = file.as_deref();
         let mut raw = match file {
             Some(file) => Raw::read(file)?,
@@ -214,6 +214,11 @@ impl Layers {
             Some(Fault::invalid_value(setting.source.clone(), key, &failure))
         })
     }
+}
+
+/// The main configuration file that counts with this value of `--config`.
+pub(crate) fn main_file(named: Option<&Path>) -> Option<PathBuf> {
+    choose_file(named, Path::new(FILE), Path::new(CONFIG_FILE_NAME))
 }
 
 /// Picks the file given with `--config`, else the installed one, else the one in the working

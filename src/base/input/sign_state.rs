@@ -7,6 +7,8 @@ use hypernode_core::types::network::Network;
 use hypernode_core::types::sign::{ProtectionState, SignRecord, SignState, UnprovenReason};
 
 use crate::base::failure::Failure;
+use crate::base::text::output::print_stderr;
+use crate::settings::Settings;
 use crate::shell::disk::sign_state_file::{SignStateError, SignStateFile};
 use crate::shell::driver::RunError;
 
@@ -22,6 +24,23 @@ pub(crate) fn mark_missing(dir: &Path, network: &Network, key: PublicKey) -> Res
     let correction = SignRecord::Correction(SignState { protection, ..SignState::default() });
     let file = SignStateFile::open(dir, network.id(), key);
     file.and_then(|mut file| file.record(correction)).map_err(sign_state_failure)
+}
+
+/// Makes the node listen before it signs again. A damaged sign state is put aside.
+pub(crate) fn mark_waiting(config: &Settings, key: PublicKey) -> Result<SignStateFile, Failure> {
+    let (dir, id) = (&config.sign_dir, config.network.id());
+    let mut guard = match SignStateFile::open(dir, id, key) {
+        Err(SignStateError::Damaged { .. }) => {
+            let aside = SignStateFile::put_aside(dir).map_err(sign_state_failure)?;
+            print_stderr(format_args!("the damaged file is now {}", aside.display()));
+            SignStateFile::open(dir, id, key)
+        }
+        opened => opened,
+    }
+    .map_err(sign_state_failure)?;
+    let state = guard.state().waiting();
+    guard.record(SignRecord::Correction(state)).map_err(sign_state_failure)?;
+    Ok(guard)
 }
 
 pub(crate) fn sign_state_failure(error: SignStateError) -> Failure {

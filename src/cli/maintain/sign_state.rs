@@ -14,7 +14,7 @@ use hypernode_core::types::sign::{self, ProtectionState, SignRecord, UnprovenRea
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::Layers;
-use crate::base::input::sign_state::sign_state_failure;
+use crate::base::input::sign_state::{mark_waiting, sign_state_failure};
 use crate::base::input::{file, secret};
 use crate::base::text::output::{Output, print_stderr};
 use crate::shell::disk::file_permissions;
@@ -241,18 +241,7 @@ fn bad_export(why: &str) -> Failure {
 fn wait(out: &mut Output, json: bool, config: Option<&Path>) -> CommandResult {
     let config = Layers::read(config)?.settings()?;
     let key = secret::read(&config.key)?.public();
-    let (dir, id) = (&config.sign_dir, config.network.id());
-    let mut guard = match SignStateFile::open(dir, id, key) {
-        Err(SignStateError::Damaged { .. }) => {
-            let aside = SignStateFile::put_aside(dir).map_err(sign_state_failure)?;
-            print_stderr(format_args!("the damaged file is now {}", aside.display()));
-            SignStateFile::open(dir, id, key)
-        }
-        opened => opened,
-    }
-    .map_err(sign_state_failure)?;
-    let state = guard.state().waiting();
-    guard.record(SignRecord::Correction(state)).map_err(sign_state_failure)?;
+    let guard = mark_waiting(&config, key)?;
     let look = Look { network_id: config.network.id(), public_key: key, state: guard.state() };
     show(out, json, &look, &config.network)
 }

@@ -13,11 +13,16 @@ use crate::services::new_node::systemd::is_service_config;
 
 /// Starts the node. Without a service it runs until somebody ends it, and only then this returns.
 pub(crate) fn start(config: &Path, out: &mut Output) -> CommandResult {
+    start_with(Run::default(), config, out)
+}
+
+/// Like [`start`], with the options for a node that runs here.
+pub(super) fn start_with(run: Run, config: &Path, out: &mut Output) -> CommandResult {
     if !is_service_config(config) {
         out.flush()?;
         print_stderr("the node runs here, until Ctrl-C; give other commands in another terminal");
         let global = GlobalOptions { config: Some(config.to_owned()), ..GlobalOptions::default() };
-        return Run::default().run(&global);
+        return run.run(&global);
     }
     let started = Command::new("systemctl").args(["start", "hypernode"]).status();
     if started.is_ok_and(|status| status.success()) {

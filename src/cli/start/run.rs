@@ -18,7 +18,9 @@ use crate::base::input::{network_file, parent};
 use crate::base::text::output::{escape_path, start_log};
 use crate::cli::global_options::GlobalOptions;
 use crate::services::change::install;
+use crate::services::change::last_good::LastGood;
 use crate::services::change::prepare::Preparer;
+use crate::services::rescue;
 use crate::settings::{SettingKey, Settings};
 use crate::shell::disk::file_permissions;
 use crate::shell::driver::{self, AfterStop, Fresh, Launch, Reload};
@@ -53,33 +55,21 @@ pub(crate) struct Run {
     /// package does before a start
     #[argh(switch)]
     pub install_only: bool,
+
+    /// if a damaged file keeps the node from starting, do not exit: serve a page that repairs it
+    #[argh(switch)]
+    pub rescue: bool,
 }
 
 impl Run {
     pub(crate) fn run(self, global: &GlobalOptions) -> CommandResult {
-        let layers = self.config_layers(global)?;
-        if self.install_only {
-            return install::configuration(&layers).map(|()| Exit::Done);
-        }
-        parent::exit_with_parent(&layers)?;
-        install::all(&layers)?;
-        // That may have changed the configuration.
-        let layers = self.config_layers(global)?;
-        let settings = load_settings(&layers)?;
-        start_log(settings.log.general)?;
-        settings.log.apply();
-        warn_of_notes(&layers);
-        let again = self.restart_command(layers.file.as_deref());
-        let built = env!("HYPERNODE_BUILT").parse().expect("build.rs writes a number");
-        let launch = Launch {
-            store: Some(kv_store_command(&layers, settings.etcd_listen, settings.log.general)),
-            fallback_worker: fallback_worker(&layers, &settings.data_dir),
-            recorder: self.recorder()?,
-            change_files: Some(Box::new(Preparer::new(layers, &settings))),
-            ..Launch::new(settings.clone(), Timestamp::from_secs(built))
+        let config = config::main_file(global.config());
+        let again = self.restart_command(config.as_deref());
+        let rescued = config.filter(|_| self.rescue && !self.install_only);
+        let after = match (self.start(global), rescued) {
+            (Err(failure), Some(config)) => rescue::serve(&config, failure)?,
+            (after, _) => after?,
         };
-        let after = driver::run_node(launch, self.reload_callback(global, settings))
-            .map_err(|error| Failure::from_run_error("the node cannot run", &error))?;
         match (after, again) {
             (AfterStop::Exit, _) => Ok(Exit::Done),
             (AfterStop::Restart, None) => Ok(Exit::Later),
@@ -91,6 +81,48 @@ impl Run {
         }
     }
 
+    /// Installs a prepared change, which may be the repair of the configuration itself.
+    fn install(&self, global: &GlobalOptions) -> Result<(), Failure> {
+        let config = config::main_file(global.config());
+        let rescued = config.as_deref().filter(|_| self.rescue);
+        let repaired = rescued.and_then(|it| LastGood::read(it).repaired_layers(it).ok());
+        let layers = repaired.map_or_else(|| self.config_layers(global), Ok)?;
+        if self.install_only {
+            install::configuration(&layers)?;
+        } else {
+            parent::exit_with_parent(&layers)?;
+            install::all(&layers)?;
+            rescued.map_or(Ok(()), |it| rescue::refuse_silent_damage(it, &layers))?;
+        }
+        // An outdated copy could name an address on which the owner no longer wants a page.
+        if let Some(config) = config.filter(|it| self.rescue || LastGood::path(it).exists()) {
+            rescue::save_good_files(&config);
+        }
+        Ok(())
+    }
+
+    fn start(self, global: &GlobalOptions) -> Result<AfterStop, Failure> {
+        self.install(global)?;
+        if self.install_only {
+            return Ok(AfterStop::Exit);
+        }
+        let layers = self.config_layers(global)?;
+        let settings = load_settings(&layers)?;
+        start_log(settings.log.general)?;
+        settings.log.apply();
+        warn_of_notes(&layers);
+        let built = env!("HYPERNODE_BUILT").parse().expect("build.rs writes a number");
+        let launch = Launch {
+            store: Some(kv_store_command(&layers, settings.etcd_listen, settings.log.general)),
+            fallback_worker: fallback_worker(&layers, &settings.data_dir),
+            recorder: self.recorder()?,
+            change_files: Some(Box::new(Preparer::new(layers, &settings))),
+            ..Launch::new(settings.clone(), Timestamp::from_secs(built))
+        };
+        driver::run_node(launch, self.reload_callback(global, settings))
+            .map_err(|error| Failure::from_run_error("the node cannot run", &error))
+    }
+
     /// The command that takes this process's place at a restart. It is always `run`, also after
     /// `join`. The package's service has none: it exits, so that systemd runs [`CHANGE_UNIT`] first.
     fn restart_command(&self, config: Option<&Path>) -> Option<Command> {
@@ -100,7 +132,7 @@ impl Run {
             return None;
         }
         let mut command = Command::new(std::env::current_exe().unwrap_or("hypernode".into()));
-        command.arg("run");
+        command.arg("run").args(self.rescue.then_some("--rescue"));
         let limit = self.record_limit.map(|bytes| format!("{}MiB", bytes.div_ceil(1 << 20)));
         let options = [
             ("--config", config),

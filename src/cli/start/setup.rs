@@ -9,6 +9,7 @@ use hypernode_core::types::network::ClockSource;
 
 use super::launch;
 use super::network::new::{parse_clock_source, parse_slot};
+use super::run::Run;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::Layers;
@@ -77,7 +78,9 @@ impl Setup {
             commands: (!self.page_only).then(|| self.command_arguments(http)),
         };
         match page.run()? {
-            Ending::NodeExists if !self.page_only => launch::start(&config, out),
+            Ending::NodeExists if !self.page_only => {
+                launch::start_with(Run { rescue: true, ..Run::default() }, &config, out)
+            }
             Ending::NodeExists | Ending::Stopped => Ok(Exit::Done),
         }
     }

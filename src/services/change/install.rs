@@ -10,9 +10,11 @@ use std::path::{Path, PathBuf};
 
 use hypernode_core::contract::event::step::RestoredKey;
 use hypernode_core::types::host_port::HostPort;
+use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::sign::{ProtectionState, SignRecord, SignState, UnprovenReason};
 use toml::de::DeTable;
 
+use super::last_good::LastGood;
 use super::{
     KEY_FILE, NETWORK_FILE, NextFolder, Plan, copy, move_if_found, old_folder, write_private,
 };
@@ -88,6 +90,11 @@ pub(crate) fn configuration(layers: &Layers) -> Result<(), Failure> {
     }
 }
 
+/// Whether the sign state is still that of a node which is being replaced.
+pub(crate) fn is_starting_over(layers: &Layers) -> bool {
+    matches!(NextFolder::in_dir(&layers.sign_state_dir()).read_plan(), Some(Plan::StartOver(_)))
+}
+
 /// Lets the old node run on, with the reason on its page.
 fn give_up(next: &NextFolder, failure: &Failure) -> Result<(), Failure> {
     let advice = "the configuration's disk needs room, and a service that may not write there \
@@ -120,21 +127,30 @@ fn new_configuration(
     next: &NextFolder,
     plan: Plan,
 ) -> Result<Vec<(PathBuf, String)>, Failure> {
+    let config = layers.file.clone().unwrap_or_else(|| config::FILE.into());
+    match plan {
+        Plan::ReplaceKey => return Ok(vec![(layers.key(), read_new_key(next)?)]),
+        Plan::RestoreConfiguration => return Ok(LastGood::read(&config).damaged_files(&config)),
+        Plan::StartOver(_) | Plan::ReplaceNetworkFile | Plan::SignAgain => {}
+    }
     network_file::load_file(&next.join(NETWORK_FILE))?;
     let network = network_file::read(&next.join(NETWORK_FILE))?;
-    let config = layers.file.clone().unwrap_or_else(|| config::FILE.into());
     // A network file in another place may serve other nodes too, so a new network gets its own.
     let beside = config.with_file_name(NETWORK_FILE);
     if plan == Plan::ReplaceNetworkFile {
         return Ok(vec![(layers.network_file().unwrap_or(beside), network)]);
     }
-    let key = file::read(&next.join(KEY_FILE), TEXT_BYTES_MAX, "key")?;
-    secret::parse(&key, "the new key")?;
+    let key = read_new_key(next)?;
     let made = Raw::read(&next.join(CONFIG_FILE_NAME))?;
     let peers = made.get(SettingKey::Peers).and_then(|it| parse_peers(&it.text).ok());
     let old_text = toml_text::read(&config, TEXT_BYTES_MAX, "configuration")?;
     let text = with_new_network(&old_text, &peers.unwrap_or_default());
     Ok(vec![(layers.key(), key), (beside, network), (config, text)])
+}
+
+fn read_new_key(next: &NextFolder) -> Result<String, Failure> {
+    let key = file::read(&next.join(KEY_FILE), TEXT_BYTES_MAX, "key")?;
+    secret::parse(&key, "the new key").map(|_| key)
 }
 
 /// Rewrites a configuration for a new network. The owner's other lines stay as they are.
@@ -170,6 +186,7 @@ fn replace_files(files: &[(PathBuf, String)]) -> Result<(), Failure> {
     }
     differing().try_for_each(|(path, text)| match path.exists() {
         true => file::replace_keeping_mode(path, text),
+        false if SecretKey::from_pem(text).is_ok() => write_private(path, text.as_bytes()),
         false => file::replace(path, text.as_bytes(), 0o640),
     })
 }

@@ -6,7 +6,7 @@ use hypernode_core::types::network::{ClockSource, Profile};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{KEY_FILE, NETWORK_FILE, NextFolder, Plan, copy, old_folder, write_private};
+use super::{KEY_FILE, NETWORK_FILE, NextFolder, Plan, keep, write_private};
 use crate::base::failure::Failure;
 use crate::base::input::config::fault::Source;
 use crate::base::input::config::{CONFIG_FILE_NAME, Layers};
@@ -90,20 +90,10 @@ impl Preparer {
         self.layers.network_file().ok_or_else(|| ApiError::not_found("this network has no file"))
     }
 
-    /// Copies files into a new folder for old files, and returns its number.
-    fn keep(&self, files: &[(&Path, &str)]) -> Result<u32, Failure> {
-        let dirs = [self.layers.sign_state_dir(), self.layers.data_dir()];
-        let is_free = |number: &u32| dirs.iter().all(|dir| !old_folder(dir, *number).exists());
-        let number = (1..).find(is_free).expect("there are more numbers than folders");
-        let folder = old_folder(&dirs[0], number);
-        files.iter().try_for_each(|(path, name)| copy(path, &folder.join(name)))?;
-        Ok(number)
-    }
-
     fn plan_network_file(&self, text: &str) -> Result<(), ApiError> {
         write_private(&self.next.join(NETWORK_FILE), text.as_bytes())?;
         // Older proofs pass only with the old file.
-        self.keep(&[(&self.network_file()?, NETWORK_FILE)])?;
+        keep(&self.layers, &[(&self.network_file()?, NETWORK_FILE)])?;
         Ok(self.next.write_plan(Plan::ReplaceNetworkFile)?)
     }
 
@@ -169,7 +159,8 @@ impl ChangeFiles for Preparer {
 
     fn plan_start_over(&mut self) -> Result<(), ApiError> {
         let (key, network) = (self.layers.key(), self.network_file()?);
-        if secret::read(&key)?.public() == secret::read(&self.next.join(KEY_FILE))?.public() {
+        let new_key = secret::read(&self.next.join(KEY_FILE))?.public();
+        if secret::read(&key).is_ok_and(|old| old.public() == new_key) {
             let message = "this board has the key of that backup already";
             return Err(ApiError::unprocessable(
                 "own_key",
@@ -179,7 +170,7 @@ impl ChangeFiles for Preparer {
         }
         let mut files = vec![(key.as_path(), KEY_FILE), (&network, NETWORK_FILE)];
         files.extend(self.layers.file.as_deref().map(|it| (it, CONFIG_FILE_NAME)));
-        Ok(self.next.write_plan(Plan::StartOver(self.keep(&files)?))?)
+        Ok(self.next.write_plan(Plan::StartOver(keep(&self.layers, &files)?))?)
     }
 
     fn plan_checkpoint(&mut self, listing: &ListingDocument) -> Result<(), ApiError> {

@@ -62,7 +62,8 @@ impl RestoreOrder {
     }
 }
 
-fn refuse(error: BackupError) -> ApiError {
+/// Explains why a backup file cannot be opened.
+pub(crate) fn refuse(error: BackupError) -> ApiError {
     let (code, message, action) = match error {
         BackupError::Foreign => (
             "no_backup",

@@ -47,6 +47,8 @@ static FILES: &[(&str, &str)] = include_files![
     "reconnect.js",
     "records.js",
     "registration.js",
+    "rescue.html",
+    "rescue.js",
     "round.js",
     "settings.js",
     "setup-form.js",

@@ -175,7 +175,7 @@ fn parse_setting(
     }
 }
 
-fn drop_in_files(beside: &Path) -> Result<Vec<PathBuf>, Failure> {
+pub(crate) fn drop_in_files(beside: &Path) -> Result<Vec<PathBuf>, Failure> {
     let Some(folder) = beside.parent().map(|parent| parent.join("conf.d")) else {
         return Ok(Vec::new());
     };

@@ -17,7 +17,6 @@ use serde::Serialize;
 
 use super::error::ApiError;
 use super::login::{self, Visitor};
-use super::port::outside_home_network_error;
 use super::service::ApiState;
 use crate::documents::NewRecord;
 use crate::settings::value::HttpPortConfig;
@@ -83,12 +82,8 @@ impl Listener {
         // it is logged out.
         let is_open = needed == Access::None && (token.is_none() || path != "/overview");
         let access = if is_open { access.unwrap_or(Access::None) } else { access? };
-        // A proxy in the home network would let the whole world in. Its name in `http_names` says
-        // that the owner wants that.
-        let is_from_outside =
-            source.forwarded_for().is_some_and(|ip| !port.allows_client(ip, port.at.ip));
-        if is_from_outside && access == Access::None && port.names.is_empty() {
-            return Err(outside_home_network_error());
+        if access == Access::None {
+            port.check_forwarded_client(request)?;
         }
         if request.method == Method::POST && ["/login", "/claim"].contains(&path) {
             login::require_json(request)?;

@@ -58,7 +58,7 @@ pub(crate) struct ChangeProgress {
     pub(super) state: ChangeState,
     /// Why the change waits or has failed; otherwise null.
     code: Option<String>,
-    message: Option<String>,
+    pub message: Option<String>,
 }
 
 /// The stages of a change.

@@ -14,6 +14,16 @@ impl HttpPortConfig {
         !self.is_home_network_only || is_in_home_network(client, own)
     }
 
+    /// Refuses a client outside the home network for whom a proxy asks, since that proxy would let
+    /// the whole world in. Its name in `http_names` says that the owner wants that.
+    pub(crate) fn check_forwarded_client(&self, request: &Parts) -> Result<(), ApiError> {
+        let client = RequestSender::new(request).forwarded_for();
+        if self.names.is_empty() && client.is_some_and(|ip| !self.allows_client(ip, self.at.ip)) {
+            return Err(outside_home_network_error());
+        }
+        Ok(())
+    }
+
     /// Refuses a request from outside the home network, if the port answers only that, and one that
     /// a browser sends for another web site.
     pub(crate) fn check_sender(

@@ -1,0 +1,214 @@
+//! Answers the requests of the rescue page, and carries out the repair that the owner chooses.
+
+use std::cell::Cell;
+use std::path::Path;
+use std::sync::Arc;
+
+use hyper::body::Incoming;
+use hyper::http::request::Parts;
+use hyper::{Method, StatusCode};
+use hypernode_core::types::network::Network;
+use hypernode_http::server::FullResponse;
+use serde::{Deserialize, Serialize};
+use smol::Timer;
+use smol::lock::Mutex;
+
+use super::POLL_INTERVAL;
+use super::damage::{self, Damage, Way};
+use crate::base::failure::Failure;
+use crate::base::input::config::Layers;
+use crate::base::input::{secret, sign_state};
+use crate::services::change::prepare::Preparer;
+use crate::services::change::repair;
+use crate::services::setup::restore::refuse;
+use crate::services::setup::server::{Routes, Server, json};
+use crate::shell::disk::backup_file::{Backup, BackupError};
+use crate::shell::host::worker::run_in_turn;
+use crate::shell::http::api::ApiError;
+use crate::shell::http::api::change_state::ChangeFiles;
+
+/// The route `/rescue`.
+pub(super) struct RescueRoutes<'a> {
+    config: &'a Path,
+    layers: Layers,
+    damage: Damage,
+    ways: Vec<Way>,
+    failure: &'a Failure,
+    /// Held during a repair, so that two browsers cannot mix their repairs.
+    repairing: Mutex<()>,
+    /// Held while a backup file is decrypted.
+    decrypting: Arc<Mutex<()>>,
+    is_done: Cell<bool>,
+}
+
+/// The answer to `GET /rescue` and `POST /rescue` (`hypernode.rescue/1`).
+#[derive(Serialize)]
+struct RescueDocument<'a> {
+    /// Null without a token that may write.
+    trouble: Option<Trouble<'a>>,
+}
+
+#[derive(Serialize)]
+struct Trouble<'a> {
+    damage: Damage,
+    text: &'static str,
+    /// The error as the log has it.
+    details: &'a str,
+    ways: Vec<Offer>,
+}
+
+#[derive(Serialize)]
+struct Offer {
+    way: Way,
+    title: &'static str,
+    text: &'static str,
+}
+
+/// The body of `POST /rescue`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RescueOrder {
+    way: Way,
+    /// The text of a backup file.
+    #[serde(default)]
+    file: String,
+    /// The password of that file. For a new network, the password of the page.
+    #[serde(default)]
+    password: String,
+}
+
+impl Routes for RescueRoutes<'_> {
+    const FRONT_PAGE: &'static str = "/page/rescue.html";
+    const GUARDS_NODE: bool = true;
+
+    async fn answer(
+        &self,
+        server: &Server<'_, Self>,
+        head: &Parts,
+        body: Incoming,
+    ) -> Result<FullResponse, ApiError> {
+        match (head.uri.path(), &head.method) {
+            ("/rescue", &Method::GET | &Method::HEAD) => Ok(self.state(server.is_owner(head)?)),
+            ("/rescue", &Method::POST) => {
+                let order: RescueOrder = server.read_order(head, body).await?;
+                if order.way == Way::NewNetwork {
+                    server.confirm_password(&order.password).await?;
+                }
+                self.repair(order).await.map(|()| self.state(true))
+            }
+            _ => {
+                let (status, message) = (StatusCode::SERVICE_UNAVAILABLE, "the node cannot start");
+                Err(ApiError::new(status, "cannot_start", message, "reload its page to repair it"))
+            }
+        }
+    }
+}
+
+impl<'a> RescueRoutes<'a> {
+    pub(super) fn new(
+        config: &'a Path,
+        layers: Layers,
+        damage: Damage,
+        failure: &'a Failure,
+    ) -> Self {
+        let ways = damage.ways(config, &layers);
+        let (repairing, decrypting, is_done) = Default::default();
+        RescueRoutes { config, layers, damage, ways, failure, repairing, decrypting, is_done }
+    }
+
+    /// Whether the node should start again.
+    pub(super) fn is_done(&self) -> bool {
+        self.is_done.get()
+    }
+
+    fn state(&self, is_owner: bool) -> FullResponse {
+        let offer = |&way: &Way| {
+            let (title, text) = way.describe();
+            Offer { way, title, text }
+        };
+        let trouble = is_owner.then(|| Trouble {
+            damage: self.damage,
+            text: self.damage.describe(),
+            details: self.failure.message(),
+            ways: self.ways.iter().map(offer).collect(),
+        });
+        json("hypernode.rescue/1", &RescueDocument { trouble })
+    }
+
+    async fn repair(
+        &self,
+        RescueOrder { way, file, password }: RescueOrder,
+    ) -> Result<(), ApiError> {
+        let (layers, _turn) = (&self.layers, self.repairing.lock().await);
+        let not_offered =
+            || ApiError::conflict("not_offered", "the board does not need this", "reload the page");
+        match way {
+            _ if self.is_done() || !self.ways.contains(&way) => return Err(not_offered()),
+            Way::Retry => {}
+            Way::LastGood if self.damage == Damage::Configuration => {
+                repair::plan_configuration(layers, self.config)?;
+            }
+            Way::LastGood => {
+                let text =
+                    damage::last_good_network(self.config, layers).ok_or_else(not_offered)?;
+                repair::plan_network_file(layers, &text)?;
+            }
+            Way::Backup => {
+                let decrypt = move || Backup::decrypt(&file, &password);
+                self.repair_from(&run_in_turn(&self.decrypting, decrypt).await.map_err(refuse)?)?;
+            }
+            Way::FetchChain => repair::set_chain_aside(layers)?,
+            Way::Listen => {
+                sign_state::mark_waiting(
+                    &layers.settings()?,
+                    secret::read(&layers.key())?.public(),
+                )?;
+            }
+            Way::NewNetwork => self.plan_new_network().await?,
+        }
+        self.is_done.set(true);
+        Ok(())
+    }
+
+    /// Takes the damaged file from a backup, which has to match the parts that are intact.
+    fn repair_from(&self, backup: &Backup) -> Result<(), ApiError> {
+        let (layers, key) = (&self.layers, secret::parse(&backup.key, "the backup")?);
+        let network = Network::parse(&backup.network).map_err(|_| refuse(BackupError::Newer))?;
+        let is_ours = match (damage::identity(layers), self.damage) {
+            (Some(own), _) => (own.public_key, own.network_id) == (key.public(), network.id()),
+            (None, Damage::Key) => layers.network()?.id() == network.id(),
+            (None, _) => {
+                secret::read(&layers.key()).ok().is_none_or(|it| it.public() == key.public())
+            }
+        };
+        if !is_ours {
+            let message = "this backup is of another board, or of an earlier network";
+            return Err(ApiError::unprocessable("other_backup", message, "choose another file"));
+        }
+        Ok(match self.damage {
+            Damage::Key => repair::plan_key(layers, &key),
+            _ => repair::plan_network_file(layers, &backup.network),
+        }?)
+    }
+
+    /// Starts over with the same names. The key is new, so it cannot sign anything twice.
+    async fn plan_new_network(&self) -> Result<(), ApiError> {
+        let settings = self.layers.settings()?;
+        let name = settings.network.founders.first().and_then(|it| it.name);
+        let mut preparer = Preparer::new(Layers::read(Some(self.config))?, &settings);
+        preparer
+            .save_wish(&serde_json::json!({ "network": settings.network.name, "name": name }))?;
+        let progress = loop {
+            match preparer.make_node()? {
+                Some(progress) => break progress,
+                None => Timer::after(POLL_INTERVAL).await,
+            };
+        };
+        let planned = match progress.message {
+            Some(why) => Err(ApiError::conflict("not_made", &why, "try again")),
+            None => preparer.plan_start_over(),
+        };
+        // Otherwise a later start would finish a change that the owner has seen fail.
+        planned.or_else(|error| preparer.cancel().and(Err(error)))
+    }
+}

@@ -1,0 +1,47 @@
+//! Keeps a node that has lost both its sign state and its chain from signing twice.
+//!
+//! Either of the two shows what the key has signed. Without both, a founder is the only member that
+//! it knows of: it would listen, hear nothing, and sign seal 1 again. The two can be lost in either
+//! order, with a repair in between, so this is decided at each start and not by the repairs.
+
+use std::path::Path;
+
+use hypernode_core::contract::event::step::RestoredKey;
+use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::sign::{ProtectionState, SignState};
+
+use super::error::RunError;
+use crate::shell::disk::lmdb::Store;
+use crate::shell::disk::restore_file::PendingRestore;
+use crate::shell::disk::sign_state_mirror;
+use crate::shell::engine::Engine;
+
+/// Gives a new database its usual mirror before the next signature, since the sign state may be
+/// lost while only a part of the chain is fetched.
+pub(super) fn mirror_into_new_database(
+    store: &mut Store,
+    key: PublicKey,
+    signed: &SignState,
+) -> Result<(), RunError> {
+    if signed.vote.is_some() && store.mirrored_sign_state().map_err(RunError::Store)?.is_none() {
+        store.mirror_sign_state(sign_state_mirror::encode(key, signed));
+    }
+    Ok(())
+}
+
+/// Makes the key wait like one from a backup file, if nothing shows how it has voted. The wait is
+/// saved, so that it outlasts a restart with half a chain.
+pub(super) fn wait_if_all_is_lost(
+    data_dir: &Path,
+    signed: &SignState,
+    engine: &Engine,
+) -> Result<(), RunError> {
+    let has_chain = engine.node().is_ok_and(|node| node.newest_seal().index > 0);
+    if has_chain || signed.vote.is_some() || signed.protection != ProtectionState::Waiting {
+        return Ok(());
+    }
+    log::warn!("sign state and chain are both lost: nothing is signed until other members answer");
+    let mut pending = PendingRestore::read(data_dir).unwrap_or_default();
+    pending.wait.get_or_insert(RestoredKey::new(0, None));
+    pending.write(data_dir).map_err(RunError::System)
+}
