@@ -22,6 +22,7 @@ pub(crate) mod restore_file;
 pub(crate) mod settings;
 pub mod sign_state_file;
 pub mod sign_state_mirror;
+pub(crate) mod small_file;
 pub(crate) mod snapshot_file;
 pub(crate) mod status_history;
 pub mod text_encoding;

@@ -50,6 +50,7 @@ use crate::settings::Settings;
 use disk_monitor::DiskMonitor;
 use inputs::InputQueue;
 use recording::{Recorder, RecordingReader};
+use seat::Seat;
 use trace::MessageTrace;
 use turns::TurnTally;
 
@@ -58,6 +59,7 @@ mod disk_monitor;
 mod growth;
 mod inputs;
 pub(crate) mod recording;
+mod seat;
 pub(crate) mod trace;
 mod turns;
 
@@ -103,6 +105,8 @@ pub struct Engine {
     disk_monitor: DiskMonitor,
     recorder: Option<Recorder>,
     trace: MessageTrace,
+    /// The seat of the last core whose storage has failed.
+    last_seat: Option<Seat>,
     /// What the tasks beside the core have found. `judge` adds the state of the line.
     pub(crate) board: BoardFacts,
     /// The verdicts about lines and power. They outlast a core that is reopened.
@@ -175,6 +179,7 @@ impl Engine {
             disk_monitor: DiskMonitor::default(),
             recorder,
             trace: MessageTrace::default(),
+            last_seat: None,
             board: BoardFacts::default(),
             line: HomeLine::default(),
             tally: TurnTally::default(),
@@ -430,7 +435,11 @@ impl Engine {
         let node = match self.node() {
             Ok(node) => node,
             Err(Failure { cause, action }) => {
-                return (Verdict::storage_failed(cause, action), None);
+                let mut verdict = Verdict::storage_failed(cause, action);
+                // The shell may know more exactly what is wrong with the disk.
+                let exact = self.board.problems.iter().filter(|it| it.health == verdict.health);
+                verdict.reasons.splice(..0, exact.cloned());
+                return (verdict, None);
             }
         };
         let mut facts = Facts::gather(node, now);
@@ -459,6 +468,11 @@ impl Engine {
     /// Read access to the core, or the failure that keeps it from running.
     pub fn node(&self) -> Result<&Node, &Failure> {
         self.supervisor.node()
+    }
+
+    /// This node's place in its network, which is known also after its storage has failed.
+    pub(crate) fn seat(&self) -> Result<Seat, &Failure> {
+        self.node().map(Seat::of).or_else(|failure| self.last_seat.clone().ok_or(failure))
     }
 
     /// Looks up the members' display names. There are none while the core is down.
@@ -524,6 +538,7 @@ impl Engine {
 
     fn install_core(&mut self, node: Node) {
         self.supervisor.run(node);
+        self.board.problems.retain(|it| it.code != "disk_read_only");
         self.tally.on_core_reopened();
         self.inputs.start_over(self.last_record.number());
         self.disk_monitor.reset_reported();
@@ -569,6 +584,7 @@ impl Engine {
     }
 
     fn fail(&mut self, now: Now, error: &dyn fmt::Display, action: &'static str) {
+        self.last_seat = self.node().ok().map(Seat::of_failing).or(self.last_seat.take());
         self.supervisor.failed(now.mono, Failure::new(error, action));
         self.log_failure(now);
     }

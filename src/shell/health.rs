@@ -1,7 +1,7 @@
-//! Finds what is wrong beside the core: with key spaces, the journal and the archive. The core's
-//! `judge` gets the results among its facts.
+//! Finds what is wrong beside the core: with key spaces, files, the journal and the archive. The
+//! core's `judge` gets the results among its facts.
 //!
-//! May import: `host`, `engine`, `archive`.
+//! May import: `host`, `disk`, `engine`, `archive`.
 
 use std::path::Path;
 
@@ -10,15 +10,25 @@ use hypernode_core::types::clock::{Now, Timestamp, words};
 use hypernode_core::types::text::plain;
 
 use crate::shell::archive::state::ArchiveState;
+use crate::shell::disk::file_io::is_read_only;
 use crate::shell::engine::Engine;
+pub(crate) use damaged_files::DamagedFiles;
 pub(crate) use key_spaces::{KeySpaces, REPORT_TIMEOUT_MS};
 
+mod damaged_files;
 mod key_spaces;
 
-/// What is wrong with the journal, and with the last push to an archive.
+/// What is wrong with the disk, with the journal, and with the last push to an archive.
 pub(crate) fn find_storage_problems(engine: &Engine, dir: Option<&Path>, now: Now) -> Vec<Reason> {
     let push = dir.and_then(ArchiveState::read).and_then(|it| archive_push_problem(&it, now));
-    engine.journal_problem().into_iter().chain(push).collect()
+    let disk = (engine.node().is_err() && dir.is_some_and(is_read_only)).then(read_only_problem);
+    engine.journal_problem().into_iter().chain(push).chain(disk).collect()
+}
+
+fn read_only_problem() -> Reason {
+    let text = "the card or disk of this board has become read-only, as a worn one does. Download a \
+                backup on the board's page before you switch it off, and restore that on a new card";
+    Reason::new("disk_read_only", text)
 }
 
 fn archive_push_problem(state: &ArchiveState, now: Now) -> Option<Reason> {

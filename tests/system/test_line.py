@@ -63,7 +63,7 @@ def test_lone_board_tells_a_power_cut_from_a_crash_and_a_reboot(network):
         file.write_bytes(b"\xff" * 5000)
     anna.start()
     assert anna.get("/v1/line")["verdicts"] == []
-    assert (folder / "verdicts.damaged").exists()
+    assert (folder / "verdicts.json.damaged").exists()
 
 
 def test_two_homes_agree_whose_line_was_dead(network):

@@ -451,6 +451,14 @@ const REASONS: &[ReasonKind] = &[
         .event(Disk)
         .local()
         .stops_seals(),
+    row(StorageFailed, "disk_read_only", "This board can no longer save anything")
+        .when("the node has stopped its work, and its disk is read-only. `storage` is given too")
+        .event(Disk)
+        .alerts_at_once(),
+    warning("file_damaged", "The card of this board may be wearing out")
+        .when("a [small file was damaged](../operate/storage.md#when-a-small-file-is-damaged)")
+        .event(Disk)
+        .alerts_at_once(),
     degraded("jump_disputed", "Other nodes contradict each other")
         .when(
             "peers prove seals that do not follow from each other, so the node does not \

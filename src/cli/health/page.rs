@@ -20,11 +20,9 @@ use crate::services::setup;
 pub(super) use crate::services::setup::port_url;
 use crate::settings::{self, SettingKey};
 use crate::shell::disk::directory::folder_of;
-use crate::shell::disk::tokens::TokenFile;
+use crate::shell::disk::tokens::{LINK_NAME_PREFIX, TokenFile};
 use crate::shell::http::login::LoginFile;
 
-/// The prefix of the names of the tokens in links. A number follows it.
-const TOKEN_PREFIX: &str = "page-";
 /// The most links that work at once. A further one revokes the oldest.
 const LOGIN_LINKS_MAX: usize = 32;
 /// The light border around a QR code, in its squares.
@@ -88,13 +86,15 @@ impl Page {
         if self.reset_password {
             return self.open_claim(global, at, out);
         }
-        let number = |name: &str| name.strip_prefix(TOKEN_PREFIX)?.parse::<u32>().ok();
+        let number = |name: &str| name.strip_prefix(LINK_NAME_PREFIX)?.parse::<u32>().ok();
         let links: Vec<u32> = known.tokens.iter().filter_map(|token| number(&token.name)).collect();
         let next = links.iter().max().map_or(1, |last| u64::from(*last) + 1);
-        let made = store.add(&format!("{TOKEN_PREFIX}{next}"), !self.read_only, false)?;
+        let made = store.add(&format!("{LINK_NAME_PREFIX}{next}"), !self.read_only, false)?;
         if let Some(oldest) = links.first().filter(|_| links.len() >= LOGIN_LINKS_MAX) {
-            store.revoke(&format!("{TOKEN_PREFIX}{oldest}"))?;
-            print_stderr(format_args!("the oldest link, {TOKEN_PREFIX}{oldest}, no longer works"));
+            store.revoke(&format!("{LINK_NAME_PREFIX}{oldest}"))?;
+            print_stderr(format_args!(
+                "the oldest link, {LINK_NAME_PREFIX}{oldest}, no longer works"
+            ));
         }
         // A browser does not send what follows the #, so no log has the token.
         let link = format!("{}/#token={}", self.base_url(at), made.token);

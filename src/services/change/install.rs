@@ -33,6 +33,7 @@ use crate::shell::disk::last_record_file;
 use crate::shell::disk::restore_file::PendingRestore;
 use crate::shell::disk::settings::{self, SettingsFile};
 use crate::shell::disk::sign_state_file::{self, SignStateFile};
+use crate::shell::disk::small_file::COPY_EXTENSION;
 use crate::shell::http::api::node_change::MEMBERS_TO_DROP_FILE;
 
 /// What belongs to one network in the data directory. All else belongs to the owner, and stays.
@@ -199,6 +200,8 @@ fn replace_data(layers: &Layers, next: &NextFolder, number: u32) -> Result<(), F
 /// Copies what was prepared for the data directory, which may be on another disk.
 fn copy_new_data(from: &Path, to: &Path) -> Result<(), Failure> {
     let entries = fs::read_dir(from).into_iter().flatten().flatten();
+    // A small file gets a new second copy when it is first read.
+    let entries = entries.filter(|it| it.path().extension() != Some(COPY_EXTENSION.as_ref()));
     entries.filter(|it| it.file_name() != settings::FILE).try_for_each(|entry| {
         let (from, to) = (entry.path(), to.join(entry.file_name()));
         if from.is_dir() { copy_new_data(&from, &to) } else { copy(&from, &to) }

@@ -279,3 +279,25 @@ fn changes_are_made_and_a_failed_command_says_why() {
     let failing = SystemChange::command(&["sh", "-c", "echo no room >&2; exit 1"]);
     assert_eq!(failing.apply(), Err("sh failed: no room".to_owned()));
 }
+
+#[test]
+fn lost_files_let_nobody_in() {
+    let losses: [fn(PathBuf) -> std::io::Result<()>; 2] =
+        [std::fs::remove_file, |it| std::fs::write(it, "")];
+    for lose in losses {
+        let dir = tempfile::tempdir().unwrap();
+        let logins = LoginFile::in_dir(dir.path());
+        logins.write(&Default::default()).unwrap();
+        std::fs::create_dir(dir.path().join("chain")).unwrap();
+        for name in ["login.json", "login.json.copy"] {
+            lose(dir.path().join(name)).unwrap();
+        }
+        for _start in 0..2 {
+            open_first_claim(dir.path()).unwrap();
+            assert_eq!(logins.read().unwrap().claim_ms_left, 0);
+        }
+    }
+    // Lost settings fall back to their defaults, so none of them may say where we listen.
+    let guards = ["http", "http_names", "listen", "etcd", "require_token"];
+    assert!(crate::settings::SettingKey::on_page().all(|it| !guards.contains(&it.name())));
+}

@@ -43,7 +43,9 @@ fn install_if_due(
     let mut memory = Memory::read().or_else(|failure| match failure.exit() {
         Exit::Damaged => {
             print_stderr(failure.line());
-            Ok(install::recover_state())
+            Memory::report_loss();
+            let recovered = install::recover_state();
+            recovered.write().map(|()| recovered)
         }
         _ => Err(failure),
     })?;

@@ -14,11 +14,13 @@ use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::file::{self, io_failure};
 use crate::shell::disk::directory::{Lock, LockError};
+use crate::shell::disk::small_file::{Contents, Damage, SmallFile};
 use crate::shell::disk::update_status::{self, DIRECTORY};
 
 const FILE: &str = "memory.toml";
 const LOCK_FILE: &str = "lock";
-const FILE_BYTES_MAX: u64 = 64 * 1024;
+const REPAIR_ADVICE: &str = "`sudo hypernode update apply` repairs it. It may go back to the \
+                             version before, or install a new one";
 
 /// The state that the updater keeps between runs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,21 +95,27 @@ impl Memory {
     /// Reads the file. Without one the memory is empty.
     pub(crate) fn read() -> Result<Memory, Failure> {
         let path = path(FILE);
-        let damaged = |why: &str| {
-            let message = format!("{} is damaged: {why}", path.display());
-            Failure::new(Exit::Damaged, "update_memory", message)
-                .action("`sudo hypernode update apply` repairs it. It may go back to the version before, or install a new one")
+        let parse = |bytes: &[u8]| {
+            let text = std::str::from_utf8(bytes).ok().filter(|it| !it.trim().is_empty())?;
+            toml::from_str(text).ok()
         };
-        match file::read(&path, FILE_BYTES_MAX, "the memory of updates") {
-            Ok(text) if text.trim().is_empty() => Err(damaged("it is empty")),
-            Ok(text) => toml::from_str(&text).map_err(|error| damaged(error.message())),
-            Err(failure) => match failure.exit() {
-                Exit::Missing => Ok(Memory::default()),
-                // The file is too long, or is not text.
-                Exit::Configuration => Err(damaged(failure.message())),
-                _ => Err(failure),
-            },
+        match SmallFile::at(&path).readable_by_all().read(parse) {
+            Ok(Contents::Valid(memory)) => Ok(memory),
+            Ok(Contents::Missing) => Ok(Memory::default()),
+            Ok(Contents::Lost) => {
+                let message = format!("{} is damaged, and has no usable copy", path.display());
+                Err(Failure::new(Exit::Damaged, "update_memory", message).action(REPAIR_ADVICE))
+            }
+            Err(error) => {
+                Err(io_failure("file", format!("{} cannot be read", path.display()), &error))
+            }
         }
+    }
+
+    /// Keeps the remains of a lost file, so that the node reports the loss. The file itself stays
+    /// until it is rewritten: without it, the next run would not know that a trial may be open.
+    pub(crate) fn report_loss() {
+        let _ = std::fs::copy(path(FILE), Damage::Lost.remains_of(&path(FILE)));
     }
 
     /// The version that waits, and why. One that was installed by hand no longer does.
@@ -118,7 +126,8 @@ impl Memory {
     /// Writes the state to disk, durably.
     pub(crate) fn write(&self) -> Result<(), Failure> {
         let text = toml::to_string(self).expect("plain data");
-        write_file(FILE, 0o644, text.as_bytes())
+        let written = SmallFile::at(&path(FILE)).readable_by_all().write(text.as_bytes());
+        written.map_err(|error| file::write_failure(&path(FILE), &error))
     }
 }
 
@@ -137,8 +146,8 @@ pub(crate) fn delete_files_except(kept: &[&str]) {
     let files = std::fs::read_dir(DIRECTORY).into_iter().flatten().flatten();
     for file in files {
         let name = file.file_name();
-        let is_kept =
-            [FILE, LOCK_FILE, update_status::FILE].iter().chain(kept).any(|kept| name == *kept);
+        let is_kept = name.as_encoded_bytes().starts_with(FILE.as_bytes())
+            || [LOCK_FILE, update_status::FILE].iter().chain(kept).any(|kept| name == *kept);
         // A file that cannot be deleted harms nobody.
         let _ = match file.path().is_dir() {
             _ if is_kept => Ok(()),

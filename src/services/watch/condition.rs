@@ -173,6 +173,10 @@ impl PollFindings {
             .conditions
             .extend(news.map(|text| Condition::new(Event::Update, Some(text.clone()), text)));
         let documents = (api.fetch_json("/v1/status"), fetch_followed_members(api));
+        if let Some(failure) = documents.0.as_ref().ok().and_then(storage_condition) {
+            facts.conditions.push(failure);
+            return facts;
+        }
         if let (Ok(answer), (Ok(status), Some(members))) = (answer, documents) {
             facts.is_public = members.public;
             let StatusWithHolder { status, holder } = status;
@@ -437,6 +441,12 @@ fn fetch_followed_members(api: &ApiClient) -> Option<MemberList> {
         Err(failure) if failure.has_code("bad_query") => api.fetch_json("/v1/members").ok(),
         answer => answer.ok(),
     }
+}
+
+/// A node whose storage has failed can tell only its health. Its first reason is the most exact.
+fn storage_condition(answer: &StatusWithHolder) -> Option<Condition> {
+    let reason = answer.status.verdict.reasons.first()?;
+    (reason.health == Health::StorageFailed).then(|| health_condition(reason, false))
 }
 
 /// A followed member that has sold its coins, or a mistake in its address.

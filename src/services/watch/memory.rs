@@ -22,6 +22,8 @@ use crate::services::alerts::copies::Copies;
 use crate::services::alerts::message::{Event, Message};
 use crate::services::alerts::outbox::Outbox;
 use crate::services::alerts::wording::{Board, PastOutage, Wording, test_text};
+use crate::shell::disk::json_file;
+use crate::shell::disk::small_file::SmallFile;
 use crate::units::date::format_to_second;
 
 /// Problems that may end by themselves are reported only after this many seconds.
@@ -86,23 +88,21 @@ impl Memory {
     /// Loads the state from `path`. Without a path, the state starts empty and is never saved.
     pub(crate) fn read(path: Option<&Path>) -> Result<Memory, Failure> {
         let Some(path) = path else { return Ok(Memory::default()) };
-        let text = match file::read_any_encoding(path, FILE_BYTES_MAX, "the memory of `watch`") {
-            Ok(text) => text,
-            Err(failure) if failure.exit() == Exit::Missing => String::new(),
-            Err(failure) => return Err(failure),
-        };
-        if !text.trim_matches(['\0', '\n']).is_empty() && !text.starts_with(FILE_CONTENT_PREFIX) {
+        let saved = SmallFile::at(path);
+        if !saved.has_valid_copy() && is_foreign(path)? {
             let message =
                 format!("{} is no memory of `watch`, and would be overwritten", path.display());
             return Err(Failure::new(Exit::Failed, "exists", message)
                 .action("give --remember another name"));
         }
-        // With a damaged file we start anew, and report again what is still the case.
-        let mut memory: Memory = serde_json::from_slice(text.as_bytes()).unwrap_or_default();
+        // With a lost file we start anew, and report again what is still the case.
+        let mut memory: Memory = saved.read_or_default(json_file::parse).map_err(|error| {
+            file::io_failure("file", format!("{} cannot be read", path.display()), &error)
+        })?;
         if memory.owner.contacts.is_empty() {
             memory.owner.contacts.extend(memory.contact.clone());
         }
-        Ok(Memory { file: Some(path.to_owned()), written: text, ..memory })
+        Ok(Memory { file: Some(path.to_owned()), ..memory })
     }
 
     /// Saves the state if it has changed. An error is only logged, since alerts matter most when
@@ -113,11 +113,11 @@ impl Memory {
         if text == self.written {
             return;
         }
-        match file::replace(path, text.as_bytes(), 0o600) {
+        match SmallFile::at(path).write(text.as_bytes()) {
             Ok(()) => (self.written, self.is_unwritable) = (text, false),
-            Err(failure) if !self.is_unwritable => {
+            Err(error) if !self.is_unwritable => {
                 self.is_unwritable = true;
-                print_stderr(failure.line());
+                print_stderr(file::write_failure(path, &error).line());
             }
             // The error has been logged already.
             Err(_) => {}
@@ -311,6 +311,15 @@ impl Memory {
     }
 }
 
+/// Whether a file holds something other than a state, which must not be overwritten.
+fn is_foreign(path: &Path) -> Result<bool, Failure> {
+    let text = match file::read_any_encoding(path, FILE_BYTES_MAX, "the memory of `watch`") {
+        Err(failure) if failure.exit() == Exit::Missing => return Ok(false),
+        text => text?,
+    };
+    Ok(!text.trim_matches(['\0', '\n']).is_empty() && !text.starts_with(FILE_CONTENT_PREFIX))
+}
+
 /// The all-clear for a condition that has ended, and the report for an owner who has had no alarm.
 /// Decisions and updates have neither.
 fn closing_messages(
@@ -331,6 +340,8 @@ fn closing_messages(
         Event::CutOff => "Your board reaches the other boards again.".to_owned(),
         Event::SealLate => "Rounds are sealed again.".to_owned(),
         Event::Clock => "The clock is right again.".to_owned(),
+        // The warning about a damaged file only expires, which is no news.
+        Event::Disk if condition.subject.as_deref() == Some("file_damaged") => return None,
         Event::Disk | Event::Trouble => format!("This is over: {fact}."),
         Event::MemberBack
         | Event::Outage
@@ -509,6 +520,7 @@ mod tests {
             true
         });
         assert_eq!(sent, ["full"]);
+        let file = folder.path().join("notes");
         std::fs::write(&file, "my notes").unwrap();
         assert!(Memory::read(Some(&file)).unwrap_err().has_code("exists"));
     }

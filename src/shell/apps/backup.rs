@@ -10,7 +10,6 @@ use hypernode_core::contract::event::WriteOrder;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::cold_key::TOPIC;
 use hypernode_core::types::key::{PublicKey, SecretKey};
-use hypernode_core::types::name::title;
 use hypernode_core::types::network::Source;
 use serde::{Deserialize, Serialize};
 use smol::lock::Mutex;
@@ -83,7 +82,7 @@ async fn show(request: &ApiRequest<'_>) -> ApiResult {
     let has_separate_cold_key = sealed.is_some() && sealed != kept.map(|it| it.public_key);
     let mut outdated = Vec::new();
     // A node that is being restored would compare the backup with half a chain.
-    if last.made_at.is_some() && request.engine().node()?.restore_progress().is_none() {
+    if last.made_at.is_some() && !request.engine().seat()?.is_being_restored {
         let cold_key = kept.filter(|_| !has_separate_cold_key).cloned();
         outdated = last.outdated_parts(&Backup { cold_key, ..gather(request).await? });
         if kept.is_none() && may_name_cold_key(request)? && !outdated.contains(&"keys") {
@@ -100,7 +99,7 @@ async fn show(request: &ApiRequest<'_>) -> ApiResult {
 async fn create(request: &ApiRequest<'_>) -> ApiResult {
     let order: BackupOrder = request.parse_json_body("bad_password")?;
     request.check_password(&order.password).await?;
-    if request.engine().node()?.restore_progress().is_some() {
+    if request.engine().seat()?.is_being_restored {
         let action = "keep the file that it came from, and try again later";
         return Err(ApiError::conflict("restoring", "this board is still being restored", action));
     }
@@ -120,7 +119,7 @@ async fn create(request: &ApiRequest<'_>) -> ApiResult {
 async fn gather(request: &ApiRequest<'_>) -> Result<Backup, ApiError> {
     let monitors = request.app::<MonitorsApp>().own_monitors(request.handle).await?;
     let (engine, chosen) = (request.engine(), &request.handle.settings);
-    let (node, network) = (engine.node()?, engine.network());
+    let seat = engine.seat()?;
     // A new board has no configuration, so what this one has there goes into the settings.
     let mut settings = chosen.saved().clone();
     let in_force = chosen.in_force();
@@ -129,16 +128,14 @@ async fn gather(request: &ApiRequest<'_>) -> Result<Backup, ApiError> {
     settings.public_name = in_force.public_name().map(ToString::to_string);
     settings.registration = chosen.registration();
     (settings.allowed_update, settings.has_asked_to_leave) = (None, false);
-    let friends = node.sealed_state().registry.iter().filter(|_| network.source == Source::Members);
-    let others = friends.filter(|it| it.address != node.address());
     let mut peers = engine.entry_points().to_vec();
-    peers.extend(node.other_hosts().into_iter().filter(|it| !engine.entry_points().contains(it)));
+    peers.extend(seat.hosts.into_iter().filter(|it| !engine.entry_points().contains(it)));
     Ok(Backup {
         made_at: request.now().wall,
-        network: network.to_toml(),
-        seal: node.newest_seal().index,
-        name: node.sealed_state().name_of(&node.address()).map(|it| it.to_string()),
-        others: others.map(|it| title(it.name, &it.address.to_string())).collect(),
+        network: seat.network,
+        seal: seat.seal,
+        name: seat.name,
+        others: seat.others,
         peers,
         port: engine.listen().port,
         key: engine.export_key(),
@@ -183,14 +180,12 @@ async fn provide_cold_key(
 }
 
 fn sealed_cold_key(request: &ApiRequest<'_>) -> Result<Option<PublicKey>, ApiError> {
-    let engine = request.engine();
-    let node = engine.node()?;
-    Ok(node.cold_key_of(&node.address()).map(|it| it.key))
+    Ok(request.engine().seat()?.cold_key)
 }
 
 fn may_name_cold_key(request: &ApiRequest<'_>) -> Result<bool, ApiError> {
     Ok(request.engine().network().source == Source::Members
-        && request.engine().node()?.knows_own_past()
+        && request.engine().node().is_ok_and(|node| node.knows_own_past())
         && sealed_cold_key(request)?.is_none())
 }
 

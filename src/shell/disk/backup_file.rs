@@ -10,7 +10,7 @@ use hypernode_core::types::key::{PublicKey, SecretKey};
 use serde::{Deserialize, Serialize};
 
 use crate::settings::saved::SavedSettings;
-use crate::shell::host::key_derivation::derive_key;
+use crate::shell::host::key_derivation::{derive_key, form_to_store, unicode_forms};
 
 const INTRODUCTION: &str = "To restore this, open the page of a new board and choose \"Restore\".";
 const BEGIN: &str = "BEGIN-HYPERNODE-BACKUP-";
@@ -128,7 +128,8 @@ fn cipher(password: &str, salt: &Salt) -> ChaCha20Poly1305 {
 
 /// The checksum needs no password, and so tells a damaged file from a wrong password.
 fn encrypt(mut bytes: Vec<u8>, password: &str, salt: Salt) -> Vec<u8> {
-    let tag = cipher(password, &salt).encrypt_in_place_detached(&Nonce::default(), &[], &mut bytes);
+    let cipher = cipher(&form_to_store(password), &salt);
+    let tag = cipher.encrypt_in_place_detached(&Nonce::default(), &[], &mut bytes);
     let mut all = [&salt[..], &bytes, &tag.expect("it is far below 256 GiB")].concat();
     all.extend(hash("backup", &[&all]).0);
     all
@@ -140,11 +141,12 @@ fn decrypt(digits: &str, password: &str) -> Result<Vec<u8>, BackupError> {
     let (salt, rest) =
         intact.and_then(|it| it.0.split_first_chunk()).ok_or(BackupError::Damaged)?;
     let (encrypted, tag) = rest.split_last_chunk::<16>().ok_or(BackupError::Damaged)?;
-    let mut bytes = encrypted.to_vec();
-    cipher(password, salt)
-        .decrypt_in_place_detached(&Nonce::default(), &[], &mut bytes, tag.into())
-        .map_err(|_| BackupError::WrongPassword)?;
-    Ok(bytes)
+    let open = |form: &String| {
+        let (cipher, mut bytes) = (cipher(form, salt), encrypted.to_vec());
+        cipher.decrypt_in_place_detached(&Nonce::default(), &[], &mut bytes, tag.into()).ok()?;
+        Some(bytes)
+    };
+    unicode_forms(password).iter().find_map(open).ok_or(BackupError::WrongPassword)
 }
 
 #[cfg(test)]
@@ -159,6 +161,14 @@ mod tests {
     fn file_that_a_mail_has_quoted_is_opened() {
         let mailed = format!("Dear Ben,\r\n{}Anna", file().replace('\n', " \r\n> "));
         assert_eq!(Backup::decrypt(&mailed, "right").unwrap().key, "the key");
+    }
+
+    #[test]
+    fn password_opens_the_file_in_any_unicode_form() {
+        let [composed, decomposed, mixed] = ["ää", "a\u{308}a\u{308}", "äa\u{308}"];
+        for (locked, typed) in [(decomposed, composed), (mixed, decomposed)] {
+            assert!(Backup::decrypt(&Backup::default().encrypt(locked, [7; 16]), typed).is_ok());
+        }
     }
 
     #[test]

@@ -8,9 +8,12 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use super::json_file;
+use super::small_file::{Damage, SmallFile};
 
 /// The file's name in the data directory.
 const FILE: &str = "login.json";
+/// What the data directory of a new board does not have.
+const SIGNS_OF_AN_OWNER: [&str; 4] = [FILE, "tokens.json", "settings.json", "chain"];
 /// How long a claim stays open.
 const CLAIM_MS: u64 = 3_600_000;
 
@@ -43,9 +46,16 @@ impl LoginFile {
         self.write(&LoginRecord { claim_ms_left: CLAIM_MS, ..self.read().unwrap_or_default() })
     }
 
-    /// Whether a password was ever set, or a claim opened.
+    /// Whether a password was ever set, or a claim opened. A bad card can lose this file, so any
+    /// sign that the board has had an owner counts too.
     pub(crate) fn exists(&self) -> bool {
-        self.path.try_exists().unwrap_or(true)
+        let has_existed = |name| SmallFile::at(&self.path.with_file_name(name)).has_left_traces();
+        SIGNS_OF_AN_OWNER.into_iter().any(has_existed)
+    }
+
+    /// Whether this file was ever damaged beyond repair. It may have held a password.
+    pub(crate) fn was_lost(&self) -> bool {
+        Damage::Lost.remains_of(&self.path).exists()
     }
 
     pub(crate) fn read(&self) -> io::Result<LoginRecord> {
@@ -53,6 +63,6 @@ impl LoginFile {
     }
 
     pub(crate) fn write(&self, record: &LoginRecord) -> io::Result<()> {
-        json_file::write_even_if_full(&self.path, record)
+        json_file::write_even_if_full(SmallFile::at(&self.path), record)
     }
 }

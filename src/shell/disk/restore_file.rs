@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::backup_file::{Backup, CarriedMonitor, LockedColdKey};
-use super::file_io::if_found;
 use super::json_file;
+use super::small_file::SmallFile;
 use crate::settings::saved::SavedSettings;
 
 const RESTORE_FILE: &str = "restore.json";
@@ -72,12 +72,9 @@ impl LastBackup {
         pairs.zip(PARTS).filter(|((old, new), _)| *old != new).map(|(_, part)| part).collect()
     }
 
-    /// A damaged file counts as none, so that the owner can make a new backup.
+    /// A lost file counts as none, so that the owner can make a new backup.
     pub(crate) fn read(data_dir: &Path) -> io::Result<LastBackup> {
-        json_file::read(&data_dir.join(BACKUP_FILE)).or_else(|error| match error.kind() {
-            io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => Ok(LastBackup::default()),
-            _ => Err(error),
-        })
+        json_file::read(&data_dir.join(BACKUP_FILE))
     }
 
     pub(crate) fn write(&self, data_dir: &Path) -> io::Result<()> {
@@ -87,7 +84,7 @@ impl LastBackup {
 
 fn write_or_delete<T: Serialize + Default + PartialEq>(path: &Path, value: &T) -> io::Result<()> {
     match *value == T::default() {
-        true => if_found(std::fs::remove_file(path)).map(drop),
+        true => SmallFile::at(path).delete(),
         false => json_file::write(path, value),
     }
 }

@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::json_file;
+use super::small_file::SmallFile;
 use crate::settings::saved::SavedSettings;
 
 /// The file's name in the data directory.
@@ -27,6 +28,6 @@ impl SettingsFile {
     }
 
     pub(crate) fn write(&self, settings: &SavedSettings) -> io::Result<()> {
-        json_file::write_even_if_full(&self.path, settings)
+        json_file::write_even_if_full(SmallFile::at(&self.path), settings)
     }
 }

@@ -1,10 +1,13 @@
 //! The tokens with which programs and browsers use the HTTP port. The file has their hashes only.
+//!
+//! The file has no second copy. A damaged one counts as empty, so no revoked token can come back.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::compact::CollectTree;
@@ -13,6 +16,8 @@ use hypernode_core::types::hex;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
+use super::file_io::read_with_metadata;
+use super::small_file::{self, SmallFile};
 use super::{directory, json_file};
 use crate::documents::Token;
 use crate::shell::host::random;
@@ -28,8 +33,14 @@ const PREFIX: &str = "hnt_";
 const SECRET_BYTES: usize = 20;
 /// The prefix of the names of the tokens that logins get. A number follows it.
 const LOGIN_NAME_PREFIX: &str = "login-";
+/// The prefix of the names of the tokens in the links of `hypernode page`. A number follows it.
+pub(crate) const LINK_NAME_PREFIX: &str = "page-";
 /// The most logins that work at once. A further one revokes the oldest.
 const LOGINS_MAX: usize = 16;
+
+/// The logins that the disk has refused, with their data directories, the oldest first. They work in
+/// this process until it ends. There are at most [`LOGINS_MAX`].
+static UNSAVED_LOGINS: Mutex<Vec<(PathBuf, Stored)>> = Mutex::new(Vec::new());
 
 /// The file of a node's tokens.
 #[derive(Debug, Clone)]
@@ -97,13 +108,15 @@ impl TokenFile {
     /// The token with this digest. The file is read each time, so a revoked one stops working at
     /// once.
     pub(crate) fn find(&self, digest: Hash) -> Result<Option<Token>, TokenError> {
-        let bytes = match fs::read(self.dir.join(FILE)) {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-            read => read.map_err(|error| self.io_error(error))?,
-        };
+        if let Some(login) = self.find_unsaved_login(digest) {
+            return Ok(Some(login));
+        }
+        let read = read_with_metadata(&self.dir.join(FILE)).map_err(|it| self.io_error(it))?;
+        let Some((bytes, _)) = read else { return Ok(None) };
         let all = match self.last_read.take() {
             Some((known, all)) if known == bytes => all,
-            _ => serde_json::from_slice(&bytes).map_err(|error| self.io_error(error.into()))?,
+            _ if small_file::has_wrong_checksum(&bytes) => Vec::new(),
+            _ => json_file::parse(&bytes).unwrap_or_default(),
         };
         let found = all.iter().find(|it| it.hash == digest).map(|it| it.token.clone());
         self.last_read.replace(Some((bytes, all)));
@@ -132,7 +145,42 @@ impl TokenFile {
     }
 
     /// Makes a token that may write for somebody who knows the password, and returns its secret.
+    /// This works on a read-only disk too, whose owner must log in to get a backup.
     pub(crate) fn add_login(&self, created: Timestamp) -> Result<String, TokenError> {
+        match self.add_saved_login(created) {
+            Err(TokenError::Io(_, error)) if error.kind() != ErrorKind::WouldBlock => {
+                log::warn!("a login cannot be saved, and ends with this process: {error}");
+                self.add_unsaved_login(created)
+            }
+            result => result,
+        }
+    }
+
+    /// Deletes the tokens of all logins and links.
+    pub(crate) fn revoke_logins(&self) -> Result<(), TokenError> {
+        self.revoke_if(|it| it.login_number().or(it.number_after(LINK_NAME_PREFIX)).is_some())?;
+        unsaved_logins().retain(|(dir, _)| *dir != self.dir);
+        Ok(())
+    }
+
+    /// Deletes the token with this digest, if there is one.
+    pub(crate) fn revoke_digest(&self, digest: Hash) -> Result<(), TokenError> {
+        if self.find_unsaved_login(digest).is_some() {
+            unsaved_logins().retain(|(_, it)| it.hash != digest);
+            return Ok(());
+        }
+        self.revoke_if(|it| it.hash == digest)
+    }
+
+    /// Deletes the token with this name, and returns it.
+    pub(crate) fn revoke(&self, name: &str) -> Result<Token, TokenError> {
+        self.change(|all| {
+            let at = all.iter().position(|it| it.token.name.eq_ignore_ascii_case(name));
+            Ok(all.remove(at.ok_or_else(|| TokenError::Unknown(name.to_owned()))?).token)
+        })
+    }
+
+    fn add_saved_login(&self, created: Timestamp) -> Result<String, TokenError> {
         self.change(|all| {
             let numbers: Vec<u32> = all.iter().filter_map(Stored::login_number).collect();
             if numbers.len() >= LOGINS_MAX {
@@ -144,22 +192,22 @@ impl TokenFile {
         })
     }
 
-    /// Deletes the tokens of all logins.
-    pub(crate) fn revoke_logins(&self) -> Result<(), TokenError> {
-        self.revoke_if(|it| it.login_number().is_some())
+    fn add_unsaved_login(&self, created: Timestamp) -> Result<String, TokenError> {
+        let (name, mut made) = (format!("{LOGIN_NAME_PREFIX}0"), Vec::new());
+        let secret =
+            self.push(&mut made, Token { name, write: true, write_data: false, created })?;
+        let mut all = unsaved_logins();
+        if all.len() >= LOGINS_MAX {
+            all.remove(0);
+        }
+        all.extend(made.pop().map(|it| (self.dir.clone(), it)));
+        Ok(secret)
     }
 
-    /// Deletes the token with this digest, if there is one.
-    pub(crate) fn revoke_digest(&self, digest: Hash) -> Result<(), TokenError> {
-        self.revoke_if(|it| it.hash == digest)
-    }
-
-    /// Deletes the token with this name, and returns it.
-    pub(crate) fn revoke(&self, name: &str) -> Result<Token, TokenError> {
-        self.change(|all| {
-            let at = all.iter().position(|it| it.token.name.eq_ignore_ascii_case(name));
-            Ok(all.remove(at.ok_or_else(|| TokenError::Unknown(name.to_owned()))?).token)
-        })
+    fn find_unsaved_login(&self, digest: Hash) -> Option<Token> {
+        let all = unsaved_logins();
+        let found = all.iter().find(|(dir, it)| *dir == self.dir && it.hash == digest);
+        found.map(|(_, it)| it.token.clone())
     }
 
     fn revoke_if(&self, is_revoked: impl Fn(&Stored) -> bool) -> Result<(), TokenError> {
@@ -178,7 +226,9 @@ impl TokenFile {
     }
 
     fn read(&self) -> Result<Vec<Stored>, TokenError> {
-        json_file::read(&self.dir.join(FILE)).map_err(|error| self.io_error(error))
+        let all =
+            SmallFile::at(&self.dir.join(FILE)).without_copy().read_or_default(json_file::parse);
+        all.map_err(|error| self.io_error(error))
     }
 
     fn change<T>(
@@ -195,7 +245,7 @@ impl TokenFile {
         let _lock = lock().map_err(|error| self.io_error(error))?;
         let mut all = self.read()?;
         let result = edit(&mut all)?;
-        json_file::write_even_if_full(&self.dir.join(FILE), &all)
+        json_file::write_even_if_full(SmallFile::at(&self.dir.join(FILE)).without_copy(), &all)
             .map_err(|error| self.io_error(error))?;
         Ok(result)
     }
@@ -227,7 +277,11 @@ impl Stored {
     }
 
     fn login_number(&self) -> Option<u32> {
-        self.token.name.strip_prefix(LOGIN_NAME_PREFIX)?.parse().ok()
+        self.number_after(LOGIN_NAME_PREFIX)
+    }
+
+    fn number_after(&self, prefix: &str) -> Option<u32> {
+        self.token.name.strip_prefix(prefix)?.parse().ok()
     }
 }
 
@@ -261,9 +315,11 @@ impl TokenError {
             TokenError::Io(_, error) if error.kind() == ErrorKind::ReadOnlyFilesystem => {
                 "repair this disk; until then, stopping the node shuts out all tokens"
             }
-            TokenError::Io(..) => {
-                "the node's user must be able to write it; if it is damaged, delete it and make new tokens"
-            }
+            TokenError::Io(..) => "the node's user must be able to write it",
         }
     }
+}
+
+fn unsaved_logins() -> MutexGuard<'static, Vec<(PathBuf, Stored)>> {
+    UNSAVED_LOGINS.lock().unwrap_or_else(PoisonError::into_inner)
 }

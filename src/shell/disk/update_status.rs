@@ -7,7 +7,7 @@ use std::path::Path;
 use hypernode_core::types::clock::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::json_file;
+use super::file_io::read_with_metadata;
 
 /// The updater's directory, which only root may write.
 pub(crate) const DIRECTORY: &str = "/var/lib/hypernode-update";
@@ -48,6 +48,9 @@ pub(crate) struct RejectedUpdate {
 impl UpdateStatus {
     /// Reads the file in `dir`. It is empty if the updater has never run.
     pub(crate) fn read(dir: &Path) -> io::Result<UpdateStatus> {
-        json_file::read(&dir.join(FILE))
+        match read_with_metadata(&dir.join(FILE))? {
+            Some((bytes, _)) => Ok(serde_json::from_slice(&bytes)?),
+            None => Ok(UpdateStatus::default()),
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! Turns a password into a key with Argon2id, and gives the memory back afterwards.
 
 use argon2::{Algorithm, Argon2, Block, Params, Version};
+use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed};
 
 /// The blocks for which address space is reserved. glibc gives an allocation back to the system
 /// only if it has more than 32 MiB, and would otherwise keep another 7 MiB for each of the first
@@ -15,4 +16,22 @@ pub(crate) fn derive_key(password: &str, salt: &[u8], costs: Params) -> Option<[
         .hash_password_into_with_memory(password.as_bytes(), salt, &mut key, &mut blocks)
         .ok()?;
     Some(key)
+}
+
+/// The forms in which a password may have been stored, beginning with the one that was typed. One
+/// keyboard sends "ä" as one character (NFC), and another as "a" and two dots (NFD).
+pub(crate) fn unicode_forms(password: &str) -> Vec<String> {
+    let composed = ComposingNormalizerBorrowed::new_nfc().normalize(password);
+    let decomposed = DecomposingNormalizerBorrowed::new_nfd().normalize(password);
+    let others = [&*composed, &*decomposed].into_iter().filter(|it| *it != password);
+    [password].into_iter().chain(others).map(str::to_owned).collect()
+}
+
+/// The form in which a new password is used. Only one that mixes both forms is changed, since
+/// releases up to 0.4.0 try nothing but what was typed.
+pub(crate) fn form_to_store(password: &str) -> String {
+    match DecomposingNormalizerBorrowed::new_nfd().normalize(password) == password {
+        true => password.to_owned(),
+        false => ComposingNormalizerBorrowed::new_nfc().normalize(password).into_owned(),
+    }
 }

@@ -15,7 +15,7 @@ use hypernode_core::types::codec;
 use hypernode_core::types::hash::hash;
 use rustix::time::{ClockId, clock_gettime};
 
-use crate::shell::disk::{directory, json_file};
+use crate::shell::disk::{directory, json_file, small_file};
 
 const VERDICTS_FILE: &str = "verdicts.json";
 const MARK_FILE: &str = "mark";
@@ -36,19 +36,21 @@ pub(super) struct LineFiles {
 }
 
 impl LineFiles {
-    /// Reads both files. Damaged verdicts are put aside, since the node works without them.
+    /// Reads both files. What cannot be repaired is set aside, since the node works without it.
     pub(super) fn open(data_dir: &Path) -> (LineFiles, Option<RunMark>, Verdicts) {
         let dir = data_dir.join("line");
         let path = dir.join(VERDICTS_FILE);
         let verdicts: Verdicts = json_file::read(&path).unwrap_or_else(|error| {
             log::warn!("{} cannot be read, so old outages lack causes: {error}", path.display());
-            // If this fails too, the next write replaces the file or reports why it cannot.
-            let _ = fs::rename(&path, path.with_extension("damaged"));
             Verdicts::default()
         });
         let file = File::open(dir.join(MARK_FILE)).ok();
         let slots = [0, 1].into_iter().filter_map(|slot| read_slot(file.as_ref()?, slot));
         let (number, mark) = slots.max_by_key(|(number, _)| *number).unzip();
+        let length = file.and_then(|it| it.metadata().ok()).map(|it| it.len());
+        if length.is_some_and(|it| it <= SLOT_DISTANCE_BYTES || mark.is_none()) {
+            small_file::set_aside(&dir.join(MARK_FILE));
+        }
         let files = LineFiles {
             dir,
             saved: verdicts.clone(),
@@ -78,20 +80,23 @@ impl LineFiles {
 
     fn write_mark(&mut self, mark: RunMark) -> io::Result<()> {
         let (path, number) = (self.dir.join(MARK_FILE), self.mark_number.wrapping_add(1));
-        if !path.exists() {
-            directory::make(&self.dir)?;
-            let blank = [0; SLOT_BYTES];
-            directory::replace(&path, |file| {
-                [0, SLOT_DISTANCE_BYTES]
-                    .into_iter()
-                    .try_for_each(|at| file.write_all_at(&blank, at))
-            })?;
-        }
         let mut body = codec::encode(&(number, mark));
         body.resize(SLOT_BYTES - CHECKSUM_BYTES, 0);
-        let file = File::options().write(true).open(path)?;
-        file.write_all_at(&[checksum(&body), body].concat(), number % 2 * SLOT_DISTANCE_BYTES)?;
-        file.sync_data()?;
+        let slot = [checksum(&body), body].concat();
+        let write = |file: &File| file.write_all_at(&slot, number % 2 * SLOT_DISTANCE_BYTES);
+        if path.exists() {
+            let file = File::options().write(true).open(path)?;
+            write(&file)?;
+            file.sync_data()?;
+        } else {
+            // The file never exists without a mark, since that would count as damage.
+            directory::make(&self.dir)?;
+            directory::replace(&path, |file| {
+                file.write_all_at(&[0; SLOT_BYTES], 0)?;
+                file.write_all_at(&[0; SLOT_BYTES], SLOT_DISTANCE_BYTES)?;
+                write(file)
+            })?;
+        }
         self.mark_number = number;
         Ok(())
     }

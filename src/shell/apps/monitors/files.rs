@@ -8,7 +8,7 @@
 //!   sums.
 //! - `history` has the sums of each hour and day, and the last probes.
 //!
-//! `state` and `history` are postcard, behind 32 bytes of checksum.
+//! `state` and `history` are postcard, behind 32 bytes of checksum. They have no second copy.
 
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ use hypernode_monitors::definition::{Check, MonitorId, Secrets};
 use hypernode_monitors::{SavedHistory, SavedState};
 use serde::{Deserialize, Serialize};
 
-use crate::shell::disk::{directory, draft, json_file};
+use crate::shell::disk::{directory, json_file, small_file};
 
 const FOLDER: &str = "monitors";
 const STATE_FILE: &str = "state";
@@ -55,7 +55,9 @@ impl MonitorFiles {
     }
 
     pub(crate) fn read_secrets(&self) -> Vec<SavedSecrets> {
-        self.read(SECRETS_FILE, |bytes| serde_json::from_slice(bytes).ok())
+        json_file::read(&self.folder.join(SECRETS_FILE))
+            .inspect_err(|error| log::warn!("the monitors start without their secrets: {error}"))
+            .unwrap_or_default()
     }
 
     pub(crate) fn write_state(&self, state: &SavedState) -> io::Result<()> {
@@ -80,9 +82,7 @@ impl MonitorFiles {
             Err(error) => error.to_string(),
         };
         log::warn!("the monitors start without {}: {why}", path.display());
-        if let Ok(aside) = draft::move_aside(&path, &self.folder.join(format!("{name}.damaged"))) {
-            log::warn!("that file is now {}", aside.display());
-        }
+        small_file::set_aside(&path);
         T::default()
     }
 
@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn secrets_are_private_and_a_damaged_file_is_kept_aside() {
+    fn secrets_are_private_and_a_damaged_file_is_repaired() {
         let dir = tempfile::tempdir().unwrap();
         let files = MonitorFiles::in_dir(dir.path());
         let saved = vec![SavedSecrets {
@@ -124,8 +124,8 @@ mod tests {
         assert_eq!(path.metadata().unwrap().permissions().mode() & 0o077, 0);
 
         std::fs::write(&path, "[{").unwrap();
-        assert_eq!(files.read_secrets(), []);
-        assert_eq!(std::fs::read(files.folder.join("secrets.json.damaged")).unwrap(), b"[{");
+        assert_eq!(files.read_secrets(), saved);
+        assert_eq!(std::fs::read(files.folder.join("secrets.json.replaced")).unwrap(), b"[{");
     }
 
     #[test]

@@ -96,12 +96,28 @@ impl MonitorsApp {
         &self,
         handle: &NodeHandle,
     ) -> Result<Vec<CarriedMonitor>, ApiError> {
-        let carry = |(definition, _)| {
+        let carry = |definition| {
             let secrets = self.find_secrets(handle, &definition)?.secrets;
             let secrets = serde_json::to_value(secrets).expect("plain data");
             Ok(CarriedMonitor { record: MonitorRecord::Set(definition).to_text(), secrets })
         };
-        self.read_seat(handle).await?.0.into_values().map(carry).collect()
+        if handle.engine().node().is_err() {
+            return self.running_monitors(handle)?.into_iter().map(carry).collect();
+        }
+        self.read_seat(handle).await?.0.into_values().map(|it| carry(it.0)).collect()
+    }
+
+    /// This member's monitors as they are in memory, for a node that cannot read its chain.
+    fn running_monitors(&self, handle: &NodeHandle) -> Result<Vec<Definition>, ApiError> {
+        let (host, own) = (self.host()?, handle.engine().public_key());
+        let mut all = self.seat.borrow().newest.clone();
+        // Those that are still to be added do not run yet.
+        all.0.retain(|_, (_, is_ours)| !*is_ours);
+        let ids = host.machine.view(handle.now().wall, &|_| None).ids();
+        for id in ids.iter().filter(|it| it.1 == own).map(|it| &it.0) {
+            all.apply(host.machine.definition(id).cloned().map(MonitorRecord::Set), true);
+        }
+        Ok(all.0.into_values().map(|it| it.0).collect())
     }
 
     /// Gives restored monitors their secrets, and writes those that our key lacks. Returns whether

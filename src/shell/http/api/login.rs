@@ -183,6 +183,11 @@ impl Login {
         self.replace_password(hash)
     }
 
+    /// Whether the node has a password, or has lost it. Damage must not lift what it guards.
+    pub(crate) fn requires_password(&self) -> Result<bool, ApiError> {
+        Ok(self.file.read().map_err(file_error)?.password_hash.is_some() || self.file.was_lost())
+    }
+
     /// Fails unless this is the node's password. Returns its hash.
     pub(crate) async fn check_password(
         &self,
@@ -257,5 +262,5 @@ fn wrong_password_error() -> ApiError {
 /// The error names no path, since clients without a token see it.
 fn file_error(error: io::Error) -> ApiError {
     let message = format!("the node cannot use its file login.json: {}", error.kind());
-    ApiError::storage_failed(message, "make room on its disk; if the file is damaged, delete it")
+    ApiError::storage_failed(message, "check whether its disk is full or read-only")
 }

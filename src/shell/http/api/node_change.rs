@@ -26,6 +26,7 @@ use crate::documents::{Invitation, find_member};
 use crate::shell::disk::backup_file::CarriedMonitor;
 use crate::shell::disk::json_file;
 use crate::shell::disk::restore_file::PendingRestore;
+use crate::shell::disk::small_file::SmallFile;
 
 /// A file in the data directory, with the members that are gone and lack our vote to drop them.
 pub(crate) const MEMBERS_TO_DROP_FILE: &str = "members-to-drop.json";
@@ -154,7 +155,7 @@ async fn open_backup(service: &ApiState, order: Value) -> Result<(Value, Value),
 /// if the node has one.
 async fn check_owner(request: &ApiRequest<'_>, password: &str) -> Result<(), ApiError> {
     let (login, client) = (request.service.login()?, &request.client);
-    if login.state(client.visitor, request.now().mono)?.has_password {
+    if login.requires_password()? {
         login.check_password(client.visitor, password).await?;
     }
     Ok(())
@@ -323,6 +324,6 @@ async fn vote_to_drop_gone_members(service: &ApiState) -> bool {
         }
     }
     // Usually there is no such file.
-    let _ = std::fs::remove_file(path);
+    let _ = SmallFile::at(&path).delete();
     true
 }

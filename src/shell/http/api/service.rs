@@ -52,6 +52,7 @@ pub(crate) struct ApiState {
     pub apps: Vec<AppRoutes>,
     /// Where the updater leaves its status.
     pub updater_dir: PathBuf,
+    damaged_files: RefCell<health::DamagedFiles>,
     tokens: Option<TokenFile>,
     login: Option<Login>,
     /// Each long-lived connection holds a clone, so the reference count gives their number. It
@@ -85,6 +86,7 @@ impl ApiState {
             long_body_permits: Semaphore::new(CONCURRENT_LONG_BODIES_MAX),
             apps,
             updater_dir: update_status::DIRECTORY.into(),
+            damaged_files: RefCell::default(),
             tokens: data_dir.map(TokenFile::in_dir),
             login: data_dir.map(|dir| Login::new(dir, Rc::clone(&context.clock))),
             long_lived_connections: Rc::new(()),
@@ -144,6 +146,13 @@ impl ApiState {
             now,
         ));
         problems.extend(self.handle.address_warning.borrow().clone());
+        if let Some(dir) = &self.handle.data_dir {
+            problems.extend(self.damaged_files.borrow_mut().find_problem(
+                dir,
+                &self.updater_dir,
+                now,
+            ));
+        }
         engine.board.problems = problems;
         self.health_checked_at.set(now.mono);
     }

@@ -216,10 +216,11 @@ fn wrong_passwords_are_limited_on_all_routes_together() {
 #[test]
 fn new_password_ends_all_logins_and_no_other_token() {
     let (board, old) = Board::claimed();
-    let program = board.token("program", true, false);
+    let [program, link] = ["program", "page-1"].map(|name| board.token(name, true, false));
     let change = json!({"old_password": PASSWORD, "password": "a new password"});
     let new = bearer(&board.ask(HOME, "POST /v1/password", &old, change));
     assert_eq!([&old, &new, &program].map(|it| board.is_logged_in(it)), [false, true, true]);
+    assert!(!board.is_logged_in(&link));
     assert_eq!(code(&board.send_password(HOME, "/login", PASSWORD)), "wrong_password");
     let file = std::fs::read_to_string(board.dir.path().join("login.json")).unwrap();
     assert!(file.contains("$argon2id$v=19$m=7168,t=5,p=1$"), "{file}");
@@ -281,4 +282,31 @@ fn automatic_updates_are_on_until_the_owner_switches_them_off() {
     assert_eq!(code(&switch(json!({"automatic": true, "keys": []}))), "bad_update");
     let saved = SettingsFile::in_dir(board.dir.path()).read().unwrap();
     assert_eq!(saved.automatic_updates, Some(false));
+}
+
+#[test]
+fn damage_brings_back_no_old_password_and_no_revoked_token() {
+    let (board, old) = Board::claimed();
+    let change = json!({"old_password": PASSWORD, "password": "a new password"});
+    let new = bearer(&board.ask(HOME, "POST /v1/password", &old, change));
+    for name in ["login.json", "tokens.json"] {
+        std::fs::write(board.dir.path().join(name), [0; 99]).unwrap();
+    }
+    assert_eq!([&old, &new].map(|it| board.is_logged_in(it)), [false, false]);
+    assert_eq!(code(&board.send_password(HOME, "/claim", PASSWORD)), "claim_closed");
+    assert_eq!(code(&board.send_password(HOME, "/login", PASSWORD)), "wrong_password");
+    assert!(board.is_logged_in(&bearer(&board.send_password(HOME, "/login", "a new password"))));
+}
+
+#[test]
+fn login_that_cannot_be_saved_works_until_it_is_revoked() {
+    let (board, _) = Board::claimed();
+    // Not even root can write a file in the place of a directory.
+    let file = board.dir.path().join("tokens.json");
+    std::fs::remove_file(&file).and_then(|()| std::fs::create_dir(&file)).unwrap();
+    let owner = bearer(&board.send_password(HOME, "/login", PASSWORD));
+    assert!(board.is_logged_in(&owner) && !Board::new().is_logged_in(&owner));
+    std::fs::remove_dir(&file).unwrap();
+    board.service.tokens().unwrap().revoke_logins().unwrap();
+    assert!(!board.is_logged_in(&owner));
 }

@@ -6,7 +6,7 @@ use argon2::password_hash::{Output, Salt, SaltString};
 use argon2::{Algorithm, Params, PasswordHash, Version};
 use smol::lock::Mutex;
 
-use crate::shell::host::key_derivation::derive_key;
+use crate::shell::host::key_derivation::{derive_key, form_to_store, unicode_forms};
 use crate::shell::host::worker::run_in_turn;
 
 /// Of the costs that OWASP recommends, those with the least memory, for boards with 512 MB.
@@ -24,7 +24,7 @@ pub(super) struct Hasher {
 impl Hasher {
     /// The PHC string of a password.
     pub(super) async fn hash(&self, password: &str, salt: [u8; 16]) -> String {
-        let password = password.to_owned();
+        let password = form_to_store(password);
         let hash = move || {
             let costs = Params::new(MEMORY_KIB, PASSES, 1, None).expect("the costs are valid");
             let salt = SaltString::encode_b64(&salt).expect("16 bytes are a valid salt");
@@ -40,14 +40,16 @@ impl Hasher {
         run_in_turn(&self.turn, hash).await
     }
 
-    /// Whether `hash` is the PHC string of this password.
+    /// Whether `hash` is the PHC string of this password, in any Unicode form.
     pub(super) async fn matches(&self, password: &str, hash: &str) -> bool {
         let (password, hash) = (password.to_owned(), hash.to_owned());
         let matches = move || {
             let stored = PasswordHash::new(&hash).ok()?;
-            let computed = compute(&password, stored.salt?, Params::try_from(&stored).ok()?)?;
+            let (salt, costs, output) =
+                (stored.salt?, Params::try_from(&stored).ok()?, stored.hash?);
             // Outputs are compared in constant time.
-            Some(computed == stored.hash?)
+            let is_right = |form: &String| compute(form, salt, costs.clone()) == Some(output);
+            Some(unicode_forms(&password).iter().any(is_right))
         };
         run_in_turn(&self.turn, matches).await == Some(true)
     }

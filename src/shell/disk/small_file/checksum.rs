@@ -1,0 +1,33 @@
+//! The last line of a small file: 64 bits of its hash, with a space for 0 and a tab for 1.
+//!
+//! Earlier releases must still read the file, and JSON has no comments. A key for the checksum
+//! would not fit into a list, and 0.4.0 would keep it unchanged when it rewrites the settings.
+//! Every parser skips blanks, and no writer keeps them.
+
+use hypernode_core::types::hash::hash;
+
+const BITS: usize = 64;
+
+pub(super) fn append(text: &[u8]) -> Vec<u8> {
+    [text, b"\n", &compute(text), b"\n"].concat()
+}
+
+/// Whether the checksum of a file matches. `None` if it has none.
+pub(super) fn verify(file: &[u8]) -> Option<bool> {
+    split(file).map(|(text, checksum)| compute(text) == *checksum)
+}
+
+/// The text before the checksum, if that matches.
+pub(super) fn strip(file: &[u8]) -> Option<&[u8]> {
+    split(file).and_then(|(text, checksum)| (compute(text) == *checksum).then_some(text))
+}
+
+fn split(file: &[u8]) -> Option<(&[u8], &[u8; BITS])> {
+    let (rest, line) = file.strip_suffix(b"\n")?.split_last_chunk::<BITS>()?;
+    line.iter().all(|it| b" \t".contains(it)).then_some((rest.strip_suffix(b"\n")?, line))
+}
+
+fn compute(text: &[u8]) -> [u8; BITS] {
+    let digest = hash("small file", &[text]).0;
+    std::array::from_fn(|bit| if (digest[bit / 8] >> (bit % 8)) & 1 == 0 { b' ' } else { b'\t' })
+}
