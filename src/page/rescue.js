@@ -3,7 +3,7 @@
 import { ask, session, takeTokenFromAddress } from "./api.js";
 import { LoginCard } from "./login.js";
 import { FileButton } from "./setup-form.js";
-import { Field, useControls } from "./tools.js";
+import { Field, download, useControls } from "./tools.js";
 import { Card, Fold, Header, Main, Problem, caution, hint, html, renderPage, softText, useState } from "./ui.js";
 
 /** @import { Failure } from "./api.js" */
@@ -31,12 +31,15 @@ function Way({ way, title, text }) {
   /** @param {string} file @param {Refusal} [unread] */
   const onRead = (file, unread) => choose({ file, unread });
   /** @param {object} values */
-  const send = (values) => ask("rescue", { way, file, ...values });
+  async function send(values) {
+    const answer = await ask("rescue", { way, file, ...values });
+    if (answer.file) download("key-and-settings.hnbackup", answer.file);
+  }
   return html`<${Card} id=${way} title=${title}>
     <${Form} action=${send}>
       ${isLastResort ? caution(text) : softText(text)}
       ${isBackup && html`<${FileButton} kind="backup" onRead=${onRead}>Choose your backup file<//>`}
-      ${(file || isLastResort) && html`<${Field} name="password" type="password" label="Password of this ${file ? "backup" : "board"}" />`}
+      ${(file || isLastResort || way === "download") && html`<${Field} name="password" type="password" label="Password of this ${file ? "backup" : "board"}" />`}
       <${Problem} error=${unread ?? error} />
       ${(file || !isBackup) && html`<${Button}>${title}<//>`}
     <//>

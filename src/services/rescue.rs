@@ -88,8 +88,12 @@ pub(crate) fn serve(config: &Path, failure: Failure) -> Result<AfterStop, Failur
         let (mut manager, clock) = (ServiceManager::new(), SystemClock::start());
         // The updater is patient with a service that is still starting, so ours must not seem to be.
         manager.ready();
-        let is_retry_due = || damage == Damage::Disk && clock.now().mono.0 > DISK_RETRY_MS;
-        while !routes.is_done() && !is_retry_due() {
+        let mut retry_at = clock.now().mono.plus(DISK_RETRY_MS);
+        while !routes.is_done() && (damage != Damage::Disk || clock.now().mono < retry_at) {
+            // A restart would end a login that the disk could not save.
+            if routes.was_visited.take() {
+                retry_at = clock.now().mono.plus(DISK_RETRY_MS);
+            }
             manager.turn(clock.now().mono, || failure.message_and_advice());
             Timer::after(POLL_INTERVAL).await;
         }

@@ -140,8 +140,7 @@ function publicStates(village) {
     const node = earning(village());
     const answer = node["v1/masternode"];
     for (const [key, value] of changes.flatMap(Object.entries))
-      answer[key] =
-        value?.constructor === Object ? { ...answer[key], ...value } : value;
+      answer[key] = value?.constructor === Object ? { ...answer[key], ...value } : value;
     return node;
   }
   const outside = {
@@ -240,17 +239,10 @@ function publicStates(village) {
       "Send a new registration",
       "0.011 coins are missing",
     ],
-    "holder-seen": [
-      holder(outside, seen),
-      "",
-      "2 of 5 done",
-      "Expected in about",
-    ],
+    "holder-seen": [holder(outside, seen), "", "2 of 5 done", "Expected in about"],
     "holder-copied": [
       holder({
-        warnings: [
-          { message: "Another owner has registered this node.", action: "" },
-        ],
+        warnings: [{ message: "Another owner has registered this node.", action: "" }],
       }),
       "",
       "Check your registration",
@@ -289,8 +281,7 @@ async function checkPublicState(tab, name) {
   const [text] = await tab.texts("#page");
   assert.doesNotMatch(text, WORDS_FOR_FRIENDS, name);
   assert.equal(text.includes("is well"), name === "holder-well", name);
-  if (["holder-new", "holder-send", "holder-members"].includes(name))
-    await tab.checkKeyboard();
+  if (["holder-new", "holder-send", "holder-members"].includes(name)) await tab.checkKeyboard();
   if (name === "holder-members") await useListOfMembers(tab);
 }
 

@@ -134,6 +134,11 @@ def repair(card, name, *, is_alone):
 @pytest.mark.parametrize("make", [lone_board, holders_board])
 def test_page_leads_back_to_health_after_damage_to_any_file(network, make, harm):
     card, others = make(network)
+    if not others:
+        # Listening lasts until the next beat, which among friends can take half an hour.
+        run(*card.command("members", "parameter", "beat_rounds=1"))
+        seal = card.do("/v1/status")["seal"]["index"]
+        wait("the new beat", 120, lambda: card.do("/v1/status")["seal"]["index"] > seal + 4)
     card.back_up()
     card.stop()
     assert set(VITAL) <= set(card.files())
@@ -203,3 +208,33 @@ def test_lost_key_without_a_backup_ends_in_a_new_network(network):
     card.damage("key.pem")
     card.start()
     assert card.ask("/rescue", card.backup | {"way": "backup"})["error"]["code"] == "other_backup"
+
+
+def test_card_that_is_read_only_at_the_start_still_gives_its_key_to_the_owner(network):
+    card, _ = lone_board(network)
+    card.stop()
+    run("mount", "--bind", "-o", "ro", card.directory, card.directory)
+    try:
+        card.start()
+        card.token = card.do("/login", PASSWORD)["token"]
+        assert card.do("/rescue")["trouble"]["damage"] == "disk"
+        assert card.ask("/rescue", {"way": "download"})["error"]["code"] == "wrong_password"
+        card.backup = PASSWORD | {"file": card.do("/rescue", PASSWORD | {"way": "download"})["file"]}
+        card.stop()
+    finally:
+        run("umount", "--lazy", card.directory)
+    card.damage("key.pem")
+    card.start()
+    assert repair(card, "key.pem", is_alone=True) == "backup"
+    card.wait_for_health()
+
+
+def test_lone_board_that_tries_to_fetch_its_chain_is_not_healthy(network):
+    card, _ = lone_board(network)
+    card.stop()
+    card.damage(DATABASE)
+    card.start()
+    card.do("/rescue", {"way": "fetch_chain"})
+    wait("ten rounds", 90, lambda: card.do("/v1/status")["uptime_ms"] > 30_000)
+    status = card.do("/v1/status")
+    assert (status["health"] == "healthy", status["seal"]["index"]) == (False, 0)

@@ -129,6 +129,8 @@ pub(crate) fn replace(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Failur
 /// Deletes a file if it is there.
 pub(crate) fn remove(path: &Path) -> Result<(), Failure> {
     match std::fs::remove_file(path) {
+        // A read-only disk refuses before it looks whether the file is there.
+        Err(error) if error.kind() == ErrorKind::ReadOnlyFilesystem && !path.exists() => Ok(()),
         Err(error) if error.kind() != ErrorKind::NotFound => {
             Err(io_failure("file", format!("{} cannot be deleted", path.display()), &error))
         }

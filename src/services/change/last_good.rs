@@ -105,8 +105,12 @@ fn is_damaged(text: &str, good: &str, is_main_file: bool) -> bool {
         true => [Network, Listen, Secret, DataDir, SignDir, ApiSocket].into_iter().any(has_lost),
         false => text.is_empty(),
     };
-    let is_cut_off = text != good && good.starts_with(text);
-    text.contains('\0') || is_cut_off && (has_lost_basics || !now.faults().is_empty())
+    // Reading an invalid file may change its blanks and line ends.
+    let [found, kept] = [text, good].map(|it| String::from_iter(it.split_whitespace()));
+    let is_cut_off = found != kept && kept.starts_with(&found);
+    let flipped_bits = text.bytes().zip(good.bytes()).map(|(a, b)| (a ^ b).count_ones());
+    let has_flipped_bit = text.len() == good.len() && flipped_bits.sum::<u32>() == 1;
+    is_cut_off && has_lost_basics || (is_cut_off || has_flipped_bit) && !now.faults().is_empty()
 }
 
 fn list_files(config: &Path) -> Vec<PathBuf> {
@@ -148,7 +152,7 @@ mod tests {
         write_private(&drop_in, GOOD.as_bytes()).unwrap();
         LastGood::save(&config, &Layers::read(Some(&config)).unwrap()).unwrap();
         let copy = LastGood::read(&config);
-        for damaged in ["", &GOOD[..10], "\0\0\0\0"] {
+        for damaged in ["", &GOOD[..10], &GOOD.replace("http", "htup"), "\0\0\0\0"] {
             fs::write(&drop_in, damaged).unwrap();
             let port = copy.repaired_layers(&config).unwrap().http().unwrap().unwrap();
             assert!(port.at.ip.is_loopback());

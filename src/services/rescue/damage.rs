@@ -32,6 +32,7 @@ pub(super) enum Way {
     Backup,
     FetchChain,
     Listen,
+    Download,
     Retry,
     NewNetwork,
 }
@@ -56,7 +57,7 @@ impl Damage {
     /// The ways to go on. The one that loses most comes last.
     pub(super) fn ways(self, config: &Path, layers: &Layers) -> Vec<Way> {
         let repair = match self {
-            Damage::Disk => return vec![Way::Retry],
+            Damage::Disk => Way::Download,
             Damage::Configuration => Way::LastGood,
             Damage::NetworkFile if last_good_network(config, layers).is_some() => Way::LastGood,
             Damage::NetworkFile | Damage::Key => Way::Backup,
@@ -106,6 +107,11 @@ impl Way {
                 "Listen, then sign again",
                 "The board first finds out what it has signed, which can take half an hour. Make \
                  sure that no other board runs with a copy of this card or its backup.",
+            ),
+            Way::Download => (
+                "Download a backup",
+                "It has the board's key and settings, but neither monitors nor a cold key. So use \
+                 an earlier backup if you have one.",
             ),
             Way::Retry => ("Try to start again", "This changes nothing."),
             Way::NewNetwork => (

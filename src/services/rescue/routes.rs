@@ -22,7 +22,11 @@ use crate::services::change::prepare::Preparer;
 use crate::services::change::repair;
 use crate::services::setup::restore::refuse;
 use crate::services::setup::server::{Routes, Server, json};
+use crate::settings::SettingKey;
 use crate::shell::disk::backup_file::{Backup, BackupError};
+use crate::shell::disk::settings::SettingsFile;
+use crate::shell::host::clock::SystemClock;
+use crate::shell::host::random;
 use crate::shell::host::worker::run_in_turn;
 use crate::shell::http::api::ApiError;
 use crate::shell::http::api::change_state::ChangeFiles;
@@ -36,9 +40,11 @@ pub(super) struct RescueRoutes<'a> {
     failure: &'a Failure,
     /// Held during a repair, so that two browsers cannot mix their repairs.
     repairing: Mutex<()>,
-    /// Held while a backup file is decrypted.
-    decrypting: Arc<Mutex<()>>,
+    /// Held while a backup file is encrypted or decrypted.
+    cipher_turn: Arc<Mutex<()>>,
     is_done: Cell<bool>,
+    /// Set whenever the owner looks at the page.
+    pub was_visited: Cell<bool>,
 }
 
 /// The answer to `GET /rescue` and `POST /rescue` (`hypernode.rescue/1`).
@@ -72,7 +78,7 @@ struct RescueOrder {
     /// The text of a backup file.
     #[serde(default)]
     file: String,
-    /// The password of that file. For a new network, the password of the page.
+    /// The password of that file. Without a file, the password of the page.
     #[serde(default)]
     password: String,
 }
@@ -91,10 +97,13 @@ impl Routes for RescueRoutes<'_> {
             ("/rescue", &Method::GET | &Method::HEAD) => Ok(self.state(server.is_owner(head)?)),
             ("/rescue", &Method::POST) => {
                 let order: RescueOrder = server.read_order(head, body).await?;
-                if order.way == Way::NewNetwork {
-                    server.confirm_password(&order.password).await?;
+                // As on the node, a token alone can neither take the key nor give it up.
+                if order.way == Way::Download
+                    || order.way == Way::NewNetwork && server.requires_password()?
+                {
+                    server.check_password(&order.password).await?;
                 }
-                self.repair(order).await.map(|()| self.state(true))
+                self.carry_out(order).await
             }
             _ => {
                 let (status, message) = (StatusCode::SERVICE_UNAVAILABLE, "the node cannot start");
@@ -112,8 +121,18 @@ impl<'a> RescueRoutes<'a> {
         failure: &'a Failure,
     ) -> Self {
         let ways = damage.ways(config, &layers);
-        let (repairing, decrypting, is_done) = Default::default();
-        RescueRoutes { config, layers, damage, ways, failure, repairing, decrypting, is_done }
+        let (repairing, cipher_turn, is_done, was_visited) = Default::default();
+        RescueRoutes {
+            config,
+            layers,
+            damage,
+            ways,
+            failure,
+            repairing,
+            cipher_turn,
+            is_done,
+            was_visited,
+        }
     }
 
     /// Whether the node should start again.
@@ -122,6 +141,7 @@ impl<'a> RescueRoutes<'a> {
     }
 
     fn state(&self, is_owner: bool) -> FullResponse {
+        self.was_visited.set(self.was_visited.get() || is_owner);
         let offer = |&way: &Way| {
             let (title, text) = way.describe();
             Offer { way, title, text }
@@ -135,16 +155,22 @@ impl<'a> RescueRoutes<'a> {
         json("hypernode.rescue/1", &RescueDocument { trouble })
     }
 
-    async fn repair(
+    async fn carry_out(
         &self,
         RescueOrder { way, file, password }: RescueOrder,
-    ) -> Result<(), ApiError> {
+    ) -> Result<FullResponse, ApiError> {
         let (layers, _turn) = (&self.layers, self.repairing.lock().await);
         let not_offered =
             || ApiError::conflict("not_offered", "the board does not need this", "reload the page");
         match way {
             _ if self.is_done() || !self.ways.contains(&way) => return Err(not_offered()),
             Way::Retry => {}
+            Way::Download => {
+                let (backup, salt) = (gather_backup(layers)?, random::bytes()?);
+                let encrypt = move || backup.encrypt(&password, salt);
+                let file = run_in_turn(&self.cipher_turn, encrypt).await;
+                return Ok(json("hypernode.backup_file/1", &serde_json::json!({ "file": file })));
+            }
             Way::LastGood if self.damage == Damage::Configuration => {
                 repair::plan_configuration(layers, self.config)?;
             }
@@ -155,7 +181,7 @@ impl<'a> RescueRoutes<'a> {
             }
             Way::Backup => {
                 let decrypt = move || Backup::decrypt(&file, &password);
-                self.repair_from(&run_in_turn(&self.decrypting, decrypt).await.map_err(refuse)?)?;
+                self.repair_from(&run_in_turn(&self.cipher_turn, decrypt).await.map_err(refuse)?)?;
             }
             Way::FetchChain => repair::set_chain_aside(layers)?,
             Way::Listen => {
@@ -167,7 +193,7 @@ impl<'a> RescueRoutes<'a> {
             Way::NewNetwork => self.plan_new_network().await?,
         }
         self.is_done.set(true);
-        Ok(())
+        Ok(self.state(true))
     }
 
     /// Takes the damaged file from a backup, which has to match the parts that are intact.
@@ -211,4 +237,22 @@ impl<'a> RescueRoutes<'a> {
         // Otherwise a later start would finish a change that the owner has seen fail.
         planned.or_else(|error| preparer.cancel().and(Err(error)))
     }
+}
+
+/// A backup of what is known without the chain. It has neither monitors nor a cold key.
+fn gather_backup(layers: &Layers) -> Result<Backup, Failure> {
+    let configured = layers.settings()?;
+    let mut settings = SettingsFile::in_dir(&configured.data_dir).read().unwrap_or_default();
+    let in_force = configured.with_saved(&settings);
+    SettingKey::on_page().for_each(|key| settings.copy(key, &in_force));
+    (settings.allowed_update, settings.has_asked_to_leave) = (None, false);
+    Ok(Backup {
+        made_at: SystemClock::start().now().wall,
+        network: configured.network.to_toml(),
+        peers: configured.peers.clone(),
+        port: configured.listen.port,
+        key: secret::read(&configured.key)?.to_pem(),
+        settings,
+        ..Backup::default()
+    })
 }

@@ -172,13 +172,14 @@ impl<'a, R: Routes> Server<'a, R> {
         Err(ApiError::new(status, "no_token", message, "log in"))
     }
 
-    /// Checks the password, if the page has one, of a visitor who is logged in already. All such
-    /// visitors share one limit of attempts.
-    pub(crate) async fn confirm_password(&self, password: &str) -> Result<(), ApiError> {
-        if self.login.state(Visitor::ON_SOCKET, self.clock.now().mono)?.has_password {
-            self.login.check_password(Visitor::ON_SOCKET, password).await?;
-        }
-        Ok(())
+    /// Whether the page has a password, or has lost it.
+    pub(crate) fn requires_password(&self) -> Result<bool, ApiError> {
+        self.login.requires_password()
+    }
+
+    /// Checks the password of a visitor who is logged in. All of those share one limit of attempts.
+    pub(crate) async fn check_password(&self, password: &str) -> Result<(), ApiError> {
+        self.login.check_password(Visitor::ON_SOCKET, password).await.map(drop)
     }
 
     /// Whether the request has a token that may write.
