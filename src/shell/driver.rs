@@ -18,6 +18,7 @@ use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Height, Timestamp};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::extension::ExtensionMessage;
+use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::network::Source;
 use smol::LocalExecutor;
@@ -226,8 +227,7 @@ impl Driver {
         let listener = listen(settings.listen)?;
         let socket = api::bind(&settings.api_socket).map_err(RunError::Socket)?;
         let clock = Rc::new(SystemClock::start());
-        let address = network.address_of(&key.public());
-        let own = (settings.listen, network.id(), key.public());
+        let own @ (_, _, public_key) = (settings.listen, network.id(), key.public());
         let discoverer = Discoverer::start_with(executor, &tasks, discovery_options(settings), own);
         let parts = Parts {
             network: Rc::clone(network),
@@ -259,8 +259,7 @@ impl Driver {
         let apps = Apps::new();
         let service = ApiState::with_apps(handle, apps.routes());
         let api = Api::start_with(executor, socket, &settings.api_socket, Rc::new(service));
-        let (name, at, socket) = (&network.name, settings.listen, settings.api_socket.display());
-        log::info!("{address} on network {name} listens on {at}, answers on {socket}");
+        log_start(settings, &public_key);
         Ok(Driver {
             clock,
             engine,
@@ -625,6 +624,12 @@ fn watch_ledger(Settings { ledger, network, data_dir, .. }: &Settings) -> Option
     let path = ledger.as_ref().filter(|_| network.source == Source::Ledger)?;
     log::info!("the PoW ledger is {}", path.display());
     Some(Watch::new(path, data_dir, network.clock.slot_ms))
+}
+
+fn log_start(settings: &Settings, key: &PublicKey) {
+    let (name, address) = (&settings.network.name, settings.network.address_of(key));
+    let (at, socket) = (settings.listen, settings.api_socket.display());
+    log::info!("{address} on network {name} listens on {at}, answers on {socket}");
 }
 
 fn listen(at: Endpoint) -> Result<std::net::TcpListener, RunError> {
