@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::memory::{self, Memory, Rejected, Waiting};
+use super::memory::{self, Memory, Waiting};
 use super::settings::{self, Policy, Settings};
 use super::source::Source;
 use super::trial::{HEALTH_CHECKS_MAX, Health};
@@ -95,8 +95,7 @@ fn reason_to_postpone(
     allowed: Option<Version>,
 ) -> Option<String> {
     let (release, settings) = (&found.release, &found.settings);
-    let rejected = memory.rejected.as_ref().filter(|it| release.sequence <= it.sequence);
-    if let Some(Rejected { why, .. }) = rejected {
+    if let Some(why) = memory.why_rejected(release) {
         return Some(format!("this board has rejected it: {why}"));
     }
     let (is_paused, is_switched_off) = (memory.paused, memory.switched_off);
@@ -156,6 +155,7 @@ mod tests {
 
     use super::*;
     use crate::services::update::machine::Machine;
+    use crate::services::update::memory::Rejected;
     use crate::services::update::release::Release;
 
     fn found(policy: Policy) -> VerifiedRelease {
@@ -195,5 +195,19 @@ mod tests {
         let version = "9.0.0".parse().unwrap();
         let rejected = Some(Rejected { sequence: 7, version, why: String::new() });
         assert!(waits(Policy::Auto, &Memory { rejected, ..fresh }, "9.0.0"));
+    }
+
+    #[test]
+    fn rejected_version_stays_rejected_when_it_is_renewed() {
+        let (renewed, mut memory) = (found(Policy::Auto), Memory::default());
+        for (version, waits) in [("9.1.0", false), ("9.0.0", true), ("9.2.0", true)] {
+            memory.reject(Rejected {
+                sequence: 6,
+                version: version.parse().unwrap(),
+                why: String::new(),
+            });
+            let why = reason_to_postpone(&renewed, &mut memory, Some(renewed.release.version));
+            assert_eq!(why.is_some(), waits, "after {version}");
+        }
     }
 }

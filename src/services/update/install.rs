@@ -61,7 +61,7 @@ pub(crate) fn prepare_trial(found: &VerifiedRelease, memory: &mut Memory) -> Res
     let file = |error| write_failure(&new, &error);
     fs::rename(path, &new).map_err(file)?;
     if let Some(why) = system::find_defect(&new, version).map_err(failed)? {
-        memory.rejected = Some(Rejected { sequence, version, why: why.clone() });
+        memory.reject(Rejected { sequence, version, why: why.clone() });
         memory.waiting = None;
         memory.write()?;
         return Err(failed(why));
@@ -163,7 +163,7 @@ fn finish_trial(mut memory: Memory, result: TrialResult) -> Result<String, Failu
         }
         TrialResult::Bad(why) | TrialResult::Inconclusive(why) => {
             let message = format!("hypernode {version} was taken back: {why}");
-            memory.rejected = Some(Rejected { sequence, version, why });
+            memory.reject(Rejected { sequence, version, why });
             Err(Failure::new(Exit::Failed, "release_rejected", message).action(
                 "tell its publishers. It is not tried again, unless you say it: sudo hypernode update apply",
             ))
@@ -204,7 +204,7 @@ pub(crate) fn roll_back() -> Result<Version, Failure> {
     });
     trial.start_rollback(why.to_owned());
     let Trial { sequence, version, .. } = trial;
-    memory.rejected = Some(Rejected { sequence, version, why: why.to_owned() });
+    memory.reject(Rejected { sequence, version, why: why.to_owned() });
     (memory.trial, memory.waiting) = (Some(trial.clone()), None);
     memory.write()?;
     while trial.step == Step::GoBack {

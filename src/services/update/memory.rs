@@ -34,6 +34,9 @@ pub(crate) struct Memory {
     pub switched_off: bool,
     /// The newest release that did not work here.
     pub rejected: Option<Rejected>,
+    /// Other versions that did not work here. Their publishers may renew any of them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rejected_before: Vec<Version>,
     /// The version that the last update installed. The package kept for a rollback is valid only
     /// while this version is installed.
     pub replaced_by: Option<Version>,
@@ -107,6 +110,23 @@ impl Memory {
                 Exit::Configuration => Err(damaged(failure.message())),
                 _ => Err(failure),
             },
+        }
+    }
+
+    /// Remembers a release that did not work here, without forgetting earlier ones.
+    pub(crate) fn reject(&mut self, rejected: Rejected) {
+        let earlier = self.rejected.replace(rejected).map(|it| it.version);
+        self.rejected_before.extend(earlier.filter(|it| !self.rejected_before.contains(it)));
+    }
+
+    /// Why the timer must not install a release. A renewal has a higher sequence and the same
+    /// packages, so the version counts as well.
+    pub(crate) fn why_rejected(&self, release: &Release) -> Option<&str> {
+        match &self.rejected {
+            Some(it) if release.version == it.version || release.sequence <= it.sequence => {
+                Some(&it.why)
+            }
+            _ => self.rejected_before.contains(&release.version).then_some("it did not work here"),
         }
     }
 
