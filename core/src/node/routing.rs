@@ -176,6 +176,9 @@ impl Node {
                     self.greet(ctx, from);
                 }
             }
+            Message::Ping { nonce } if signing.is_clock_unset(ctx.now) => {
+                replica.peers.ping_with_unset_clock(ctx, from, *nonce);
+            }
             Message::Ping { nonce } => replica.peers.ping(ctx, from, *nonce),
             Message::Pong { nonce, clock } => replica.peers.pong(ctx.now, from, *nonce, clock.0),
             Message::Tip(tip) => {

@@ -152,6 +152,20 @@ impl Signing {
         self.timekeeper.distrust().is_none()
     }
 
+    /// Whether we know without our peers that the clock has not been set since the machine started.
+    pub(super) fn is_clock_unset(&self, now: Now) -> bool {
+        match self.timekeeper.distrust() {
+            Some(ClockDistrust::Unsynchronised | ClockDistrust::BeforeBuild) => true,
+            // The clock may be right if the network is still to begin.
+            Some(ClockDistrust::BeforeOrigin) => {
+                !now.synchronised || self.sign_state.block.is_some()
+            }
+            // It may also be right if it was ahead when we last signed.
+            Some(ClockDistrust::BeforeLastSignature) => !now.synchronised,
+            Some(ClockDistrust::Stepped | ClockDistrust::AheadOfPeers) | None => false,
+        }
+    }
+
     pub(super) fn may_clock_be_ahead(&self) -> bool {
         let distrust = self.timekeeper.distrust();
         matches!(distrust, Some(ClockDistrust::Stepped | ClockDistrust::AheadOfPeers))

@@ -464,6 +464,13 @@ impl Peers {
         ctx.out.send(id, Message::Pong { nonce, clock: ctx.now.wall });
     }
 
+    /// Answers a ping while our clock is not set, so that it has no say about the peer's (§3). The
+    /// first pong says that. Older peers ignore it, since its nonce is wrong.
+    pub(crate) fn ping_with_unset_clock(&self, ctx: &mut EventContext, id: PeerId, nonce: u64) {
+        ctx.out.send(id, Message::Pong { nonce: !nonce, clock: ctx.now.wall });
+        self.ping(ctx, id, nonce);
+    }
+
     /// Handles the answer to our ping, which gives the round-trip time and the peer's clock.
     pub fn pong(&mut self, now: Now, id: PeerId, nonce: u64, clock: u64) {
         if let Some(peer) = self.peers.get_mut(&id) {
@@ -718,9 +725,12 @@ impl Peers {
             .is_some_and(|(anchor, plan)| is_on_dial_list(&anchor.state, plan, masternode, &own))
     }
 
-    /// By how much the clocks of all connected peers are ahead of ours, as a median.
+    /// By how much the set clocks of all connected peers are ahead of ours, as a median.
     pub fn clock_offset_ms(&self, now: Now) -> Option<i64> {
-        let offsets = self.ready().filter_map(|peer| peer.clock_offset_ms(now));
+        let offsets = self
+            .ready()
+            .filter(|peer| peer.has_set_clock())
+            .filter_map(|peer| peer.clock_offset_ms(now));
         let mut offsets: Vec<i64> = offsets.collect();
         offsets.compact_sort();
         offsets.get(offsets.len() / 2).copied()
@@ -753,7 +763,8 @@ impl Peers {
     /// Otherwise an attacker could cut us off from most of the list, and a few liars among the rest
     /// could stop us from signing.
     fn update_majority_clocks(&mut self) {
-        let connected = self.peers.values().filter(|peer| peer.on_dial_list);
+        let connected =
+            self.peers.values().filter(|peer| peer.on_dial_list && peer.has_set_clock());
         let mut clocks: Vec<i128> = connected.filter_map(Peer::clock).collect();
         clocks.compact_sort();
         let half = self.dialler.list.len() / 2;

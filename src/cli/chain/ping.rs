@@ -106,7 +106,9 @@ async fn send_pings(client: &mut PeerClient<'_>, count: u64) -> Result<Replies, 
         client.send(&Message::Ping { nonce });
         loop {
             let message = client.receive().await?;
-            if replies.receive(&message, clock.now().wall.0, asked.elapsed()) {
+            // A node whose clock is not set says so in a pong with another nonce.
+            let is_extra = matches!(*message, Message::Pong { nonce: other, .. } if other != nonce);
+            if !is_extra && replies.receive(&message, clock.now().wall.0, asked.elapsed()) {
                 break;
             }
         }

@@ -105,6 +105,10 @@ struct Activity {
     /// The peer's wall clock minus our monotonic clock. This stays the same while time passes,
     /// and when our own wall clock is set.
     clock_offset: Option<i128>,
+    /// Whether the peer has said that the clock in its last pong was not set.
+    is_clock_unset: bool,
+    /// Whether it has said the same about the pong that we await.
+    is_next_clock_unset: bool,
 }
 
 impl Peer {
@@ -261,11 +265,14 @@ impl Peer {
         self.activity.pinged_at = now;
     }
 
-    /// Measures the round-trip time and the peer's clock from a pong. A wrong nonce is ignored.
+    /// Measures the round-trip time and the peer's clock from a pong. The inverted nonce says that
+    /// the clock is not set, and any other wrong nonce is ignored.
     pub fn ponged(&mut self, now: Now, nonce: u64, clock: u64) {
         if self.activity.ping_nonce != Some(nonce) {
+            self.activity.is_next_clock_unset |= self.activity.ping_nonce == Some(!nonce);
             return;
         }
+        self.activity.is_clock_unset = std::mem::take(&mut self.activity.is_next_clock_unset);
         let round_trip = now.mono.since(self.activity.pinged_at);
         self.activity.ping_nonce = None;
         self.activity.round_trip_ms = Some(round_trip);
@@ -283,6 +290,11 @@ impl Peer {
     /// pong.
     pub fn clock(&self) -> Option<i128> {
         self.activity.clock_offset
+    }
+
+    /// Whether the peer's clock has a say about ours.
+    pub(crate) fn has_set_clock(&self) -> bool {
+        !self.activity.is_clock_unset
     }
 
     /// How far the peer's clock is ahead of ours. Negative if ours is ahead.

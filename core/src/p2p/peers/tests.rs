@@ -536,3 +536,24 @@ fn pong_that_is_read_after_a_freeze_does_not_move_the_clock_of_its_peer() {
         assert_eq!(peer.clock_offset_ms(at(read_ms)), Some(0));
     }
 }
+
+#[test]
+fn clock_of_a_peer_has_no_say_until_it_is_set() {
+    let mut test = Fixture::new(&[("slot_seconds = 180", "slot_seconds = 20")]);
+    test.target(&[2], 0);
+    for (ms, is_set) in [(0, false), (10_000, true)] {
+        let mut ctx = fixture::event_context(&test.builder.network, ms, &test.disk);
+        assert!(is_set || test.builder.connect(&mut test.peers, &mut ctx, 2, 2, true));
+        test.peers.tick(&mut ctx);
+        let (now, clock) = (ctx.now, ctx.now.wall.0 - 3_600_000);
+        for (peer, message) in sent(&mut ctx) {
+            let Message::Ping { nonce } = message else { continue };
+            if !is_set {
+                test.peers.pong(now, peer, !nonce, clock);
+            }
+            test.peers.pong(now, peer, nonce, clock);
+        }
+        assert_eq!(test.peers.is_clock_ahead(now), is_set);
+        assert_eq!(test.peers.clock_offset_ms(now).is_some(), is_set);
+    }
+}
