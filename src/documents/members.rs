@@ -320,6 +320,12 @@ fn member_document(
             .or(Some(last).filter(|_| is_silent && !is_seen))
             .or(presence.cut_off().filter(|_| is_out_of_sight))
     });
+    // The sealed state lacks the key of a friend who has not been in a block yet.
+    let is_newcomer = heard.is_none() && network.source == Source::Members;
+    let since = since.or_else(|| {
+        let mut keys = is_newcomer.then(|| presence.known_members())?.map(|(key, _)| key);
+        presence.not_up_since(keys.find(|key| network.address_of(key) == hn.address)?)
+    });
     MemberDocument {
         name: hn.name,
         version: versions.get(&address).cloned(),
@@ -337,6 +343,7 @@ fn member_document(
             _ if state.is_void(&hn.address) => MemberState::Void,
             // The state drops `heard` for members long away, or removed by a listed checkpoint.
             None if was_in_a_block => MemberState::Away,
+            None if since.is_some() => MemberState::Away,
             None => MemberState::New,
             // A founder counts as heard from the beginning, even if it never ran.
             Some(_) if since.is_none() && is_out_of_sight && !was_in_a_block => MemberState::New,

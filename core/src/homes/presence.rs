@@ -383,7 +383,10 @@ impl Presence {
         let wanted = peers.wanted_members().filter(|key| {
             peers.dial_list().any(|it| it == *key) || state.active().any(|it| it.public_key == *key)
         });
-        let expected: Vec<PublicKey> = leaving.map(|(key, _)| *key).chain(wanted).collect();
+        let mut expected: Vec<PublicKey> = leaving.map(|(key, _)| *key).chain(wanted).collect();
+        // A newcomer is not active before its first block, but we miss it once we have met it.
+        let neighbours = self.members.iter().filter(|(key, _)| peers.is_in_full_mesh(key, state));
+        expected.extend(neighbours.filter(|(_, it)| it.seen_at.is_some()).map(|(key, _)| *key));
         for key in expected.iter().filter(|key| peers.member(key).is_none()) {
             let member = self.members.entry(*key).or_default();
             if member.route.is_none() && peers.has_trusted_endpoint(key) {

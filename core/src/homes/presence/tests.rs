@@ -59,3 +59,18 @@ fn connected_member_can_be_a_watcher_whatever_its_clock_shows() {
         }
     }
 }
+
+#[test]
+fn newcomer_that_is_on_no_dial_list_is_missed_once_it_was_connected() {
+    let builder = ChainBuilder::new(fixture::network(4, &[]));
+    let (disk, mut presence) = (Disk::default(), Presence::default());
+    for second in 0..90 {
+        let mut ctx = fixture::event_context(&builder.network, second * 1_000, &disk);
+        let mut peers = builder.peers();
+        peers.set_member_count(Some(4));
+        assert!(second > 0 || builder.connect(&mut peers, &mut ctx, 2, 2, false));
+        presence.tick(&mut ctx, &peers, &builder.anchor.state);
+    }
+    assert!(presence.away(&key(2).public()).is_some());
+    assert_eq!(presence.missing(&key(3).public()), None, "it has never been here");
+}

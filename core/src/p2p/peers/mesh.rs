@@ -35,6 +35,7 @@ use super::{Peer, Peers};
 use crate::contract::event::PeerId;
 use crate::contract::event::step::{Output, RELAY_TICKET_LIFETIME_MS};
 use crate::contract::event_context::EventContext;
+use crate::rules::sealed::SealedState;
 use crate::types::clock::{Monotonic, Timestamp};
 use crate::types::compact::CollectTree;
 use crate::types::endpoint::Endpoint;
@@ -153,6 +154,11 @@ impl Peers {
     pub(crate) fn wanted_members(&self) -> impl Iterator<Item = PublicKey> {
         let others = self.dialler.extra_targets.iter().filter(|_| self.mesh.is_small_network);
         self.dial_list().chain(others.map(|target| target.key))
+    }
+
+    /// Whether this is the key of a member, in a network so small that all connect to each other.
+    pub(crate) fn is_in_full_mesh(&self, key: &PublicKey, state: &SealedState) -> bool {
+        self.mesh.is_small_network && state.member(&self.network.address_of(key)).is_some()
     }
 
     /// Whether a running member with a closed port may have a way to us: our port is open, or that
