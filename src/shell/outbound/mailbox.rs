@@ -40,6 +40,11 @@ pub(crate) fn subscribe(server: &str, topics: &[&str]) -> Result<Events, Mailbox
     Events::request(&mut Curl::new(&format!("{server}/{}/json?since=all", topics.join(","))))
 }
 
+/// Asks only for the messages that the server holds under these topics.
+pub(crate) fn poll(server: &str, topics: &[&str]) -> Result<Events, MailboxError> {
+    Events::request(&mut Curl::new(&format!("{server}/{}/json?poll=1&since=all", topics.join(","))))
+}
+
 pub(crate) async fn publish(server: &str, topic: &str, text: &str) -> Result<(), MailboxError> {
     let mut curl = Curl::new(&format!("{server}/{topic}"));
     // Without this header, ntfy.sh passes each message on to Google.

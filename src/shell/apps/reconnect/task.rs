@@ -29,6 +29,8 @@ use crate::shell::outbound::mailbox::{self, Events, MailboxError};
 
 /// How often a subscription looks whether it has a letter to write.
 const WRITE_INTERVAL: Duration = Duration::from_secs(2);
+/// ntfy.sh stores messages up to a second late. By this time, it has stored all earlier ones.
+const STORED_AFTER: Duration = Duration::from_secs(10);
 /// The pause after each event from the server, so that it cannot keep the node busy.
 const READ_PAUSE: Duration = Duration::from_millis(10);
 /// A new IPv4 address does not break a subscription over IPv6, so we also ask for it this often.
@@ -54,6 +56,8 @@ struct Subscription<'a> {
     server: &'a str,
     own_key: PublicKey,
     pairs: Vec<(PublicKey, Pair)>,
+    /// For each of `pairs`, when the server got the newest letter that we have read.
+    newest_letters_s: Vec<Cell<u64>>,
     has_new_letter: Cell<bool>,
     /// Once we write, letters of our own are only echoes.
     has_written: Cell<bool>,
@@ -182,16 +186,30 @@ impl Task {
     ) -> Result<(), MailboxError> {
         let engine = &self.handle.context.engine;
         let pair = |key| Some((key, Pair::new(&engine.borrow().shared_secret(&key)?)));
-        let (own_key, pairs) =
-            (engine.borrow().public_key(), members.into_iter().filter_map(pair).collect());
+        let (own_key, pairs) = (
+            engine.borrow().public_key(),
+            members.into_iter().filter_map(pair).collect::<Vec<_>>(),
+        );
+        let newest_letters_s = vec![Cell::new(0); pairs.len()];
         let (has_new_letter, has_written) = Default::default();
-        let subscription = Subscription { server, own_key, pairs, has_new_letter, has_written };
+        let subscription =
+            Subscription { server, own_key, pairs, newest_letters_s, has_new_letter, has_written };
         let topics: Vec<&str> = subscription.pairs.iter().map(|it| &*it.1.topic).collect();
         let mut events = mailbox::subscribe(server, &topics)?;
         // Only the server's clock is used, since ours may be wrong after a power cut.
         let opened_at_s = events.next().await?["time"].as_u64().unwrap_or(0);
         self.app.error.take();
-        self.read(&subscription, events, opened_at_s).or(self.write(&subscription)).await
+        // A letter from just before the subscription comes neither live nor from the server's store.
+        let catch_up = async {
+            Timer::after(STORED_AFTER).await;
+            // This answer always ends with a closed connection, and the subscription goes on.
+            let _ = self.read(&subscription, mailbox::poll(server, &topics)?, opened_at_s).await;
+            std::future::pending().await
+        };
+        self.read(&subscription, events, opened_at_s)
+            .or(self.write(&subscription))
+            .or(catch_up)
+            .await
     }
 
     async fn read(
@@ -204,11 +222,20 @@ impl Task {
         loop {
             Timer::after(READ_PAUSE).await;
             let event = events.next().await?;
-            let found = pairs.iter().find(|(_, pair)| event["topic"] == pair.topic);
-            let Some(((member, pair), text)) = found.zip(event["message"].as_str()) else {
+            let found = pairs
+                .iter()
+                .zip(&subscription.newest_letters_s)
+                .find(|((_, pair), _)| event["topic"] == pair.topic);
+            let Some((((member, pair), newest_s), text)) = found.zip(event["message"].as_str())
+            else {
                 continue;
             };
             if let Some(hosts) = pair.decrypt(member, text) {
+                let posted_at_s = event["time"].as_u64().unwrap_or(0);
+                if posted_at_s < newest_s.get() {
+                    continue;
+                }
+                newest_s.set(posted_at_s);
                 has_new_letter.set(true);
                 self.search.borrow_mut().on_letter(self.now(), member, hosts);
             } else if let Some(hosts) = pair.decrypt(own_key, text).filter(|_| !has_written.get()) {
@@ -223,7 +250,7 @@ impl Task {
     }
 
     async fn write(&self, subscription: &Subscription<'_>) -> Result<(), MailboxError> {
-        let Subscription { server, own_key, pairs, has_new_letter, has_written } = subscription;
+        let Subscription { server, own_key, pairs, has_new_letter, has_written, .. } = subscription;
         let (mut outer_ip, mut looked_up_at, mut pause_ms) = (None, Monotonic(0), 0);
         loop {
             // During the first pause, the letters arrive that the server has kept.
