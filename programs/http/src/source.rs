@@ -218,7 +218,14 @@ mod tests {
         for host in ["Anna.Local.:80", "anna", "10.0.0.2:80", "[::1]:80", "[::1]", &names[0]] {
             assert!(is_own(host), "{host}");
         }
-        for host in ["anna.fritz.box", "Anna.lan:8080", "anna.home", "anna.speedport.ip"] {
+        for host in [
+            "anna.fritz.box",
+            "Anna.lan:8080",
+            "anna.home",
+            "anna.speedport.ip",
+            "anna.station",
+            "anna.attlocal.net",
+        ] {
             assert!(is_own(host), "{host}");
         }
         for host in ["evil.box", "anna.notfritz.box", "anna.lan.example", "a.8.b.d.0.ip6.arpa"] {
