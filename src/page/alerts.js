@@ -16,7 +16,7 @@ const TEST_WAIT_MS = 200_000;
 
 /** Gives the board this browser's time zone, unless it has one. A journey must not change it. */
 export async function adoptTimeZone() {
-  // Browsers that hide their place say UTC.
+  // Browsers that hide their place say UTC, or Reykjavik, which has the same time.
   if (BROWSER_ZONE === "UTC") return;
   try {
     if ((await ask("v1/settings")).time_zone === null) await ask("v1/settings", { time_zone: BROWSER_ZONE });

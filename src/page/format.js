@@ -1,7 +1,7 @@
 // Numbers, times and lists as people read them.
 
 const LOCALE = "en-GB";
-export const BROWSER_ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone;
+export const BROWSER_ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone.replace("Atlantic/Reykjavik", "UTC");
 
 /** @param {number} value */
 export function number(value) {
