@@ -9,6 +9,7 @@ use std::{env, fs};
 
 use ct_codecs::{Base64, Encoder};
 use hypernode_core::internal::homes::alert_limits::SEND_MS_MAX;
+use serde_json::Value;
 use tempfile::NamedTempFile;
 
 use crate::base::exit::Exit;
@@ -24,6 +25,8 @@ const SUBJECT_BYTES_MAX: usize = 250;
 const SUBJECT_LINE_BYTES_MAX: usize = 39;
 /// A line of a mail has at most 998 bytes.
 const MAIL_LINE_BYTES_MAX: usize = 990;
+/// So much of the reason for a refusal leaves room for our own advice.
+const REASON_BYTES_MAX: usize = 100;
 /// How long a server may take to show that our line works.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(8);
 
@@ -99,8 +102,10 @@ impl Action<'_> {
         // A message that waits long for a dead line may be false when the line returns.
         curl.set("connect-timeout", "40");
         // The status decides. A message has arrived even if the rest of the answer breaks off.
-        let (status, error) = curl.run("/dev/null")?;
-        let refused = format!("the page has refused the message (HTTP {status})");
+        let mut answer = Vec::new();
+        let (status, error) = curl.run_into(&mut answer)?;
+        let reason = read_refusal(&answer).map(|it| format!(", {it}")).unwrap_or_default();
+        let refused = format!("the page has refused the message (HTTP {status}{reason})");
         Err(SendError::from(match (status, self) {
             (..200, _) => error.unwrap_or(refused),
             (200..300, _) | (_, Action::Connect) => return Ok(()),
@@ -157,6 +162,17 @@ pub(super) fn run_program(
     Err(SendError { why, needs_contact: status.code() == Some(Exit::Configuration as i32) })
 }
 
+/// The reason that a chat service gives for refusing a message. One with a path is left out, since
+/// the path of a contact is a secret.
+fn read_refusal(answer: &[u8]) -> Option<String> {
+    let answer: Value = serde_json::from_slice(answer).ok()?;
+    if let Some(id) = answer["parameters"]["migrate_to_chat_id"].as_i64() {
+        return Some(format!("the chat has the new id {id}"));
+    }
+    let reason = ["description", "message", "error"].iter().find_map(|key| answer[key].as_str())?;
+    (!reason.contains('/')).then(|| shorten(reason, REASON_BYTES_MAX))
+}
+
 fn require_installed(program: &str) -> Result<(), String> {
     let path = non_empty_env_var("PATH").unwrap_or_else(|| "/bin:/usr/bin".to_owned());
     let is_there = env::split_paths(&path).any(|directory| directory.join(program).is_file());
@@ -210,4 +226,21 @@ fn wrap(mut line: &str, bytes_max: usize) -> Vec<&str> {
     }
     pieces.push(line);
     pieces
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusal_keeps_its_reason_but_no_path() {
+        for (answer, reason) in [
+            (r#"{"parameters":{"migrate_to_chat_id":-7}}"#, Some("the chat has the new id -7")),
+            (r#"{"message":"Unknown Webhook"}"#, Some("Unknown Webhook")),
+            (r#"{"error":"cannot POST /secret"}"#, None),
+            ("<html>", None),
+        ] {
+            assert_eq!(read_refusal(answer.as_bytes()).as_deref(), reason);
+        }
+    }
 }

@@ -1,12 +1,15 @@
 //! Runs curl, which brings the system's TLS and its security updates. Curl gets its options on
 //! standard input, since they hold secrets and all users can read a command line.
 
-use std::io;
+use std::io::{self, Read};
 use std::net::IpAddr;
 use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 
 use super::{instant, memory_file};
+
+/// How much of an answer is kept in memory. A server explains a refusal in less.
+const KEPT_BODY_BYTES_MAX: u64 = 4096;
 
 /// One request, in the syntax of curl's configuration. Redirects are not followed, since their
 /// addresses would not pass the guard.
@@ -51,12 +54,20 @@ impl Curl {
     /// Saves the body of the answer in the file `output`. Returns the HTTP status, which is 0 if
     /// none has come, and curl's error if the transfer has failed.
     pub(crate) fn run(&mut self, output: &str) -> io::Result<(u16, Option<String>)> {
-        self.set("output", output).set("write-out", "%{http_code}");
-        let ended = self.spawn()?.wait_with_output()?;
+        self.set("output", output).run_into(&mut Vec::new())
+    }
+
+    /// Like [`Curl::run`], but appends the beginning of the answer to `body`, and drops the rest.
+    pub(crate) fn run_into(&mut self, body: &mut Vec<u8>) -> io::Result<(u16, Option<String>)> {
+        let mut curl = self.set("write-out", "%{stderr}\n%{http_code}\n").spawn()?;
+        let mut stdout = curl.stdout.take().expect("standard output is a pipe");
+        stdout.by_ref().take(KEPT_BODY_BYTES_MAX).read_to_end(body)?;
+        io::copy(&mut stdout, &mut io::sink())?;
+        let ended = curl.wait_with_output()?;
         let stderr = String::from_utf8_lossy(&ended.stderr);
         let error =
             stderr.lines().rfind(|it| it.starts_with("curl: (")).unwrap_or("curl has failed");
-        let status = String::from_utf8_lossy(&ended.stdout).parse().unwrap_or(0);
+        let status = stderr.lines().rev().find_map(|it| it.parse().ok()).unwrap_or(0);
         Ok((status, (!ended.status.success()).then(|| error.to_owned())))
     }
 }
