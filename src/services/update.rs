@@ -49,9 +49,8 @@ pub fn news() -> Vec<String> {
     let is_asked = Settings::read(None)
         .is_ok_and(|it| it.policy == Policy::Notify || it.policy == Policy::Auto && switched_off);
     let waiting = waiting.and_then(|waiting| waiting.version).filter(|_| is_asked);
-    let waiting = waiting.map(|version| {
-        format!("hypernode {version} is there. Allow it on the page, or run: sudo hypernode update apply")
-    });
+    let waiting = waiting
+        .map(|version| format!("Hypernode {version} is there. Allow it on your board's page."));
     let rejected = rejected.map(|rejected| {
         let (version, why) = (rejected.version, rejected.why);
         format!("hypernode {version} did not work here, and the version before runs again: {why}.")

@@ -95,6 +95,16 @@ pub(crate) fn test_text(member: &str) -> String {
     format!("This is a test that was asked for on {member}. Alerts reach you here.")
 }
 
+/// Cuts a text that was written for a terminal before its first clause with a command, a path, a
+/// setting or a slot. Returns `None` if there is no such clause.
+pub(crate) fn cut_technical_details(text: &str) -> Option<&str> {
+    let marks = ["`", " /", "sudo ", ".toml", " = ", " slot"];
+    let first = marks.into_iter().filter_map(|mark| text.find(mark)).min();
+    let before = text.get(..text.starts_with('/').then_some(0).or(first)?)?;
+    let end = ["; ", ". ", ": "].into_iter().filter_map(|it| before.rfind(it)).max();
+    before.get(..end.unwrap_or(0))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

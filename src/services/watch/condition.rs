@@ -27,7 +27,7 @@ use crate::documents::{
     OwnerDocument, StatusDocument, WatchAnswer, WatchDocument,
 };
 use crate::services::alerts::message::{Event, Message};
-use crate::services::alerts::wording::{Board, PastOutage, Wording};
+use crate::services::alerts::wording::{Board, PastOutage, Wording, cut_technical_details};
 use crate::services::update;
 use crate::shell::host::clock::SystemClock;
 
@@ -41,6 +41,7 @@ const SETTLED_AFTER_MS: u64 = 120_000;
 /// On a public network any stranger can open a decision. It is news once this much of the weight
 /// is for it.
 const NOTABLE_DECISION_PERCENT: u64 = 34;
+const SEE_PAGE: &str = "Your board's page says more.";
 
 /// An ongoing situation that the owner should know about.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,6 +91,8 @@ pub(crate) struct PollFindings {
     pub reasons: Vec<(Event, String)>,
     /// Whether the node starts or fetches blocks. Then it does not know yet how the network is.
     pub is_starting_or_syncing: bool,
+    /// Whether the node is degraded, or worse.
+    pub is_unwell: bool,
     pub isolation: IsolationLevel,
     /// The addresses at which the other members see this home.
     pub home_ips: Vec<IpAddr>,
@@ -169,9 +172,9 @@ impl PollFindings {
             },
         ));
         let news = update::news().into_iter();
-        facts
-            .conditions
-            .extend(news.map(|text| Condition::new(Event::Update, Some(text.clone()), text)));
+        facts.conditions.extend(news.map(|text| {
+            Condition::new(Event::Update, Some(text.clone()), word_for_phone(&text, SEE_PAGE))
+        }));
         let documents = (api.fetch_json("/v1/status"), fetch_followed_members(api));
         if let (Ok(answer), (Ok(status), Some(members))) = (answer, documents) {
             facts.is_public = members.public;
@@ -189,8 +192,7 @@ impl PollFindings {
                     .extend(members.follow_missing.into_iter().map(unregistered_condition));
             }
         } else {
-            let text =
-                "The program on your board does not answer. `systemctl status hypernode` says why.";
+            let text = "The program on your board does not answer. Open its page, or else switch the board off and on again.";
             let subject = Some("node".to_owned());
             facts.conditions.push(Condition::new(Event::Trouble, subject, text.to_owned()));
         }
@@ -199,6 +201,10 @@ impl PollFindings {
 
     pub(super) fn find_owner(&self, member: &str) -> Option<&OwnerDocument> {
         self.owners.iter().find(|it| it.member == member)
+    }
+
+    pub(super) fn is_clock_wrong(&self) -> bool {
+        self.reasons.iter().any(|(event, _)| *event == Event::Clock)
     }
 
     pub(super) fn is_line_down(&self) -> bool {
@@ -378,6 +384,7 @@ impl PollFindings {
         }
         let Verdict { health, reasons } = &status.verdict;
         self.is_starting_or_syncing = matches!(health, Health::Starting | Health::Syncing);
+        self.is_unwell = *health >= Health::Degraded;
         let unwell = reasons.iter().filter(|reason| reason.health > Health::Healthy);
         self.reasons = unwell.map(|reason| (event_of(reason), reason.code.clone())).collect();
         // Health shows a missing quorum at once. The owner is alerted only if a voter is away or a
@@ -459,12 +466,25 @@ pub(crate) fn event_of(reason: &Reason) -> Event {
 
 /// Friends get the words of the page. A holder needs the figures in the reason's own text.
 fn health_condition(reason: &Reason, is_public: bool) -> Condition {
-    let (words, mut text) = (reason.explain(is_public), format_as_sentence(&reason.text));
-    if !is_public && !reason.kind().code.is_empty() {
-        text = format!("{}. {}", words.title, words.advice.unwrap_or(&text));
-    }
+    let words = reason.explain(is_public);
+    let details = word_for_phone(&reason.text, words.advice.unwrap_or(SEE_PAGE));
+    let needs_title = !is_public && !reason.kind().code.is_empty()
+        || cut_technical_details(&reason.text) == Some("");
+    let text = match needs_title {
+        true => format!("{}. {}", words.title, words.advice.unwrap_or(&details)),
+        false => details,
+    };
     let condition = Condition::new(event_of(reason), Some(reason.code.clone()), text);
     Condition { is_certain: reason.kind().is_urgent, ..condition }
+}
+
+/// Makes sentences of a text, with `advice` in place of what only helps at a terminal.
+fn word_for_phone(text: &str, advice: &str) -> String {
+    match cut_technical_details(text) {
+        None => format_as_sentence(text),
+        Some("") => advice.to_owned(),
+        Some(rest) => format!("{} {advice}", format_as_sentence(rest)),
+    }
 }
 
 fn format_as_sentence(text: &str) -> String {
@@ -483,7 +503,7 @@ fn open_decisions(document: &MemberList, is_public: bool) -> Vec<Condition> {
     let requests = document.requests.iter().filter(|request| !request.voted).map(|request| {
         let (name, by) = (request.name, &request.invited_by);
         let text = format!(
-            "{name} wants to join, and was invited by {by}. Admit {name} on your board's page, or with: hypernode members admit {name}"
+            "{name} wants to join, and was invited by {by}. Admit {name} on your board's page."
         );
         (name.to_string(), text)
     });
@@ -505,10 +525,13 @@ fn open_decisions(document: &MemberList, is_public: bool) -> Vec<Condition> {
     let others = others.map(|decision| {
         let (kind, subject) = (&decision.kind, &decision.subject);
         let value = decision.value.map(|value| format!(" = {value}")).unwrap_or_default();
-        let warning =
-            decision.warning.as_ref().map(|it| format!(" Warning: {it}.")).unwrap_or_default();
+        let warning = decision
+            .warning
+            .as_ref()
+            .map(|it| format!(" Warning: {}.", cut_technical_details(it).unwrap_or(it)))
+            .unwrap_or_default();
         let text = format!(
-            "{}.{warning} Your board's page and `hypernode members` show all votes.",
+            "{}.{warning} Your board's page shows all votes.",
             describe_decision(decision, is_public)
         );
         (format!("{kind} {subject}{value}"), text)
@@ -530,7 +553,7 @@ fn describe_decision(decision: &DecisionDocument, is_public: bool) -> String {
         ("change", _, Some(weight)) => format!("give {subject} the weight {weight}"),
         ("admit", _, _) if decision.replaces.is_some() => format!("give {name} a new key"),
         ("admit", _, _) => format!("admit {name}"),
-        ("upgrade", _, _) => "switch to rules 2: see `hypernode members upgrade --help`".to_owned(),
+        ("upgrade", _, _) => "switch to rules 2".to_owned(),
         (_, Some(value), _) => format!("set {subject} to {value}"),
         _ => format!("{kind} {subject}"),
     };
@@ -559,5 +582,17 @@ mod tests {
         assert!(!is_voter_away(&[away("ben")], members.iter()));
         assert!(is_voter_away(&[away("ben"), away("anna")], members.iter()));
         assert!(is_voter_away(&[away("unlisted")], members.iter()));
+    }
+
+    #[test]
+    fn no_reason_brings_a_command_a_path_or_a_slot_to_the_phone() {
+        let texts = ["it failed; run `x`", "/var/x: gone", "cannot read /var/x", "late: by a slot"];
+        for (kind, text) in ReasonKind::all().iter().flat_map(|it| texts.map(|text| (it, text))) {
+            for is_public in [false, true] {
+                let said = health_condition(&Reason::new(kind.code, text), is_public).text;
+                assert!(!said.contains(['`', '/']) && !said.contains("slot"), "{said}");
+            }
+        }
+        assert_eq!(word_for_phone("3 are away; see `x`", "Wait."), "3 are away. Wait.");
     }
 }

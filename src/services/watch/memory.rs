@@ -22,7 +22,6 @@ use crate::services::alerts::copies::Copies;
 use crate::services::alerts::message::{Event, Message};
 use crate::services::alerts::outbox::Outbox;
 use crate::services::alerts::wording::{Board, PastOutage, Wording, test_text};
-use crate::units::date::format_to_second;
 
 /// Problems that may end by themselves are reported only after this many seconds.
 const ALERT_GRACE_SECONDS: u64 = 120;
@@ -294,19 +293,20 @@ impl Memory {
         let missed: Vec<_> = new.filter_map(|duty| Some((duty, duty.missed?))).collect();
         let (last, why) = missed.last()?;
         let count = match missed.len() {
-            1 => "its slot".to_owned(),
-            count => format!("{count} slots, the last one"),
+            1 => "its turn".to_owned(),
+            count => format!("{count} turns, the last one"),
         };
-        let (round, slot) = (last.round, last.slot);
         let detail = match turn_of(last) {
             Some(turn) => {
                 let lost =
                     if turn.outcome == TurnOutcome::Lost { "its block was lost, as " } else { "" };
-                format!(", at {}: {lost}{}", format_to_second(turn.starts_at), turn.cause()?)
+                let time = Wording::for_owner(&self.owner).time(turn.starts_at);
+                format!("at {time}: {lost}{}", turn.cause()?)
             }
-            None => format!(": {why}"),
+            None => format!("just now: {why}"),
         };
-        let text = format!("This node has missed {count} in round {round}, slot {slot}{detail}.");
+        // The causes are worded for operators, who call a turn a slot.
+        let text = format!("Your board has missed {count} {}.", detail.replace("slot", "turn"));
         Some(Message { event: Event::SlotMissed, member: None, at: facts.time.0 / 1000, text })
     }
 }

@@ -16,7 +16,7 @@ KINDS = {
     "test": r"This is a test that was asked for on (\w+)",
     "alone": r"Your board cannot reach the other boards",
     "not alone any more": r"Your board reaches the other boards again",
-    "missed slots": r"This node has missed",
+    "missed slots": r"Your board has missed",
 }
 ENDS = {"a member is away": "a member is back", "alone": "not alone any more"}
 CAUSES = {"power": "power was off", "line": "internet was down", "stopped": "was switched off|was not running"}

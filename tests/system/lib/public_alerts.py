@@ -28,7 +28,7 @@ TEXTS = {
 }
 # A power cut for which no watcher has raised an alarm gets this one message in place of both.
 REPORT = r"^The power was off from [^.]+\. Your board \S+ is back"
-MISSED_SLOTS = "This node has missed"
+MISSED_SLOTS = "Your board has missed"
 
 
 @dataclass
