@@ -151,10 +151,15 @@ impl Memory {
         self.doubted = doubted.map(|(key, _)| key.clone()).collect();
         let mut past = self.own_outages.review(now, facts, &self.owner);
         if facts.node_answered {
+            // Turns that a trouble costs are no second trouble. But they cost a holder money, who
+            // therefore hears of them as long as there was no alarm.
+            let is_explained = self.has_said(Event::Clock)
+                || facts.is_unwell && (!facts.is_public || self.has_said_reason(facts));
             messages.extend(self.queue_all_clears(now, facts));
             // A private network sends a former member no more seals, so it still expects slots.
             let is_dropped = facts.reasons.iter().any(|(_, code)| code == "dropped");
-            let is_excused = self.aftermath.is_on(now) || facts.has_just_started || is_dropped;
+            let is_excused =
+                self.aftermath.is_on(now) || facts.has_just_started || is_dropped || is_explained;
             if is_excused {
                 self.excused_until = facts.time;
             }
@@ -242,12 +247,18 @@ impl Memory {
         messages
     }
 
-    /// Whether an outage may be the only cause of a condition.
+    /// Whether an outage or our own clock may be the only cause of a condition.
     fn is_doubted(&self, now: u64, condition: &Condition, facts: &PollFindings) -> bool {
         condition.event == Event::MemberAway && !facts.can_judge_others()
             || condition.event == Event::CutOff
                 && facts.was_home_out_within(CUT_OFF_GRACE_SECONDS * 1000)
+            || condition.needs_members() && facts.is_clock_wrong()
             || self.aftermath.explains(now, condition)
+    }
+
+    /// Whether the owner knows one of the reasons for which the node is not healthy.
+    fn has_said_reason(&self, facts: &PollFindings) -> bool {
+        facts.reasons.iter().any(|(event, code)| self.said.contains_key(&format!("{event} {code}")))
     }
 
     fn has_said(&self, event: Event) -> bool {
@@ -511,5 +522,22 @@ mod tests {
         assert_eq!(sent, ["full"]);
         std::fs::write(&file, "my notes").unwrap();
         assert!(Memory::read(Some(&file)).unwrap_err().has_code("exists"));
+    }
+
+    #[test]
+    fn wrong_clock_is_told_without_what_follows_from_it() {
+        let mut facts = poll(false, true);
+        for (event, code) in [(Event::SealLate, "sealed_ahead"), (Event::Clock, "clock")] {
+            facts.conditions.push(Condition {
+                event,
+                subject: Some(code.to_owned()),
+                ..away_condition()
+            });
+            facts.reasons.push((event, code.to_owned()));
+        }
+        assert_eq!(
+            events(&Memory::default().queue_alerts_for_changes(100, &facts)),
+            [Event::Clock]
+        );
     }
 }
