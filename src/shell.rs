@@ -8,7 +8,7 @@ pub(crate) mod archive;
 pub mod disk;
 pub mod driver;
 pub mod engine;
-mod health;
+pub(crate) mod health;
 pub mod host;
 pub mod http;
 pub mod memory;

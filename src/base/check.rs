@@ -1,25 +1,21 @@
 //! Findings about a machine, and the checks of what can get worse while a node runs: free disk
-//! space, temperature and power supply. `check` prints them, and the watch service alerts on them.
+//! space, temperature and power supply. `check` prints them.
 //!
-//! May import: `failure`, `input`.
+//! May import: `failure`.
 
 use std::path::Path;
 
-use rustix::fs::statvfs;
 use serde::Serialize;
 
 use crate::base::failure::Failure;
-use crate::base::input::config::Layers;
+use crate::shell::host::gauges::{self, DISK_FREE_WARNING_BYTES};
 
 pub(crate) mod sensors;
 
 pub(crate) const MIB: u64 = 1 << 20;
-/// Free space below `DISK_FREE_WARNING_BYTES` is a warning, and below `DISK_FREE_CRITICAL_BYTES`
-/// critical.
-const DISK_FREE_WARNING_BYTES: u64 = 1024 * MIB;
 const DISK_FREE_CRITICAL_BYTES: u64 = 128 * MIB;
-/// Where sysfs is mounted.
-pub(crate) const SYSFS_PATH: &str = "/sys";
+/// The health reasons for which both `status` and `check` have more detailed lines of their own.
+pub(crate) const REASONS_WITH_OWN_LINES: [&str; 2] = ["system", "unwatched"];
 
 /// The severity of a finding, in ascending order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -80,24 +76,11 @@ impl Finding {
     }
 }
 
-/// The subject and text of each warning about disk, temperature and power supply. `config` is the
-/// node's configuration file.
-pub(crate) fn hardware_warnings(config: Option<&Path>) -> Vec<(&'static str, String)> {
-    let disk = Layers::read(config).ok().map(|layers| check_disk_space(&layers.data_dir()));
-    let findings = disk.into_iter().chain(sensors::check(Path::new(SYSFS_PATH)));
-    let text = |finding: Finding| match finding.action {
-        Some(action) => format!("{}: {}; {action}.", finding.subject, finding.message),
-        None => format!("{}: {}.", finding.subject, finding.message),
-    };
-    let bad = findings.filter(|finding| finding.level > Level::Good);
-    bad.map(|finding| (finding.subject, text(finding))).collect()
-}
-
 pub(crate) fn check_disk_space(path: &Path) -> Finding {
     // A directory that does not exist yet will be on the disk of its nearest ancestor.
     let there = path.ancestors().find(|path| path.exists()).unwrap_or(Path::new("/"));
-    let free = match statvfs(there) {
-        Ok(found) => found.f_bavail.saturating_mul(found.f_frsize),
+    let free = match gauges::read_free_bytes(there) {
+        Ok(free) => free,
         Err(error) => {
             let message = format!("{}: {error}", there.display());
             return Finding::warning("disk", message, "look at it with `df`");

@@ -12,5 +12,4 @@ pub(super) mod peers;
 pub(super) mod reconnect;
 pub(super) mod replay;
 pub(super) mod status;
-pub(super) mod system_support;
 pub(super) mod watch;

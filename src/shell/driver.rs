@@ -43,6 +43,7 @@ use super::telemetry::logging;
 use crate::settings::Settings;
 use crate::settings::memory::Bounds;
 use crate::settings::value::HttpPortConfig;
+use crate::shell::health::machine::MachineHealth;
 
 mod alarm;
 mod error;
@@ -254,6 +255,7 @@ impl Driver {
         let handle = NodeHandle::new(view, Some(&settings.data_dir), settings.clone(), &tasks);
         let apps = Apps::new();
         let service = ApiState::with_apps(handle, apps.routes());
+        service.machine.replace(Some(MachineHealth::new(&settings.data_dir)));
         let api = Api::start_with(executor, socket, &settings.api_socket, Rc::new(service));
         let ledger_poller = watch_ledger(settings);
         let (name, at, socket) = (&network.name, settings.listen, settings.api_socket.display());

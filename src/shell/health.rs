@@ -1,7 +1,7 @@
-//! Finds what is wrong beside the core: with key spaces, the journal and the archive. The core's
-//! `judge` gets the results among its facts.
+//! Finds what is wrong beside the core: with key spaces, the journal, the archive and the machine.
+//! The core's `judge` gets the results among its facts.
 //!
-//! May import: `host`, `engine`, `archive`.
+//! May import: `host`, `disk`, `engine`, `archive`.
 
 use std::path::Path;
 
@@ -14,6 +14,7 @@ use crate::shell::engine::Engine;
 pub(crate) use key_spaces::{KeySpaces, REPORT_TIMEOUT_MS};
 
 mod key_spaces;
+pub(crate) mod machine;
 
 /// What is wrong with the journal, and with the last push to an archive.
 pub(crate) fn find_storage_problems(engine: &Engine, dir: Option<&Path>, now: Now) -> Vec<Reason> {

@@ -23,6 +23,7 @@ use kind::Attention::{Cause, Joining, Progress, Rejected, Silent, Task};
 use kind::{degraded, row, starting, suggestion, task, warning};
 
 mod kind;
+mod upkeep;
 
 pub use kind::{AlertKind, Explanation, ReasonKind};
 
@@ -509,6 +510,17 @@ const REASONS: &[ReasonKind] = &[
              blocks](../operate/storage.md#pruning)",
         )
         .check(pruning_hint),
+    // Upkeep
+    upkeep::DISK,
+    upkeep::TEMPERATURE,
+    upkeep::POWER,
+    upkeep::MEMORY,
+    upkeep::OPEN_FILES,
+    upkeep::SYSTEM,
+    upkeep::UPDATES_STOPPED,
+    upkeep::CLOCK_DIFFERS,
+    upkeep::UNWATCHED,
+    upkeep::SIGNATURE_REFUSED,
     // Beside the core
     warning("space_down", "A key space is down")
         .when(

@@ -1,15 +1,13 @@
-//! Reads the temperature and the state of the power supply from sysfs.
+//! The findings about temperature and power supply.
 //!
 //! Many boards cannot tell one or the other. A missing line would look like "all is well", so a
 //! board gets a note instead. A PC gets none: nobody expects it to report its power supply.
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::{Finding, Level};
+use crate::shell::host::gauges::{self, HOT_MILLIDEGREES, Voltage};
 
-/// The temperature at which boards throttle, in thousandths of a degree Celsius.
-const HOT_MILLIDEGREES: i64 = 80_000;
 const POWER_SUPPLY_ADVICE: &str =
     "use the power supply made for the board: databases break when power is short";
 
@@ -25,7 +23,7 @@ pub(crate) fn check(sys: &Path) -> Vec<Finding> {
         let message = "unknown: this kernel shows no temperature for this board";
         note("temperature", message, "give the board a heat sink and free air")
     });
-    let power = check_voltage_alarm(sys).or_else(|| check_firmware_voltage(sys)).or_else(|| {
+    let power = gauges::read_voltage(sys).map(describe_voltage).or_else(|| {
         note(
             "power",
             "unknown: this kernel does not report low voltage on this board",
@@ -35,18 +33,8 @@ pub(crate) fn check(sys: &Path) -> Vec<Finding> {
     temperature.into_iter().chain(power).collect()
 }
 
-fn entries(dir: PathBuf) -> impl Iterator<Item = PathBuf> {
-    fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path())
-}
-
-fn read(device: &Path, attribute: &str) -> Option<String> {
-    Some(fs::read_to_string(device.join(attribute)).ok()?.trim().to_owned())
-}
-
-/// Checks the hottest thermal zone.
 fn check_temperature(sys: &Path) -> Option<Finding> {
-    let zones = entries(sys.join("class/thermal"));
-    let hottest: i64 = zones.filter_map(|zone| read(&zone, "temp")?.parse().ok()).max()?;
+    let hottest = gauges::read_millidegrees(sys)?;
     let message = format!("{} °C", hottest / 1000);
     Some(match hottest {
         HOT_MILLIDEGREES.. => {
@@ -56,38 +44,25 @@ fn check_temperature(sys: &Path) -> Option<Finding> {
     })
 }
 
-/// The alarm of the driver raspberrypi-hwmon, which covers the last two seconds. Debian builds its
-/// kernels without that driver.
-fn check_voltage_alarm(sys: &Path) -> Option<Finding> {
-    let mut monitors = entries(sys.join("class/hwmon"));
-    let monitor = monitors.find(|it| read(it, "name").as_deref() == Some("rpi_volt"))?;
-    match read(&monitor, "in0_lcrit_alarm")?.as_str() {
-        "0" => Some(Finding::good("power", "the voltage is high enough now")),
-        "1" => Some(Finding::critical("power", "the voltage is too low now", POWER_SUPPLY_ADVICE)),
-        _ => None,
-    }
-}
-
-/// The bits of a Raspberry Pi's firmware: 0 if the voltage is too low now, 16 if it has been. Only
-/// Raspberry Pi's own kernels show them. Those that also have the alarm call this file deprecated,
-/// and log a kernel warning when it is read.
-fn check_firmware_voltage(sys: &Path) -> Option<Finding> {
-    let mut devices = entries(sys.join("bus/platform/drivers/raspberrypi-firmware"));
-    let text = devices.find_map(|device| read(&device, "get_throttled"))?;
-    let bits = u32::from_str_radix(text.trim_start_matches("0x"), 16).ok()?;
-    Some(match (bits & 1, bits >> 16 & 1) {
-        (1, _) => Finding::critical("power", "the voltage is too low now", POWER_SUPPLY_ADVICE),
-        (_, 1) => Finding::warning(
+fn describe_voltage(voltage: Voltage) -> Finding {
+    match voltage {
+        Voltage::Low => {
+            Finding::critical("power", "the voltage is too low now", POWER_SUPPLY_ADVICE)
+        }
+        Voltage::WasLow => Finding::warning(
             "power",
             "the voltage was too low since the start",
             POWER_SUPPLY_ADVICE,
         ),
-        _ => Finding::good("power", "no low voltage since the start"),
-    })
+        Voltage::GoodNow => Finding::good("power", "the voltage is high enough now"),
+        Voltage::GoodSinceStart => Finding::good("power", "no low voltage since the start"),
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     const BOARD: (&str, &str) = ("firmware/devicetree/base/model", "Raspberry Pi 5\0");

@@ -17,7 +17,7 @@ use hypernode_core::types::text::plain;
 
 use super::duties::{describe_counts, list_turns};
 use super::{alerts, monitor};
-use crate::base::check::{Finding, Level};
+use crate::base::check::{Finding, Level, REASONS_WITH_OWN_LINES};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::{self, ApiClient};
@@ -172,6 +172,7 @@ fn render(
         return Ok((text, exit));
     }
     let mut lines = Lines::new(style);
+    answer.verdict.reasons.retain(|it| !REASONS_WITH_OWN_LINES.contains(&it.code.as_str()));
     if let (Some(document), Some(status)) = (&answer.holder, &answer.status) {
         holder::add_holder(&mut lines, document, status.time, global.config());
         holder::remove_repeated_reasons(&document.status, &mut answer.verdict);

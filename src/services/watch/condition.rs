@@ -18,10 +18,10 @@ use hypernode_core::types::contact::Contact;
 use hypernode_core::types::name::title;
 use serde::{Deserialize, Serialize};
 
-use crate::base::check;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::api::{self, ApiClient};
+use crate::base::input::config::Layers;
 use crate::documents::{
     AwayDocument, DecisionDocument, LineDocument, MemberDocument, MemberList, NoticeDocument,
     OwnerDocument, StatusDocument, WatchAnswer, WatchDocument,
@@ -29,6 +29,7 @@ use crate::documents::{
 use crate::services::alerts::message::{Event, Message};
 use crate::services::alerts::wording::{Board, PastOutage, Wording, cut_technical_details};
 use crate::services::update;
+use crate::shell::health::machine::find_hardware_problems;
 use crate::shell::host::clock::SystemClock;
 
 /// A member is reported when it has not been heard for this long. A new address heals within two
@@ -165,12 +166,6 @@ impl PollFindings {
         let is_node_stopped = answer.as_ref().is_err_and(|it| it.exit() == Exit::Unreachable);
         let time = SystemClock::start().now().wall;
         let mut facts = PollFindings { is_node_stopped, time, ..PollFindings::default() };
-        facts.conditions.extend(check::hardware_warnings(config).into_iter().map(
-            |(subject, text)| {
-                let event = if subject == "disk" { Event::Disk } else { Event::Trouble };
-                Condition::new(event, Some(subject.to_owned()), text)
-            },
-        ));
         let news = update::news().into_iter();
         facts.conditions.extend(news.map(|text| {
             Condition::new(Event::Update, Some(text.clone()), word_for_phone(&text, SEE_PAGE))
@@ -196,7 +191,18 @@ impl PollFindings {
             let subject = Some("node".to_owned());
             facts.conditions.push(Condition::new(Event::Trouble, subject, text.to_owned()));
         }
+        facts.add_hardware_conditions(config);
         facts
+    }
+
+    /// Looks at the hardware, since a node that is down or old does not report on it.
+    fn add_hardware_conditions(&mut self, config: Option<&Path>) {
+        let data_dir = Layers::read(config).ok().map(|layers| layers.data_dir());
+        for reason in find_hardware_problems(data_dir.as_deref()) {
+            if self.conditions.iter().all(|it| it.subject.as_ref() != Some(&reason.code)) {
+                self.conditions.push(health_condition(&reason, self.is_public));
+            }
+        }
     }
 
     pub(super) fn find_owner(&self, member: &str) -> Option<&OwnerDocument> {
@@ -276,6 +282,9 @@ impl PollFindings {
         // A warning about the network or the registration also vanishes while the node knows too
         // little, or when a standstill has taken its place.
         let kind = ReasonKind::of(subject.map_or("", String::as_str));
+        if matches!(kind.code, "unwatched" | "clock_differs") && !self.is_settled {
+            return true;
+        }
         let is_stalled = self.reasons.iter().any(|(event, _)| *event == Event::SealLate);
         let is_hidden = !self.is_settled || kind.is_about_network && is_stalled;
         if self.is_public && !kind.code.is_empty() && condition.event == Event::Trouble && is_hidden

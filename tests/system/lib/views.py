@@ -15,6 +15,8 @@ from .truth import CUT_OFF, STOPPED
 TOLERANCE_SECONDS = 30
 # The hints that are true of a village: most ports are closed.
 PORT_HINTS = {"port_closed", "one_port", "bare_address", "mailbox_off"}
+# These are about the machine that runs the test.
+HOST_HINTS = {"disk", "memory", "system", "temperature"}
 
 
 def is_isolated(board, truth):
@@ -55,7 +57,7 @@ def status(board, truth):
             assert not promises, "no watcher could notice that this board vanishes"
         return
     assert answer["health"] == "healthy", text
-    assert codes <= PORT_HINTS, text
+    assert codes <= PORT_HINTS | HOST_HINTS, text
     assert answer["alerts"]["watchers"], text
     assert [space["phase"] for space in answer["spaces"]] == ["running"], text
     assert all(task["down"] is None for task in answer["tasks"]), text
@@ -97,8 +99,7 @@ def check(board, truth):
     was_isolated = any(outage.isolates(board.name) for outage in truth.outages)
     for finding in findings:
         is_about_ports = finding["subject"] == "node" and "port" in finding["message"]
-        # These are about the machine that runs the test.
-        is_about_host = finding["subject"] in ("disk", "memory", "system", "temperature")
+        is_about_host = finding["subject"] in HOST_HINTS
         is_true = is_about_ports or (finding["subject"] == "duties" and was_isolated)
         assert is_about_host or (finding["level"] == "warning" and is_true), finding
 

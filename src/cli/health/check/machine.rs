@@ -15,9 +15,8 @@ use hypernode_core::types::network::{ClockSource, Source};
 use hypernode_core::types::sign::ProtectionState;
 use rustix::fs::{Access, access};
 
-use crate::base::check::{Finding, Level, MIB, SYSFS_PATH, check_disk_space, sensors};
+use crate::base::check::{Finding, Level, MIB, check_disk_space, sensors};
 use crate::base::failure::Failure;
-use crate::cli::health::system_support::{self, OsSupport};
 use crate::documents::StatusDocument;
 use crate::settings::Settings;
 use crate::shell::disk::key_file::{self, KeyError};
@@ -25,14 +24,13 @@ use crate::shell::disk::ledger::LedgerFile;
 use crate::shell::disk::sign_state_file::{SignStateError, SignStateFile};
 use crate::shell::disk::{file_permissions, mount};
 use crate::shell::host::clock::SystemClock;
+use crate::shell::host::gauges::{
+    LOW_MEMORY_BYTES, LOW_OPEN_FILES_LIMIT, SYSFS_PATH, parse_available_memory,
+};
 use crate::shell::host::process;
+use crate::shell::host::system_support::{self, OsSupport};
 use crate::shell::net::tcp;
 
-/// Less available memory than this is a warning. A node of the smallest class needs that much.
-const LOW_MEMORY_BYTES: u64 = 64 * MIB;
-/// A lower limit on open files is a warning. It is twice what connections, database and sockets
-/// need.
-const LOW_OPEN_FILES_LIMIT: u64 = 1024;
 /// The time limit for the test read of the PoW ledger.
 const LEDGER_READ_TIME: Duration = Duration::from_millis(50);
 
@@ -185,12 +183,6 @@ fn check_memory(config: &Settings) -> Option<Finding> {
         }
         _ => Finding::good("memory", message),
     })
-}
-
-/// Parses the available bytes from the text of `/proc/meminfo`.
-fn parse_available_memory(text: &str) -> Option<u64> {
-    let line = text.lines().find_map(|line| line.strip_prefix("MemAvailable:"))?;
-    line.split_whitespace().next()?.parse::<u64>().ok()?.checked_mul(1024)
 }
 
 fn is_running(status: &Result<StatusDocument, Failure>) -> bool {

@@ -6,7 +6,7 @@ use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::types::name::title;
 use hypernode_core::types::peer_record::PortState;
 
-use crate::base::check::{Finding, Level};
+use crate::base::check::{Finding, Level, REASONS_WITH_OWN_LINES};
 use crate::base::failure::Failure;
 use crate::cli::health::alerts;
 use crate::cli::health::status::{reach, storage};
@@ -14,6 +14,9 @@ use crate::documents::{StatusDocument, TurnsDocument};
 use crate::units::duration::words;
 use crate::units::number::format_count;
 
+/// The health reasons about things that `check` measures by itself.
+const CHECKED_REASONS: [&str; 6] =
+    ["disk", "temperature", "power", "memory", "open_files", "clock_differs"];
 /// A larger offset from the peers' clocks is a warning.
 const CLOCK_OFFSET_WARN_MS: u64 = 2_000;
 
@@ -83,13 +86,16 @@ fn health_findings(document: &StatusDocument) -> Vec<Finding> {
         Health::Healthy | Health::Starting | Health::Syncing => Level::Warning,
         Health::Degraded | Health::Halted | Health::StorageFailed => Level::Critical,
     };
-    let reasons = document.verdict.reasons.iter().map(|reason| {
-        let message = match reason.health {
-            Health::Healthy => reason.text.clone(),
-            health => format!("{}: {}", health.name(), reason.text),
-        };
-        Finding { subject: "node", level: level(reason.health), message, action: None }
-    });
+    let is_repeated =
+        |code: &str| REASONS_WITH_OWN_LINES.contains(&code) || CHECKED_REASONS.contains(&code);
+    let reasons =
+        document.verdict.reasons.iter().filter(|it| !is_repeated(&it.code)).map(|reason| {
+            let message = match reason.health {
+                Health::Healthy => reason.text.clone(),
+                health => format!("{}: {}", health.name(), reason.text),
+            };
+            Finding { subject: "node", level: level(reason.health), message, action: None }
+        });
     let mut findings: Vec<Finding> = reasons.collect();
     if let (Health::Healthy, Some(status)) = (document.verdict.health, &document.status) {
         let (height, seal) = (status.tip.point.height, status.seal.newest_index());

@@ -5,9 +5,9 @@ use hypernode_runner::Phase;
 
 use super::Lines;
 use crate::base::text::rules::describe_switch;
-use crate::cli::health::system_support::{OS_UPGRADE_ADVICE, OsSupport};
 use crate::documents::{AwayDocument, SpaceDocument, StatusDocument};
 use crate::shell::host::clock::SystemClock;
+use crate::shell::host::system_support::{OS_UPGRADE_ADVICE, OsSupport};
 use crate::units::date;
 use crate::units::number::format_bytes;
 

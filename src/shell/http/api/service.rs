@@ -21,6 +21,7 @@ use crate::settings::value::HttpPortConfig;
 use crate::shell::disk::tokens::TokenFile;
 use crate::shell::disk::update_status;
 use crate::shell::health;
+use crate::shell::health::machine::MachineHealth;
 use crate::shell::host::tasks::JobSupervisor;
 use block_cache::BlockCache;
 use sealed_answers::SealedAnswers;
@@ -52,6 +53,8 @@ pub(crate) struct ApiState {
     pub apps: Vec<AppRoutes>,
     /// Where the updater leaves its status.
     pub updater_dir: PathBuf,
+    /// `None` if another program embeds the node, and looks after the machine.
+    pub machine: RefCell<Option<MachineHealth>>,
     tokens: Option<TokenFile>,
     login: Option<Login>,
     /// Each long-lived connection holds a clone, so the reference count gives their number. It
@@ -85,6 +88,7 @@ impl ApiState {
             long_body_permits: Semaphore::new(CONCURRENT_LONG_BODIES_MAX),
             apps,
             updater_dir: update_status::DIRECTORY.into(),
+            machine: RefCell::default(),
             tokens: data_dir.map(TokenFile::in_dir),
             login: data_dir.map(|dir| Login::new(dir, Rc::clone(&context.clock))),
             long_lived_connections: Rc::new(()),
@@ -144,6 +148,9 @@ impl ApiState {
             now,
         ));
         problems.extend(self.handle.address_warning.borrow().clone());
+        if let Some(machine) = &mut *self.machine.borrow_mut() {
+            problems.extend_from_slice(machine.find_problems(&self.updater_dir, now));
+        }
         engine.board.problems = problems;
         self.health_checked_at.set(now.mono);
     }

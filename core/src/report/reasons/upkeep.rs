@@ -1,0 +1,111 @@
+//! The rows about what an owner should look after although the node works. All are hints, since
+//! the updater would otherwise blame a new version for a hot summer.
+//!
+//! The shell finds those about the machine. Their codes are the subjects of `hypernode check`.
+
+use super::kind::AlertKind::{Clock, Disk, Update};
+use super::kind::{ReasonKind, task, warning};
+use crate::report::facts::Facts;
+use crate::types::clock::words;
+
+/// A clock that differs by more than this from those of the peers is worth a warning.
+const CLOCK_OFFSET_MS_MAX: u64 = 2_000;
+
+pub(super) const DISK: ReasonKind = warning("disk", "The disk of this board has little room left")
+    .when("less than 1 GiB is free beside the database")
+    .advice("Make room, or move to a larger card or disk.")
+    .event(Disk)
+    .alerts()
+    .local();
+
+pub(super) const TEMPERATURE: ReasonKind = warning("temperature", "This board is too hot")
+    .when("the machine has 80 °C or more")
+    .advice("It slows itself down. Give it a heat sink and free air.")
+    .alerts()
+    .local();
+
+pub(super) const POWER: ReasonKind = warning("power", "The power supply of this board is too weak")
+    .when("the voltage is too low, or has been since the machine started")
+    .advice("That can damage its card. Use the power supply that was made for the board.")
+    .alerts()
+    .local();
+
+pub(super) const MEMORY: ReasonKind = warning("memory", "This board is short of memory")
+    .when("less than 64 MiB are available, as far as the node may see")
+    .advice("Stop what else runs on it, or switch it off and on again.")
+    .alerts()
+    .local();
+
+pub(super) const OPEN_FILES: ReasonKind =
+    task("open_files", "This board may run out of connections")
+        .when("the node may open fewer than 1,024 files")
+        .advice("Ask whoever has installed it to raise its limit on open files.")
+        .alerts()
+        .local();
+
+pub(super) const SYSTEM: ReasonKind = task("system", "The system of this board is getting old")
+    .when("the security updates of the operating system end within a year, or have ended")
+    .advice("To keep getting security updates, restore a backup on a newly written card.")
+    .event(Update)
+    .alerts()
+    .local();
+
+pub(super) const UPDATES_STOPPED: ReasonKind =
+    warning("updates_stopped", "This board gets no updates")
+        .when("[the updater](../operate/updates.md) has failed, or has not run for two days")
+        .advice("It keeps working, but gets no security fixes. Its page says why, under Updates.")
+        .link("See updates", "#/settings/update")
+        .event(Update)
+        .alerts()
+        .local();
+
+pub(super) const CLOCK_DIFFERS: ReasonKind =
+    task("clock_differs", "The clock of this board differs from the others'")
+        .when("no server has set the clock, and it is more than 2 s from those of the peers")
+        .advice("No time server has set it. Check whether your router blocks them.")
+        .check(clock_hint)
+        .event(Clock)
+        .alerts()
+        .local();
+
+pub(super) const UNWATCHED: ReasonKind =
+    task("unwatched", "Nobody would tell you if this board vanished")
+        .when("the other members cannot send to your contact")
+        .advice("The other boards cannot send to your contact. Choose another, such as ntfy.")
+        .link("See alerts", "#/settings/alerts")
+        .check(unwatched_hint)
+        .alerts()
+        .local();
+
+pub(super) const SIGNATURE_REFUSED: ReasonKind =
+    task("signature_refused", "This board has stopped itself from signing twice")
+        .when("the sign state has refused a signature since the node started")
+        .advice("No harm was done. Make sure that no second board runs with the same key.")
+        .check(refused_signature_hint)
+        .alerts()
+        .local();
+
+/// If a server has set our clock, the others are wrong. A large offset is the reason `clock`.
+fn clock_hint(Facts { status, .. }: &Facts) -> Option<String> {
+    let clock = &status.clock;
+    let offset_ms = clock.peers_offset_ms?.unsigned_abs();
+    (offset_ms > CLOCK_OFFSET_MS_MAX
+        && clock.distrust.is_none()
+        && !clock.behind
+        && !clock.synchronised)
+        .then(|| format!("no server has set the clock, and it differs by {}", words(offset_ms)))
+}
+
+fn unwatched_hint(Facts { status, .. }: &Facts) -> Option<String> {
+    let alerts = status.alerts.as_ref()?;
+    let text = "nobody would tell you when this board vanishes: others cannot send to your contact";
+    (alerts.contact.as_ref()?.is_public()
+        && alerts.watchers.is_empty()
+        && !alerts.cannot_send.is_empty())
+    .then(|| text.to_owned())
+}
+
+fn refused_signature_hint(Facts { status, .. }: &Facts) -> Option<String> {
+    let text = "the node has stopped itself from signing twice; check that no other has its key";
+    (status.refused_signature > 0).then(|| text.to_owned())
+}

@@ -1,0 +1,128 @@
+//! Finds what is wrong with the machine and with its updates. None of it makes the node unhealthy.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use hypernode_core::internal::report::health::Reason;
+use hypernode_core::types::clock::{DAY_MS, Monotonic, Now, Timestamp};
+use rustix::system::sysinfo;
+
+use crate::shell::disk::publishers::TRUSTED_FILE;
+use crate::shell::disk::update_status::UpdateStatus;
+use crate::shell::host::gauges::{self, Voltage};
+use crate::shell::host::process;
+use crate::shell::host::system_support::OsSupport;
+
+/// The machine changes slowly, and each check reads a dozen files.
+const CHECK_INTERVAL_MS: u64 = 15_000;
+/// An updater that has not run for this long has stopped.
+const UPDATER_SILENT_MS_MAX: u64 = 2 * DAY_MS;
+/// After the machine has started, the updater gets this long to make up for the time it was off.
+const UPDATER_START_MS: u64 = 30 * 60_000;
+
+/// The problems that the last check of the machine has found.
+pub(crate) struct MachineHealth {
+    data_dir: PathBuf,
+    problems: Vec<Reason>,
+    next_check_at: Monotonic,
+}
+
+impl MachineHealth {
+    pub(crate) fn new(data_dir: &Path) -> MachineHealth {
+        MachineHealth {
+            data_dir: data_dir.to_owned(),
+            problems: Vec::new(),
+            next_check_at: Monotonic(0),
+        }
+    }
+
+    /// Checks the machine, unless that was done lately.
+    pub(crate) fn find_problems(&mut self, updater_dir: &Path, now: Now) -> &[Reason] {
+        if now.mono >= self.next_check_at {
+            self.next_check_at = now.mono.plus(CHECK_INTERVAL_MS);
+            self.problems = find_hardware_problems(Some(&self.data_dir));
+            self.problems.extend(find_system_problems(updater_dir, now.wall));
+        }
+        &self.problems
+    }
+}
+
+/// What is wrong with disk space, memory, temperature and power supply.
+pub(crate) fn find_hardware_problems(data_dir: Option<&Path>) -> Vec<Reason> {
+    let free = data_dir.and_then(|dir| gauges::read_free_bytes(dir).ok());
+    let disk = free.filter(|it| *it < gauges::DISK_FREE_WARNING_BYTES).map(|it| {
+        Reason::new("disk", format!("the disk has only {} MiB free. Make room", it >> 20))
+    });
+    let memory =
+        gauges::parse_available_memory(&fs::read_to_string("/proc/meminfo").unwrap_or_default())
+            .filter(|it| *it < gauges::LOW_MEMORY_BYTES)
+            .map(|_| {
+                Reason::new("memory", "the board is short of memory. Stop what else runs on it")
+            });
+    let sys = Path::new(gauges::SYSFS_PATH);
+    let heat = gauges::read_millidegrees(sys)
+        .filter(|it| *it >= gauges::HOT_MILLIDEGREES)
+        .map(|_| Reason::new("temperature", "the board is too hot. Give it a heat sink and air"));
+    let power = matches!(gauges::read_voltage(sys), Some(Voltage::Low | Voltage::WasLow))
+        .then(|| Reason::new("power", "the power supply is too weak. Use one made for the board"));
+    [disk, memory, heat, power].into_iter().flatten().collect()
+}
+
+fn find_system_problems(updater_dir: &Path, now: Timestamp) -> Vec<Reason> {
+    let files = process::open_files_max()
+        .filter(|it| *it < gauges::LOW_OPEN_FILES_LIMIT)
+        .map(|it| Reason::new("open_files", format!("the node may open only {it} files")));
+    let system = OsSupport::of_machine()
+        .filter(|it| it.ends_soon(now))
+        .map(|it| Reason::new("system", it.sentence()));
+    let uptime_ms = u64::try_from(sysinfo().uptime).unwrap_or_default() * 1000;
+    let status = UpdateStatus::read(updater_dir).unwrap_or_default();
+    let are_wanted = match status.policy.as_deref() {
+        Some(policy) => matches!(policy, "auto" | "notify"),
+        None => Path::new(TRUSTED_FILE).exists(),
+    };
+    let updates = why_updates_stopped(&status, now, uptime_ms).filter(|_| are_wanted).map(|why| {
+        Reason::new("updates_stopped", format!("{why}; `hypernode update status` says more"))
+    });
+    [files, system, updates].into_iter().flatten().collect()
+}
+
+/// The updater's own words are left out, since not every client may see them.
+fn why_updates_stopped(
+    status: &UpdateStatus,
+    now: Timestamp,
+    uptime_ms: u64,
+) -> Option<&'static str> {
+    if uptime_ms < UPDATER_START_MS {
+        return None;
+    }
+    if status.checked_at.map_or(uptime_ms, |at| now.since(at)) > UPDATER_SILENT_MS_MAX {
+        return Some("the board has not looked for updates for more than two days");
+    }
+    // A run that rejects a version also fails, but the next version is installed as usual.
+    let problem = status.problem.as_ref()?;
+    let is_rejection = status.rejected.as_ref().is_some_and(|it| problem.contains(&it.why));
+    (!is_rejection).then_some("the board's last attempt to get updates has failed")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn updates_have_stopped_when_the_updater_fails_or_stays_silent() {
+        let have_stopped = |day: Option<u64>, problem: Option<&str>, uptime_ms| {
+            let status = UpdateStatus {
+                checked_at: day.map(|it| Timestamp(it * DAY_MS)),
+                problem: problem.map(str::to_owned),
+                ..UpdateStatus::default()
+            };
+            why_updates_stopped(&status, Timestamp(10 * DAY_MS), uptime_ms).is_some()
+        };
+        assert!(!have_stopped(Some(9), None, DAY_MS));
+        assert!(have_stopped(Some(9), Some("the release has expired"), DAY_MS));
+        assert!(have_stopped(Some(7), None, DAY_MS));
+        assert!(!have_stopped(Some(7), None, 60_000), "the board was off");
+        assert!(have_stopped(None, None, 3 * DAY_MS), "the updater has never run");
+    }
+}
