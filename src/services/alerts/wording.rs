@@ -35,7 +35,7 @@ impl Wording {
     pub(crate) fn alarm(&self, board: Board, since: Timestamp, is_switched_off: bool) -> String {
         let (board, since) = (board.title(), self.time(since));
         match is_switched_off {
-            true => format!("{board} was switched off at {since}."),
+            true => format!("{board} was switched off at {since}, or has started over."),
             false => format!(
                 "{board} has not answered since {since}. The power or the internet may be off there."
             ),
