@@ -209,6 +209,14 @@ impl PollFindings {
         self.owners.iter().find(|it| it.member == member)
     }
 
+    /// What to add to an alarm. To a board that reaches no friend, a closed port looks like an
+    /// outage at the other end.
+    pub(super) fn other_cause_of_silence(&self, is_switched_off: bool) -> &'static str {
+        let may_be_port =
+            !is_switched_off && !self.is_public && self.isolation != IsolationLevel::None;
+        if may_be_port { " If both work, check the port forwarding in the routers." } else { "" }
+    }
+
     pub(super) fn is_clock_wrong(&self) -> bool {
         self.reasons.iter().any(|(event, _)| *event == Event::Clock)
     }
@@ -353,7 +361,7 @@ impl PollFindings {
                 Board::Other(member),
                 *since,
                 *switched_off,
-            );
+            ) + self.other_cause_of_silence(*switched_off);
             self.conditions.push(Condition {
                 since: Some(since.0 / 1000),
                 is_certain: self.time.since(*since) >= ALARM_AFTER_MS,

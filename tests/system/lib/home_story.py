@@ -23,6 +23,8 @@ AFTERMATH_SECONDS = 150
 IDLE_SECONDS = 60
 # A lone board marks the time once a minute and probes twice, so it can be half a minute off, and a little for delays.
 TOLERANCE_SECONDS = 35
+# A board that reaches nobody adds this to its alarms.
+PORT_ADVICE = " If both work, check the port forwarding in the routers."
 # What stands for the times in an expected text.
 DAY = r"(?: UTC on \d+ \w+)"
 TIMES = {
@@ -140,7 +142,7 @@ class Story(Homes, Faults):
         assert len(got) == len(expected), [it.text for it in got]
         for message, text in zip(got, expected, strict=True):
             pattern = re.sub("|".join(TIMES), lambda it: TIMES[it[0]], re.escape(text))
-            match = re.fullmatch(pattern, message.text)
+            match = re.fullmatch(pattern, message.text.removesuffix(PORT_ADVICE))
             assert match, f'"{message.text}" is not "{text}"'
             for end, minute in match.groupdict().items():
                 assert minute in minutes_near(getattr(self.outage, end)), f'"{message.text}" about {self.outage}'
