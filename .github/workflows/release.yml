@@ -68,7 +68,7 @@ jobs:
       - run: .ci/prepare
       - run: boards/dist target/dist
       - run: tests/package/dist target/dist
-      # Boards fetch the latest release. boards/publish makes this one the latest once its publishers have signed it.
-      - run: gh release create "$TAG" --prerelease --latest=false --repo "$REPOSITORY" --title "hypernode $TAG" --notes-file target/dist/NOTES.md target/dist/*
+      # Signatures can be added only to a draft if releases are immutable. boards/publish ends the draft.
+      - run: gh release create "$TAG" --draft --repo "$REPOSITORY" --title "hypernode $TAG" --notes-file target/dist/NOTES.md target/dist/*
         env:
           GH_TOKEN: ${{ github.token }}
