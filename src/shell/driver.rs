@@ -44,6 +44,7 @@ use super::telemetry::logging;
 use crate::settings::Settings;
 use crate::settings::memory::Bounds;
 use crate::settings::value::HttpPortConfig;
+use crate::shell::health::machine::MachineHealth;
 
 mod alarm;
 mod error;
@@ -258,6 +259,7 @@ impl Driver {
         let handle = NodeHandle::new(view, Some(&settings.data_dir), settings.clone(), &tasks);
         let apps = Apps::new();
         let service = ApiState::with_apps(handle, apps.routes());
+        service.machine.replace(Some(MachineHealth::new(&settings.data_dir)));
         let api = Api::start_with(executor, socket, &settings.api_socket, Rc::new(service));
         log_start(settings, &public_key);
         Ok(Driver {

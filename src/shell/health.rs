@@ -1,5 +1,5 @@
-//! Finds what is wrong beside the core: with key spaces, files, the journal and the archive. The
-//! core's `judge` gets the results among its facts.
+//! Finds what is wrong beside the core: with key spaces, files, the journal, the archive and the
+//! machine. The core's `judge` gets the results among its facts.
 //!
 //! May import: `host`, `disk`, `engine`, `archive`.
 
@@ -17,6 +17,7 @@ pub(crate) use key_spaces::{KeySpaces, REPORT_TIMEOUT_MS};
 
 mod damaged_files;
 mod key_spaces;
+pub(crate) mod machine;
 
 /// What is wrong with the disk, with the journal, and with the last push to an archive.
 pub(crate) fn find_storage_problems(engine: &Engine, dir: Option<&Path>, now: Now) -> Vec<Reason> {

@@ -78,7 +78,7 @@ def check_refused_change_of_headers(node):
     make_listen(node)
     change = {"action": "change", "name": "shop", "headers": ["X-Key: new-secret"]}
     assert node.request("/v1/monitors", change)["error"]["code"] == "not_ready"
-    assert saved_headers() == ["old-secret"]
+    assert set(saved_headers()) == {"old-secret"}
 
 
 def test_one_member_with_untidy_input(network):

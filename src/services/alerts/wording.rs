@@ -35,7 +35,7 @@ impl Wording {
     pub(crate) fn alarm(&self, board: Board, since: Timestamp, is_switched_off: bool) -> String {
         let (board, since) = (board.title(), self.time(since));
         match is_switched_off {
-            true => format!("{board} was switched off at {since}."),
+            true => format!("{board} was switched off at {since}, or has started over."),
             false => format!(
                 "{board} has not answered since {since}. The power or the internet may be off there."
             ),
@@ -93,6 +93,16 @@ impl Board<'_> {
 /// A test proves only that messages arrive, and so says nothing about the board.
 pub(crate) fn test_text(member: &str) -> String {
     format!("This is a test that was asked for on {member}. Alerts reach you here.")
+}
+
+/// Cuts a text that was written for a terminal before its first clause with a command, a path, a
+/// setting or a slot. Returns `None` if there is no such clause.
+pub(crate) fn cut_technical_details(text: &str) -> Option<&str> {
+    let marks = ["`", " /", "sudo ", ".toml", " = ", " slot"];
+    let first = marks.into_iter().filter_map(|mark| text.find(mark)).min();
+    let before = text.get(..text.starts_with('/').then_some(0).or(first)?)?;
+    let end = ["; ", ". ", ": "].into_iter().filter_map(|it| before.rfind(it)).max();
+    before.get(..end.unwrap_or(0))
 }
 
 #[cfg(test)]

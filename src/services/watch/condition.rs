@@ -18,17 +18,18 @@ use hypernode_core::types::contact::Contact;
 use hypernode_core::types::name::title;
 use serde::{Deserialize, Serialize};
 
-use crate::base::check;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::api::{self, ApiClient};
+use crate::base::input::config::Layers;
 use crate::documents::{
     AwayDocument, DecisionDocument, LineDocument, MemberDocument, MemberList, NoticeDocument,
     OwnerDocument, StatusDocument, WatchAnswer, WatchDocument,
 };
 use crate::services::alerts::message::{Event, Message};
-use crate::services::alerts::wording::{Board, PastOutage, Wording};
+use crate::services::alerts::wording::{Board, PastOutage, Wording, cut_technical_details};
 use crate::services::update;
+use crate::shell::health::machine::find_hardware_problems;
 use crate::shell::host::clock::SystemClock;
 
 /// A member is reported when it has not been heard for this long. A new address heals within two
@@ -41,6 +42,7 @@ const SETTLED_AFTER_MS: u64 = 120_000;
 /// On a public network any stranger can open a decision. It is news once this much of the weight
 /// is for it.
 const NOTABLE_DECISION_PERCENT: u64 = 34;
+const SEE_PAGE: &str = "Your board's page says more.";
 
 /// An ongoing situation that the owner should know about.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,6 +92,8 @@ pub(crate) struct PollFindings {
     pub reasons: Vec<(Event, String)>,
     /// Whether the node starts or fetches blocks. Then it does not know yet how the network is.
     pub is_starting_or_syncing: bool,
+    /// Whether the node is degraded, or worse.
+    pub is_unwell: bool,
     pub isolation: IsolationLevel,
     /// The addresses at which the other members see this home.
     pub home_ips: Vec<IpAddr>,
@@ -162,16 +166,10 @@ impl PollFindings {
         let is_node_stopped = answer.as_ref().is_err_and(|it| it.exit() == Exit::Unreachable);
         let time = SystemClock::start().now().wall;
         let mut facts = PollFindings { is_node_stopped, time, ..PollFindings::default() };
-        facts.conditions.extend(check::hardware_warnings(config).into_iter().map(
-            |(subject, text)| {
-                let event = if subject == "disk" { Event::Disk } else { Event::Trouble };
-                Condition::new(event, Some(subject.to_owned()), text)
-            },
-        ));
         let news = update::news().into_iter();
-        facts
-            .conditions
-            .extend(news.map(|text| Condition::new(Event::Update, Some(text.clone()), text)));
+        facts.conditions.extend(news.map(|text| {
+            Condition::new(Event::Update, Some(text.clone()), word_for_phone(&text, SEE_PAGE))
+        }));
         let documents = (api.fetch_json("/v1/status"), fetch_followed_members(api));
         if let Some(failure) = documents.0.as_ref().ok().and_then(storage_condition) {
             facts.conditions.push(failure);
@@ -193,16 +191,38 @@ impl PollFindings {
                     .extend(members.follow_missing.into_iter().map(unregistered_condition));
             }
         } else {
-            let text =
-                "The program on your board does not answer. `systemctl status hypernode` says why.";
+            let text = "The program on your board does not answer. Open its page, or else switch the board off and on again.";
             let subject = Some("node".to_owned());
             facts.conditions.push(Condition::new(Event::Trouble, subject, text.to_owned()));
         }
+        facts.add_hardware_conditions(config);
         facts
+    }
+
+    /// Looks at the hardware, since a node that is down or old does not report on it.
+    fn add_hardware_conditions(&mut self, config: Option<&Path>) {
+        let data_dir = Layers::read(config).ok().map(|layers| layers.data_dir());
+        for reason in find_hardware_problems(data_dir.as_deref()) {
+            if self.conditions.iter().all(|it| it.subject.as_ref() != Some(&reason.code)) {
+                self.conditions.push(health_condition(&reason, self.is_public));
+            }
+        }
     }
 
     pub(super) fn find_owner(&self, member: &str) -> Option<&OwnerDocument> {
         self.owners.iter().find(|it| it.member == member)
+    }
+
+    /// What to add to an alarm. To a board that reaches no friend, a closed port looks like an
+    /// outage at the other end.
+    pub(super) fn other_cause_of_silence(&self, is_switched_off: bool) -> &'static str {
+        let may_be_port =
+            !is_switched_off && !self.is_public && self.isolation != IsolationLevel::None;
+        if may_be_port { " If both work, check the port forwarding in the routers." } else { "" }
+    }
+
+    pub(super) fn is_clock_wrong(&self) -> bool {
+        self.reasons.iter().any(|(event, _)| *event == Event::Clock)
     }
 
     pub(super) fn is_line_down(&self) -> bool {
@@ -274,6 +294,9 @@ impl PollFindings {
         // A warning about the network or the registration also vanishes while the node knows too
         // little, or when a standstill has taken its place.
         let kind = ReasonKind::of(subject.map_or("", String::as_str));
+        if matches!(kind.code, "unwatched" | "clock_differs") && !self.is_settled {
+            return true;
+        }
         let is_stalled = self.reasons.iter().any(|(event, _)| *event == Event::SealLate);
         let is_hidden = !self.is_settled || kind.is_about_network && is_stalled;
         if self.is_public && !kind.code.is_empty() && condition.event == Event::Trouble && is_hidden
@@ -342,7 +365,7 @@ impl PollFindings {
                 Board::Other(member),
                 *since,
                 *switched_off,
-            );
+            ) + self.other_cause_of_silence(*switched_off);
             self.conditions.push(Condition {
                 since: Some(since.0 / 1000),
                 is_certain: self.time.since(*since) >= ALARM_AFTER_MS,
@@ -382,6 +405,7 @@ impl PollFindings {
         }
         let Verdict { health, reasons } = &status.verdict;
         self.is_starting_or_syncing = matches!(health, Health::Starting | Health::Syncing);
+        self.is_unwell = *health >= Health::Degraded;
         let unwell = reasons.iter().filter(|reason| reason.health > Health::Healthy);
         self.reasons = unwell.map(|reason| (event_of(reason), reason.code.clone())).collect();
         // Health shows a missing quorum at once. The owner is alerted only if a voter is away or a
@@ -469,12 +493,25 @@ pub(crate) fn event_of(reason: &Reason) -> Event {
 
 /// Friends get the words of the page. A holder needs the figures in the reason's own text.
 fn health_condition(reason: &Reason, is_public: bool) -> Condition {
-    let (words, mut text) = (reason.explain(is_public), format_as_sentence(&reason.text));
-    if !is_public && !reason.kind().code.is_empty() {
-        text = format!("{}. {}", words.title, words.advice.unwrap_or(&text));
-    }
+    let words = reason.explain(is_public);
+    let details = word_for_phone(&reason.text, words.advice.unwrap_or(SEE_PAGE));
+    let needs_title = !is_public && !reason.kind().code.is_empty()
+        || cut_technical_details(&reason.text) == Some("");
+    let text = match needs_title {
+        true => format!("{}. {}", words.title, words.advice.unwrap_or(&details)),
+        false => details,
+    };
     let condition = Condition::new(event_of(reason), Some(reason.code.clone()), text);
     Condition { is_certain: reason.kind().is_urgent, ..condition }
+}
+
+/// Makes sentences of a text, with `advice` in place of what only helps at a terminal.
+fn word_for_phone(text: &str, advice: &str) -> String {
+    match cut_technical_details(text) {
+        None => format_as_sentence(text),
+        Some("") => advice.to_owned(),
+        Some(rest) => format!("{} {advice}", format_as_sentence(rest)),
+    }
 }
 
 fn format_as_sentence(text: &str) -> String {
@@ -493,7 +530,7 @@ fn open_decisions(document: &MemberList, is_public: bool) -> Vec<Condition> {
     let requests = document.requests.iter().filter(|request| !request.voted).map(|request| {
         let (name, by) = (request.name, &request.invited_by);
         let text = format!(
-            "{name} wants to join, and was invited by {by}. Admit {name} on your board's page, or with: hypernode members admit {name}"
+            "{name} wants to join, and was invited by {by}. Admit {name} on your board's page."
         );
         (name.to_string(), text)
     });
@@ -515,10 +552,13 @@ fn open_decisions(document: &MemberList, is_public: bool) -> Vec<Condition> {
     let others = others.map(|decision| {
         let (kind, subject) = (&decision.kind, &decision.subject);
         let value = decision.value.map(|value| format!(" = {value}")).unwrap_or_default();
-        let warning =
-            decision.warning.as_ref().map(|it| format!(" Warning: {it}.")).unwrap_or_default();
+        let warning = decision
+            .warning
+            .as_ref()
+            .map(|it| format!(" Warning: {}.", cut_technical_details(it).unwrap_or(it)))
+            .unwrap_or_default();
         let text = format!(
-            "{}.{warning} Your board's page and `hypernode members` show all votes.",
+            "{}.{warning} Your board's page shows all votes.",
             describe_decision(decision, is_public)
         );
         (format!("{kind} {subject}{value}"), text)
@@ -540,7 +580,7 @@ fn describe_decision(decision: &DecisionDocument, is_public: bool) -> String {
         ("change", _, Some(weight)) => format!("give {subject} the weight {weight}"),
         ("admit", _, _) if decision.replaces.is_some() => format!("give {name} a new key"),
         ("admit", _, _) => format!("admit {name}"),
-        ("upgrade", _, _) => "switch to rules 2: see `hypernode members upgrade --help`".to_owned(),
+        ("upgrade", _, _) => "switch to rules 2".to_owned(),
         (_, Some(value), _) => format!("set {subject} to {value}"),
         _ => format!("{kind} {subject}"),
     };
@@ -569,5 +609,17 @@ mod tests {
         assert!(!is_voter_away(&[away("ben")], members.iter()));
         assert!(is_voter_away(&[away("ben"), away("anna")], members.iter()));
         assert!(is_voter_away(&[away("unlisted")], members.iter()));
+    }
+
+    #[test]
+    fn no_reason_brings_a_command_a_path_or_a_slot_to_the_phone() {
+        let texts = ["it failed; run `x`", "/var/x: gone", "cannot read /var/x", "late: by a slot"];
+        for (kind, text) in ReasonKind::all().iter().flat_map(|it| texts.map(|text| (it, text))) {
+            for is_public in [false, true] {
+                let said = health_condition(&Reason::new(kind.code, text), is_public).text;
+                assert!(!said.contains(['`', '/']) && !said.contains("slot"), "{said}");
+            }
+        }
+        assert_eq!(word_for_phone("3 are away; see `x`", "Wait."), "3 are away. Wait.");
     }
 }

@@ -24,7 +24,6 @@ use crate::services::alerts::outbox::Outbox;
 use crate::services::alerts::wording::{Board, PastOutage, Wording, test_text};
 use crate::shell::disk::json_file;
 use crate::shell::disk::small_file::SmallFile;
-use crate::units::date::format_to_second;
 
 /// Problems that may end by themselves are reported only after this many seconds.
 const ALERT_GRACE_SECONDS: u64 = 120;
@@ -152,10 +151,15 @@ impl Memory {
         self.doubted = doubted.map(|(key, _)| key.clone()).collect();
         let mut past = self.own_outages.review(now, facts, &self.owner);
         if facts.node_answered {
+            // Turns that a trouble costs are no second trouble. But they cost a holder money, who
+            // therefore hears of them as long as there was no alarm.
+            let is_explained = self.has_said(Event::Clock)
+                || facts.is_unwell && (!facts.is_public || self.has_said_reason(facts));
             messages.extend(self.queue_all_clears(now, facts));
             // A private network sends a former member no more seals, so it still expects slots.
             let is_dropped = facts.reasons.iter().any(|(_, code)| code == "dropped");
-            let is_excused = self.aftermath.is_on(now) || facts.has_just_started || is_dropped;
+            let is_excused =
+                self.aftermath.is_on(now) || facts.has_just_started || is_dropped || is_explained;
             if is_excused {
                 self.excused_until = facts.time;
             }
@@ -243,12 +247,18 @@ impl Memory {
         messages
     }
 
-    /// Whether an outage may be the only cause of a condition.
+    /// Whether an outage or our own clock may be the only cause of a condition.
     fn is_doubted(&self, now: u64, condition: &Condition, facts: &PollFindings) -> bool {
         condition.event == Event::MemberAway && !facts.can_judge_others()
             || condition.event == Event::CutOff
                 && facts.was_home_out_within(CUT_OFF_GRACE_SECONDS * 1000)
+            || condition.needs_members() && facts.is_clock_wrong()
             || self.aftermath.explains(now, condition)
+    }
+
+    /// Whether the owner knows one of the reasons for which the node is not healthy.
+    fn has_said_reason(&self, facts: &PollFindings) -> bool {
+        facts.reasons.iter().any(|(event, code)| self.said.contains_key(&format!("{event} {code}")))
     }
 
     fn has_said(&self, event: Event) -> bool {
@@ -294,19 +304,20 @@ impl Memory {
         let missed: Vec<_> = new.filter_map(|duty| Some((duty, duty.missed?))).collect();
         let (last, why) = missed.last()?;
         let count = match missed.len() {
-            1 => "its slot".to_owned(),
-            count => format!("{count} slots, the last one"),
+            1 => "its turn".to_owned(),
+            count => format!("{count} turns, the last one"),
         };
-        let (round, slot) = (last.round, last.slot);
         let detail = match turn_of(last) {
             Some(turn) => {
                 let lost =
                     if turn.outcome == TurnOutcome::Lost { "its block was lost, as " } else { "" };
-                format!(", at {}: {lost}{}", format_to_second(turn.starts_at), turn.cause()?)
+                let time = Wording::for_owner(&self.owner).time(turn.starts_at);
+                format!("at {time}: {lost}{}", turn.cause()?)
             }
-            None => format!(": {why}"),
+            None => format!("just now: {why}"),
         };
-        let text = format!("This node has missed {count} in round {round}, slot {slot}{detail}.");
+        // The causes are worded for operators, who call a turn a slot.
+        let text = format!("Your board has missed {count} {}.", detail.replace("slot", "turn"));
         Some(Message { event: Event::SlotMissed, member: None, at: facts.time.0 / 1000, text })
     }
 }
@@ -523,5 +534,22 @@ mod tests {
         let file = folder.path().join("notes");
         std::fs::write(&file, "my notes").unwrap();
         assert!(Memory::read(Some(&file)).unwrap_err().has_code("exists"));
+    }
+
+    #[test]
+    fn wrong_clock_is_told_without_what_follows_from_it() {
+        let mut facts = poll(false, true);
+        for (event, code) in [(Event::SealLate, "sealed_ahead"), (Event::Clock, "clock")] {
+            facts.conditions.push(Condition {
+                event,
+                subject: Some(code.to_owned()),
+                ..away_condition()
+            });
+            facts.reasons.push((event, code.to_owned()));
+        }
+        assert_eq!(
+            events(&Memory::default().queue_alerts_for_changes(100, &facts)),
+            [Event::Clock]
+        );
     }
 }

@@ -21,6 +21,7 @@ use crate::settings::value::HttpPortConfig;
 use crate::shell::disk::tokens::TokenFile;
 use crate::shell::disk::update_status;
 use crate::shell::health;
+use crate::shell::health::machine::MachineHealth;
 use crate::shell::host::tasks::JobSupervisor;
 use block_cache::BlockCache;
 use sealed_answers::SealedAnswers;
@@ -53,6 +54,8 @@ pub(crate) struct ApiState {
     /// Where the updater leaves its status.
     pub updater_dir: PathBuf,
     damaged_files: RefCell<health::DamagedFiles>,
+    /// `None` if another program embeds the node, and looks after the machine.
+    pub machine: RefCell<Option<MachineHealth>>,
     tokens: Option<TokenFile>,
     login: Option<Login>,
     /// Each long-lived connection holds a clone, so the reference count gives their number. It
@@ -87,6 +90,7 @@ impl ApiState {
             apps,
             updater_dir: update_status::DIRECTORY.into(),
             damaged_files: RefCell::default(),
+            machine: RefCell::default(),
             tokens: data_dir.map(TokenFile::in_dir),
             login: data_dir.map(|dir| Login::new(dir, Rc::clone(&context.clock))),
             long_lived_connections: Rc::new(()),
@@ -152,6 +156,9 @@ impl ApiState {
                 &self.updater_dir,
                 now,
             ));
+        }
+        if let Some(machine) = &mut *self.machine.borrow_mut() {
+            problems.extend_from_slice(machine.find_problems(&self.updater_dir, now));
         }
         engine.board.problems = problems;
         self.health_checked_at.set(now.mono);
