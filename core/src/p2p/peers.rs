@@ -40,6 +40,7 @@ use crate::types::key::{PublicKey, SecretKey, Verifier};
 use crate::types::message::{ByeReason, Hello, Message, Tip};
 use crate::types::network::Network;
 use crate::types::rng::Rng;
+use crate::types::version::FIRST_WITH_UNSET_CLOCKS;
 
 use bans::{BAN_MS, Bans};
 use budget::DisconnectedPeerBudgets;
@@ -465,9 +466,11 @@ impl Peers {
     }
 
     /// Answers a ping while our clock is not set, so that it has no say about the peer's (§3). The
-    /// first pong says that. Older peers ignore it, since its nonce is wrong.
+    /// first pong says that. The command `ping` of older versions would count it as an answer.
     pub(crate) fn ping_with_unset_clock(&self, ctx: &mut EventContext, id: PeerId, nonce: u64) {
-        ctx.out.send(id, Message::Pong { nonce: !nonce, clock: ctx.now.wall });
+        if self.get(id).is_some_and(|peer| peer.version >= Some(FIRST_WITH_UNSET_CLOCKS)) {
+            ctx.out.send(id, Message::Pong { nonce: !nonce, clock: ctx.now.wall });
+        }
         self.ping(ctx, id, nonce);
     }
 

@@ -39,7 +39,7 @@ pub(super) const MEMORY: ReasonKind = warning("memory", "This board is short of 
 pub(super) const OPEN_FILES: ReasonKind =
     task("open_files", "This board may run out of connections")
         .when("the node may open fewer than 1,024 files")
-        .advice("Ask whoever has installed it to raise its limit on open files.")
+        .advice("Its system needs a higher limit on open files.")
         .alerts()
         .local();
 
