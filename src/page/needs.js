@@ -46,7 +46,9 @@ function updateNeeds(update, haveStopped) {
   // A version that only waits for its turn needs nobody.
   if (version && version !== update.allowed && !(update.policy === "auto" && update.automatic))
     return need(`Version ${version} is ready`, "It is installed when you allow it.");
-  return update?.problem && !haveStopped ? need("The last search for updates failed", "The board tries again by itself.", TIP) : [];
+  return update?.problem && !haveStopped
+    ? need("The last search for updates failed", "The board tries again by itself.", TIP)
+    : [];
 }
 
 /** @param {Facts["backup"]} backup @param {boolean} asksForFirst false while the next steps do that */
@@ -64,7 +66,10 @@ function backupNeeds(backup, asksForFirst) {
 export function findNeeds(overview, { status, update, membership, backup }, asksForContact) {
   const hints = overview.reasons.filter((it) => it.health === "healthy").map(advise);
   const all = [
-    ...updateNeeds(update, hints.some((it) => it.code === "updates_stopped")),
+    ...updateNeeds(
+      update,
+      hints.some((it) => it.code === "updates_stopped"),
+    ),
     ...alertNeeds(status, asksForContact),
     ...backupNeeds(backup, asksForContact),
     ...hints.filter((it) => it.kind !== "progress" && it.kind !== "cause" && it.kind !== "silent"),

@@ -469,9 +469,7 @@ pub(crate) fn is_same_test(old: (&Definition, &Secrets), new: (&Definition, &Sec
 
 /// How late a job with this period may be, unless its owner chooses.
 pub(crate) fn default_grace(every_seconds: u32) -> u32 {
-    // When summer time ends, two runs at fixed times of day are an hour further apart.
-    let clock_change = if every_seconds > 3600 { 3600 } else { 0 };
-    (every_seconds / 10).clamp(60, 3600) + clock_change
+    (every_seconds / 10).clamp(60, 3600)
 }
 
 pub(crate) fn is_login_header(line: &str) -> bool {

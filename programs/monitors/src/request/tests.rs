@@ -136,7 +136,7 @@ fn old_results_count_until_the_test_itself_changes() {
 #[test]
 fn job_keeps_its_secret_and_a_chosen_grace_time() {
     let job = send(None, json!({"kind": "job", "every_seconds": 86_400})).unwrap();
-    assert_eq!((job.0.timeout_seconds, job.1.ping.as_deref()), (7200, Some("first")));
+    assert_eq!((job.0.timeout_seconds, job.1.ping.as_deref()), (3600, Some("first")));
     let hourly = json!({"kind": "job", "every_seconds": 3600});
     let (faster, secrets) = change(&job, hourly.clone());
     assert_eq!((faster.timeout_seconds, faster.since, &secrets), (360, Timestamp(2), &job.1));
@@ -246,7 +246,7 @@ fn longest_monitor_that_is_accepted_fits_into_a_record() {
 fn cron_line_gets_the_owners_zone_and_is_replaced_by_a_period() {
     let job = send(None, json!({"cron": "0\t3  * * 1-5"})).unwrap();
     assert_eq!(job.0.timing.time_zone.as_deref(), Some("Europe/Berlin"));
-    assert_eq!((job.0.every_seconds, job.0.timeout_seconds), (3 * 86_400, 7200));
+    assert_eq!((job.0.every_seconds, job.0.timeout_seconds), (3 * 86_400, 3600));
     assert_eq!(change(&job, json!({"time_zone": "UTC"})).0.since, Timestamp(2));
     assert_eq!(change(&job, json!({"down_after": "1h"})).0.since, Timestamp(1));
     for body in [json!({"every_seconds": 60}), json!({"target": "nas"})] {

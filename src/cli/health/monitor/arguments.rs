@@ -56,8 +56,7 @@ macro_rules! with_settings {
             #[argh(option, arg_name = "line")]
             cron: Option<String>,
 
-            /// how late the job may be (default a tenth of its period, from 1m to 1h, plus 1h if
-            /// the period is over 1h)
+            /// how late the job may be (default a tenth of its period, from 1m to 1h)
             #[argh(option, from_str_fn(parse_seconds))]
             grace: Option<u32>,
 
