@@ -18,6 +18,7 @@ from pathlib import Path
 
 import pytest
 from lib import holder
+from lib.boards import HTTP_PORT
 from lib.coin import COLLATERAL, Registration
 from lib.commands import released_program
 from lib.ntfy import Ntfy
@@ -158,6 +159,31 @@ def test_one_restart_helps_when_five_of_twelve_vanish(network, open_phone):
         stage.restore_power(gone[0])
         stage.settle("with a newcomer, and one that is back", rounds=12)
         assert stage.facts[newcomer].registration.reward in stage.payout()
+
+
+def test_pasted_line_keeps_the_key_unless_a_new_one_is_asked_for(network, open_phone):
+    with Stage(network) as stage:
+        stage.found()
+        board = stage.add_holder("holder")
+        phone, key = log_in(open_phone(board)), board.get("/v1/status")["public_key"]
+        lost = board.ask("network", "show")["restart_keys"][0]
+        stage.file.write_text(stage.file.read_text().replace(lost, "ab" * 32))
+        line = board.ask("network", "line", stage.file)["line"]
+
+        def paste(card, button):
+            phone.order("open", f"http://{board.ip}:{HTTP_PORT}/#/settings/{card}")
+            phone.type("#invitation", line)
+            phone.sees("#send", "Use this line")
+            phone.tap("#send")
+            phone.sees(".confirm .danger", button)
+            phone.look("new-line")
+            phone.tap(".confirm .danger")
+
+        paste("line", "trust this line")
+        wait("the new keys", 60, lambda: "ab" * 32 in board.ask("network", "trust")["list"]["restart_keys"])
+        assert board.get("/v1/status")["public_key"] == key
+        paste("start-over/new-key", "start over")
+        wait("a new key", 90, lambda: board.get("/v1/status")["public_key"] != key)
 
 
 def test_power_cuts_alert_only_owners_and_followers(network, open_phone):
