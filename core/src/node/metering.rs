@@ -184,7 +184,7 @@ impl Meter {
 }
 
 /// Whether this is a request that anybody may make, and that `Node::serve` answers.
-fn is_public_request(message: &Message) -> bool {
+pub(super) fn is_public_request(message: &Message) -> bool {
     matches!(
         message,
         Message::Want(_)

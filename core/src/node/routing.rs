@@ -3,7 +3,7 @@
 //! The frames of peers first pass `node/metering.rs`, where they may have to wait for their turn.
 
 use super::Node;
-use super::metering::Frame;
+use super::metering::{Frame, is_public_request};
 use super::trust::OPERATOR;
 use crate::contract::event::step::Input;
 use crate::contract::event::{Acknowledged, Answer, Event, PeerId, Request, RequestId};
@@ -264,11 +264,7 @@ impl Node {
     fn queue_request(&mut self, from: PeerId, request: &Message) {
         let Some(peer) = self.replica.peers.get(from) else { return };
         // Only members may request votes, the forks that are voted on, and snapshots.
-        let is_for_members = matches!(
-            request,
-            Message::WantVotes { .. } | Message::WantAncestors { .. } | Message::Space(_)
-        );
-        if peer.masternode || !is_for_members {
+        if peer.masternode || is_public_request(request) {
             self.work.add_request(peer, request.clone());
         }
     }

@@ -1,8 +1,8 @@
 //! The frames that are newer than release 0.2.0 (`docs/protocol.md` §11).
 //!
-//! Programs match on [`Message`](super::message::Message), so that enum cannot grow. Each later
-//! kind of frame is a variant of [`ExtensionMessage`]. Older nodes skip these frames, so nothing
-//! may depend on an answer to one.
+//! Programs match on [`Message`](super::message::Message), so that enum cannot grow. Nor can
+//! [`ExtensionMessage`], so a new kind of message travels as bytes (`extension/trust.rs`). Older
+//! nodes skip these frames, so nothing may depend on an answer to one.
 
 pub mod inquiry;
 pub mod join;
