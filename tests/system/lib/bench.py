@@ -12,6 +12,9 @@ from .boards import Network, print_ends_of_logs
 from .cluster import Cluster
 from .commands import REPOSITORY
 
+# How the card image mounts its root.
+CARD_OPTIONS = (REPOSITORY / "boards/image.d/all/etc/fstab").read_text().split()[3]
+
 
 @contextlib.contextmanager
 def open_network(*tools):
@@ -47,17 +50,25 @@ def main(usage, *parts, tools=()):
         parts[sys.argv[1]](network, *map(int, sys.argv[2:]))
 
 
-def start_members(network, count, profile, *, with_card=False):
+def start_members(network, count, profile, *, with_card=False, mount_options=CARD_OPTIONS, own_machines=False):
     """Starts a network with the defaults, and returns when it has its pace and has made the switch.
 
     `with_card` puts the first node's files and log on a disk of their own.
     """
     net = Cluster(network, count, http="off")
+    if own_machines:
+        for node in net:
+            node.add_machine()
     if with_card:
-        network.mount_ext4(net[1].directory, 1024)
+        network.mount_ext4(net[1].directory, 1024, options=mount_options)
     net.found_with_defaults(profile)
     net.start()
     net.wait_for_switch()
     # Both count from the round after the next.
     time.sleep(2 * net[1].status()["round_ms"] / 1000)
     return net
+
+
+def cpu_ms(pid):
+    """The CPU time that the present threads of a process have had."""
+    return sum(int(it.read_text().split()[0]) for it in Path(f"/proc/{pid}/task").glob("*/schedstat")) / 1e6

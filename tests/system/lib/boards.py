@@ -117,11 +117,11 @@ class Network:
     def mount_tmpfs(self, path, mib):
         self.mount("small", path, "-t", "tmpfs", "-o", f"size={mib}m,mode=700")
 
-    def mount_ext4(self, path, mib, *mkfs_options):
+    def mount_ext4(self, path, mib, *mkfs_options, options="noatime"):
         """Mounts a new disk whose writes `written_bytes` can count, and returns its image."""
         image = self.directory / f"{path.name}.img"
         run("mkfs.ext4", "-q", "-E", "lazy_itable_init=0,lazy_journal_init=0", *mkfs_options, image, f"{mib}M")
-        self.mount(image, path, "-o", "loop,noatime")
+        self.mount(image, path, "-o", f"loop,{options}")
         return image
 
     def rounds(self, count):

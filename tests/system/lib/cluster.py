@@ -182,9 +182,9 @@ class Cluster:
             run(node.program, "init", "--network", self.file, "--dir", node.directory)
 
     def found_with_defaults(self, profile):
-        """Like `found`, but on loopback and by `hypernode network new`, with the slots and limits that users get."""
+        """Like `found`, but by `hypernode network new`, with the slots and limits that users get."""
         for node in self:
-            node.ip = f"127.0.0.{node.number}"
+            node.ip = node.ip if node.machine else f"127.0.0.{node.number}"
         first, *others = self
         words = ["network", "new", "--for", profile, "--name", "local", "--as", first.name, "--clock", "local"]
         words += ["--start", "5s", "--no-start", "--dir", first.directory, "--listen", f"{first.ip}:{PORT}"]

@@ -22,12 +22,14 @@ class EtcdNode(Node):
 class EtcdCluster(Cluster):
     """Its members start at once. Clients find them at 127.0.1.N, or on the loopback of their own machines."""
 
-    def __init__(self, network, count, *, own_machines=False):
+    def __init__(self, network, count, *, own_machines=False, machines_of=None):
         self.network, self.directory = network, network.directory / "etcd"
         self.nodes = [EtcdNode(self, number) for number in range(1, count + 1)]
         for node in self:
             node.directory.mkdir(parents=True)
-            if own_machines:
+            if machines_of:
+                node.machine = machines_of[node.number].machine
+            elif own_machines:
                 node.add_machine()
             else:
                 node.ip = f"127.0.1.{node.number}"
