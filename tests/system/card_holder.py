@@ -1,6 +1,8 @@
 """The case `holder` of boards/image-test: an emulated card gets from empty to a payout by its page alone.
 
-    card_holder.py PROGRAM DIRECTORY URL
+    card_holder.py PROGRAM DIRECTORY URL SSH...
+
+Then a page of its database is zeroed, with the command SSH, and the holder repairs that from the phone.
 
 Three servers with a ledger run here, and are the card's readers. Call it only in a network namespace of its own.
 """
@@ -26,6 +28,15 @@ SERVERS = {f"server{number}": f"198.51.100.{number}" for number in (1, 2, 3)}
 # The address from which the servers see the card connect. As in most homes, no connection gets in there.
 HOME_IP = "203.0.113.9"
 STEP_SECONDS = 900
+# The node ends as in a power cut. The page with the names of the tables is one that each start needs.
+DAMAGE = """
+systemctl kill --signal=STOP hypernode
+file=$(find /var/lib/hypernode* -path '*/chain/data.mdb')
+newest=$(for at in 0 4096; do echo $(od -An -tu8 -j $((at + 144)) -N8 "$file") $at; done | sort -n | tail -n 1)
+root=$(od -An -tu8 -j $((${newest#* } + 128)) -N8 "$file")
+dd if=/dev/zero of="$file" bs=4096 seek=$((root)) count=1 conv=notrunc,fsync
+systemctl kill --signal=KILL hypernode
+"""
 BEGAN = time.time()
 
 
@@ -80,6 +91,25 @@ def paid_amount(owner):
     return dict(csv.reader(file.read_text().splitlines())).get(owner)
 
 
+def repair_database(phone, address):
+    subprocess.run([*sys.argv[4:], "sudo sh -e"], input=DAMAGE, text=True, check=True)
+    say("a page of the database is zeroed")
+    phone.sees("#trouble", "database", STEP_SECONDS)
+    phone.look("damaged")
+    server = ["--config", DIRECTORY / "server1"]
+    height = ask("blocks", *server)["blocks"][-1]["height"]
+    phone.tap("#fetch_chain button")
+    phone.sees("#turn", seconds=STEP_SECONDS)
+    say("one tap has brought the node's page back")
+
+    def has_forged():
+        return any(it["height"] > height and it["forger_address"] == address for it in ask("blocks", *server)["blocks"])
+
+    wait("a new block of the card", STEP_SECONDS, has_forged, pause=10)
+    phone.look("repaired")
+    say("the card has forged again")
+
+
 def main(cleanup):
     DIRECTORY.mkdir()
     coin = cleanup.enter_context(contextlib.closing(Coin(SimpleNamespace(program=PROGRAM, directory=DIRECTORY))))
@@ -101,6 +131,7 @@ def main(cleanup):
     amount = wait("a line in the payout file", STEP_SECONDS, lambda: paid_amount(owner), pause=10)
     assert float(amount) > 0
     say(f"the payout file gives the holder {amount} of 100 coins")
+    repair_database(phone, data.split(":")[2].split(",")[0])
 
 
 with contextlib.ExitStack() as stack:
