@@ -21,8 +21,8 @@ RECONNECT_SECONDS = 120
 # Long enough for a second watcher's turn, and for a board that waits to see whether a watcher has told its owner.
 AFTERMATH_SECONDS = 150
 IDLE_SECONDS = 60
-# A lone board marks the time once a minute and probes twice, so it can be half a minute off, and a little for delays.
-TOLERANCE_SECONDS = 35
+# A lone board marks the time every 70 s, so it can be half of that off, and a little for delays.
+TOLERANCE_SECONDS = 40
 # A board that reaches nobody adds this to its alarms.
 PORT_ADVICE = " If both work, check the port forwarding in the routers."
 # What stands for the times in an expected text.

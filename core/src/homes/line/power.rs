@@ -12,8 +12,8 @@ use super::verdicts::{LineVerdict, VerdictKind};
 use crate::types::clock::{Monotonic, Now, Timestamp};
 
 /// The time between two marks. A power cut is dated to the middle, so it is half of this off at
-/// most.
-const MARK_INTERVAL_MS: u64 = 60_000;
+/// most. With one block for each mark, a day costs the card less than 5 MiB.
+const MARK_INTERVAL_MS: u64 = 70_000;
 /// The interval while members are connected. They usually know the time better, so the card is
 /// spared.
 const WITNESSED_MARK_INTERVAL_MS: u64 = 120_000;

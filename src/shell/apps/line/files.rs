@@ -2,6 +2,8 @@
 //!
 //! The mark is overwritten in place, which costs the card far less than a new file. It has two
 //! slots in different blocks, which take turns. A power cut during a write leaves the other one.
+//! The card image mounts with `lazytime`. Without that, ext4 writes three more blocks to its journal
+//! for each mark, only for the file's new time.
 
 use std::fs::{self, File};
 use std::io;
