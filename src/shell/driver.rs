@@ -21,6 +21,7 @@ use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::network::Source;
+use hypernode_http::event_loop::{self, Timer};
 use smol::LocalExecutor;
 use smol::channel::{Receiver, Sender};
 use smol::future::{FutureExt, yield_now};
@@ -46,7 +47,6 @@ use crate::settings::memory::Bounds;
 use crate::settings::value::HttpPortConfig;
 use crate::shell::health::machine::MachineHealth;
 
-mod alarm;
 mod error;
 mod lost_history;
 mod reload;
@@ -57,7 +57,6 @@ pub use crate::compat::driver::{RunOptions, drive, run};
 pub use error::RunError;
 pub use reload::{Fresh, Reload};
 
-use alarm::Alarm;
 use report::HealthReporter;
 
 /// The most client submissions that may queue before the core sees them.
@@ -129,9 +128,9 @@ pub(crate) fn run_node(launch: Launch, reload: Reload) -> Result<AfterStop, RunE
         }
     });
     // As a task, the driver takes turns with the connections inside the executor. As the main
-    // future, it would go through the reactor for each turn, which takes five system calls.
+    // future, it would make a system call for each turn.
     let driver = executor.spawn(drive_node(launch, reload, Rc::clone(&executor), control));
-    smol::block_on(executor.run(driver))
+    event_loop::run(&executor, driver)
 }
 
 /// Runs a node on an executor until `control` asks it to stop or is closed.
@@ -185,7 +184,6 @@ struct Driver {
     last_request_id: u64,
     control: Receiver<Control>,
     reload: Reload,
-    alarm: Alarm,
     /// Whether the last input was a wake-up. If so, network input goes before the next wake-up, so
     /// that a busy core still hears its peers.
     last_input_was_timer: bool,
@@ -278,7 +276,6 @@ impl Driver {
             last_request_id: 0,
             control,
             reload,
-            alarm: Alarm::new(),
             last_input_was_timer: false,
             inputs_since_yield: 0,
             stop_reason: None,
@@ -393,7 +390,7 @@ impl Driver {
         };
         let wake = async {
             // A tick wakes the core too, which then learns what tasks have changed in the engine.
-            self.alarm.wait(now, wait).or(self.api.service.handle.ticker.due()).await;
+            Timer::after(wait).or(self.api.service.handle.ticker.due()).await;
             LoopEvent::Input(Event::Wake.into())
         };
         let ledger = async {

@@ -3,11 +3,12 @@
 //! The node's API, the store, the gateway and the EVM all answer through [`server`], each with its
 //! own limits, and check with [`RequestSender`] where a request comes from. Commands and UPnP ask through
 //! [`client`]. [`json`] is the JSON form of protobuf messages. Their tasks wake each other with
-//! [`signal`].
+//! [`signal`], and their threads wait in an [`event_loop`].
 
 #![warn(unreachable_pub)]
 
 pub mod client;
+pub mod event_loop;
 pub mod json;
 pub mod server;
 pub mod signal;
@@ -15,10 +16,11 @@ mod source;
 
 use std::time::Duration;
 
+use event_loop::Timer;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::body::{Bytes, Incoming};
 use smol::future::FutureExt;
-use smol::{Timer, io};
+use smol::io;
 pub use source::RequestSender;
 
 /// Reads a whole body. One of more than `bytes_max` fails with [`io::ErrorKind::FileTooLarge`].

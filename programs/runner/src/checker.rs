@@ -12,7 +12,7 @@ use std::cell::RefCell;
 use std::path::Path;
 use std::time::Duration;
 
-use smol::Timer;
+use hypernode_http::event_loop::Timer;
 use smol::channel::{self, Sender};
 use smol::future::FutureExt;
 

@@ -7,7 +7,7 @@
 
 use std::time::{Duration, Instant};
 
-use smol::Timer;
+use hypernode_http::event_loop::Timer;
 use smol::channel::{Receiver, Sender};
 
 use crate::batch::{Batch, Entry};

@@ -10,8 +10,8 @@ use std::future::poll_fn;
 use std::time::Duration;
 
 use hypernode_core::types::clock::Monotonic;
+use hypernode_http::event_loop::Timer;
 use hypernode_http::signal::Signal;
-use smol::Timer;
 use smol::future::FutureExt;
 
 const BUSY_PERIOD_MS: u64 = 1_000;

@@ -3,9 +3,10 @@
 //! Reading waits while the driver has not taken the last message, so that a fast peer fills its own
 //! socket and not our memory. It also waits as `read_rate_limit` says, so that no peer keeps us
 //! busy. Writing never makes the driver wait: a peer that does not read what we send is closed.
+//!
+//! An idle connection holds no buffer, since a board among hundreds has many of them.
 
 use std::cell::Cell;
-use std::net::Shutdown;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -13,9 +14,10 @@ use async_net::TcpStream;
 use hypernode_core::contract::event::step::Input;
 use hypernode_core::contract::event::{Event, Fault, PeerId};
 use hypernode_core::types::message::{Message, QUORUM_BYTES_MAX};
+use hypernode_http::event_loop;
 use hypernode_http::timeout;
+use rustix::net::Shutdown;
 use smol::channel::{Receiver, Sender};
-use smol::io::{AsyncReadExt, AsyncWriteExt};
 use smol::{LocalExecutor, Task};
 
 use super::byte_count;
@@ -33,8 +35,6 @@ const WRITE_STALL_TIMEOUT: Duration = Duration::from_secs(30);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The size of the buffer for one read from the socket.
 const READ_BUFFER_BYTES: usize = 16 * 1024;
-/// Buffers shrink to this capacity after use, since a connection is idle most of the time.
-const IDLE_BUFFER_BYTES: usize = 32 * 1024;
 /// The most memory that a connection uses apart from its send queue: one record in each direction,
 /// as ciphertext and plaintext, and the largest unsolicited frame, raw and decoded.
 pub const CONNECTION_BYTES: usize = READ_BUFFER_BYTES + 4 * RECORD_PLAIN_MAX + 2 * QUORUM_BYTES_MAX;
@@ -55,6 +55,8 @@ pub(super) struct Inbox<T> {
     pub convert: fn(Input) -> Option<T>,
 }
 
+type Socket = event_loop::Socket<std::net::TcpStream>;
+
 /// A frame encoded once, however many peers it goes to.
 pub type Frame = Rc<Vec<u8>>;
 
@@ -71,7 +73,7 @@ pub struct Connection {
     queued_bytes: Rc<QueuedBytes>,
     expected_responses: Owed,
     rate_limit: Rc<ReadRateLimit>,
-    stream: TcpStream,
+    stream: Rc<Socket>,
     reader: Task<()>,
     writer: Task<()>,
 }
@@ -149,24 +151,24 @@ impl Connection {
         waiting: QueuedBytes,
         rate_limit: ReadRateLimit,
     ) -> Connection {
-        let inbox = Rc::new(inbox);
+        let (stream, inbox) = (Rc::new(Socket::adopt(stream)), Rc::new(inbox));
         let (sender, frames) = smol::channel::unbounded();
         let (waiting, rate_limit) = (Rc::new(waiting), Rc::new(rate_limit));
         let owed = Owed::default();
         let Channel { sealer, opener, hash: _ } = channel;
         let reader = {
-            let (stream, inbox, owed) = (stream.clone(), Rc::clone(&inbox), owed.clone());
+            let (stream, inbox, owed) = (Rc::clone(&stream), Rc::clone(&inbox), owed.clone());
             let rate_limit = Rc::clone(&rate_limit);
             executor.spawn(async move {
                 let decoder = FrameDecoder::new(owed);
-                let fault = read_loop(stream, opener, decoder, &inbox, &rate_limit).await;
+                let fault = read_loop(&stream, opener, decoder, &inbox, &rate_limit).await;
                 inbox.report_disconnect(fault).await;
             })
         };
         let writer = {
-            let (stream, waiting) = (stream.clone(), Rc::clone(&waiting));
+            let (stream, waiting) = (Rc::clone(&stream), Rc::clone(&waiting));
             executor.spawn(async move {
-                if let Err(fault) = write_loop(stream, sealer, frames, &waiting).await {
+                if let Err(fault) = write_loop(&stream, sealer, frames, &waiting).await {
                     inbox.report_disconnect(fault).await;
                 }
             })
@@ -224,42 +226,38 @@ impl Connection {
 
     /// Stops receiving, sends what is queued for up to a second, and closes.
     pub async fn close(self) {
-        let Connection { send_queue, mut stream, reader, writer, .. } = self;
+        let Connection { send_queue, stream, reader, writer, .. } = self;
         drop(reader);
         drop(send_queue);
         let last = async {
             writer.await;
             // Closing with unread bytes makes a reset, which would overtake what we just sent.
-            let _ = stream.shutdown(Shutdown::Write);
-            let mut rest = [0; 1024];
-            while matches!(stream.read(&mut rest).await, Ok(1..)) {}
+            let _ = rustix::net::shutdown(&stream, Shutdown::Write);
+            while stream.receive(READ_BUFFER_BYTES).await.is_ok_and(|it| !it.is_empty()) {}
         };
         timeout(CLOSE_TIMEOUT, last).await;
     }
 }
 
 async fn read_loop<T>(
-    mut stream: TcpStream,
+    stream: &Socket,
     mut opener: Opener,
     mut decoder: FrameDecoder,
     inbox: &Inbox<T>,
     rate_limit: &ReadRateLimit,
 ) -> Fault {
     let peer = inbox.peer;
-    let mut bytes = vec![0; READ_BUFFER_BYTES];
-    let mut plain = Vec::new();
-    let mut length = 0;
+    let mut bytes = Vec::new();
     loop {
-        let before = opener.records();
+        let (before, mut plain) = (opener.records(), Vec::new());
         // The first pass has no new bytes. It decrypts records that came with the end of the
         // handshake.
-        if let Err(error) = opener.open(&bytes[..length], &mut plain) {
+        if let Err(error) = opener.open(&bytes, &mut plain) {
             log::debug!("connection {}: {error}", peer.0);
             return Fault::Damaged;
         }
         decoder.push(&plain);
-        plain.clear();
-        plain.shrink_to(IDLE_BUFFER_BYTES);
+        drop((bytes, plain));
         let mut messages = 0;
         loop {
             match decoder.take_frame() {
@@ -284,27 +282,25 @@ async fn read_loop<T>(
                 }
             }
         }
+        decoder.drop_consumed();
         rate_limit.pay(opener.records() - before, messages).await;
-        match stream.read(&mut bytes).await {
-            Ok(0) | Err(_) => return Fault::None,
-            Ok(count) => length = byte_count::count_received(count),
+        bytes = stream.receive(READ_BUFFER_BYTES).await.unwrap_or_default();
+        if byte_count::count_received(bytes.len()) == 0 {
+            return Fault::None;
         }
     }
 }
 
 async fn write_loop(
-    mut stream: TcpStream,
+    stream: &Socket,
     mut sealer: Sealer,
     frames: Receiver<Frame>,
     waiting: &QueuedBytes,
 ) -> Result<(), Fault> {
-    let mut plain = Vec::new();
-    let mut bytes = Vec::new();
     // Ends when the driver's end is gone and nothing is queued.
     while let Ok(frame) = frames.recv().await {
         let mut cost = frame.len() + FRAME_OVERHEAD_BYTES;
-        plain.extend_from_slice(&frame);
-        drop(frame);
+        let (mut plain, mut bytes) = (Rc::unwrap_or_clone(frame), Vec::new());
         while plain.len() < RECORD_PLAIN_MAX {
             let Ok(frame) = frames.try_recv() else { break };
             cost += frame.len() + FRAME_OVERHEAD_BYTES;
@@ -312,19 +308,16 @@ async fn write_loop(
         }
         // Encryption fails only when the nonce is exhausted, after 2^64 records.
         sealer.seal(&plain, &mut bytes).map_err(|_| Fault::None)?;
-        plain.clear();
         // Free the plaintext now, so that a slow peer does not make us hold the data twice.
-        plain.shrink_to(IDLE_BUFFER_BYTES);
+        drop(plain);
         let mut rest = bytes.as_slice();
         while !rest.is_empty() {
-            match timeout(WRITE_STALL_TIMEOUT, stream.write(rest)).await.unwrap_or(Ok(0)) {
+            match timeout(WRITE_STALL_TIMEOUT, stream.send(rest)).await.unwrap_or(Ok(0)) {
                 Ok(0) => return Err(Fault::Stuck),
                 Ok(count) => rest = &rest[byte_count::count_sent(count)..],
                 Err(_) => return Err(Fault::None),
             }
         }
-        bytes.clear();
-        bytes.shrink_to(IDLE_BUFFER_BYTES);
         waiting.remove(cost);
     }
     Ok(())

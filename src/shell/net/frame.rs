@@ -10,8 +10,6 @@ use std::rc::Rc;
 use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::message::{self, FRAME_HEAD, FrameError, Message};
 
-/// An empty buffer with more capacity than this is freed, since large frames are rare.
-const IDLE_BUFFER_BYTES: usize = 64 * 1024;
 /// The kinds whose frames may be larger than control messages.
 const BODIES_FRAME_KIND: u8 = 10;
 const HEADERS_FRAME_KIND: u8 = 14;
@@ -105,12 +103,15 @@ impl FrameDecoder {
 
     /// Adds plaintext. Take messages until there are none before adding more.
     pub fn push(&mut self, plain: &[u8]) {
-        self.buffer.drain(..self.consumed_bytes);
-        self.consumed_bytes = 0;
-        if self.buffer.is_empty() && self.buffer.capacity() > IDLE_BUFFER_BYTES {
-            self.buffer = Vec::new();
-        }
+        self.drop_consumed();
         self.buffer.extend_from_slice(plain);
+    }
+
+    /// Frees the bytes of the frames that were taken.
+    pub(super) fn drop_consumed(&mut self) {
+        if self.consumed_bytes > 0 {
+            self.buffer = self.buffer.split_off(std::mem::take(&mut self.consumed_bytes));
+        }
     }
 
     /// The next message and the bytes of its frame; nothing when more plaintext is needed.

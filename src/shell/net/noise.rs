@@ -30,8 +30,6 @@ const HANDSHAKE_MESSAGE_BYTES_MAX: usize = 96;
 const FIRST_MESSAGE_BYTES: usize = 32;
 const LENGTH_PREFIX_BYTES: usize = 2;
 const TAG_BYTES: usize = 16;
-/// An empty buffer shrinks to this capacity, since a channel is idle most of the time.
-const IDLE_BUFFER_BYTES: usize = 32 * 1024;
 
 /// What each side says in the clear before anything else.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -364,7 +362,7 @@ impl Opener {
         }
         self.input.drain(..at);
         if self.input.is_empty() {
-            self.input.shrink_to(IDLE_BUFFER_BYTES);
+            self.input = Vec::new();
         }
         Ok(())
     }

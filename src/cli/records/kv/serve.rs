@@ -122,7 +122,7 @@ impl Serve {
                 "start it again; a node does that by itself for its own store",
             ))
         };
-        smol::block_on(stopped.or(wait_for_stop_signal()))
+        hypernode_http::event_loop::block_on(stopped.or(wait_for_stop_signal()))
     }
 }
 

@@ -17,7 +17,7 @@ use hypernode_core::node::Node;
 use hypernode_core::records::filter::Filter;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::point::Point;
-use smol::Timer;
+use hypernode_http::event_loop::Timer;
 use smol::future::FutureExt;
 
 use super::access::{self, Access, AuthorizedClient};
@@ -56,9 +56,6 @@ pub(crate) struct RecordStream {
     /// With `chain=1`, the heights of the switch and of the block that were last sent to the
     /// client.
     last_sent_heights: Option<SentHeights>,
-    /// Expires when a comment may be due. It is not set anew for each event, since that would
-    /// interrupt the reactor each time.
-    keep_alive: Timer,
 }
 
 #[derive(Default)]
@@ -115,7 +112,6 @@ impl RecordStream {
             last_sent_sealed_height,
             last_sent_heights,
             pending_first_event,
-            keep_alive: Timer::after(KEEP_ALIVE_INTERVAL),
         };
         stream.reject_outdated_runner(node)?;
         Ok(stream)
@@ -142,7 +138,7 @@ impl RecordStream {
         if let Some(opening) = self.pending_first_event.take() {
             return Some(opening.into_bytes());
         }
-        let quiet_since = service.handle.now().mono;
+        let mut keep_alive = Timer::after(KEEP_ALIVE_INTERVAL);
         loop {
             let seal = service.next_seal();
             let (piece, is_at_end) = service.handle.throttle(|| self.read_chunk(service)).await?;
@@ -150,7 +146,7 @@ impl RecordStream {
                 return Some(piece);
             }
             let silence = async {
-                (&mut self.keep_alive).await;
+                (&mut keep_alive).await;
                 true
             };
             let news = async {
@@ -162,13 +158,7 @@ impl RecordStream {
                 false
             };
             if silence.or(news).await {
-                let quiet_ms = service.handle.now().mono.since(quiet_since);
-                let left = KEEP_ALIVE_INTERVAL.saturating_sub(Duration::from_millis(quiet_ms));
-                if left.is_zero() {
-                    self.keep_alive.set_after(KEEP_ALIVE_INTERVAL);
-                    return Some(b":\n\n".to_vec());
-                }
-                self.keep_alive.set_after(left);
+                return Some(b":\n\n".to_vec());
             }
         }
     }
