@@ -8,6 +8,9 @@
 //!
 //! The queue is bounded, as a whole and for each peer, so that one peer cannot take all places.
 //! What finds no place is dropped. Voters repeat their votes, so it comes again.
+//!
+//! Signatures are checked in batches, and one by one if a batch fails. Among 64 or more voters, a
+//! vote waits up to 10 ms for others to share its batch.
 
 use std::collections::{BTreeSet, VecDeque};
 

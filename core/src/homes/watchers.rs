@@ -20,6 +20,11 @@
 //!
 //! A hostile member could give the contact of a stranger, and go offline and come back all day. So
 //! there is a daily limit, past which only absences that last are told.
+//!
+//! A member that is back reads from the watchers' statements whether its owner has heard of the
+//! outage, and otherwise writes itself. A contact's page must have a public address, so that nobody
+//! can reach devices in a watcher's home. Contacts are not on the chain, where everybody could read
+//! them for ever.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,6 +3,10 @@
 //!
 //! All of it follows from sealed records in their order. So nodes agree without a rule, and nothing
 //! is stored.
+//!
+//! After a `board` order we vote for the member's new key. A vote of the operator about the old key
+//! comes first, or a member could escape a drop. If the new key is admitted all the same, the node
+//! turns that vote into the same vote about the new key, with its old age.
 
 use std::collections::BTreeMap;
 

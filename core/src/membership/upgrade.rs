@@ -3,6 +3,12 @@
 //! These votes are derived from the operator's yes or no and the sealed state. They are never among
 //! the stored votes of `ballot.rs`, which an older release would go on casting after a rollback.
 //! This way the older release withdraws them.
+//!
+//! If the network file names no profile, the operator's vote is for `friends`, or with a PoW ledger
+//! for `ledger`. Under rules 2 a node votes for the switch when its operator does, or when every
+//! member has shown release 0.3.0 or a later one for a day since the node's start. It need not wait
+//! that day if it has run since the first four seals of a network with a profile, and has met no
+//! older release. After `members upgrade --no` it does not vote by itself.
 
 use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
 use crate::rules::decisions;

@@ -1,6 +1,9 @@
 //! The part of the node that watches the other members: who is present and who alerts the owner of
 //! a missing member (`docs/protocol.md` §15), the tests between members (§17), and the record of
 //! outages (§21). It also watches our own progress.
+//!
+//! Why members search for a missing one: frequent heartbeats would cost each of 500 members a
+//! gigabyte a day, and a vote is slower and costs a block.
 
 mod observer;
 

@@ -23,6 +23,15 @@
 //! record is *marked* with its key (`Verifier::sign_with_nonce_mark`). Our records that are in the
 //! chain but unknown to the database are *recovered*, and a request with an unknown key is first
 //! compared with their marks.
+//!
+//! Why not a file of idempotency keys: it would be lost with the card, and cost a second flush. We
+//! take no writes while our chain ends more than two rounds ago, not counting idle ones, since we
+//! may not know our numbers.
+//!
+//! **Age goes by sealed time**: the start of the newest seal's round, or the node's clock if that
+//! is earlier. So a clock that is ahead deletes no idempotency key, vote, invitation, request to
+//! join or outage. Since a node may seal alone, a step forward of its clock also ages no
+//! idempotency key for a day.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;

@@ -6,6 +6,10 @@
 //!
 //! A record is valid only in the round of its signature and in the next. So the node waits until
 //! the round after its start is sealed. Each earlier record is then in the chain, or never will be.
+//!
+//! We assume such a database if our last vote rests on a seal or on blocks that it lacks, if the
+//! sign state is unproven or waiting, or if the file `last-record` beside the sign state has a
+//! higher number. While we wait, we send a heartbeat in every round, to wake an idle network.
 
 use crate::contract::pruned;
 use crate::contract::tables::{Overlay, Reader, RowKind, Table};

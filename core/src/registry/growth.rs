@@ -4,6 +4,10 @@
 //! median time, which is that of the fifth block before it. So a few slow blocks in a row look like
 //! an outage. A recent date still proves that a ledger is fresh, and a very old one that it is
 //! stale. In between, a node goes by what it has seen, in its own ledger or in a reader's reports.
+//!
+//! A ledger is fresh if its newest block is dated within 20 average pauses, or if its height has
+//! grown within that time. It is always stale once the date is 40 pauses old. Both limits are at
+//! least a round and a minute, and at most a day.
 
 use crate::types::clock::{Monotonic, Now};
 use crate::types::pow::LedgerTip;

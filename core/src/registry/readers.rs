@@ -11,6 +11,9 @@
 //!
 //! A reading holds only the registry's digest. If we lack that registry, all readers that name it
 //! are asked for it at once, so that no reader can delay it.
+//!
+//! Why not believe a third of the voters: one honest voter on a PoW fork would then be enough for
+//! the hostile ones, and among boards there is no such third.
 
 mod reader;
 

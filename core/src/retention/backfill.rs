@@ -7,6 +7,8 @@
 //!
 //! Where old calls may have gone, a hole proves nothing. Then the blocks are fetched to the end and
 //! counted (`audit.rs`), and all are asked for again if some are missing.
+//!
+//! Our own last block with records is fetched too: another block at its height halts the node.
 
 use super::audit::MissingRecordsAudit;
 use super::old_blocks;

@@ -6,6 +6,9 @@
 //! 3. One peer sends what it takes to go on from there (`jump/download.rs`).
 //! 4. All that is stored in one batch, and the node goes on as after a restart. Older records
 //!    follow (`backfill.rs`).
+//!
+//! No seal proves the chain's weight. The node takes the median of what the peers say, and from
+//! then on also looks at tips that seem lighter.
 
 mod download;
 mod landing;

@@ -2,6 +2,13 @@
 //!
 //! Only beats add weight to a chain, move the beacon, make a seal full, and count in the figures.
 //! Otherwise whoever wakes the quiet rounds would gain by it. Under rules 1 every round is a beat.
+//!
+//! Hostile jurors could forge the quiet rounds in private, and replace the beat. By causing seals,
+//! an attacker could pick the best of many plans. And it could wake rounds in which its victim is
+//! silent, and so take its vote.
+//!
+//! A proven header can name a seal that a node does not have yet, so its weights can be off by a
+//! constant. It therefore looks at each unknown tip, also a lighter one.
 
 use crate::rules::beacon::COMMITMENT_ROUNDS;
 use crate::rules::sealed::SealedState;

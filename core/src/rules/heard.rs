@@ -8,6 +8,10 @@
 //! seal. Nobody knows a seal's id in advance. Two bytes are enough, because a chain takes one
 //! heartbeat of a sender for each round, and so one guess. Other messages stay valid, so the rule
 //! never makes a block invalid.
+//!
+//! A program that holds keys and follows the chain still earns without voting. That is faulty
+//! weight, of which the network bears less than a third. Paying by certificates would pay only the
+//! quickest two thirds, and a rival can spoil tests and turns.
 
 use crate::types::hash::hash;
 use crate::types::key::PublicKey;

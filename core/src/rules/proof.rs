@@ -24,6 +24,11 @@
 //! **What a proof is worth.** It is as good as the keys from which it starts. When voters were gone
 //! for good, their network has gone on from a checkpoint that brought new ones (§2). Then a proof
 //! starts from there, and not from the founders.
+//!
+//! **Size.** A proof has about 3 KB with 5 members and 117 KB with 500, mostly one seal's
+//! signatures. BLS signatures would need other keys and much more work per vote. The tree over
+//! blocks costs 50 bytes per block. With a tree over seals, a proof would need up to nineteen more
+//! headers, and a renewed one two paths.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -2,6 +2,11 @@
 //! (`docs/protocol.md` §10).
 //!
 //! One third and two thirds are always counted by weight, not by heads.
+//!
+//! Voters propose in turns, in an order that is drawn anew for each cycle. A draw per view could
+//! pick an absent voter repeatedly. With a fixed order, hostile voters could choose adjacent keys.
+//! With one order per seal and an even number of voters, each would get only even or only odd
+//! views.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -35,6 +35,10 @@
 //! No block can be taken back here. After a reorganisation the caller begins at the last seal again
 //! (`core/src/blocks/chain/sealed.rs`). The state that decides whether the *next block* is valid,
 //! and that moves back and forth with the chain, is in `core/src/rules/state.rs`.
+//!
+//! Tickets go by full seals too, or a fifth of the members could silence gossip and soon own every
+//! slot. Without the spare voter, four voters would shrink to three that must all stay up. A
+//! dropped member leaves at once, because it may be switched off.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

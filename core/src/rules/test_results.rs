@@ -6,6 +6,19 @@
 //! admits the failure, or says nothing, as a member does that is off. If it contradicts, the test
 //! is *disputed*, and both get it in their figures. The rules cannot tell who is right. A single
 //! liar stands out, because it is a side in every dispute.
+//!
+//! Why not reports in the heartbeat: a report is valid under one plan, a heartbeat on every fork.
+//! Why not signed answers: a failing member would stay silent, which cannot be proven.
+//!
+//! What liars can do:
+//!
+//! - A tester that accuses everybody costs each of n members one test in n − 1, and has as many
+//!   disputes as all others together.
+//! - Two broken members that praise each other pass one test in n − 1.
+//! - An accusation counts as failed where the other report is missing, as after a restart.
+//! - Several members that ignore one victim leave it with more disputes than each of them.
+//! - A member can fetch a sampled block from others: tests show delivery, not storage.
+//! - False times cannot move the median beyond honest measurements while those are the majority.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

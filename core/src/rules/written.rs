@@ -4,6 +4,15 @@
 //! Blocks are free, so something else must keep a member from filling them. Each may have a quota
 //! of bytes of records in the blocks of a round: `record_bytes` for each unit of its weight.
 //! Whoever has used that up waits for the next round, and delays nobody else.
+//!
+//! Records are not batched under one signature, because each crash, fork and expiry would have to
+//! split batches.
+//!
+//! A hostile third can fork to leave a record out, but loses to more distinct forgers (§9). The
+//! record is in the chain after the first whole beat (§19) in which more than half of the distinct
+//! jurors are honest and forge. In a large network a third has half of the jurors in 6.5 % of
+//! rounds with 19 slots, and 21 % with 5. So the risk falls below one in a million after 6 or 9
+//! beats.
 
 use std::collections::BTreeMap;
 

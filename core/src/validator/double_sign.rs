@@ -28,6 +28,15 @@
 //! listens for two full rounds, and signs after that. A new one is trusted sooner if the newest
 //! seal shows that its key has not taken part yet (`newcomer.rs`).
 //!
+//! We search what any peer sends, since an outdated copy of a node knows few members. After a peer
+//! has shown a quorum with a false signature of our key, its quorums are no longer searched. The
+//! sign state also holds the latest heartbeat's round, or a heartbeat signed with a fast clock
+//! could later stop the node.
+//!
+//! Listening needs a trusted clock and a connected member of the dial list. Once there is a seal,
+//! its first round must be a beat, in which a live twin sends a heartbeat. The node must have
+//! caught up with all known seals, but not with unsealed bodies, which a juror could withhold.
+//!
 //! Not here: what a sign state allows ([`SignState::admit`]), its file
 //! (`shell/disk/sign_state_file.rs`), and which messages and records are searched, which the node
 //! decides. Read first: `docs/operate/sign-state.md`, which lists the states and what ends each.

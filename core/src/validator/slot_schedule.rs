@@ -19,6 +19,10 @@
 //! Where proposers forge the blocks for records (§24), a juror steps in only for records that have
 //! waited a whole slot, and takes turns with the voting so that its block is not lost.
 //!
+//! A juror's block can still lose against a write that comes at the same moment, and its slot then
+//! counts as missed. A hostile proposer can date its block up to 2 s into the next slot, which can
+//! take a very short slot from its juror.
+//!
 //! Not here: who is the juror (`rules/plan.rs`), and how the block is made (`forging.rs`).
 
 mod expected;

@@ -5,6 +5,10 @@
 //! sent an alert tells the others. A board that dies between the two causes a second message, which
 //! is better than none. A board that could have sent the alert itself does not believe one that
 //! comes after it.
+//!
+//! Two senders that cannot reach each other also cause a second message. With the default settings,
+//! a message comes within the interval and 30 s, also if boards die with the target. A silent
+//! target uses up the time limit twice, so a longer one delays the message.
 
 use hypernode_core::internal::homes::alert_limits::{
     DAILY_FOREIGN_ALERTS_MAX, MONITOR_RETRY_MS, SEND_MS_MAX,

@@ -3,6 +3,10 @@
 //! The chain is their lasting store. But an owner must be able to pause a monitor while nothing can
 //! be sealed, so each change also comes directly from its owner, and the two ways can overtake each
 //! other. For each monitor, the record with the highest number counts.
+//!
+//! The node computes the definitions itself. They are not a program on the runner, because they
+//! must work without a seal and under rules 1. An unsealed change is held only in the others'
+//! memory, so a helper that restarts while the owner is away uses the sealed definition.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,12 @@
 //! What a job has reported, and when its next report is due.
+//!
+//! A job is down when it reports a failure, or when its deadline has passed and a roll call after
+//! that was answered. It is up again with its next success, also if another run has started since.
+//!
+//! The deadline is the next run after the last report, plus the grace time. A cron line means what
+//! it does in Debian's cron: a fixed time in a skipped hour runs when that hour ends, and one in a
+//! repeated hour runs once. A period of whole days gets the hour that daylight saving adds in the
+//! owner's time zone.
 
 use hypernode_core::types::clock::Timestamp;
 use serde::{Deserialize, Serialize};

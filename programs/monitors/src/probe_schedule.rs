@@ -4,6 +4,9 @@
 //! one request in each. All monitors of an owner share their turns' beginnings. Then targets that
 //! fail together are noticed together, and their results share frames. Outside its turn a home
 //! probes when another's result contradicts the monitor's state.
+//!
+//! Turns follow the wall clock. Boards whose clocks differ by more than a second hold needless roll
+//! calls, and with larger differences a turn can be probed twice.
 
 use std::collections::BTreeMap;
 use std::mem::take;

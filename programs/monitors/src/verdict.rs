@@ -4,6 +4,10 @@
 //! failures is not enough: homes probe in turns, so one home's bad moment is still its latest
 //! result when another home has one. Two failures *agree* only if they are close in time, and if
 //! neither home has seen the target work since the other's failure.
+//!
+//! Two failures are an alarm, also if one is a lie and the other a bad route. A line that returns
+//! within 4 s of a failure passes for a bad route. On a board that has neither members nor servers
+//! to test its line with, a dead line passes for a dead target.
 
 use std::collections::BTreeMap;
 

@@ -6,6 +6,11 @@
 //! `search.rs` decides when the mailbox is used, and `task.rs` does it. `risk.rs` warns beforehand,
 //! and `routes.rs` serves the page and the command.
 //!
+//! A node names the hosts of its record, and its outer IPv4 address if that differs. It learns that
+//! by STUN (RFC 8489), or else from the router's port mapping. The answer of a STUN server never
+//! goes into a record. A hint ends with the member's next record. It has no date, since a clock may
+//! be wrong after a power cut, and an old one that somebody repeats costs only dials.
+//!
 //! May import: no other application.
 
 use std::cell::RefCell;

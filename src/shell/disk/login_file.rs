@@ -1,6 +1,9 @@
 //! The hash of the page's password, and the time in which a visitor may set a new one.
 //!
 //! Both are in one file, so that a claim sets the password and ends that time in one step.
+//!
+//! Release 0.2.0 ignores `login.json` and `settings.json`. A node that goes back to it has no
+//! password, and no contact from the page.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -3,6 +3,10 @@
 //! To verify a signature costs more than everything else that we do with a vote. So a vote that
 //! could change nothing is dropped before that. Votes of later views are limited as well, before
 //! and after their signatures are verified (`rate_limit.rs`).
+//!
+//! We drop what we already hold, further votes of a voter whose second vote was relayed, and with a
+//! pace the prepares beyond a quorum. Of past views we take only a voter's last commit for a block,
+//! and the first vote that shows that it is present.
 
 use super::OpenInstance;
 use crate::consensus::proposals::Proposed;

@@ -3,6 +3,11 @@
 //!
 //! Consensus only reads the chain. So it says when it needs a block (`needs_own_block`), and the
 //! node forges and stores one, and reports it (`set_own_block`).
+//!
+//! A write takes four hops: to the voters, with the proposal, with the prepares, and with the
+//! commits. The writer flushes once, and a voter three times before each of its two votes. A client
+//! may be answered before the certificate is flushed. That is why `members gone` lists the block of
+//! the highest prepare quorum, if the node has it.
 
 use super::{OpenInstance, VoterInputs};
 use crate::consensus::proposal_check::proposers_block_checkpoint;

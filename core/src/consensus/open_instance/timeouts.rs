@@ -3,6 +3,9 @@
 //! Early views end sooner than the algorithm asks, so that a dead proposer costs writers little.
 //! Time-outs never affect safety, and late views keep their full length, so liveness does not
 //! depend on that either.
+//!
+//! We do not wait for a proposer that is away. With a pace we use a *short time-out*, which follows
+//! the times of recent seals. Even views get longer while a new registry keeps being left out.
 
 use super::{ConsensusOutcome, OpenInstance, VoterInputs};
 use crate::consensus::instance::{Input, timeout_ms};

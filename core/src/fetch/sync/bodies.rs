@@ -22,6 +22,9 @@
 //!
 //! Why not ask each peer only for its own chain: a single target spreads a long catch-up over many
 //! peers, and lets the prepared block come first.
+//!
+//! Bodies are requested by point, not as ranges of blocks, so no header travels twice and no other
+//! fork arrives by mistake. A newcomer should download at most 1.1 times the chain's bytes.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

@@ -10,6 +10,9 @@
 //! 4. A member was cut off during its `line_down`.
 //! 5. Where nothing else is known, a member was out while it was `unreachable`, unless its own
 //!    verdicts explain at least half of that time.
+//!
+//! A verdict can harm only its sender's figure. A liar can use `moved` to excuse times in which it
+//! admits to have been alone.
 
 use serde::{Deserialize, Serialize};
 

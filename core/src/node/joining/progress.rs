@@ -4,6 +4,11 @@
 //! A node that is no member asks each peer once. A member reports only on the key that the peer has
 //! proven in its hello, and again whenever the report changes. The newcomer may have no blocks, so
 //! it tells members from strangers by the registry of its newest certificate.
+//!
+//! Of several reports the newcomer shows the one with the latest stage. A member can lie to it, but
+//! that admits nobody. A request is *declined* when the voters that have not said no hold two
+//! thirds of the weight or less, or after a revocation. While seals stall, the unsealed vote of a
+//! member that is off is missed after two rounds.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,9 @@
 //! Reads the orders of cold keys from sealed records, and writes those that a new board brings
 //! (`membership/cold_keys.rs`).
+//!
+//! A new board asks any member for the last number, and has that member write the order. So an
+//! order reaches those who were away, and all agree on which is the newest. A member that lies can
+//! only delay it.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,5 +1,9 @@
 //! The members that we dial, above all those on the dial list of the round: who they are, and which
 //! of them are connected. `dialler.rs` decides when and where to dial.
+//!
+//! A member's endpoints are tried in turn: the registered one, a hint's, its record's, and the
+//! network file's. Inactive members are dialled while the dial list is shorter than `dial_count`.
+//! On a network with a PoW ledger, a node that is connected with no member also dials its readers.
 
 use std::net::IpAddr;
 

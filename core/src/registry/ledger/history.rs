@@ -3,6 +3,9 @@
 //! The registry says only who is registered. An owner also asks why a node is not, and reading
 //! gigabytes again for that would take an hour. Anybody can send such rows, so the oldest are
 //! evicted, and an index keeps each lookup short however many rows name one node.
+//!
+//! The `ledger.summary` of releases up to 0.3.0 lacks this history, so the first start after an
+//! update reads the whole ledger.
 
 use std::collections::{BTreeSet, VecDeque};
 
