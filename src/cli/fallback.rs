@@ -1,6 +1,9 @@
 //! What a command uses when no node is named, installed or in the working directory: a devnet
 //! there, or else the network `main`. Both are guesses, so the command says which it has taken.
 //!
+//! In a directory where anybody may write, such as `/tmp`, only the user's own configuration
+//! counts.
+//!
 //! May import: `command_line`, `global_options`.
 
 use std::fs;

@@ -1,6 +1,9 @@
 //! Makes one probe of a monitor's target. Every address that it contacts on somebody's behalf has
 //! passed `src/shell/outbound/guard.rs`.
 //!
+//! The process that probes has no key, but only the package's service runs it as another user than
+//! the node.
+//!
 //! May import: no other service.
 
 use std::io::{self, ErrorKind};

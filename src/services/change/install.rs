@@ -4,6 +4,10 @@
 //! `hypernode-change.service` runs [`configuration`] before the node starts, also without
 //! privileges. It takes nothing from the node but a valid key, a valid network file and a list of
 //! hosts. The node then finds those files in place, and does the rest.
+//!
+//! Starting over rewrites `network` and `peers` in the main configuration file, and removes
+//! `readers`, `follow`, `ledger`, `owner` and `reward`. It is refused if `conf.d` or the
+//! environment sets `network`, `peers`, `owner` or `reward`.
 
 use std::fs;
 use std::path::{Path, PathBuf};

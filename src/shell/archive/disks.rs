@@ -4,6 +4,8 @@
 //! the card, and be lost with it. So nothing is written below a known mount point while nothing is
 //! mounted there. Known are those of `/etc/fstab`, and those below which the node has pushed
 //! before.
+//!
+//! If a disk is gone for good, its owner deletes its line in `archive-disks` in the data directory.
 
 use std::ffi::OsStr;
 use std::fs;

@@ -1,4 +1,7 @@
 //! The backup file: what it holds, and how a password protects it (`docs/internals/backup-file.md`).
+//!
+//! Of the configuration file, a backup keeps the contacts, the time zone, `follow`, `peers`, the
+//! port, the DNS name, the mailbox and the registration.
 
 use argon2::Params;
 use chacha20poly1305::{AeadInPlace, ChaCha20Poly1305, KeyInit, Nonce};

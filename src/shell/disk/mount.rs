@@ -6,6 +6,9 @@
 //! sign state says where the disk of the database was mounted, and a node does not start while
 //! nothing is mounted there. A database that was deleted, or whose directory was moved away, is
 //! another matter: its disk is there, and a new one is made without a question.
+//!
+//! If the disk is gone for good, its owner sets another `data_dir`, or deletes the note
+//! `data-disk`.
 
 use std::ffi::OsStr;
 use std::fmt;

@@ -36,6 +36,9 @@
 //!
 //! Why not one voucher per member and slot: replaying abandoned blocks would use up honest members'
 //! rights.
+//!
+//! One cost remains: with each of its recent slots, a hostile juror can make us store two more
+//! chains through its old slots, until the next seal.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

@@ -10,6 +10,9 @@
 //! stay taken.
 //!
 //! It is always safe to forget a gap: its slots then count as signed.
+//!
+//! A sign state that was restored or copied cannot trust its gaps. Its node signs nothing until the
+//! time of its latest signature, and `sign-state wait` does not shorten that.
 
 use serde::{Deserialize, Serialize};
 

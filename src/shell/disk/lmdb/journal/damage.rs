@@ -3,6 +3,8 @@
 //! The replay stops at the first bad entry in both cases. But a power cut loses only what was not
 //! flushed, and the flush marks say how much was. The damage may have hit a length, so the marks
 //! are found by searching the whole file. A journal of release 0.3.0 has none.
+//!
+//! Damage in the last flush before a power cut looks like the ordinary end, and is not reported.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
