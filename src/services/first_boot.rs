@@ -21,6 +21,12 @@
 //! the same command through `wish_files`. The file of a public network may also lie on the card
 //! (`card_network`).
 //!
+//! The units of the setup page are in the image and not in the package, so an update never makes a
+//! card claimable.
+//!
+//! This is part of the program so that it is tested like the rest. cloud-init would add 46
+//! packages, `NetworkManager` 29, and Raspberry Pi OS serves only one maker.
+//!
 //! May import: `new_node`, `update`.
 
 use std::fs::OpenOptions;

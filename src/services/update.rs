@@ -1,5 +1,5 @@
 //! Installs new versions of hypernode from publishers whom the machine's owner trusts
-//! (`docs/internals/boards.md`).
+//! (`docs/internals/releases.md`).
 //!
 //! A release is a directory with packages for boards, `release.toml`, which describes them, and
 //! signatures of that file. Any web server, disk or USB stick can hold it, because nothing about
@@ -10,6 +10,19 @@
 //!
 //! An unattended board installs a release (`apply`) when it is its turn among the members (`turn`),
 //! and keeps it only if the node is healthy with it (`trial`).
+//!
+//! A signed apt repository would not do, since one online key would be enough to take over all
+//! boards. With whole images, as in RAUC, each Debian fix would need one. TUF takes 60 to 80
+//! crates.
+//!
+//! - One service downloads, without privileges. Another is root without a network, and verifies
+//!   everything again. A copy of the old version judges the new one.
+//! - A card trusts its release's publishers from the start, since whoever flashes it trusts its
+//!   makers already. A package goes onto somebody's own system, so it waits for root.
+//! - Members cannot report a bad release, or one of them could block all updates.
+//! - Whoever takes over a node can hold updates back with the page's switch. `update status` shows
+//!   that, and `update apply` ignores the switch.
+//! - A board with its clock in the past accepts an expired release.
 //!
 //! May import: no other service.
 

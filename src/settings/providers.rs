@@ -6,6 +6,9 @@
 //!
 //! The address must fit the core's `Contact`, and a member with an older release posts plain text
 //! to it. Addresses are tested in `http/contact.rs`, and requests in `tests/package/tell`.
+//!
+//! An address may name a thread of Discord with `thread_id`, a topic of Telegram with
+//! `message_thread_id`, and a `priority` for Gotify, which is 5 otherwise.
 
 use serde_json::{Value, json};
 

@@ -2,11 +2,14 @@
 //! (`docs/protocol.md` §13).
 //!
 //! Keys start with a height, a round or an index in big-endian, so that all writing is at the end
-//! of a table: a random key costs an SD card fifty times as much (`docs/internals/storage.md`).
+//! of a table: a random key costs an SD card fifty times as much.
 //!
 //! The core has no database. It reads through [`Reader`], the only trait of the core, and what an
 //! event writes goes into an [`Overlay`], which shows reads the database as it will be. At the end
 //! of the event the driver writes all of it as one [`Batch`], or nothing.
+//!
+//! So that keys ascend, a block is stored under its height and its hash, and cannot be looked up by
+//! its hash alone.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

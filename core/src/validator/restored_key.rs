@@ -1,4 +1,4 @@
-//! Decides when a key from a backup file may sign again (`docs/internals/backup-file.md`).
+//! Decides when a key from a backup file may sign again.
 //!
 //! Such a node has neither a sign state nor a chain. Ordinary listening is not enough for it: by the
 //! network file a founder is the only member, so it would hear nothing, and then sign seal 1 a second
@@ -33,6 +33,20 @@
 //!
 //! In both ways, all slots up to the round in which listening began are closed, so no block is
 //! signed twice. Record numbers are protected as after any lost database.
+//!
+//! All of this assumes four things:
+//!
+//! - The old card never runs again. What it signed and sent to nobody is lost, and those positions
+//!   are signed anew. So a lone voter whose line was dead loses its last writes, and a proof or
+//!   archive of them contradicts the new chain. If the old card does run, the node that first sees
+//!   the other's signature stops.
+//! - The owner's answers are true. A member that was left out, and has later seals, halts or stays
+//!   on its own chain.
+//! - Members show the votes of their present view, and their highest prepare quorum.
+//! - The clocks of both cards are right to within a round.
+//!
+//! If the card died during a vote, and took the only copy of a block or prepare quorum with it, the
+//! node stays bound by its lock. The network then needs a listed checkpoint.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,16 @@
 //! Ethereum's JSON-RPC: requests, batches, and which part answers each method
-//! (`docs/use/evm-rpc.md`). `reader.rs` explains which requests need a quorum.
+//! (`docs/use/evm.md`). `reader.rs` explains which requests need a quorum.
+//!
+//! Answers follow the schemas of `ethereum/execution-apis`. An unknown block or transaction gets
+//! `null`, and so does a pruned one that is asked for by its hash. The tag `earliest` names the
+//! oldest block that is kept.
+//!
+//! Dry runs take state overrides as their third parameter, except for precompiles. `eth_call` and
+//! `eth_estimateGas` take block overrides as their fourth. Prices and the nonce are ignored there.
+//!
+//! Subscriptions are `newHeads`, `logs` and `newPendingTransactions`, which reports a transaction
+//! when it is final. Notifications come in order and without gaps. A connection is closed if its
+//! client takes nothing for 30 seconds, or falls behind the oldest block that is kept.
 
 mod accounts;
 mod answers;

@@ -1,4 +1,4 @@
-//! Several stores on a simulated chain, by a seed (`docs/internals/programs.md`).
+//! Several stores on a simulated chain, by a seed.
 //!
 //! Members crash between any two commits, lose up to 30 seconds of calls that they have run, lag,
 //! start from snapshots, and have wrong clocks. The chain stalls, loses its quorum, is pruned, and

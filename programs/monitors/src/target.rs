@@ -1,6 +1,9 @@
 //! Reads the target of a monitor as people type or paste it.
 //!
 //! No error repeats the text, because it may hold a password.
+//!
+//! A target such as `ssh://nas` or `postgres://db/app` means only that service's TCP port. Its
+//! protocol and certificate are not tested, and a login in the address is dropped.
 
 use std::net::{IpAddr, Ipv6Addr};
 

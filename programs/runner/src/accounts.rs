@@ -1,5 +1,9 @@
 //! Each member's account in a key space: its fuel, and the bytes that it has stored. Accounts
 //! exist from the switch (§22) on, and are part of the state root.
+//!
+//! A full space has a reserve, which only members with less than a quarter of its size may use.
+//! Equal parts would not do, since most networks have one member that writes nearly everything. If
+//! others have nearly filled the space, one member can still take the reserve.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

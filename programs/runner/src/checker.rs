@@ -7,6 +7,9 @@
 //!
 //! A space that has stopped is rebuilt at its next start. If it then differs again at the same
 //! mark, it stays stopped.
+//!
+//! Heights that follow from the beats could not replace the marks. The members can change the
+//! length of a beat by vote, and a member that runs old calls again does not know what it was then.
 
 use std::cell::RefCell;
 use std::path::Path;

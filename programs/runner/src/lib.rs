@@ -55,11 +55,24 @@
 //! }
 //! ```
 //!
+//! # Running your program
+//!
+//! - This package is not on crates.io. Depend on it by `path` or `git`, and on `smol = "2"`.
+//! - Return `Fault::Refused` for a call that is not valid. The runner undoes what it has changed.
+//! - Set `HAS_PRICES = true` in a new program, so that no member can keep it busy. Calls then pay
+//!   fuel for the rows that they read and write. Pay for other work with `State::spend_fuel`.
+//! - A call has up to 46,016 bytes, and a key 1 to 511. With `HAS_PRICES` a key has up to 1,960
+//!   bytes, and you can raise `CALL_BYTES_MAX` to 1.5 MiB.
+//! - `Space::stopped` returns if the state is wrong, for example after the node was restored from
+//!   an older archive. The next `Space::open` rebuilds it.
+//! - Keep it running on every member, as the node's user, with one process for each key space. Old
+//!   calls are pruned only if more than two thirds of the members run it.
+//!
 //! # Further reading
 //!
 //! `docs/use/own-program.md` has the rules for programs, and `examples/bank.rs` is a complete one.
 //! *The switch* is the height at which a network adopts the rules of version 0.3, such as fuel.
-//! `docs/internals/programs.md` explains the design. In the source, start with `space.rs`.
+//! In the source, start with `space.rs`.
 
 #![warn(unreachable_pub)]
 

@@ -1,4 +1,4 @@
-//! Puts together an entry that spans several records (`docs/internals/programs.md`).
+//! Puts together an entry that spans several records.
 //!
 //! The parts lie in the state until the last one arrives, so restarts, snapshots and pruning need
 //! not know about them. Each part has a row of its own, since a row that grew would be rewritten

@@ -13,6 +13,10 @@
 //! key. If a member has used numbers of a range before it had its key, the first signed group takes
 //! them back. Its calls may then run a second time, which that member could also have caused by
 //! writing them itself.
+//!
+//! A range belongs to the gateway whose call 0 arrives first, so it does no harm if two
+//! coordinators give out the same one. Ranges never expire, because afterwards nobody could say
+//! whether a call had run.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,7 @@
 //! Finds the date on which a site's certificates will break it.
+//!
+//! All that the servers send count, also intermediates. A missing intermediate is not fetched, as
+//! some browsers do, since most apps fail without it.
 
 use std::ops::RangeInclusive;
 

@@ -3,6 +3,10 @@
 //! People copy a keyword from what their browser shows, or from the page's source. So both are
 //! searched, in the page's own encoding. Many probes run at once, so a page is searched in
 //! overlapping blocks, and only JSON is kept whole.
+//!
+//! Upper and lower case differ. A page that is longer than the 4 MiB which are searched cannot show
+//! that a keyword is absent, so it counts as down. A JSON answer may have 1 MiB, and the value `1`
+//! matches `1`, `1.0` and `"1"`.
 
 use encoding_rs::{Encoding, UTF_8, WINDOWS_1252};
 use hypernode_monitors::definition::JsonValue;

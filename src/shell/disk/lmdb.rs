@@ -21,6 +21,16 @@
 //!   `read_txn_without_tls`.
 //! - The file format differs between 32-bit and 64-bit systems, and on 32 bits a map can have about
 //!   1 GiB at most.
+//!
+//! The default flags lost nothing in 6,000 simulated power cuts. `NO_META_SYNC` lost the last
+//! commit in 16 to 43 % of them, and `NO_SYNC` corrupted the database in 85 to 98 %. With
+//! `WRITE_MAP` a full disk ends the process with SIGBUS.
+//!
+//! The sign state is neither here nor in the journal. That would save two flushes, but a restored
+//! backup or one bad page could then make the node sign twice.
+//!
+//! Measure writes with `benches/quiet-disk`. Since Linux 6.16, `write_bytes` in `/proc/self/io`
+//! counts whole folios, which gives five to nine times too much.
 
 #![allow(
     unsafe_code,

@@ -4,6 +4,9 @@
 //! monitor whose last record is by a key that it has replaced. A backup file counts as older than
 //! all records, so it brings back no monitor that was removed since. All of this follows from the
 //! chain, and can be interrupted at any point.
+//!
+//! The backup's secrets are used only for an unchanged target. Past incidents stay with the old
+//! key.
 
 use std::collections::BTreeMap;
 
