@@ -1,6 +1,7 @@
 """The command `check`, which tries the calls of all other commands before a launch.
 
-It makes one new address, and signs transactions that pay the wallet itself. None is sent or stored.
+It makes one new address, and signs transactions that pay the wallet itself. None is sent or stored. On forks of Bitcoin
+0.14 to 0.16, such as Dogecoin, it cannot tell whether they would be relayed.
 """
 
 import argparse

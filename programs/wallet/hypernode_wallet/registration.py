@@ -6,7 +6,8 @@ The payload is one push after OP_RETURN, in one of two layouts:
     long    tag (4), key's hash (20), weight (1), script's length (1), reward script, and optionally IPv4 and port
 
 A network without `[rules]` knows only the short one, and takes output 0 for the collateral. With `[rules]` the
-collateral is found by its amount, because wallets sort and shuffle outputs.
+collateral is found by its amount, because wallets sort and shuffle outputs. The short payload names no weight, so there
+it is the only output with the exact amount for some weight, or else output 0.
 """
 
 import hashlib

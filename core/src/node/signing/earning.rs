@@ -5,6 +5,7 @@
 //!   would waste it.
 //! - A node does not begin to work for a reward address that its owner does not want. Anybody can
 //!   copy a pending registration with another address, and would then earn on this board.
+//!   A founder whose registration was copied still forges, and those rounds earn for the copy.
 
 use crate::contract::event::step::IntendedRegistration;
 use crate::contract::event_context::EventContext;
