@@ -176,7 +176,7 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         post("/v1/node/preview", Write, LongBody(|it| Box::pin(node_change::preview(it))))
             .summary("The network that starting over with a text would join"),
         post("/v1/restart", Write, LongBody(|it| Box::pin(restart::draft_or_submit(it))))
-            .summary("Draft a restart, trust, or spread one that the restart keys have signed"),
+            .summary("Draft a restart, or spread one that the restart keys have signed"),
         post("/v1/restart/check", Write, LongBody(|it| Box::pin(restart::check(it))))
             .summary("Whether a restart should be signed, and who would gain and lose a vote"),
         get("/v1/trust", Write, Sync(trust::show))
