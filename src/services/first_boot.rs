@@ -21,9 +21,6 @@
 //! the same command through `wish_files`. The file of a public network may also lie on the card
 //! (`card_network`).
 //!
-//! The units of the setup page are in the image and not in the package, so an update never makes a
-//! card claimable.
-//!
 //! This is part of the program so that it is tested like the rest. cloud-init would add 46
 //! packages, `NetworkManager` 29, and Raspberry Pi OS serves only one maker.
 //!
@@ -59,7 +56,7 @@ mod wlan;
 const FILE_BYTES_MAX: u64 = 64 * 1024;
 /// The report for the owner, which is written beside the preseed file.
 const REPORT_FILE: &str = "hypernode-board.txt";
-/// The unit of the setup page. Only a card image has it: no package brings it to an older card.
+/// The unit of the setup page. Only a card image has it, so no update makes a card claimable.
 const SETUP_UNIT: &str = "/etc/systemd/system/hypernode-setup.service";
 /// Where an Imager before 2.0.11 puts the owner's answers, for cloud-init or Raspberry Pi OS.
 /// Nothing on our card reads them. The script `light` has this list too.

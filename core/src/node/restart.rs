@@ -5,9 +5,7 @@
 //! the meantime. That is why each keeper's node checks the situation before a key signs. Nodes
 //! that get it from a peer check only the signatures, or they could come to different results.
 //!
-//! The new voters are the members that run, less the voters of whom we hold no vote on the open
-//! seal. The block is the last of a finished round, or a prepared one beside the best chain, so all
-//! rounds with blocks earn their shares.
+//! The restart's block can also be a prepared one beside the best chain.
 //!
 //! Why not a row in the PoW ledger that yields to certificates: one late certificate, or one
 //! orphaned row, would split honest nodes.

@@ -12,9 +12,9 @@
 //! Members tell only each other where they see them. So a node that is no member yet also asks the
 //! peers that it has dialled, to learn which IP to register.
 //!
-//! We offer the IP that more than half of the answers name, and at least two if we have several
-//! readers. Of heights and times we show the median. A report can announce that a registration will
-//! end, but only a seal makes a node a member or ends that.
+//! We offer our own IP if it is public. The peers' answer counts if more than half of them give it,
+//! and at least two if we have several readers. A report can announce that a registration will end,
+//! but only a seal makes a node a member or ends that.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};

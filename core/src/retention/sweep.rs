@@ -3,9 +3,6 @@
 //! Blocks are looked at from the lowest up. A seal is looked at when no block is left that has it
 //! as its anchor. Each step leaves a database that is whole, so a power cut may come between any
 //! two.
-//!
-//! Age counts from the newest sealed round, so a wrong clock prunes nothing. The last reading of
-//! the figures of each day stays.
 
 use std::collections::{BTreeMap, BTreeSet};
 

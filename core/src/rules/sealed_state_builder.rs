@@ -37,8 +37,7 @@
 //! and that moves back and forth with the chain, is in `core/src/rules/state.rs`.
 //!
 //! Tickets go by full seals too, or a fifth of the members could silence gossip and soon own every
-//! slot. Without the spare voter, four voters would shrink to three that must all stay up. A
-//! dropped member leaves at once, because it may be switched off.
+//! slot. Without the spare voter, four voters would shrink to three that must all stay up.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

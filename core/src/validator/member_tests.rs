@@ -24,8 +24,8 @@
 //! *Tip* is about a new block, a *chain sample* about any sealed block with its messages, and a
 //! *ledger sample* about a block of the PoW ledger.
 //!
-//! A node requests, and sends, bandwidth data at most once an hour, and never on a metered line.
-//! That makes at most 1.6 MB a day. That test's time is reported, but enters no figure.
+//! Bandwidth tests take at most 1.6 MB a day, and nothing on a metered line. Their time is
+//! reported, but enters no figure.
 
 use std::collections::BTreeMap;
 

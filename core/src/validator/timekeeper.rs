@@ -12,9 +12,9 @@
 //! stop us, and no peer can make us sign.
 //!
 //! Records are an exception, so that leases can be renewed. Once a majority of the dial list has
-//! told its time, neither a recent step nor a clock that is ahead stops them. If our clock is more
-//! than 2 s ahead of that majority, records are signed by its time. If it is more than a slot
-//! behind, we would not see their blocks, and refuse them.
+//! told its time, neither a recent step nor a clock that is ahead stops them. From the switch (§22)
+//! on, if our clock is more than 2 s ahead of that majority, records are signed by its time. If it
+//! is more than a slot behind, we would not see their blocks, and refuse them.
 
 use crate::contract::note::{ClockDistrust, Note};
 use crate::types::clock::{DAY_MS, Monotonic, Now, Timestamp};

@@ -13,9 +13,9 @@
 //! One budget would not do. It must be large enough for the puts of fast machines, and a member
 //! could then keep a board busy all day with a few short calls.
 //!
-//! A call that finds no fuel has no effect. Its server waits and writes it again, so its client
-//! sees only a delay, but calls that are under way together can overtake each other. While the
-//! small budget is in debt, calls still run within their allowance, so keep-alives go on.
+//! If a call finds no fuel, its server waits and writes it again, so its client sees only a delay,
+//! but calls that are under way together can overtake each other. While the small budget is in
+//! debt, calls still run within their allowance, so keep-alives go on.
 //!
 //! While the small budget is positive, the store's deletes and compactions are *prepaid*: the puts
 //! have paid for them. That holds only for a delete that returns no keys, is not in a nested

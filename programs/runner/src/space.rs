@@ -1,8 +1,4 @@
 //! One key space on this member: its threads, and what clients can ask of it.
-//!
-//! A linearizable read asks the voters for a fresh height (§20), for up to ten seconds, and waits
-//! until all calls up to it have run. In a large network the node is connected with only some of
-//! the voters, so the read writes a barrier instead, and waits for that.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};

@@ -1,10 +1,9 @@
 //! `rewards`: shares a sum among the masternodes, by their weight and by the rounds in which they
 //! were there.
 //!
-//! A period includes the days or rounds at both ends, and a round belongs to the day on which it
-//! begins. With `--amount` or `--csv`, a day in `--to` must be sealed to its end. A member that has
-//! left counts up to the last round in which the network needed its vote. Each round is credited to
-//! the reward address that the member had then.
+//! A period includes the days or rounds at both ends. With `--amount` or `--csv`, a day in `--to`
+//! must be sealed to its end. A member that has left counts up to the last round in which the
+//! network needed its vote. Each round is credited to the reward address that the member had then.
 //!
 //! In the CSV, `reward_address` is empty without a PoW ledger, for a founder that was not
 //! registered, and for a `Bis1` address on a node that has not read the ledger.

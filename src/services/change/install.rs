@@ -5,8 +5,7 @@
 //! privileges. It takes nothing from the node but a valid key, a valid network file and a list of
 //! hosts. The node then finds those files in place, and does the rest.
 //!
-//! Starting over rewrites `network` and `peers` in the main configuration file, and removes
-//! `readers`, `follow`, `ledger`, `owner` and `reward`. It is refused if `conf.d` or the
+//! Starting over rewrites only the main configuration file, so it is refused if `conf.d` or the
 //! environment sets `network`, `peers`, `owner` or `reward`.
 
 use std::fs;

@@ -1,7 +1,7 @@
 //! Finds the date on which a site's certificates will break it.
 //!
-//! All that the servers send count, also intermediates. A missing intermediate is not fetched, as
-//! some browsers do, since most apps fail without it.
+//! Intermediates that the server sends count too, unless they have expired. Some browsers fetch a
+//! missing intermediate. We do not, since most apps fail without it.
 
 use std::ops::RangeInclusive;
 

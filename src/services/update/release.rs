@@ -1,9 +1,9 @@
 //! `release.toml`, which describes a release, and the signatures of its publishers.
 //!
-//! Publishers sign with minisign, each on a machine of his own. One stolen key must not be enough
-//! to put a program on all boards, so more than half of the configured keys have to sign: two of
-//! three. They sign this one file, and it has the size and the hash of every package, so their
-//! signatures cover the packages, too.
+//! Publishers sign with minisign, each on a machine of his own. Its keys are short enough to read
+//! aloud. One stolen key must not be enough to put a program on all boards, so more than half of
+//! the configured keys have to sign: two of three. They sign this one file, and it has the size and
+//! the hash of every package, so their signatures cover the packages, too.
 //!
 //! An attacker can also keep publishers' old files and show them again. The signatures of those are
 //! right. So a release says how new it is (`sequence`) and until when it counts (`expires`);

@@ -5,7 +5,7 @@
 //! depend on that either.
 //!
 //! We do not wait for a proposer that is away. With a pace we use a *short time-out*, which follows
-//! the times of recent seals. Even views get longer while a new registry keeps being left out.
+//! the times of recent seals.
 
 use super::{ConsensusOutcome, OpenInstance, VoterInputs};
 use crate::consensus::instance::{Input, timeout_ms};

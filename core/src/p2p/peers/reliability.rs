@@ -26,7 +26,8 @@
 //! Scores can be manipulated in both directions. A hostile member clears its own with answers that
 //! cost it nothing, such as headers that we know already. And it raises those of honest members by
 //! making us ask them for bodies that only it has. So now and then a draw ignores the scores
-//! ([`Lottery`]). Scores make catching up fast, but it must not depend on them.
+//! ([`Lottery`]). Scores make catching up fast, but it must not depend on them. Rating answers more
+//! cleverly would not help, since every such rule has a cheap way around it.
 //!
 //! Bodies come from several peers at once, in an order that uses the scores, too
 //! (`Sync::peers_in_asking_order`).

@@ -5,8 +5,7 @@
 //! all records, so it brings back no monitor that was removed since. All of this follows from the
 //! chain, and can be interrupted at any point.
 //!
-//! The backup's secrets are used only for an unchanged target. Past incidents stay with the old
-//! key.
+//! Past incidents stay with the old key.
 
 use std::collections::BTreeMap;
 

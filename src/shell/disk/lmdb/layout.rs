@@ -2,7 +2,8 @@
 //!
 //! Tables that grow with the chain are ordered by height first, so a block's records are adjacent.
 //! A tree for each table would be simpler, but would write 50 % more to an SD card, because each
-//! write rewrites the pages from a leaf up to the root.
+//! write rewrites the pages from a leaf up to the root. The price is that a search for the next row
+//! of one table steps over the rows of others.
 //!
 //! A tree key is area (1) ‖ key, or for the chain: area (1) ‖ height (8) ‖ kind (1) ‖ rest of key.
 
