@@ -256,6 +256,11 @@ impl Presence {
         self.connected_since.map_or(0, |since| now.since(since))
     }
 
+    /// Whether a life sign is the one that we hold of a member that is there. Each peer passes it on.
+    pub(crate) fn is_repetition(&self, sign: &LifeSign) -> bool {
+        self.members.get(&sign.member).is_some_and(|it| it.is_there() && it.sign == Some(*sign))
+    }
+
     /// Whether no other member is connected.
     pub fn is_alone(&self) -> bool {
         self.is_alone
@@ -380,7 +385,7 @@ impl Presence {
         // Missing are members that should be connected and are not, and those that have said
         // goodbye and are gone.
         let leaving = self.members.iter().filter(|(_, member)| member.has_said_goodbye());
-        let wanted = peers.wanted_members().filter(|key| {
+        let wanted = peers.wanted_members().filter(|key| !peers.is_full(key)).filter(|key| {
             peers.dial_list().any(|it| it == *key) || state.active().any(|it| it.public_key == *key)
         });
         let mut expected: Vec<PublicKey> = leaving.map(|(key, _)| *key).chain(wanted).collect();

@@ -64,6 +64,8 @@ const HELLO_TIMEOUT_MS: u64 = 10_000;
 /// goodbye, and the others must notice soon.
 const PING_INTERVAL_MIN_MS: u64 = 5_000;
 const PING_INTERVAL_MAX_MS: u64 = 20_000;
+/// Our two clocks drift apart, so the time for pings can come twice within a moment.
+const PING_GAP_MIN_MS: u64 = 250;
 /// A peer must answer a ping within this time.
 const PONG_TIMEOUT_MS: u64 = 15_000;
 
@@ -108,6 +110,7 @@ pub struct Peers {
     closed: Vec<ClosedPeer>,
     /// `tick` has no work before this time.
     next_tick_at: Monotonic,
+    next_pings_at: Monotonic,
 }
 
 impl Peers {
@@ -145,6 +148,7 @@ impl Peers {
             oldest_version_seen: u32::MAX,
             closed: Vec::new(),
             next_tick_at: Monotonic(0),
+            next_pings_at: Monotonic(0),
         }
     }
 
@@ -492,23 +496,24 @@ impl Peers {
         }
         let ping_interval_ms =
             (self.network.clock.slot_ms / 2).clamp(PING_INTERVAL_MIN_MS, PING_INTERVAL_MAX_MS);
-        let mut due = ctx.now.mono.plus(ping_interval_ms);
-        // Peers that we would ping soon are pinged now, so that the node wakes once for all of
-        // them.
-        let soon = ctx.now.mono.plus(ping_interval_ms / 2);
-        let mut late = Vec::new();
+        // All nodes ping at the same times of day, so that each wakes once for its own pings and for
+        // those of its peers.
+        let is_ping_due = ctx.now.mono >= self.next_pings_at;
+        if is_ping_due {
+            let left_ms = ping_interval_ms - ctx.now.wall.0 % ping_interval_ms;
+            self.next_pings_at = ctx.now.mono.plus(left_ms);
+        }
+        let (mut due, mut late) = (self.next_pings_at, Vec::new());
         for peer in self.peers.values_mut() {
-            let deadline = peer.deadline(ping_interval_ms);
-            let reached = if peer.waits() { ctx.now.mono } else { soon };
-            match peer.waits() {
-                _ if deadline > reached => due = due.min(deadline),
-                true => late.push(peer.id),
-                false => {
-                    let nonce = self.rng.next_u64();
-                    peer.pinged(ctx.now.mono, nonce);
-                    due = due.min(ctx.now.mono.plus(PONG_TIMEOUT_MS));
-                    ctx.out.send(peer.id, Message::Ping { nonce });
-                }
+            if is_ping_due && !peer.waits() && peer.deadline(PING_GAP_MIN_MS) <= ctx.now.mono {
+                let nonce = self.rng.next_u64();
+                peer.pinged(ctx.now.mono, nonce);
+                ctx.out.send(peer.id, Message::Ping { nonce });
+            }
+            match peer.waits().then(|| peer.deadline(ping_interval_ms)) {
+                Some(deadline) if deadline <= ctx.now.mono => late.push(peer.id),
+                Some(deadline) => due = due.min(deadline),
+                None => {}
             }
         }
         for id in late {

@@ -171,7 +171,17 @@ impl Peers {
         } else if peer.is_direct_dial() {
             let (ending, ready) = (DialOutcome::Closed(reason), peer.ready_since());
             self.dialler.on_dial_ended(peer.endpoint, ending, ctx.now.mono, ready, &mut self.rng);
+            // A full node evicts somebody for each newcomer. If all of them came back at once, it
+            // would do nothing but shake hands.
+            if reason == Some(ByeReason::Full) && ready.is_some() {
+                self.dialler.back_off(peer.endpoint, 2 * self.network.clock.slot_ms, &mut self.rng);
+            }
         }
+    }
+
+    /// Whether our last dial found that this member runs, but has no room for us.
+    pub(crate) fn is_full(&self, member: &PublicKey) -> bool {
+        self.with_key(member).is_none() && self.dialler.was_full(member)
     }
 
     /// The members that we dial in this round and are not connected with, and why not.

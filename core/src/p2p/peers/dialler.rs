@@ -54,6 +54,7 @@ use crate::types::compact::CollectTree;
 use crate::types::endpoint::Endpoint;
 use crate::types::host_port::{HostName, HostPort};
 use crate::types::key::PublicKey;
+use crate::types::message::ByeReason;
 use crate::types::rng::Rng;
 
 pub(crate) use attempt::DialOutcome;
@@ -284,6 +285,20 @@ impl Dialler {
         if matches!(outcome, DialOutcome::Failed(DialFailure::NoRoute | DialFailure::Busy)) {
             self.quotas.refund(endpoint, |_| true);
         }
+    }
+
+    /// Makes the wait after the dial that has just ended at least this long, within its usual limit.
+    pub(crate) fn back_off(&mut self, endpoint: Endpoint, wait_ms: u64, rng: &mut Rng) {
+        self.attempts
+            .entry(endpoint)
+            .and_modify(|it| it.set_backoff(wait_ms.max(it.backoff_ms), rng));
+    }
+
+    /// Whether a target has closed our last connection for lack of room.
+    pub(crate) fn was_full(&self, key: &PublicKey) -> bool {
+        let full = (Some(*key), Some(DialOutcome::Closed(Some(ByeReason::Full))));
+        let mut attempts = self.endpoints_of(key).filter_map(|it| self.attempts.get(&it));
+        attempts.any(|it| (it.answered_by, it.outcome) == full)
     }
 
     /// Restarts the long backoff for a member whose connection has just ended, whoever had dialled.

@@ -557,3 +557,33 @@ fn clock_of_a_peer_has_no_say_until_it_is_set() {
         assert_eq!(test.peers.clock_offset_ms(now).is_some(), is_set);
     }
 }
+
+#[test]
+fn pings_are_due_at_the_same_time_of_day_whenever_a_node_has_started() {
+    let due_after_start_at = |ms| {
+        let mut test = Fixture::new(&[("slot_seconds = 180", "slot_seconds = 20")]);
+        let (wall, _) = test.at(ms, |_, peers, ctx| {
+            peers.tick(ctx);
+            ctx.now.wall.plus(peers.due().since(ctx.now.mono))
+        });
+        wall.0 % 10_000
+    };
+    assert_eq!([1, 4_321, 17_000].map(due_after_start_at), [0; 3]);
+}
+
+#[test]
+fn member_without_room_is_left_alone_for_a_while_and_is_missed_only_when_a_dial_fails() {
+    let (mut test, key) = (Fixture::new(&[]), fixture::key(2).public());
+    test.target(&[2], 1_000);
+    assert_eq!(test.dialled(0), [fixture::endpoint(2)]);
+    test.connect(1, 1, 2, true);
+    test.peers.bye(PeerId(1), ByeReason::Full);
+    test.at(100, |_, peers, ctx| peers.on_disconnected(ctx, PeerId(1), Fault::None));
+    assert!(test.peers.is_full(&key));
+    assert_eq!(test.dialled(7_000), []);
+    assert_eq!(test.dialled(13_000), [fixture::endpoint(2)], "a node without peers is eager");
+    test.at(13_001, |_, peers, ctx| {
+        peers.on_dial_failed(ctx, fixture::endpoint(2), DialFailure::Silent)
+    });
+    assert!(!test.peers.is_full(&key));
+}

@@ -114,7 +114,11 @@ impl DialHistory {
         self.dialled_at = None;
         self.failing_since.get_or_insert(now);
         (self.outcome, self.ended_at) = (Some(outcome), now);
-        self.backoff_ms = (self.backoff_ms * 2).clamp(BACKOFF_MIN_MS, BACKOFF_MAX_MS);
+        self.set_backoff(self.backoff_ms * 2, rng);
+    }
+
+    pub(crate) fn set_backoff(&mut self, backoff_ms: u64, rng: &mut Rng) {
+        self.backoff_ms = backoff_ms.clamp(BACKOFF_MIN_MS, BACKOFF_MAX_MS);
         self.jittered_backoff_ms = self.backoff_ms * 3 / 4 + rng.below(self.backoff_ms / 2);
     }
 
