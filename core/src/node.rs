@@ -26,7 +26,7 @@
 //! 2. `node/routing.rs` hands the input to its part. A frame may first have to wait for its turn
 //!    (`node/metering.rs`).
 //! 3. `settle` lets every part do what has become possible, so that no part has to wake another. It
-//!    is skipped after a ping, announcement or vote that leaves no work, as most inputs are.
+//!    is skipped after a frame that leaves no work, as most do (`node/routine.rs`).
 //! 4. The outputs are returned in order, and [`Node::next_wake`] says when to call again at the
 //!    latest.
 //!
@@ -53,6 +53,7 @@ mod records;
 mod replica;
 mod reserve;
 pub(crate) mod restart;
+mod routine;
 mod routing;
 mod setup;
 mod signing;
@@ -175,19 +176,24 @@ impl Node {
             self.schedule_wake(now.mono);
             return Vec::new();
         }
-        let before =
-            (is_quiet && self.is_fast_path_input(&input)).then(|| self.fast_path_fingerprint(now));
+        let before = (is_quiet && self.is_routine(&input)).then(|| self.routine_fingerprint(now));
+        let is_pong = matches!(&input, Input::Event(Event::Received { message, .. })
+            if matches!(**message, Message::Pong { .. }));
         let is_stopping = matches!(input, Input::Stopping);
         self.begin_round(&mut ctx);
         self.route(&mut ctx, input);
         for (id, request) in requests {
             self.route_client_request(&mut ctx, id, request);
         }
-        let is_unchanged = before.is_some_and(|before| before == self.fast_path_fingerprint(now));
+        let is_unchanged = before.is_some_and(|before| before == self.routine_fingerprint(now));
         let deferred = self.deferred_work_due();
         if is_unchanged && now.mono < deferred {
             self.quiet_until = self.quiet_until.min(deferred);
             self.next_wake = self.next_wake.min(deferred);
+            if is_pong {
+                // We need not wake any more to find that peer silent.
+                self.schedule_wake(now.mono);
+            }
         } else if !is_stopping {
             self.settle(&mut ctx);
             self.quiet_until = self.due(now);
@@ -221,35 +227,6 @@ impl Node {
         });
         let silence = self.replica.peers.next_silence(now).unwrap_or(clock_check);
         self.next_wake = self.quiet_until.min(clock_check).min(silence);
-    }
-
-    /// Whether an input concerns only its connection, the relay, the voting or a fresh read. A vote
-    /// of our own key is not routine, because it concerns double-sign protection, too.
-    fn is_fast_path_input(&self, input: &Input) -> bool {
-        let Input::Event(Event::Received { message, .. }) = input else { return false };
-        if let Message::NewBlock { header, .. } = &**message {
-            return self.replica.blocks.is_offer_for_later(header);
-        }
-        let is_vote = matches!(**message, Message::Vote(_) | Message::Proposal(_));
-        matches!(**message, Message::Ping { .. } | Message::Pong { .. } | Message::Have(_))
-            || matches!(&**message, Message::Space(it) if it.is_fresh_read())
-            || is_vote && message.votes().iter().all(|vote| vote.voter != self.replica.key.public())
-    }
-
-    /// When the work that routine inputs leave behind is due.
-    fn deferred_work_due(&self) -> Monotonic {
-        let voting = self.signing.consensus().due();
-        self.replica.blocks.relay_due().map_or(voting, |relay| relay.min(voting))
-    }
-
-    /// Everything else that a routine input can change and that `settle` would have to react to.
-    fn fast_path_fingerprint(&self, now: Now) -> impl PartialEq + use<> {
-        (
-            self.replica.peers.change_marker(now),
-            *self.signing.sign_state(),
-            self.records.reads().due(),
-            self.work.delayed_frames(),
-        )
     }
 
     /// Lets every part do what has become possible. The chain comes first, since the others depend

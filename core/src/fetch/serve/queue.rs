@@ -17,7 +17,7 @@
 //!
 //! `node/metering.rs` decides what has to wait here, and measures the cost.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::blocks::relay::OPEN_REQUESTS_PER_PEER_MAX;
 use crate::contract::event::PeerId;
@@ -64,8 +64,8 @@ pub(crate) enum Work {
 pub(crate) struct WorkQueue {
     /// One for each [`Group`]. A peer is in at most one of them.
     groups: [GroupQueue; 3],
-    /// How many frames have had to wait since the start.
-    delayed_frames: u64,
+    /// Counts the requests and frames that were queued.
+    added_count: u64,
 }
 
 /// The budget of one group, and the work of its peers.
@@ -76,6 +76,8 @@ struct GroupQueue {
     /// most frames is earned in less than a millisecond.
     full_at_us: u64,
     peers: BTreeMap<PeerId, PeerQueue>,
+    /// Exactly the peers whose queues are not empty. A reader has hundreds of others.
+    busy: BTreeSet<PeerId>,
     /// A peer that begins to wait counts as having cost at least this much. Otherwise it would go
     /// first until it had cost as much as peers that have been busy for hours.
     starting_cost: u64,
@@ -114,14 +116,14 @@ impl Work {
 impl Default for WorkQueue {
     fn default() -> WorkQueue {
         let group = |budget_per_second| GroupQueue { budget_per_second, ..GroupQueue::default() };
-        WorkQueue { groups: COST_BUDGETS_PER_SECOND.map(group), delayed_frames: 0 }
+        WorkQueue { groups: COST_BUDGETS_PER_SECOND.map(group), added_count: 0 }
     }
 }
 
 impl WorkQueue {
     /// Queues a request. If the peer has too many of that kind, its oldest is dropped.
     pub(crate) fn add_request(&mut self, peer: &Peer, request: Message) {
-        let waiting = &mut self.enter(peer).waiting;
+        let waiting = &mut self.enter_with_work(peer).waiting;
         let most = if matches!(request, Message::Want(_)) { OPEN_REQUESTS_PER_PEER_MAX } else { 1 };
         let alike = |other: &Work| other.request().is_some_and(|it| it.kind() == request.kind());
         if waiting.iter().filter(|other| alike(other)).count() >= most {
@@ -135,8 +137,7 @@ impl WorkQueue {
     /// Queues an encoded frame. Returns the peers whose work was dropped to make room. The caller
     /// must close their connections.
     pub(crate) fn add_frame(&mut self, peer: &Peer, frame: Vec<u8>) -> Vec<PeerId> {
-        self.delayed_frames += 1;
-        let (queue, work) = (self.enter(peer), Work::Frame(frame.into()));
+        let (queue, work) = (self.enter_with_work(peer), Work::Frame(frame.into()));
         queue.frame_bytes += work.frame_bytes();
         queue.waiting.push_back(work);
         let group = &mut self.groups[Group::of(peer) as usize];
@@ -192,8 +193,8 @@ impl WorkQueue {
         }
     }
 
-    pub(crate) fn delayed_frames(&self) -> u64 {
-        self.delayed_frames
+    pub(crate) fn added_count(&self) -> u64 {
+        self.added_count
     }
 
     pub(crate) fn on_disconnected(&mut self, peer: PeerId) {
@@ -206,16 +207,25 @@ impl WorkQueue {
         busy.map(GroupQueue::has_budget_at).min()
     }
 
+    /// Like [`WorkQueue::enter`], for a caller that adds to the queue.
+    fn enter_with_work(&mut self, peer: &Peer) -> &mut PeerQueue {
+        self.added_count += 1;
+        self.groups[Group::of(peer) as usize].busy.insert(peer.id);
+        self.enter(peer)
+    }
+
     /// Returns a peer's queue, after moving it if the peer has become a member or ceased to be one.
     fn enter(&mut self, peer: &Peer) -> &mut PeerQueue {
         let own = Group::of(peer) as usize;
         let mut others = self.groups.iter_mut().enumerate().filter(|(at, _)| *at != own);
         let moved = others.find_map(|(_, group)| group.remove(peer.id));
-        let GroupQueue { peers, starting_cost, .. } = &mut self.groups[own];
+        let GroupQueue { peers, busy, starting_cost, .. } = &mut self.groups[own];
         let new = || PeerQueue { total_cost: *starting_cost, ..moved.unwrap_or_default() };
         let queue = peers.entry(peer.id).or_insert_with(new);
         if queue.waiting.is_empty() {
             queue.total_cost = queue.total_cost.max(*starting_cost);
+        } else {
+            busy.insert(peer.id);
         }
         queue
     }
@@ -223,7 +233,7 @@ impl WorkQueue {
 
 impl GroupQueue {
     fn waiting_peers(&self) -> impl Iterator<Item = (&PeerId, &PeerQueue)> {
-        self.peers.iter().filter(|(_, queue)| !queue.waiting.is_empty())
+        self.busy.iter().filter_map(|peer| self.peers.get_key_value(peer))
     }
 
     /// The time from which the group is out of debt.
@@ -246,6 +256,7 @@ impl GroupQueue {
         queue.frame_bytes -= work.frame_bytes();
         if queue.waiting.is_empty() {
             queue.waiting.shrink_to_fit();
+            self.busy.remove(&peer);
         }
         Some((peer, work))
     }
@@ -254,6 +265,7 @@ impl GroupQueue {
     /// reconnect after each answer would always go before one that stays.
     fn remove(&mut self, peer: PeerId) -> Option<PeerQueue> {
         let queue = self.peers.remove(&peer)?;
+        self.busy.remove(&peer);
         let sharers = self.waiting_peers().count() as u64 + 1;
         self.starting_cost += queue.total_cost.saturating_sub(self.starting_cost) / sharers;
         Some(queue)

@@ -23,6 +23,8 @@ use crate::types::network::LedgerReader;
 const IGNORING_SEALS_MAX: u32 = 6;
 /// After a start or a dead line, this is how long it may take to reach the readers.
 const READER_DIAL_GRACE_MS: u64 = 45_000;
+/// How long `settle` may overlook a reader's new address, or that a contact still lasts.
+const REVIEW_INTERVAL_MS: u64 = 1_000;
 
 /// What our ledger and our readers say about the registry, compared with what is sealed.
 pub(in crate::node) struct RegistryTracker {
@@ -40,6 +42,17 @@ pub(in crate::node) struct RegistryTracker {
     ignoring_seals: u32,
     /// Whether a seal has brought another registry than ours, and none has matched ours since.
     is_outvoted: bool,
+    /// What `settle` last saw, and until when it has no work if that stays. `None` after news.
+    settled: Option<(SettleInputs, Monotonic)>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct SettleInputs {
+    round: Round,
+    seal_index: u64,
+    ledger_revision: u64,
+    connection_changes: u64,
+    wants_all_readers: bool,
 }
 
 impl RegistryTracker {
@@ -55,6 +68,7 @@ impl RegistryTracker {
             compared_seal: replica.chain().sealed().checkpoint,
             ignoring_seals: 0,
             is_outvoted: false,
+            settled: None,
         }
     }
 
@@ -81,6 +95,7 @@ impl RegistryTracker {
     }
 
     fn replace_readers(&mut self, replica: &Replica, list: &[LedgerReader]) {
+        self.settled = None;
         self.readers.set(list);
         self.readers.on_readings(&replica.key.public(), &self.own.all());
     }
@@ -92,6 +107,7 @@ impl RegistryTracker {
         from: PeerId,
         message: &ReadingMessage,
     ) {
+        self.settled = None;
         match message {
             ReadingMessage::Subscribe => self.own.subscribe(ctx, from),
             ReadingMessage::WantRegistry(digest) => {
@@ -123,6 +139,16 @@ impl RegistryTracker {
         wants_all_readers: bool,
     ) {
         let (now, round) = (ctx.now.mono, replica.voting_round(ctx.now));
+        let inputs = SettleInputs {
+            round,
+            seal_index: replica.chain().sealed().checkpoint.index,
+            ledger_revision: ledger.revision(),
+            connection_changes: replica.peers.connection_changes(),
+            wants_all_readers,
+        };
+        if self.settled.is_some_and(|(seen, until)| seen == inputs && now < until) {
+            return;
+        }
         if self.own.update(ctx, ledger, round) {
             self.readers.on_readings(&replica.key.public(), &self.own.all());
         }
@@ -140,6 +166,8 @@ impl RegistryTracker {
         let targets =
             self.readers.list().filter(is_visited).map(|it| dial_target(it, book)).collect();
         replica.peers.set_readers(targets);
+        let review_at = now.plus(REVIEW_INTERVAL_MS);
+        self.settled = Some((inputs, self.next_visit_at.map_or(review_at, |at| at.min(review_at))));
     }
 
     /// The newest registry on which the readers agree.

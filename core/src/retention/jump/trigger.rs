@@ -28,6 +28,8 @@ pub(crate) struct JumpTrigger {
     far_behind_since: Option<Monotonic>,
     /// Since when a peer has pruned blocks that we lack, and the index of our adopted seal then.
     needed_blocks_pruned_since: Option<(Monotonic, u64)>,
+    /// `Peers::changes`, the index of our seal and `is_archive` when there was last no reason to jump.
+    idle_with: Option<(u64, u64, bool)>,
 }
 
 impl JumpCause {
@@ -51,6 +53,10 @@ impl JumpTrigger {
         answer_ms: u64,
     ) -> Option<(JumpCause, Monotonic)> {
         let sealed = chain.seals().adopted();
+        let inputs = Some((peers.changes(), sealed.index, is_archive));
+        if self.idle_with == inputs {
+            return None;
+        }
         let is_pruned = |peer: &Peer| {
             peer.has_blocks_from.is_some_and(|it| pruned::may_lack_block(it, sealed.height))
         };
@@ -80,6 +86,7 @@ impl JumpTrigger {
                 }),
             )
         });
+        self.idle_with = inputs.filter(|_| pruned.is_none() && far.is_none());
         // If both are due, `Pruned` wins, so that a false claim to be far ahead blocks nothing.
         pruned.into_iter().chain(far).min_by_key(|(_, at)| now.max(*at))
     }

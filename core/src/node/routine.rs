@@ -1,0 +1,57 @@
+//! Spares the node `settle` after a routine frame, as most frames in a large network are.
+//!
+//! Such a frame is answered or passed on by its handler. It can leave work for another part in only
+//! two ways, and both are cheap to check: it changes the fingerprint, or it sets a time for later.
+//! Before you add a kind of frame, make sure that all its effects show in one of them.
+
+use super::Node;
+use crate::contract::event::Event;
+use crate::contract::event::step::Input;
+use crate::types::clock::{Monotonic, Now};
+use crate::types::extension::ExtensionMessage;
+use crate::types::extension::inquiry::InquiryMessage;
+use crate::types::message::Message;
+use crate::types::watch::WatchMessage;
+
+impl Node {
+    pub(super) fn is_routine(&self, input: &Input) -> bool {
+        if let Input::Received { message, .. } = input {
+            return matches!(**message, ExtensionMessage::Inquiry(InquiryMessage::Ask(_)));
+        }
+        let Input::Event(Event::Received { message, .. }) = input else { return false };
+        match &**message {
+            Message::Ping { .. } | Message::Pong { .. } | Message::Have(_) | Message::Want(_) => {
+                true
+            }
+            Message::Watch(message) => match &**message {
+                WatchMessage::Search { .. } => true,
+                WatchMessage::LifeSign(sign) => self.availability.presence().is_repetition(sign),
+                WatchMessage::Entrust(_) | WatchMessage::Told(_) => false,
+            },
+            Message::NewBlock { header, .. } => self.replica.blocks.is_offer_for_later(header),
+            Message::Space(message) => message.is_fresh_read(),
+            // A vote of our own key concerns double-sign protection, too.
+            Message::Vote(_) | Message::Proposal(_) => {
+                message.votes().iter().all(|vote| vote.voter != self.replica.key.public())
+            }
+            _ => false,
+        }
+    }
+
+    /// When the work that routine inputs leave behind is due.
+    pub(super) fn deferred_work_due(&self) -> Monotonic {
+        let voting = self.signing.consensus().due();
+        self.replica.blocks.relay_due().map_or(voting, |relay| relay.min(voting))
+    }
+
+    /// Everything else that a routine input can change and that `settle` would have to react to.
+    pub(super) fn routine_fingerprint(&self, now: Now) -> impl PartialEq + use<> {
+        (
+            self.replica.peers.change_marker(now),
+            *self.signing.sign_state(),
+            self.records.reads().due(),
+            self.availability.presence().due(&self.replica.peers),
+            self.work.added_count(),
+        )
+    }
+}
