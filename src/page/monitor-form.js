@@ -148,6 +148,8 @@ export function MonitorForm({ monitor }) {
     for (const key of ["down_after", "up_after"])
       if (typeof request[key] === "number") request[key] = `${request[key]}s`;
     if (values.cron?.trim()) delete request.every_seconds;
+    // The day on which summer time ends has 25 hours.
+    if (!monitor && values.kind === "job" && request.every_seconds >= DAY) request.grace_seconds ||= 7200;
     request.time_zone =
       values.cron?.trim() || values.maintenance?.trim() ? values.time_zone || BROWSER_ZONE : undefined;
     if (request.target) request.kind = values.kind;

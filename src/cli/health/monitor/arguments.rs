@@ -56,7 +56,8 @@ macro_rules! with_settings {
             #[argh(option, arg_name = "line")]
             cron: Option<String>,
 
-            /// how late the job may be (default a tenth of its period, from 1m to 1h)
+            /// how late the job may be (default a tenth of its period, from 1m to 1h; 2h for a
+            /// job that is added with a period of 1d or more)
             #[argh(option, from_str_fn(parse_seconds))]
             grace: Option<u32>,
 
@@ -145,7 +146,7 @@ macro_rules! with_settings {
                     kind: self.job.map(|_| MonitorKind::Job),
                     every_seconds: self.job.or(self.every),
                     timeout_seconds: self.timeout,
-                    grace_seconds: self.grace,
+                    grace_seconds: self.grace.or(suggest_grace(action, self.job)),
                     keyword: self.keyword.clone(),
                     status: self.status.clone(),
                     insecure: self.insecure.then_some(true),
@@ -308,6 +309,13 @@ impl ChangeMonitor {
     }
 }
 
+/// When summer time ends, two nightly runs are 25 hours apart, which uses up the node's default
+/// grace time. That default cannot grow, since exported files leave it out. So we ask for an hour
+/// more, as the page does. A job with a cron line follows the local time, and needs no more.
+fn suggest_grace(action: MonitorAction, period_seconds: Option<u32>) -> Option<u32> {
+    (action == MonitorAction::Add && period_seconds? >= 86_400).then_some(2 * 3_600)
+}
+
 /// The value of a setting that has the switches `--NAME` and `--no-NAME`.
 fn choose(name: &str, on: bool, off: bool) -> Result<Option<bool>, Failure> {
     if on && off {
@@ -329,4 +337,21 @@ fn read_headers(options: &[String]) -> Result<Option<Vec<String>>, Failure> {
         headers.extend(text.lines().filter(|line| !line.trim().is_empty()).map(str::to_owned));
     }
     Ok((!options.is_empty()).then_some(headers))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_new_job_that_runs_daily_or_less_often_gets_the_extra_hour() {
+        let grace = |words: &str| {
+            let command = AddMonitor::from_args(&["add"], &Vec::from_iter(words.split(' ')));
+            command.unwrap().request().unwrap().grace_seconds
+        };
+        assert_eq!(grace("backup --job 1d"), Some(7_200));
+        assert_eq!(grace("backup --job 1d --grace 5m"), Some(300));
+        assert_eq!(grace("backup --job 1h"), None);
+        assert_eq!(suggest_grace(MonitorAction::Change, Some(86_400)), None);
+    }
 }
