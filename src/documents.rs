@@ -94,7 +94,7 @@ pub(crate) use turns::TurnsDocument;
 pub(crate) use vote::find_member;
 pub use vote::{VoteError, VoteOrder, WantedDecision};
 pub use watch::{AwayDocument, NoticeDocument, SentNotice, WatchDocument, WatchOrder};
-pub(crate) use watch::{OwnerDocument, WatchAnswer};
+pub(crate) use watch::{KnownCauses, OwnerDocument, WatchAnswer};
 
 /// A JSON object with an added key `schema`, which names its format and version.
 #[derive(Debug, Serialize)]

@@ -43,6 +43,17 @@ pub(crate) struct WatchAnswer {
     /// of the members that we watch.
     #[serde(default)]
     pub owners: Vec<OwnerDocument>,
+    #[serde(default)]
+    pub causes: KnownCauses,
+}
+
+/// The missing members that have neither had an outage nor been switched off.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct KnownCauses {
+    /// These answer through the mailbox, so they have power and internet.
+    pub running: Vec<String>,
+    /// These have said that they start over.
+    pub started_over: Vec<String>,
 }
 
 /// How an owner wants alerts, and what watchers have last told that owner.
@@ -153,9 +164,10 @@ impl WatchAnswer {
         node: &Node,
         watch: WatchDocument,
         owners: Vec<OwnerDocument>,
+        causes: KnownCauses,
     ) -> WatchAnswer {
         let suspected = list_absent(node, &|member| node.presence().suspected_away(member));
-        WatchAnswer { watch, suspected, owners }
+        WatchAnswer { watch, suspected, owners, causes }
     }
 }
 

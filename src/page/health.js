@@ -81,6 +81,8 @@ function ownTrouble(overview) {
   if (health === "healthy" && !code) return null;
   const faults = reasons.filter((it) => it.health !== "healthy" || it.kind === "cause").map(advise);
   const details = reasons.map((it) => it.text);
+  const port = !isBroken && reasons.map(advise).find((it) => it.code === "port_blocked");
+  if (port) return { ...say("warn", port.title, port.text), link: port.link, details };
   const stage = reasons.map(advise).find((it) => it.code === code);
   if (stage) {
     // A wrong clock keeps a newcomer out. That it has no peers and no blocks is part of joining.

@@ -36,6 +36,7 @@ use super::host::clock::SystemClock;
 use super::host::process::{Control, ControlSignals, Tie};
 use super::host::service_manager::ServiceManager;
 use super::host::tasks::JobSupervisor;
+use super::http::api::absence_causes::start_over_frame;
 use super::http::api::change_state::ChangeFiles;
 use super::http::api::{self, Api, ApiContext, ApiState, NodeHandle, Submission, node_change};
 use super::net::discovery::{Discoverer, DiscoveryOptions};
@@ -475,8 +476,10 @@ impl Driver {
         // The core goes first, since it closes the connection of a peer that sends too much.
         if let (Some((peer, frame)), Ok(node)) = (extension, self.engine.borrow().node()) {
             self.apps.on_frame(node, now, peer, &frame);
+            let handle = &self.api.service.handle;
+            handle.absence_causes.borrow_mut().on_frame(node, now.wall, peer, &frame);
             if let ExtensionMessage::Preferences(new) = &*frame {
-                self.api.service.handle.settings.watched.borrow_mut().on_frame(node, peer, new);
+                handle.settings.watched.borrow_mut().on_frame(node, peer, new);
             }
         }
         let StepOutcome { outward, is_lost, stop } = outcome;
@@ -585,6 +588,9 @@ impl Driver {
         let Driver { clock, engine, mut tcp, api, apps, ledger_poller, .. } = self;
         if let (Some(watch), Ok(node)) = (&ledger_poller, engine.borrow().node()) {
             watch.keep_summary(node.ledger());
+        }
+        if api.service.change.is_starting_over.get() {
+            tcp.send_extension(&tcp.peers(), &start_over_frame());
         }
         apps.stop(clock.now()).await;
         api.stop().await;

@@ -435,6 +435,10 @@ const REASONS: &[ReasonKind] = &[
              reached through that one",
         )
         .shown_as(Cause),
+    warning("port_blocked", "A router keeps the boards apart")
+        .when("a missing member answers through the mailbox, and still no connection comes about")
+        .link("Show the router's steps", "#/settings/invite")
+        .alerts_at_once(),
     suggestion("address_disputed", "The members see this board at different addresses")
         .when("members disagree on our address. If that lasts, set `public`")
         .advice("That is normal for a minute after your address has changed.")

@@ -87,7 +87,8 @@ fn health_page() -> String {
 #[test]
 fn page_sends_no_holder_to_strangers_or_to_a_terminal() {
     let is_for_friends_only = |code: &str| {
-        code.starts_with("join_") || ["one_port", "bare_address", "mailbox_off"].contains(&code)
+        code.starts_with("join_")
+            || ["one_port", "port_blocked", "bare_address", "mailbox_off"].contains(&code)
     };
     for kind in ReasonKind::all() {
         assert_eq!(ReasonKind::of(kind.code).meaning, kind.meaning, "{} has two rows", kind.code);

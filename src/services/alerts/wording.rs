@@ -16,6 +16,18 @@ pub(crate) enum Board<'a> {
     Other(&'a str),
 }
 
+/// Why a board is away, as far as we can tell.
+#[derive(Clone, Copy)]
+pub(crate) enum AbsenceCause {
+    Outage,
+    /// We reach no friend. Without a common mailbox, a closed port looks like an outage then.
+    OutageOrPort,
+    SwitchedOff,
+    /// Among strangers a goodbye is passed on, but only connected members hear of a start over.
+    SwitchedOffOrStartedOver,
+    StartedOver,
+}
+
 /// An outage that has ended.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct PastOutage {
@@ -32,13 +44,23 @@ impl Wording {
         Wording(time_zone::find_or_utc(owner.time_zone.as_deref()))
     }
 
-    pub(crate) fn alarm(&self, board: Board, since: Timestamp, is_switched_off: bool) -> String {
+    pub(crate) fn alarm(&self, board: Board, since: Timestamp, cause: AbsenceCause) -> String {
         let (board, since) = (board.title(), self.time(since));
-        match is_switched_off {
-            true => format!("{board} was switched off at {since}, or has started over."),
-            false => format!(
-                "{board} has not answered since {since}. The power or the internet may be off there."
-            ),
+        let silence = format!(
+            "{board} has not answered since {since}. The power or the internet may be off there."
+        );
+        match cause {
+            AbsenceCause::Outage => silence,
+            AbsenceCause::OutageOrPort => {
+                format!("{silence} If both work, check the port forwarding in the routers.")
+            }
+            AbsenceCause::SwitchedOff => format!("{board} was switched off at {since}."),
+            AbsenceCause::SwitchedOffOrStartedOver => {
+                format!("{board} was switched off at {since}, or has started over.")
+            }
+            AbsenceCause::StartedOver => {
+                format!("{board} started over at {since}, and gave up its place in the network.")
+            }
         }
     }
 

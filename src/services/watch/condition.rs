@@ -23,11 +23,13 @@ use crate::base::failure::Failure;
 use crate::base::input::api::{self, ApiClient};
 use crate::base::input::config::Layers;
 use crate::documents::{
-    AwayDocument, DecisionDocument, LineDocument, MemberDocument, MemberList, NoticeDocument,
-    OwnerDocument, StatusDocument, WatchAnswer, WatchDocument,
+    AwayDocument, DecisionDocument, KnownCauses, LineDocument, MemberDocument, MemberList,
+    NoticeDocument, OwnerDocument, StatusDocument, WatchAnswer, WatchDocument,
 };
 use crate::services::alerts::message::{Event, Message};
-use crate::services::alerts::wording::{Board, PastOutage, Wording, cut_technical_details};
+use crate::services::alerts::wording::{
+    AbsenceCause, Board, PastOutage, Wording, cut_technical_details,
+};
 use crate::services::update;
 use crate::shell::health::machine::find_hardware_problems;
 use crate::shell::host::clock::SystemClock;
@@ -107,6 +109,7 @@ pub(crate) struct PollFindings {
     pub lacks_friends: bool,
     /// Whether our own line may be why members seem to be away.
     pub doubts_own_line: bool,
+    pub causes: KnownCauses,
     pub has_watchers: bool,
     /// Whether one of our watchers is known to be online.
     pub is_watched: bool,
@@ -213,12 +216,22 @@ impl PollFindings {
         self.owners.iter().find(|it| it.member == member)
     }
 
-    /// What to add to an alarm. To a board that reaches no friend, a closed port looks like an
-    /// outage at the other end.
-    pub(super) fn other_cause_of_silence(&self, is_switched_off: bool) -> &'static str {
-        let may_be_port =
-            !is_switched_off && !self.is_public && self.isolation != IsolationLevel::None;
-        if may_be_port { " If both work, check the port forwarding in the routers." } else { "" }
+    /// The cause that the alarm about a missing member gives. `None` if the member is known to run:
+    /// it is about to connect, or else the reason `port_blocked` tells both owners.
+    pub(super) fn cause_of_absence(
+        &self,
+        member: &str,
+        has_said_goodbye: bool,
+    ) -> Option<AbsenceCause> {
+        let is_among = |members: &[String]| members.iter().any(|it| it == member);
+        Some(match (has_said_goodbye, self.is_public) {
+            _ if is_among(&self.causes.running) => return None,
+            _ if is_among(&self.causes.started_over) => AbsenceCause::StartedOver,
+            (true, true) => AbsenceCause::SwitchedOffOrStartedOver,
+            (true, false) => AbsenceCause::SwitchedOff,
+            (false, false) if self.isolation != IsolationLevel::None => AbsenceCause::OutageOrPort,
+            (false, _) => AbsenceCause::Outage,
+        })
     }
 
     pub(super) fn is_clock_wrong(&self) -> bool {
@@ -297,6 +310,10 @@ impl PollFindings {
         if matches!(kind.code, "unwatched" | "clock_differs") && !self.is_settled {
             return true;
         }
+        // After a restart, the node needs minutes to find out again that the port is to blame.
+        if kind.code == "port_blocked" {
+            return !self.is_settled || !self.causes.running.is_empty();
+        }
         let is_stalled = self.reasons.iter().any(|(event, _)| *event == Event::SealLate);
         let is_hidden = !self.is_settled || kind.is_about_network && is_stalled;
         if self.is_public && !kind.code.is_empty() && condition.event == Event::Trouble && is_hidden
@@ -344,8 +361,9 @@ impl PollFindings {
     }
 
     /// Adds who is away, and who is to be told.
-    fn add_absences(&mut self, answer: WatchAnswer) {
-        let WatchAnswer { watch, suspected, owners } = answer;
+    pub(super) fn add_absences(&mut self, answer: WatchAnswer) {
+        let WatchAnswer { watch, suspected, owners, causes } = answer;
+        self.causes = causes;
         (self.owners, self.notices, self.muted_until) = (owners, watch.notices, watch.muted_until);
         if self.owners.is_empty() {
             // An old node names only the contact.
@@ -361,11 +379,9 @@ impl PollFindings {
         for AwayDocument { member, since, switched_off } in
             absent.filter(|it| !self.is_public || self.members.contains(&it.member))
         {
-            let text = Wording::for_owner(&self.owners[0]).alarm(
-                Board::Other(member),
-                *since,
-                *switched_off,
-            ) + self.other_cause_of_silence(*switched_off);
+            let Some(cause) = self.cause_of_absence(member, *switched_off) else { continue };
+            let text =
+                Wording::for_owner(&self.owners[0]).alarm(Board::Other(member), *since, cause);
             self.conditions.push(Condition {
                 since: Some(since.0 / 1000),
                 is_certain: self.time.since(*since) >= ALARM_AFTER_MS,

@@ -187,7 +187,7 @@ impl Memory {
                 if event == Event::CutOff { CUT_OFF_GRACE_SECONDS } else { ALERT_GRACE_SECONDS };
             let is_due = condition.is_certain || now >= begun + grace;
             let is_symptom = event == Event::SealLate && self.has_said(Event::SealLate)
-                || event == Event::CutOff && !facts.is_public && self.has_said(Event::MemberAway);
+                || event == Event::CutOff && !facts.is_public && self.has_explained_isolation();
             if !is_due
                 || is_symptom
                 || self.said.contains_key(&key)
@@ -259,6 +259,11 @@ impl Memory {
     /// Whether the owner knows one of the reasons for which the node is not healthy.
     fn has_said_reason(&self, facts: &PollFindings) -> bool {
         facts.reasons.iter().any(|(event, code)| self.said.contains_key(&format!("{event} {code}")))
+    }
+
+    fn has_explained_isolation(&self) -> bool {
+        self.has_said(Event::MemberAway)
+            || self.said.values().any(|it| it.subject.as_deref() == Some("port_blocked"))
     }
 
     fn has_said(&self, event: Event) -> bool {

@@ -90,10 +90,8 @@ fn text_if_due(
             let has_lasted = facts.time.since(notice.at) >= ALARM_AFTER_MS;
             let hold = if has_lasted { NOTICE_HOLD_SECONDS_MIN } else { NOTICE_HOLD_SECONDS_MAX };
             let is_due = facts.can_judge_others() && (notice.switched_off || waited >= hold);
-            is_due.then(|| {
-                wording.alarm(board, notice.at, notice.switched_off)
-                    + facts.other_cause_of_silence(notice.switched_off)
-            })
+            let cause = facts.cause_of_absence(&notice.member, notice.switched_off)?;
+            is_due.then(|| wording.alarm(board, notice.at, cause))
         }
         Occasion::Back => {
             let began_before =

@@ -4,7 +4,8 @@
 //! the network: by a DNS name, as a *letter* in a mailbox on an ntfy server, or as a signed
 //! *address card* that one owner sends to another. Flags, JSON keys and texts call that a "line".
 //! `search.rs` decides when the mailbox is used, and `task.rs` does it. `risk.rs` warns beforehand,
-//! and `routes.rs` serves the page and the command.
+//! `roll_call.rs` tells a closed port from an outage, and `routes.rs` serves the page and the
+//! command.
 //!
 //! May import: no other application.
 
@@ -20,6 +21,7 @@ pub(super) use task::run;
 
 mod letter;
 mod risk;
+mod roll_call;
 mod routes;
 mod search;
 mod task;

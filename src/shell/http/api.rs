@@ -36,6 +36,7 @@ use crate::shell::host::ticker::{IDLE_PERIOD_MS, period_end};
 use crate::shell::net::connection_limits::Refused;
 use crate::shell::net::tcp;
 
+pub(crate) mod absence_causes;
 mod access;
 mod answer;
 mod chain;

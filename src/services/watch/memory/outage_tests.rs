@@ -3,6 +3,7 @@
 use hypernode_core::internal::homes::line::LineState;
 use hypernode_core::types::key::PublicKey;
 use hypernode_monitors::probe::Delivery;
+use serde_json::{Value, json};
 
 use super::super::condition::IsolationLevel;
 use super::*;
@@ -74,4 +75,45 @@ fn trouble_that_outlasts_the_outage_is_told() {
         sent_by_own_board(Some(750), Some(1_230), 2_000),
         ["Late.", "Rounds are sealed again."]
     );
+}
+
+/// Anna's board misses Ben's for an hour. Returns what it tells her, and what it would tell him.
+fn told_about_ben(causes: &Value, reason: Option<&str>) -> (Vec<String>, Option<String>) {
+    let (mut memory, mut to_anna, mut to_ben) = (Memory::default(), Vec::new(), None);
+    let answer = json!({
+        "watchers": [], "there": [], "causes": causes,
+        "away": [{"member": "ben", "since": 0, "switched_off": true}],
+        "notices": [{
+            "member": "ben", "public_key": PublicKey([2; 32]), "contact": "https://ntfy.sh/ben",
+            "event": "away", "at": 0, "switched_off": true,
+        }],
+    });
+    for now in (0..3_600).step_by(60) {
+        let trouble = |code: &str| Condition::new(Event::Trouble, Some(code.into()), code.into());
+        let mut facts = PollFindings {
+            conditions: Vec::from_iter(reason.map(trouble)),
+            isolation: IsolationLevel::Alone,
+            time: Timestamp::from_secs(now),
+            node_answered: true,
+            ..PollFindings::default()
+        };
+        facts.add_absences(serde_json::from_str(&answer.to_string()).unwrap());
+        to_anna.extend(memory.queue_alerts_for_changes(now, &facts).into_iter().map(|it| it.text));
+        to_ben = to_ben.or(memory.notice_timer.due(now, &facts).pop().map(|it| it.message.text));
+    }
+    (to_anna, to_ben)
+}
+
+#[test]
+fn start_over_is_told_once_and_by_its_name() {
+    let (to_anna, to_ben) = told_about_ben(&json!({"running": [], "started_over": ["ben"]}), None);
+    let news = "started over at 00:00 UTC on 1 January, and gave up its place in the network.";
+    assert_eq!(to_anna, [format!("ben's board {news}")]);
+    assert_eq!(to_ben, Some(format!("Your board ben {news}")));
+}
+
+#[test]
+fn blocked_port_replaces_all_alarms_about_a_member_that_runs() {
+    let causes = json!({"running": ["ben"], "started_over": []});
+    assert_eq!(told_about_ben(&causes, Some("port_blocked")), (vec!["port_blocked".into()], None));
 }

@@ -1,4 +1,5 @@
 //! Warns while a new address would split the network. Afterwards it is too late to agree on a way.
+//! Also words the warning for when a closed port has split it.
 
 use hypernode_core::internal::report::health::Reason;
 
@@ -46,6 +47,20 @@ pub(super) fn find_warning(own: &Home, others: &[Home]) -> Option<Reason> {
         }
     };
     Some(Reason::new(code, format!("the homes lose each other {risk}. {advice}")))
+}
+
+/// The warning about members that run and cannot connect. `was_own_open` is the last test's result.
+pub(super) fn describe_blocked_port(members: &[String], was_own_open: Option<bool>) -> Reason {
+    let router = match was_own_open {
+        Some(true) => "your router",
+        Some(false) | None => "the router of the home that had the open port",
+    };
+    let text = format!(
+        "this board cannot connect to {}, although power and internet work at both ends. Check the \
+         port forwarding in {router}",
+        members.join(", ")
+    );
+    Reason::new("port_blocked", text)
 }
 
 #[cfg(test)]

@@ -5,11 +5,16 @@
 //! anybody is missing. It begins with all letters that the server still has, ours among them. We
 //! write only if our present hosts are not there. This one rule covers a new address, an expired
 //! letter, a server that has lost its cache, and a node that restarts again and again.
+//!
+//! A [`RollCall`] needs further letters. They have limits of their own, so that they never hold up
+//! a new address.
 
 use hypernode_core::internal::Allowance;
 use hypernode_core::types::clock::Monotonic;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::PublicKey;
+
+use super::roll_call::RollCall;
 
 /// Ordinary dialling gets this long before any third party is contacted.
 const GRACE_MS: u64 = 6_000;
@@ -25,6 +30,9 @@ const REFUSAL_PAUSE_MAX_MS: u64 = 15 * 60_000;
 /// messages a day.
 const LETTERS_AT_ONCE: u64 = 24;
 const LETTER_INTERVAL_MS: u64 = 30 * 60_000;
+/// Roll calls pause while the server holds this many letters of ours. Unlike an allowance, that also
+/// limits a node that restarts again and again.
+const STORED_LETTERS_MAX: u32 = 48;
 /// A letter makes us dial several times, since a restarted router may not forward the port yet.
 const DIALS_PER_LETTER: u32 = 5;
 const DIAL_INTERVAL_MS: u64 = 15_000;
@@ -38,6 +46,9 @@ pub(super) struct Search {
     next_subscription_at: Monotonic,
     refusal_pause_ms: u64,
     letters: Allowance,
+    roll_call_letters: Allowance,
+    /// How many letters of ours the server had when the present subscription began.
+    stored_letters: u32,
 }
 
 struct Missing {
@@ -49,6 +60,7 @@ struct Missing {
     their_hosts: Vec<HostPort>,
     dials_left: u32,
     next_dial_at: Monotonic,
+    roll_call: RollCall,
 }
 
 impl Search {
@@ -64,6 +76,7 @@ impl Search {
                     their_hosts: Vec::new(),
                     dials_left: 0,
                     next_dial_at: now,
+                    roll_call: RollCall::new(now),
                 };
                 self.missing.insert(0, member);
             }
@@ -76,6 +89,7 @@ impl Search {
             return None;
         }
         (self.subscribed_at, self.next_subscription_at) = (now, now.plus(SUBSCRIPTION_GAP_MS));
+        self.stored_letters = 0;
         let subscribe = |member: &mut Missing| {
             member.is_subscribed = true;
             member.key
@@ -107,6 +121,7 @@ impl Search {
 
     /// Notes a letter of ours, which the server keeps for `lasts_ms` from the subscription's start.
     pub(super) fn on_own_letter(&mut self, to: &PublicKey, hosts: Vec<HostPort>, lasts_ms: u64) {
+        self.stored_letters = self.stored_letters.saturating_add(1);
         if let Some(member) = self.find(to) {
             member.our_hosts = if lasts_ms > SUBSCRIPTION_MS { hosts } else { Vec::new() };
         }
@@ -135,6 +150,25 @@ impl Search {
         member.our_hosts = hosts.to_vec();
         self.letters.spend(now.0, LETTER_INTERVAL_MS);
         Some(member.key)
+    }
+
+    /// The next member to which we write only to show that we run, or to ask whether it does.
+    pub(super) fn take_roll_call_recipient(&mut self, now: Monotonic) -> Option<PublicKey> {
+        let member =
+            self.missing.iter().find(|it| it.is_subscribed && it.roll_call.needs_letter(now))?;
+        let capacity_ms = LETTERS_AT_ONCE * LETTER_INTERVAL_MS;
+        let may_write = self.stored_letters < STORED_LETTERS_MAX
+            && self.roll_call_letters.try_spend(now.0, LETTER_INTERVAL_MS, capacity_ms);
+        may_write.then_some(member.key)
+    }
+
+    pub(super) fn roll_call_mut(&mut self, member: &PublicKey) -> Option<&mut RollCall> {
+        self.find(member).map(|it| &mut it.roll_call)
+    }
+
+    /// The missing members whose roll calls pass this test.
+    pub(super) fn missing_where(&self, test: impl Fn(&RollCall) -> bool) -> Vec<PublicKey> {
+        self.missing.iter().filter(|it| test(&it.roll_call)).map(|it| it.key).collect()
     }
 
     /// The next member to dial, with the hosts of its newest letter.

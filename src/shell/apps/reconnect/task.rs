@@ -19,7 +19,7 @@ use smol::future::FutureExt;
 
 use super::ReconnectApp;
 use super::letter::Pair;
-use super::risk::{Home, find_warning};
+use super::risk::{Home, describe_blocked_port, find_warning};
 use super::search::Search;
 use crate::documents::display_name;
 use crate::shell::apps::AppFrame;
@@ -129,6 +129,7 @@ impl Task {
             search.set_missing(self.now(), &missing);
             self.announce(node, &server.unwrap_or_default());
             self.update_warning(node, &members);
+            self.report_roll_calls(node, &search, missing.len());
         }
         while let Some((member, hosts)) = search.take_dial(self.now()) {
             engine.borrow_mut().tell(Input::MemberMoved { member, hosts });
@@ -176,6 +177,21 @@ impl Task {
         let own =
             describe(&node.own_whereabouts(), self.handle.settings.in_force().mailbox.clone());
         self.handle.address_warning.replace(find_warning(&own, &others.collect::<Vec<_>>()));
+    }
+
+    /// Tells the API which missing members run, and whether a port is to blame.
+    fn report_roll_calls(&self, node: &Node, search: &Search, missing_count: usize) {
+        let (now, presence) = (self.now(), node.presence());
+        let mut blocked = search.missing_where(|it| it.is_blocked(now));
+        if blocked.len() < missing_count {
+            // If the home with the open port is down, no router is at fault for those behind it.
+            blocked.retain(|it| presence.away(it).or(presence.suspected_away(it)).is_some());
+        }
+        let names: Vec<String> = blocked.iter().map(|it| display_name(node.names(), it)).collect();
+        let mut causes = self.handle.absence_causes.borrow_mut();
+        causes.running = search.missing_where(|it| it.is_running(now));
+        causes.blocked_port = (!names.is_empty())
+            .then(|| describe_blocked_port(&names, node.own_whereabouts().has_open_port));
     }
 
     /// Reads and writes letters until a request fails.
@@ -237,7 +253,13 @@ impl Task {
                 }
                 newest_s.set(posted_at_s);
                 has_new_letter.set(true);
-                self.search.borrow_mut().on_letter(self.now(), member, hosts);
+                let mut search = self.search.borrow_mut();
+                search.on_letter(self.now(), member, hosts);
+                if let Some(call) =
+                    search.roll_call_mut(member).filter(|_| posted_at_s >= opened_at_s)
+                {
+                    call.on_heard(self.now());
+                }
             } else if let Some(hosts) = pair.decrypt(own_key, text).filter(|_| !has_written.get()) {
                 let lasts_s = event["expires"].as_u64().unwrap_or(0).saturating_sub(opened_at_s);
                 self.search.borrow_mut().on_own_letter(
@@ -267,13 +289,24 @@ impl Task {
                 };
             }
             let hosts = self.handle.hosts_with(outer_ip);
-            let next_recipient = || self.search.borrow_mut().take_recipient(self.now(), &hosts);
+            if hosts.is_empty() {
+                continue;
+            }
+            let next_recipient = || {
+                let mut search = self.search.borrow_mut();
+                search
+                    .take_recipient(self.now(), &hosts)
+                    .or_else(|| search.take_roll_call_recipient(self.now()))
+            };
             while let Some(member) = next_recipient() {
                 let pair = pairs.iter().find(|it| it.0 == member);
                 let Some(((_, pair), nonce)) = pair.zip(random::bytes().ok()) else { continue };
                 has_written.set(true);
                 mailbox::publish(server, &pair.topic, &pair.encrypt(own_key, &hosts, nonce))
                     .await?;
+                if let Some(call) = self.search.borrow_mut().roll_call_mut(&member) {
+                    call.on_written(self.now());
+                }
                 let name = display_name(self.handle.engine().names(), &member);
                 log::info!("{name} is missing, so this node has left its address at {server}");
             }

@@ -44,6 +44,8 @@ pub(crate) struct NodeChange {
     pub files: RefCell<Option<Box<dyn ChangeFiles>>>,
     /// Tells the driver to stop, so that the node starts again.
     pub is_restart_due: Cell<bool>,
+    /// Whether another node takes our place at that restart.
+    pub is_starting_over: Cell<bool>,
     pub(super) progress: RefCell<ChangeProgress>,
     /// The members to go on without. Empty for any other change.
     pub(super) gone: RefCell<Vec<String>>,
@@ -92,6 +94,7 @@ impl NodeChange {
         NodeChange {
             files: RefCell::default(),
             is_restart_due: Cell::default(),
+            is_starting_over: Cell::default(),
             progress: RefCell::new(ChangeState::Idle.into()),
             gone: RefCell::default(),
             may_skip_monitors: Cell::default(),

@@ -91,7 +91,8 @@ pub(crate) fn serve_absent_members(request: &ApiRequest<'_>) -> ApiResult {
     let node = engine.node()?;
     let mut document = WatchDocument::new(node, request.now().wall, &[]);
     document.contact = request.client.access.visible_contact(document.contact);
-    ok("hypernode.watch/1", WatchAnswer::new(node, document, Vec::new()))
+    let causes = request.handle.absence_causes.borrow().describe(node);
+    ok("hypernode.watch/1", WatchAnswer::new(node, document, Vec::new(), causes))
 }
 
 /// Takes a watcher's report, and answers with the members that are away and the notices that it
@@ -114,7 +115,8 @@ pub(crate) async fn poll_outage_alerts(request: &ApiRequest<'_>) -> ApiResult {
         OwnerDocument::new(node, &member, request.handle.settings.preferences_of(node, &member))
     });
     let document = WatchDocument::new(node, request.now().wall, &notices);
-    ok("hypernode.watch/1", WatchAnswer::new(node, document, owners.collect()))
+    let causes = request.handle.absence_causes.borrow().describe(node);
+    ok("hypernode.watch/1", WatchAnswer::new(node, document, owners.collect(), causes))
 }
 
 /// Votes for a decision, or takes the vote back.

@@ -11,6 +11,7 @@ use hypernode_core::contract::tables;
 use hypernode_core::internal::Acknowledged;
 use hypernode_core::internal::report::facts::Facts;
 use hypernode_core::internal::report::judge::judge;
+use hypernode_core::node::Node;
 use hypernode_core::types::decision::Decision;
 use serde::Deserialize;
 use serde_json::Value;
@@ -33,6 +34,8 @@ pub(crate) const MEMBERS_TO_DROP_FILE: &str = "members-to-drop.json";
 /// How often we look whether a step has ended. An answer also gets this long to leave.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+/// How long a node that starts over tries to reach its watchers.
+const WATCHERS_WAIT_MS: u64 = 5_000;
 
 /// The monitors of this member, or why they cannot be read at present.
 pub(crate) type OwnMonitors = Result<Vec<CarriedMonitor>, ApiError>;
@@ -227,6 +230,9 @@ pub(crate) async fn work(service: &ApiState, monitors: impl AsyncFn(&NodeHandle)
             .await;
         is_busy = matches!(change.state(), ChangeState::Working | ChangeState::Waiting);
     }
+    if change.is_starting_over.get() {
+        connect_to_watchers(&service.handle).await;
+    }
     Timer::after(POLL_INTERVAL).await;
     change.is_restart_due.set(true);
     service.handle.request_tick();
@@ -288,7 +294,25 @@ async fn start_over(
     // Of two monitors with one name the later counts, which is that of a backup file.
     pending.monitors = [monitors, pending.monitors].concat();
     pending.write(files.next_data_dir()).map_err(disk_error)?;
-    files.plan_start_over().map(|()| progress)
+    files.plan_start_over()?;
+    change.is_starting_over.set(true);
+    Ok(progress)
+}
+
+/// Our watchers must hear that we start over, and in a large network they are seldom connected.
+async fn connect_to_watchers(handle: &NodeHandle) {
+    handle.engine_mut().inform_watchers();
+    handle.request_tick();
+    let lacks_watcher = |node: &Node| {
+        node.watchers().own_request().watchers.iter().any(|key| {
+            node.presence().not_up_since(key).is_none()
+                && node.connected_members().all(|(_, it)| it != *key)
+        })
+    };
+    let deadline = handle.now().mono.plus(WATCHERS_WAIT_MS);
+    while handle.now().mono < deadline && handle.engine().node().is_ok_and(lacks_watcher) {
+        Timer::after(POLL_INTERVAL).await;
+    }
 }
 
 async fn go_on_without(service: &ApiState, gone: &[String]) -> StepResult {

@@ -11,6 +11,7 @@ use smol::Timer;
 use smol::lock::Mutex;
 
 use super::ApiContext;
+use super::absence_causes::AbsenceCauses;
 use crate::settings::Settings;
 use crate::shell::engine::Engine;
 use crate::shell::health::KeySpaces;
@@ -33,6 +34,7 @@ pub(crate) struct NodeHandle {
     pub key_spaces: RefCell<KeySpaces>,
     /// Why the members would lose each other after a new address.
     pub address_warning: RefCell<Option<Reason>>,
+    pub absence_causes: RefCell<AbsenceCauses>,
     pub tasks: JobSupervisor,
     pub ticker: Ticker,
     pub settings: OwnerSettings,
@@ -52,6 +54,7 @@ impl NodeHandle {
             data_dir: data_dir.map(Path::to_owned),
             key_spaces: RefCell::default(),
             address_warning: RefCell::default(),
+            absence_causes: RefCell::default(),
             tasks: tasks.clone(),
             ticker: Ticker::new(),
             settings: OwnerSettings::load(&context, data_dir, settings),

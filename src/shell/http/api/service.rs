@@ -150,6 +150,7 @@ impl ApiState {
             now,
         ));
         problems.extend(self.handle.address_warning.borrow().clone());
+        problems.extend(self.handle.absence_causes.borrow().blocked_port.clone());
         if let Some(dir) = &self.handle.data_dir {
             problems.extend(self.damaged_files.borrow_mut().find_problem(
                 dir,
