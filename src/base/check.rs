@@ -14,8 +14,10 @@ pub(crate) mod sensors;
 
 pub(crate) const MIB: u64 = 1 << 20;
 const DISK_FREE_CRITICAL_BYTES: u64 = 128 * MIB;
-/// The health reasons for which both `status` and `check` have more detailed lines of their own.
-pub(crate) const REASONS_WITH_OWN_LINES: [&str; 2] = ["system", "unwatched"];
+/// The health reasons for which `status` has more detailed lines of its own. `check` has such lines
+/// too, or does not count them as faults of this node.
+pub(crate) const REASONS_WITH_OWN_LINES: [&str; 6] =
+    ["system", "unwatched", "evidence", "seal_conflict", "banned", "row_refused"];
 
 /// The severity of a finding, in ascending order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]

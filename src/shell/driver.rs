@@ -260,7 +260,7 @@ impl Driver {
         let handle = NodeHandle::new(view, Some(&settings.data_dir), settings.clone(), &tasks);
         let apps = Apps::new();
         let service = ApiState::with_apps(handle, apps.routes());
-        service.machine.replace(Some(MachineHealth::new(&settings.data_dir)));
+        service.machine.replace(Some(MachineHealth::new(settings)));
         let api = Api::start_with(executor, socket, &settings.api_socket, Rc::new(service));
         log_start(settings, &public_key);
         Ok(Driver {

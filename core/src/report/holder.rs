@@ -146,6 +146,7 @@ impl HolderStatus {
             ("registration_differs", warning(&["owner_differs", "reward_differs"])),
             ("not_heard", warning(&["not_heard"])),
             ("registration_moved", warning(&["ip_differs"])),
+            ("row_refused", warning(&["row_refused"])),
             ("ledger_stale", (ledger.fresh == Some(false)).then(|| ledger.message.clone())),
             ("registry_stuck", registry.stuck_text()),
             ("registry_differs", registry.difference_text().map(str::to_owned)),

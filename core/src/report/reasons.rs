@@ -249,6 +249,9 @@ const REASONS: &[ReasonKind] = &[
     suggestion("registration_moved", "This board has another IP than it has registered")
         .when("the registered IP is no longer the node's. It earns all the same")
         .alerts(),
+    suggestion("row_refused", "A later transaction was refused")
+        .when("the node stays registered, but the ledger has refused a later transaction about it")
+        .alerts(),
     warning("ledger_stale", "The coin's ledger is out of date")
         .when(
             "the node's ledger is unreadable or has stopped growing, or its readers' ledgers have",
@@ -409,13 +412,17 @@ const REASONS: &[ReasonKind] = &[
              details say which.",
         )
         .link("Show the router's steps", "#/settings/invite")
+        .alerts()
+        .unsteady()
         .port_check(closed_port_hint),
     task("bare_address", "A new internet address would split the network")
         .when(
             "the homes have neither [a name nor a common \
              mailbox](../operate/connectivity.md#when-an-address-changes)",
         )
-        .link("Choose how they find each other", "#/settings/reconnect"),
+        .link("Choose how they find each other", "#/settings/reconnect")
+        .alerts()
+        .unsteady(),
     suggestion("mailbox_off", "The network depends on one internet address")
         .when("like `bare_address`, but the owner has turned the mailbox off")
         .link("Choose how they find each other", "#/settings/reconnect"),
@@ -428,7 +435,9 @@ const REASONS: &[ReasonKind] = &[
             "The homes find each other through an open port. With two, they still do when one \
              fails.",
         )
-        .link("Show the router's steps", "#/settings/invite"),
+        .link("Show the router's steps", "#/settings/invite")
+        .alerts()
+        .unsteady(),
     task("port_lost", "The only open port is gone")
         .when(
             "the friend with the only open port is gone, so the node cannot reach those that it \
@@ -442,10 +451,14 @@ const REASONS: &[ReasonKind] = &[
     suggestion("address_disputed", "The members see this board at different addresses")
         .when("members disagree on our address. If that lasts, set `public`")
         .advice("That is normal for a minute after your address has changed.")
+        .alerts()
+        .unsteady()
         .port_check(disputed_address_hint),
     task("wrong_name", "Your public name does not lead here")
         .when("the name in `public` does not lead to this node")
         .advice("Check your dynamic DNS, and the spelling of the name.")
+        .alerts()
+        .unsteady()
         .check(wrong_name_hint),
     // Storage
     row(StorageFailed, "storage", "The disk of this board has failed")
@@ -533,6 +546,11 @@ const REASONS: &[ReasonKind] = &[
     upkeep::CLOCK_DIFFERS,
     upkeep::UNWATCHED,
     upkeep::SIGNATURE_REFUSED,
+    upkeep::EVIDENCE,
+    upkeep::SEAL_CONFLICT,
+    upkeep::BANNED,
+    upkeep::PERMISSIONS,
+    upkeep::KEY_DAMAGED,
     // Beside the core
     warning("space_down", "A key space is down")
         .when(

@@ -62,15 +62,16 @@ fn health_page() -> String {
          `status` adds names, figures and commands to what the page says.\n\n\
          | code | health | alert | when | the page says |\n|---|---|---|---|---|\n"
     );
-    for ReasonKind { code, health, meaning, is_urgent, .. } in ReasonKind::all() {
+    for ReasonKind { code, health, meaning, is_urgent, is_unsteady, .. } in ReasonKind::all() {
         assert!(!meaning.is_empty(), "the row of {code} does not say when it is given");
         let reason = Reason::new(code, "");
         let event = event_of(&reason);
+        let wait = if *is_unsteady { ", after an hour" } else { "" };
         let alert = match (reason.raises_alert(false), reason.raises_alert(true)) {
             (false, _) => "none".to_owned(),
-            (true, false) => format!("`{event}`, among friends"),
+            (true, false) => format!("`{event}`, among friends{wait}"),
             (true, true) if *is_urgent => format!("`{event}`, at once"),
-            (true, true) => format!("`{event}`"),
+            (true, true) => format!("`{event}`{wait}"),
         };
         let [mut words, public] = [false, true].map(|is_public| {
             let words = reason.explain(is_public);

@@ -16,6 +16,7 @@ use hypernode_core::internal::report::turns::PastTurn;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::name::title;
+use hypernode_core::types::peer_record::PortState;
 use serde::{Deserialize, Serialize};
 
 use crate::base::exit::Exit;
@@ -138,6 +139,12 @@ impl Condition {
     pub(crate) fn message(&self, at: u64) -> Message {
         let member = self.subject.clone().filter(|_| self.event == Event::MemberAway);
         Message { event: self.event, member, at, text: self.text.clone() }
+    }
+
+    /// Whether the condition is a reason that often comes and goes by itself.
+    pub(super) fn is_unsteady(&self) -> bool {
+        self.event == Event::Trouble
+            && ReasonKind::of(self.subject.as_deref().unwrap_or_default()).is_unsteady
     }
 
     /// Whether the condition can come from members being out of reach.
@@ -346,6 +353,7 @@ impl PollFindings {
         let is_unknown = holder.ledger.height.is_none() || holder.ledger.fresh.is_none();
         let lasting = [
             ("ledger_stale", is_unknown),
+            ("row_refused", is_unknown),
             (
                 "registration_refused",
                 stage == Stage::Unknown || stage == Stage::Ended && is_unknown,
@@ -432,6 +440,10 @@ impl PollFindings {
         let told = reasons.iter().filter(|it| it.raises_alert(self.is_public));
         let told = told.filter(|it| !(may_be_restart && it.code == "votes_missing"));
         let told = told.filter(|it| !OUTAGE_REASONS.contains(&it.code.as_str()));
+        // Few homes open their port for both IPv4 and IPv6, and one of them lets members in.
+        let mut ports = status.status.iter().flat_map(|it| &it.ports);
+        let is_reachable = ports.any(|it| it.state == Some(PortState::Open));
+        let told = told.filter(|it| !(is_reachable && it.code == "port_closed"));
         self.conditions.extend(told.map(|reason| health_condition(reason, self.is_public)));
         if let Some(NodeStatus { duties, disk, uptime_ms, ports, .. }) = status.status {
             let own = members.iter().find(|it| it.address == members.own);

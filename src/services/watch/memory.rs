@@ -30,6 +30,10 @@ const ALERT_GRACE_SECONDS: u64 = 120;
 /// Being cut off is reported only if no member's absence has explained it by then. One that was
 /// switched off is away after six minutes.
 const CUT_OFF_GRACE_SECONDS: u64 = 480;
+/// A hint that often comes and goes, such as one about ports, is reported after this time.
+const UNSTEADY_GRACE_SECONDS: u64 = 3_600;
+/// Such a hint is reported again only if it has been gone for this long.
+const UNSTEADY_MEMORY_SECONDS: u64 = 24 * 3_600;
 /// A test that was sent longer ago than this is not passed on.
 const TEST_AGE_MS_MAX: u64 = 60_000;
 /// The largest state file in bytes, which is enough for thousands of offline members.
@@ -183,8 +187,11 @@ impl Memory {
             let key = format!("{event} {}", subject.unwrap_or_default());
             let begun = before.get(&key).copied().unwrap_or(now);
             self.lasting.insert(key.clone(), begun);
-            let grace =
-                if event == Event::CutOff { CUT_OFF_GRACE_SECONDS } else { ALERT_GRACE_SECONDS };
+            let grace = match event {
+                Event::CutOff => CUT_OFF_GRACE_SECONDS,
+                _ if condition.is_unsteady() => UNSTEADY_GRACE_SECONDS,
+                _ => ALERT_GRACE_SECONDS,
+            };
             let is_due = condition.is_certain || now >= begun + grace;
             let is_symptom = event == Event::SealLate && self.has_said(Event::SealLate)
                 || event == Event::CutOff && !facts.is_public && self.has_explained_isolation();
@@ -220,6 +227,7 @@ impl Memory {
             // If seals were late for several reasons, only the last one to end gives an all-clear.
             let mut similar = self.said.values().filter(|it| it.event == condition.event);
             let is_silent = facts.is_about_former_member(&condition)
+                || condition.is_unsteady()
                 || condition.event == Event::SealLate && similar.nth(1).is_some();
             let ended_at = before.get(&key).copied().unwrap_or(now);
             let to = Timestamp(facts.time.0.saturating_sub(1000 * (now - ended_at)));
@@ -231,7 +239,8 @@ impl Memory {
                 member.zip(outage).map(|(member, it)| facts.correct_start(member, it, from));
             let awaits_cause =
                 member.is_some() && outage.is_none() && now < ended_at + CAUSE_WAIT_SECONDS;
-            if awaits_cause && !is_silent || self.outbox.is_sending(&key) {
+            let may_return = condition.is_unsteady() && now < ended_at + UNSTEADY_MEMORY_SECONDS;
+            if awaits_cause && !is_silent || may_return || self.outbox.is_sending(&key) {
                 self.doubted.push(key.clone());
                 self.ending.insert(key, ended_at);
                 continue;
@@ -486,6 +495,18 @@ mod tests {
         assert_eq!(said(facts(Event::SealLate, "votes_missing")), [Event::SealLate]);
         assert_eq!(said(facts(Event::SealLate, "no_seal")), []);
         assert_eq!(said(facts(Event::Trouble, "quorum_thin")), [Event::Over]);
+    }
+
+    #[test]
+    fn closed_port_is_told_once_although_its_hint_comes_and_goes() {
+        let mut memory = Memory::default();
+        let told_at = (0..3 * UNSTEADY_MEMORY_SECONDS).step_by(600).filter(|now| {
+            let mut facts = poll(false, true);
+            let hint = Condition::new(Event::Trouble, Some("port_closed".into()), String::new());
+            facts.conditions.extend((*now < 50_000 && now % 9_000 < 6_000).then_some(hint));
+            !memory.queue_alerts_for_changes(*now, &facts).is_empty()
+        });
+        assert_eq!(Vec::from_iter(told_at), [UNSTEADY_GRACE_SECONDS]);
     }
 
     fn away_condition() -> Condition {

@@ -1,12 +1,16 @@
 //! Finds what is wrong with the machine and with its updates. None of it makes the node unhealthy.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use hypernode_core::internal::report::health::Reason;
 use hypernode_core::types::clock::{DAY_MS, Monotonic, Now, Timestamp};
+use rustix::fs::{Access, access};
+use rustix::io::Errno;
 use rustix::system::sysinfo;
 
+use crate::settings::Settings;
+use crate::shell::disk::file_permissions;
+use crate::shell::disk::key_file::{self, KeyError};
 use crate::shell::disk::publishers::TRUSTED_FILE;
 use crate::shell::disk::update_status::UpdateStatus;
 use crate::shell::host::gauges::{self, Voltage};
@@ -23,14 +27,18 @@ const UPDATER_START_MS: u64 = 30 * 60_000;
 /// The problems that the last check of the machine has found.
 pub(crate) struct MachineHealth {
     data_dir: PathBuf,
+    sign_dir: PathBuf,
+    key: PathBuf,
     problems: Vec<Reason>,
     next_check_at: Monotonic,
 }
 
 impl MachineHealth {
-    pub(crate) fn new(data_dir: &Path) -> MachineHealth {
+    pub(crate) fn new(settings: &Settings) -> MachineHealth {
         MachineHealth {
-            data_dir: data_dir.to_owned(),
+            data_dir: settings.data_dir.clone(),
+            sign_dir: settings.sign_dir.clone(),
+            key: settings.key.clone(),
             problems: Vec::new(),
             next_check_at: Monotonic(0),
         }
@@ -42,6 +50,8 @@ impl MachineHealth {
             self.next_check_at = now.mono.plus(CHECK_INTERVAL_MS);
             self.problems = find_hardware_problems(Some(&self.data_dir));
             self.problems.extend(find_system_problems(updater_dir, now.wall));
+            let dirs = [&*self.data_dir, &self.data_dir.join("chain"), &self.sign_dir];
+            self.problems.extend(find_file_problem(&self.key, &dirs));
         }
         &self.problems
     }
@@ -53,19 +63,36 @@ pub(crate) fn find_hardware_problems(data_dir: Option<&Path>) -> Vec<Reason> {
     let disk = free.filter(|it| *it < gauges::DISK_FREE_WARNING_BYTES).map(|it| {
         Reason::new("disk", format!("the disk has only {} MiB free. Make room", it >> 20))
     });
-    let memory =
-        gauges::parse_available_memory(&fs::read_to_string("/proc/meminfo").unwrap_or_default())
-            .filter(|it| *it < gauges::LOW_MEMORY_BYTES)
-            .map(|_| {
-                Reason::new("memory", "the board is short of memory. Stop what else runs on it")
-            });
     let sys = Path::new(gauges::SYSFS_PATH);
+    let memory = gauges::read_available_memory(sys)
+        .filter(|it| *it < gauges::LOW_MEMORY_BYTES)
+        .map(|_| Reason::new("memory", "the board is short of memory. Stop what else runs on it"));
     let heat = gauges::read_millidegrees(sys)
         .filter(|it| *it >= gauges::HOT_MILLIDEGREES)
         .map(|_| Reason::new("temperature", "the board is too hot. Give it a heat sink and air"));
     let power = matches!(gauges::read_voltage(sys), Some(Voltage::Low | Voltage::WasLow))
         .then(|| Reason::new("power", "the power supply is too weak. Use one made for the board"));
     [disk, memory, heat, power].into_iter().flatten().collect()
+}
+
+/// What would keep the node from starting again. It has its files open, so it runs on for now.
+fn find_file_problem(key: &Path, dirs: &[&Path]) -> Option<Reason> {
+    let is_unusable = |dir: &&Path| {
+        access(*dir, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK) == Err(Errno::ACCESS)
+            || file_permissions::stranger(dir).is_some()
+    };
+    let (code, text) = match key_file::read_key(key) {
+        Err(KeyError::Wide { .. }) => ("permissions", "other users have access to the node's key"),
+        Err(KeyError::Io { error, .. }) if file_permissions::is_denied(&error) => {
+            ("permissions", "the node may no longer read its key")
+        }
+        Err(_) => ("key_damaged", "the node can no longer read its key file"),
+        Ok(_) if dirs.iter().any(is_unusable) => {
+            ("permissions", "some of the node's files have a wrong owner or wrong permissions")
+        }
+        Ok(_) => return None,
+    };
+    Some(Reason::new(code, format!("{text}; `hypernode check` says more")))
 }
 
 fn find_system_problems(updater_dir: &Path, now: Timestamp) -> Vec<Reason> {
@@ -107,7 +134,27 @@ fn why_updates_stopped(
 
 #[cfg(test)]
 mod tests {
+    use std::fs::{self, Permissions};
+    use std::os::unix::fs::PermissionsExt;
+
+    use hypernode_core::types::key::SecretKey;
+
     use super::*;
+
+    #[test]
+    fn key_that_would_stop_the_next_start_is_reported() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, pem) = (dir.path().join("key.pem"), SecretKey::from_seed([5; 32]).to_pem());
+        for (text, mode, code) in [
+            (&*pem, 0o600, None),
+            (&*pem, 0o644, Some("permissions")),
+            ("", 0o600, Some("key_damaged")),
+        ] {
+            fs::write(&path, text).unwrap();
+            fs::set_permissions(&path, Permissions::from_mode(mode)).unwrap();
+            assert_eq!(find_file_problem(&path, &[dir.path()]).map(|it| it.code).as_deref(), code);
+        }
+    }
 
     #[test]
     fn updates_have_stopped_when_the_updater_fails_or_stays_silent() {

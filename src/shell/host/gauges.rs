@@ -38,6 +38,25 @@ pub(crate) fn read_free_bytes(dir: &Path) -> rustix::io::Result<u64> {
     rustix::fs::statvfs(dir).map(|found| found.f_bavail.saturating_mul(found.f_frsize))
 }
 
+/// The bytes of memory that programs can still get. The units hide `/proc/meminfo`, so there it is
+/// the free memory plus the caches. `None` if the kernel runs without its memory controller, since
+/// free memory alone is low on every healthy machine.
+pub(crate) fn read_available_memory(sys: &Path) -> Option<u64> {
+    if let Ok(text) = fs::read_to_string("/proc/meminfo") {
+        return parse_available_memory(&text);
+    }
+    let machine = rustix::system::sysinfo();
+    let free = u64::try_from(u128::from(machine.freeram) * u128::from(machine.mem_unit)).ok()?;
+    free.checked_add(read_cache_bytes(sys)?)
+}
+
+/// What the kernel can take back from its caches. The root cgroup counts the whole machine.
+fn read_cache_bytes(sys: &Path) -> Option<u64> {
+    let text = read(sys, "fs/cgroup/memory.stat")?;
+    let find = |name: &str| text.lines().find_map(|it| it.strip_prefix(name)?.parse::<u64>().ok());
+    ["active_file ", "inactive_file ", "slab_reclaimable "].into_iter().map(find).sum()
+}
+
 /// Parses the available bytes from the text of `/proc/meminfo`.
 pub(crate) fn parse_available_memory(text: &str) -> Option<u64> {
     let line = text.lines().find_map(|line| line.strip_prefix("MemAvailable:"))?;
@@ -76,4 +95,19 @@ fn entries(dir: PathBuf) -> impl Iterator<Item = PathBuf> {
 
 fn read(device: &Path, attribute: &str) -> Option<String> {
     Some(fs::read_to_string(device.join(attribute)).ok()?.trim().to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn caches_count_as_available_and_shared_memory_does_not() {
+        let sys = tempfile::tempdir().unwrap();
+        assert_eq!(read_cache_bytes(sys.path()), None);
+        fs::create_dir_all(sys.path().join("fs/cgroup")).unwrap();
+        let text = "file 930\nshmem 900\ninactive_file 20\nactive_file 10\nslab_reclaimable 4\n";
+        fs::write(sys.path().join("fs/cgroup/memory.stat"), text).unwrap();
+        assert_eq!(read_cache_bytes(sys.path()), Some(34));
+    }
 }

@@ -1,7 +1,9 @@
 //! Checks which health and which reasons follow from a node's status.
 
 use crate::contract::note::ClockDistrust;
-use crate::contract::status::{HaltStatus, OpenSeal, RulesStatus, Standing, UpdateStatus};
+use crate::contract::status::{
+    EvidenceStatus, HaltStatus, OpenSeal, RulesStatus, Standing, UpdateStatus,
+};
 use crate::fixture;
 use crate::report::facts::Facts;
 use crate::report::health::Health::{self, Degraded, Halted, Healthy, Starting, Syncing};
@@ -10,6 +12,7 @@ use crate::report::progress::seal_age;
 use crate::report::signing::why_unsigned;
 use crate::report::status::{NodeStatus, STARTUP_GRACE_MS};
 use crate::types::clock::{Round, Slot, Timestamp};
+use crate::types::evidence::OffenceKind;
 use crate::types::name::Name;
 use crate::types::seal::Step;
 use crate::types::sign::UnprovenReason;
@@ -399,4 +402,20 @@ fn seal_of_a_network_with_a_pace_may_come_in_the_first_slot_of_the_next_round() 
     assert_eq!([1, 2, 3].map(|rounds| age(Some(100), 0, rounds)), [1, 1, 3]);
     assert_eq!(age(Some(100), 1, 2), 2);
     assert_eq!(age(None, 0, 2), 2);
+}
+
+#[test]
+fn offences_and_bans_alert_friends_and_leave_the_node_healthy() {
+    let mut status = healthy_status();
+    status.peers.banned = 1;
+    let kind = OffenceKind::Votes { index: 3 };
+    status.evidence.push(EvidenceStatus {
+        kind,
+        offender: "tA".to_owned(),
+        offender_name: None,
+        in_chain: false,
+    });
+    let Verdict { health, reasons } = judge(&status);
+    let told = reasons.iter().filter(|it| it.raises_alert(false)).map(|it| it.code.as_str());
+    assert_eq!((health, Vec::from_iter(told)), (Healthy, vec!["evidence", "banned"]));
 }

@@ -18,6 +18,9 @@ pub struct ReasonKind {
     pub alert: AlertKind,
     /// Whether the alert is sent at once. Otherwise the reason must last for a while.
     pub is_urgent: bool,
+    /// Whether the reason often comes and goes by itself. Its alert then waits for an hour, and has
+    /// no all-clear.
+    pub is_unsteady: bool,
     /// Whether a dead internet connection cannot be the cause.
     pub is_local: bool,
     /// Whether the reason is about the whole network, so that every node gives it.
@@ -202,6 +205,11 @@ impl ReasonKind {
         self
     }
 
+    pub(super) const fn unsteady(mut self) -> ReasonKind {
+        self.is_unsteady = true;
+        self
+    }
+
     pub(super) const fn local(mut self) -> ReasonKind {
         self.is_local = true;
         self
@@ -242,6 +250,7 @@ pub(super) const fn row(health: Health, code: &'static str, title: &'static str)
         meaning: "",
         alert: AlertKind::Trouble,
         is_urgent: false,
+        is_unsteady: false,
         is_local: false,
         is_about_network: false,
         stops_seals: false,

@@ -1,12 +1,14 @@
 //! The rows about what an owner should look after although the node works. All are hints, since
 //! the updater would otherwise blame a new version for a hot summer.
 //!
-//! The shell finds those about the machine. Their codes are the subjects of `hypernode check`.
+//! The shell finds those about the machine. `hypernode check` warns of the same things.
 
 use super::kind::AlertKind::{Clock, Disk, Update};
-use super::kind::{ReasonKind, task, warning};
+use super::kind::{ReasonKind, suggestion, task, warning};
+use crate::contract::note::Ruling;
 use crate::report::facts::Facts;
 use crate::types::clock::words;
+use crate::types::name::title;
 
 /// A clock that differs by more than this from those of the peers is worth a warning.
 const CLOCK_OFFSET_MS_MAX: u64 = 2_000;
@@ -84,6 +86,76 @@ pub(super) const SIGNATURE_REFUSED: ReasonKind =
         .check(refused_signature_hint)
         .alerts()
         .local();
+
+pub(super) const EVIDENCE: ReasonKind = suggestion("evidence", "A board has signed twice")
+    .when("the node has proof that a friend, or its own key, has signed two conflicting things")
+    .check(evidence_hint)
+    .alerts()
+    .local();
+
+pub(super) const SEAL_CONFLICT: ReasonKind = suggestion(
+    "seal_conflict",
+    "The voters have contradicted themselves",
+)
+.when("the node has seen a second certificate for a seal, and has not halted")
+.advice(
+    "This board has kept its own history. If nobody has recovered the network, keys may be stolen.",
+)
+.check(seal_conflict_hint)
+.alerts()
+.local();
+
+pub(super) const BANNED: ReasonKind = suggestion("banned", "This board has shut another node out")
+    .when("a peer is banned. On a public network that is routine, and is left out")
+    .advice("That node has broken the rules. If it is a member's, it may need an update.")
+    .check(ban_hint)
+    .alerts_friends()
+    .unsteady()
+    .local();
+
+pub(super) const PERMISSIONS: ReasonKind =
+    warning("permissions", "Files of this board have wrong permissions")
+        .when("others may read the key, or the node's files or directories are not its own to use")
+        .advice(
+            "It may not start again. Make a backup, and have whoever changed its files undo that.",
+        )
+        .alerts()
+        .local();
+
+pub(super) const KEY_DAMAGED: ReasonKind =
+    warning("key_damaged", "The key on this board's card is damaged")
+        .when("the key file of the running node is missing or cannot be read")
+        .advice(
+            "Download a backup now, while the board still runs. Its next start needs that backup.",
+        )
+        .event(Disk)
+        .alerts()
+        .local();
+
+/// A holder can do nothing about a stranger's offence.
+fn evidence_hint(Facts { status, .. }: &Facts) -> Option<String> {
+    let offence = status
+        .evidence
+        .iter()
+        .find(|it| status.ledger.is_none() || it.offender == status.address)?;
+    let who = title(offence.offender_name, &offence.offender);
+    Some(format!(
+        "the key of {who} has contradicted itself. Its owner must make sure that no second board has it"
+    ))
+}
+
+fn seal_conflict_hint(Facts { status, .. }: &Facts) -> Option<String> {
+    let conflict = status.seal_conflicts.iter().find(|it| it.ruling != Ruling::Halts)?;
+    Some(format!(
+        "the voters have also certified another seal {}, which this node ignores",
+        conflict.index
+    ))
+}
+
+fn ban_hint(Facts { status, .. }: &Facts) -> Option<String> {
+    let text = "a peer is banned for breaking the rules; `hypernode peers` says why";
+    (status.ledger.is_none() && status.peers.banned > 0).then(|| text.to_owned())
+}
 
 /// If a server has set our clock, the others are wrong. A large offset is the reason `clock`.
 fn clock_hint(Facts { status, .. }: &Facts) -> Option<String> {

@@ -15,8 +15,16 @@ use crate::units::duration::words;
 use crate::units::number::format_count;
 
 /// The health reasons about things that `check` measures by itself.
-const CHECKED_REASONS: [&str; 6] =
-    ["disk", "temperature", "power", "memory", "open_files", "clock_differs"];
+const CHECKED_REASONS: [&str; 8] = [
+    "disk",
+    "temperature",
+    "power",
+    "memory",
+    "open_files",
+    "clock_differs",
+    "permissions",
+    "key_damaged",
+];
 /// A larger offset from the peers' clocks is a warning.
 const CLOCK_OFFSET_WARN_MS: u64 = 2_000;
 
