@@ -24,6 +24,7 @@ use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::config::Layers;
 use crate::base::text::output::print_stderr;
+use crate::shell::disk::repair_request;
 use crate::shell::driver::AfterStop;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::host::process::{Control, ControlSignals};
@@ -39,7 +40,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// A full or failing disk may recover without the owner, so the node is tried again after this.
 const DISK_RETRY_MS: u64 = 60_000;
 
-/// Fails on damage with which the node would start, but as another node or with an empty chain.
+/// Fails on damage with which the node would start, but as another node or without all its chain.
 pub(crate) fn refuse_silent_damage(config: &Path, layers: &Layers) -> Result<(), Failure> {
     if let Some((path, _)) = LastGood::read(config).damaged_files(config).first() {
         let message = format!("{} is damaged or cut off", path.display());
@@ -47,8 +48,9 @@ pub(crate) fn refuse_silent_damage(config: &Path, layers: &Layers) -> Result<(),
             format!("correct it; if it is right, delete {}", LastGood::path(config).display());
         return Err(Failure::new(Exit::Configuration, "configuration", message).action(action));
     }
-    if damage::is_database_emptied(layers) {
-        let message = format!("the database in {} is empty", layers.data_dir().display());
+    if repair_request::take(&layers.data_dir()) || damage::is_database_emptied(layers) {
+        let message =
+            format!("the database in {} is damaged or empty", layers.data_dir().display());
         return Err(Failure::new(Exit::Damaged, "database", message)
             .action("move its folder `chain` away, and start again"));
     }

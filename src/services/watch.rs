@@ -130,6 +130,7 @@ impl WatchService {
         print: Print,
     ) -> CommandResult {
         let mut poller = Poller::new(api, config);
+        poller.has_unreported_loss = self.memory.was_lost;
         poller.down_monitors.take_if(|_| self.worker.is_some());
         loop {
             let request = self.prepare_poll();

@@ -18,6 +18,7 @@ pub(crate) mod login_file;
 pub mod mount;
 pub(super) mod path;
 pub(crate) mod publishers;
+pub(crate) mod repair_request;
 pub(crate) mod restore_file;
 pub(crate) mod settings;
 pub mod sign_state_file;

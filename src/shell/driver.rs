@@ -83,6 +83,8 @@ pub(crate) struct Launch {
     pub fallback_worker: Option<FallbackWorker>,
     pub recorder: Option<Recorder>,
     pub change_files: Option<Box<dyn ChangeFiles>>,
+    /// Whether a start that fails leads to the page with the repairs.
+    pub offers_repair: bool,
 }
 
 impl Launch {
@@ -96,6 +98,7 @@ impl Launch {
             fallback_worker: None,
             recorder: None,
             change_files: None,
+            offers_repair: false,
         }
     }
 }
@@ -149,6 +152,7 @@ pub(crate) async fn drive_node(
     driver.apps.start(&executor, &driver.api.service.handle, launch.store, launch.fallback_worker);
     let service = Rc::clone(&driver.api.service);
     service.change.files.replace(launch.change_files);
+    service.change.offers_repair.set(launch.offers_repair);
     let own_monitors = driver.apps.own_monitors_reader();
     let changing = executor.spawn(async move { node_change::work(&service, own_monitors).await });
     let why = driver.run_until_stopped().await;

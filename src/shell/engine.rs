@@ -7,6 +7,7 @@
 //!
 //! May import: `host`, `telemetry`, `disk`.
 
+use std::cell::Cell;
 use std::collections::VecDeque;
 use std::fmt;
 use std::rc::Rc;
@@ -18,7 +19,7 @@ use hypernode_core::contract::note::Note;
 use hypernode_core::contract::tables::Reader;
 use hypernode_core::internal::homes::line::HomeLine;
 use hypernode_core::internal::report::facts::{BoardFacts, Facts};
-use hypernode_core::internal::report::health::{Reason, Verdict};
+use hypernode_core::internal::report::health::{Health, Reason, Verdict};
 use hypernode_core::internal::report::judge::judge;
 use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::internal::trust::list_number;
@@ -107,6 +108,9 @@ pub struct Engine {
     trace: MessageTrace,
     /// The seat of the last core whose storage has failed.
     last_seat: Option<Seat>,
+    /// Whether a read or a write has met damage in the database. It stays set, since a reopened core
+    /// runs well until it needs the same page again.
+    has_found_damage: Cell<bool>,
     /// What the tasks beside the core have found. `judge` adds the state of the line.
     pub(crate) board: BoardFacts,
     /// The verdicts about lines and power. They outlast a core that is reopened.
@@ -180,6 +184,7 @@ impl Engine {
             recorder,
             trace: MessageTrace::default(),
             last_seat: None,
+            has_found_damage: Cell::new(false),
             board: BoardFacts::default(),
             line: HomeLine::default(),
             tally: TurnTally::default(),
@@ -312,7 +317,7 @@ impl Engine {
         self.trace.record_sealed_height(now.wall, node.sealed_height());
         // When a read failed, the core saw nothing there and decided by that: these effects must
         // not happen.
-        if let Err(error) = reader.finish() {
+        if let Err(error) = reader.finish().inspect_err(|it| self.note_damage(it)) {
             self.fail(now, &error, error.action());
             return StepOutcome::core_failed();
         }
@@ -414,7 +419,7 @@ impl Engine {
 
     /// Performs a write to the store. If it fails, the core and its remaining outputs are dropped.
     fn write(&mut self, now: Now, write: impl FnOnce(&mut Store) -> Result<(), StoreError>) {
-        match write(&mut self.parts.store) {
+        match write(&mut self.parts.store).inspect_err(|it| self.note_damage(it)) {
             Ok(()) => crash::point(),
             Err(error) => self.fail(now, &error, error.action()),
         }
@@ -489,7 +494,18 @@ impl Engine {
     pub fn read<T>(&self, read: impl FnOnce(&dyn Reader) -> T) -> Result<T, StoreError> {
         let reader = self.parts.store.reader();
         let value = read(&reader);
-        reader.finish().map(|()| value)
+        reader.finish().inspect_err(|it| self.note_damage(it)).map(|()| value)
+    }
+
+    /// Whether this process has met damage in the database.
+    pub(crate) fn has_found_damage(&self) -> bool {
+        self.has_found_damage.get()
+    }
+
+    fn note_damage(&self, error: &StoreError) {
+        if matches!(error, StoreError::Damaged { .. }) {
+            self.has_found_damage.set(true);
+        }
     }
 
     /// Our public key, which is known also while the core is down.
@@ -538,7 +554,7 @@ impl Engine {
 
     fn install_core(&mut self, node: Node) {
         self.supervisor.run(node);
-        self.board.problems.retain(|it| it.code != "disk_read_only");
+        self.board.problems.retain(|it| it.health != Health::StorageFailed);
         self.tally.on_core_reopened();
         self.inputs.start_over(self.last_record.number());
         self.disk_monitor.reset_reported();
@@ -609,7 +625,13 @@ impl Engine {
                 log::info!("the node goes on");
                 self.install_core(node);
             }
-            Err(error) => self.fail(now, &error, error.action()),
+            Err(error) => {
+                match &error {
+                    EngineError::Store(error) => self.note_damage(error),
+                    EngineError::Core(OpenError::Damaged(_)) => self.has_found_damage.set(true),
+                }
+                self.fail(now, &error, error.action());
+            }
         }
     }
 }

@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use hypernode_core::internal::report::health::Reason;
+use hypernode_core::internal::report::health::{Health, Reason};
 use hypernode_core::types::clock::{Now, Timestamp, words};
 use hypernode_core::types::text::plain;
 
@@ -24,6 +24,14 @@ pub(crate) fn find_storage_problems(engine: &Engine, dir: Option<&Path>, now: No
     let push = dir.and_then(ArchiveState::read).and_then(|it| archive_push_problem(&it, now));
     let disk = (engine.node().is_err() && dir.is_some_and(is_read_only)).then(read_only_problem);
     engine.journal_problem().into_iter().chain(push).chain(disk).collect()
+}
+
+/// Damage that the running node has met. It is only a hint while the core can do without that part.
+pub(crate) fn find_database_damage(engine: &Engine) -> Option<Reason> {
+    let text =
+        "the database is damaged. Restart the board on its page, which then offers the repair";
+    let health = if engine.node().is_ok() { Health::Healthy } else { Health::StorageFailed };
+    engine.has_found_damage().then(|| Reason { health, ..Reason::new("database_damaged", text) })
 }
 
 fn read_only_problem() -> Reason {

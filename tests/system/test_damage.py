@@ -6,6 +6,7 @@ The first test finds the files by listing the board's directory, so it covers th
 import contextlib
 import http.client
 import json
+import re
 import shutil
 
 import pytest
@@ -238,3 +239,24 @@ def test_lone_board_that_tries_to_fetch_its_chain_is_not_healthy(network):
     wait("ten rounds", 90, lambda: card.do("/v1/status")["uptime_ms"] > 30_000)
     status = card.do("/v1/status")
     assert (status["health"] == "healthy", status["seal"]["index"]) == (False, 0)
+
+
+def test_damage_that_a_running_node_finds_leads_to_the_repair(network):
+    card, _ = lone_board(network)
+    card.back_up()
+    text = "a record that the card forgets"
+    run(*card.command("write", text))
+    # A stop moves the journal into the database.
+    card.stop()
+    card.start()
+    card.wait_for_health()
+    with (card.directory / DATABASE).open("r+b") as file:
+        for found in re.finditer(text.encode(), file.read()):
+            file.seek(found.start())
+            file.write(bytes(len(text)))
+    card.ask("/v1/records")
+    wait("the reason", 30, lambda: "database_damaged" in [it["code"] for it in card.ask("/overview")["reasons"]])
+    card.do("/v1/node", {"action": "restart"})
+    wait("the buttons", 60, lambda: card.ask("/rescue").get("trouble"))
+    assert repair(card, DATABASE, is_alone=True) == "new_network"
+    card.wait_for_health()

@@ -473,6 +473,15 @@ const REASONS: &[ReasonKind] = &[
         .when("the node has stopped its work, and its disk is read-only. `storage` is given too")
         .event(Disk)
         .alerts_at_once(),
+    warning("database_damaged", "The database of this board is damaged")
+        .when(
+            "a node with `--rescue` has [met damage](../operate/damaged-card.md) while it ran. It is \
+             `storage_failed` while the damage stops its work",
+        )
+        .advice("Restart the board on its page, which then offers the repair.")
+        .link("Restart and repair", "#/settings/restart")
+        .event(Disk)
+        .alerts_at_once(),
     warning("file_damaged", "The card of this board may be wearing out")
         .when("a [small file was damaged](../operate/storage.md#when-a-small-file-is-damaged)")
         .event(Disk)

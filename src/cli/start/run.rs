@@ -116,6 +116,7 @@ impl Run {
             store: Some(kv_store_command(&layers, settings.etcd_listen, settings.log.general)),
             fallback_worker: fallback_worker(&layers, &settings.data_dir),
             recorder: self.recorder()?,
+            offers_repair: self.rescue && layers.http().is_ok_and(|it| it.is_some()),
             change_files: Some(Box::new(Preparer::new(layers, &settings))),
             ..Launch::new(settings.clone(), Timestamp::from_secs(built))
         };

@@ -23,7 +23,7 @@ use crate::services::alerts::message::{Event, Message};
 use crate::services::alerts::outbox::Outbox;
 use crate::services::alerts::wording::{Board, PastOutage, Wording, test_text};
 use crate::shell::disk::json_file;
-use crate::shell::disk::small_file::SmallFile;
+use crate::shell::disk::small_file::{Contents, SmallFile, set_aside};
 
 /// Problems that may end by themselves are reported only after this many seconds.
 const ALERT_GRACE_SECONDS: u64 = 120;
@@ -52,6 +52,9 @@ pub(crate) struct Memory {
     written: String,
     #[serde(skip)]
     is_unwritable: bool,
+    /// Whether the file was damaged beyond repair when this process started.
+    #[serde(skip)]
+    pub(super) was_lost: bool,
     /// The conditions that have been reported and still hold, by event and subject.
     said: BTreeMap<String, Condition>,
     /// When each current condition was first seen, in seconds since the service has started.
@@ -99,9 +102,17 @@ impl Memory {
                 .action("give --remember another name"));
         }
         // With a lost file we start anew, and report again what is still the case.
-        let mut memory: Memory = saved.read_or_default(json_file::parse).map_err(|error| {
+        let contents = saved.read(json_file::parse).map_err(|error| {
             file::io_failure("file", format!("{} cannot be read", path.display()), &error)
         })?;
+        let mut memory = match contents {
+            Contents::Valid(memory) => memory,
+            Contents::Missing => Memory::default(),
+            Contents::Lost => {
+                set_aside(path);
+                Memory { was_lost: true, ..Memory::default() }
+            }
+        };
         if memory.owner.contacts.is_empty() {
             memory.owner.contacts.extend(memory.contact.clone());
         }

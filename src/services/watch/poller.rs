@@ -28,6 +28,8 @@ pub(super) struct Poller {
     config: Option<PathBuf>,
     /// `None` if a worker's alerts would say the same.
     pub down_monitors: Option<DownMonitors>,
+    /// Whether the node has yet to learn that our memory was damaged.
+    pub has_unreported_loss: bool,
     uplink: Uplink,
     /// Whether the node answered the last poll. `None` before the first.
     has_answered: Option<bool>,
@@ -58,6 +60,7 @@ impl Poller {
             api,
             config,
             down_monitors: Some(DownMonitors::default()),
+            has_unreported_loss: false,
             uplink: Uplink::default(),
             has_answered: None,
             isolation: IsolationLevel::None,
@@ -81,6 +84,11 @@ impl Poller {
             }
             (_, answer) => answer,
         };
+        if self.has_unreported_loss && answer.is_ok() {
+            let report = self.api.post("/v1/watch?memory_lost=1", &WatchOrder::default());
+            // A node up to 0.4.0 does not know this option.
+            self.has_unreported_loss = report.is_err_and(|it| !it.has_code("bad_query"));
+        }
         let mut facts = PollFindings::gather(&self.api, self.config.as_deref(), answer);
         // The node may have reconnected between two requests of this poll, so the previous poll
         // counts too.

@@ -1,20 +1,20 @@
 //! The history of a node's status: one row for each hour of the last year.
 //!
-//! The file is a ring buffer with one entry for each hour. Nothing is flushed: a power cut may lose
+//! The file is a ring buffer with one entry for each hour. No row is flushed: a power cut may lose
 //! the newest row, and a checksum detects a torn one.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self};
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::codec;
 use hypernode_core::types::hash::hash;
 
-use super::file_permissions;
+use super::{directory, small_file};
 use crate::documents::HistoryRow;
-use crate::shell::disk::file_io::if_found;
+use crate::shell::disk::file_io::{if_found, read_up_to};
 
 /// The hours of a leap year.
 pub(crate) const HOURS_KEPT: u64 = 366 * 24;
@@ -43,17 +43,36 @@ impl HistoryFile {
         let mut bytes = codec::encode(row);
         // Realistic counts always fit. A longer row would be cut off, and skipped when read.
         bytes.resize(ENTRY_BYTES - CHECKSUM_BYTES, 0);
-        let file = OpenOptions::new()
-            .write(true)
-            .create(true)
-            .truncate(false)
-            .mode(0o600)
-            .open(&self.path)?;
-        file_permissions::give(&file, &self.path);
-        file.write_all_at(
-            &[&checksum(&bytes)[..], &bytes].concat(),
-            file_offset_of_hour(row.at.0 / HOUR_MS),
-        )
+        let entry = [&checksum(&bytes)[..], &bytes].concat();
+        let offset = file_offset_of_hour(row.at.0 / HOUR_MS);
+        match if_found(OpenOptions::new().write(true).open(&self.path))? {
+            Some(file) => file.write_all_at(&entry, offset),
+            // Neither a power cut nor a full disk may leave an empty file, which counts as damaged.
+            None => directory::replace(&self.path, |file| file.write_all_at(&entry, offset)),
+        }
+    }
+
+    /// Sets a damaged file aside, so that the loss is reported, and keeps its intact rows.
+    ///
+    /// Hours in which the node did not run are zeros. But the file grows only by a row, so it must
+    /// end in one.
+    pub(crate) fn repair(&self) -> io::Result<()> {
+        let Some(file) = if_found(File::open(&self.path))? else { return Ok(()) };
+        let bytes = read_up_to(file, HOURS_KEPT * ENTRY_BYTES as u64)?;
+        let entries = || bytes.chunks(ENTRY_BYTES);
+        if entries().next_back().is_some_and(is_intact)
+            && entries().all(|it| it == [0; ENTRY_BYTES] || is_intact(it))
+        {
+            return Ok(());
+        }
+        small_file::set_aside(&self.path);
+        let mut intact = (0..).zip(entries()).filter(|(_, entry)| is_intact(entry)).peekable();
+        if intact.peek().is_none() {
+            return Ok(());
+        }
+        directory::replace(&self.path, |file| {
+            intact.try_for_each(|(hour, entry)| file.write_all_at(entry, file_offset_of_hour(hour)))
+        })
     }
 
     /// Reads the rows of the `hours` hours that end with that of `last`, the oldest first.
@@ -73,6 +92,10 @@ impl HistoryFile {
 
 fn file_offset_of_hour(hour: u64) -> u64 {
     hour % HOURS_KEPT * ENTRY_BYTES as u64
+}
+
+fn is_intact(entry: &[u8]) -> bool {
+    entry.len() == ENTRY_BYTES && entry[..CHECKSUM_BYTES] == checksum(&entry[CHECKSUM_BYTES..])
 }
 
 fn checksum(bytes: &[u8]) -> [u8; CHECKSUM_BYTES] {
@@ -103,6 +126,31 @@ mod tests {
         let file = OpenOptions::new().write(true).open(&history.path).unwrap();
         file.write_all_at(&[9], file_offset_of_hour(end) + 16).unwrap();
         assert_eq!(history.read(row(end).at, 3).unwrap(), [row(end - 2)]);
+    }
+
+    #[test]
+    fn damaged_file_is_set_aside_once_and_its_intact_rows_stay() {
+        let count_rows_after = |harm: fn(&mut Vec<u8>)| {
+            let dir = tempfile::tempdir().unwrap();
+            let history = HistoryFile::in_dir(dir.path());
+            for at in [1, 8, 9].map(|hour| Timestamp(hour * HOUR_MS)) {
+                history.write(&HistoryRow { at, ..HistoryRow::default() }).unwrap();
+            }
+            let finds_damage = || {
+                history.repair().unwrap();
+                std::fs::remove_file(small_file::Damage::Lost.remains_of(&history.path)).is_ok()
+            };
+            assert!(!finds_damage());
+            let mut bytes = std::fs::read(&history.path).unwrap();
+            harm(&mut bytes);
+            std::fs::write(&history.path, bytes).unwrap();
+            assert_eq!([finds_damage(), finds_damage()], [true, false]);
+            history.read(Timestamp(9 * HOUR_MS), 10).unwrap().len()
+        };
+        assert_eq!(count_rows_after(Vec::clear), 0);
+        assert_eq!(count_rows_after(|it| it.fill(0)), 0);
+        assert_eq!(count_rows_after(|it| it.truncate(it.len() / 2)), 1);
+        assert_eq!(count_rows_after(|it| it[ENTRY_BYTES] ^= 1), 2);
     }
 
     #[test]

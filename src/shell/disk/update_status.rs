@@ -2,6 +2,7 @@
 //! read it and cannot write it. The updater itself never reads it.
 
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use hypernode_core::types::clock::Timestamp;
@@ -46,6 +47,12 @@ pub(crate) struct RejectedUpdate {
 }
 
 impl UpdateStatus {
+    /// A damaged file still shows by its date when the updater has run. The next run replaces it.
+    pub(crate) fn of_damaged_file(dir: &Path) -> UpdateStatus {
+        let seconds = dir.join(FILE).metadata().ok().and_then(|it| it.mtime().try_into().ok());
+        UpdateStatus { checked_at: seconds.map(Timestamp::from_secs), ..UpdateStatus::default() }
+    }
+
     /// Reads the file in `dir`. It is empty if the updater has never run.
     pub(crate) fn read(dir: &Path) -> io::Result<UpdateStatus> {
         match read_with_metadata(&dir.join(FILE))? {

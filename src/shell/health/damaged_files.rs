@@ -20,8 +20,10 @@ const WARNING_MS: u64 = DAY_MS;
 /// How often the files that are seldom needed are read, so that damage is found early.
 const READ_INTERVAL_MS: u64 = 60_000;
 const NOTHING_LOST: &str = "It was repaired, and nothing is lost";
-/// The files of the data directory, and what the loss of each means for the owner.
-const FILES: [(&str, &str); 14] = [
+const WATCHER_FILE: &str = "watch.json";
+/// The files of the data directory, and what the loss of each means for the owner. Caches that are
+/// made again in full, such as `ledger.summary`, are not listed.
+const FILES: [(&str, &str); 15] = [
     ("settings.json", "Your settings are lost, so enter your contact for alerts again"),
     ("login.json", "The password is lost, and \"Log in\" in the manual says how to set a new one"),
     ("tokens.json", "All logins have ended, so log in again and give your programs new tokens"),
@@ -29,7 +31,8 @@ const FILES: [(&str, &str); 14] = [
     ("restore.json", "The restore cannot be finished, so restore your backup again"),
     ("members-to-drop.json", "Vote again to remove the members that are gone"),
     ("watched.json", NOTHING_LOST),
-    ("watch.json", "You may get some alerts a second time"),
+    (WATCHER_FILE, "You may miss some alerts, or get them a second time"),
+    ("status.history", "Some of the board's figures from past hours are lost"),
     ("archive-state.json", "The time of the last push to the archive is lost"),
     ("line/verdicts.json", "The causes of past outages are lost"),
     ("line/mark", "The cause of the last outage may be lost"),
@@ -48,9 +51,16 @@ pub(crate) struct DamagedFiles {
     /// The remains that were recent when we first saw them, and when their warnings end. Their
     /// dates alone would not do, since a board's clock jumps soon after its start.
     seen: Vec<(PathBuf, Monotonic)>,
+    /// When the warning ends about a loss that the watcher has reported.
+    watcher_warning_end: Monotonic,
 }
 
 impl DamagedFiles {
+    /// The package's watcher keeps its memory where the node cannot look, so it reports a loss.
+    pub(crate) fn note_watcher_loss(&mut self, now: Monotonic) {
+        self.watcher_warning_end = now.plus(WARNING_MS);
+    }
+
     /// One reason for all recent damage. It leaves the node healthy, so it fails no update's trial.
     pub(crate) fn find_problem(
         &mut self,
@@ -71,7 +81,8 @@ impl DamagedFiles {
             let path = dir.join(name);
             let remains = Damage::Lost.remains_of(&path);
             let awaits_owner = MADE_BY_OWNER.contains(name) && remains.exists() && !path.exists();
-            let is_lost = self.is_recent(remains, now) || awaits_owner;
+            let is_reported = *name == WATCHER_FILE && now.mono < self.watcher_warning_end;
+            let is_lost = self.is_recent(remains, now) || awaits_owner || is_reported;
             losses.extend(Some(*loss).filter(|it| is_lost && *it != NOTHING_LOST));
             is_any_damaged |= self.is_recent(Damage::Repaired.remains_of(&path), now) || is_lost;
         }

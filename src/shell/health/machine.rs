@@ -103,7 +103,8 @@ fn find_system_problems(updater_dir: &Path, now: Timestamp) -> Vec<Reason> {
         .filter(|it| it.ends_soon(now))
         .map(|it| Reason::new("system", it.sentence()));
     let uptime_ms = u64::try_from(sysinfo().uptime).unwrap_or_default() * 1000;
-    let status = UpdateStatus::read(updater_dir).unwrap_or_default();
+    let status = UpdateStatus::read(updater_dir)
+        .unwrap_or_else(|_| UpdateStatus::of_damaged_file(updater_dir));
     let are_wanted = match status.policy.as_deref() {
         Some(policy) => matches!(policy, "auto" | "notify"),
         None => Path::new(TRUSTED_FILE).exists(),

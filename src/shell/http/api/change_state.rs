@@ -46,6 +46,8 @@ pub(crate) struct NodeChange {
     pub is_restart_due: Cell<bool>,
     /// Whether another node takes our place at that restart.
     pub is_starting_over: Cell<bool>,
+    /// Whether a start that fails leads to the page with the repairs.
+    pub offers_repair: Cell<bool>,
     pub(super) progress: RefCell<ChangeProgress>,
     /// The members to go on without. Empty for any other change.
     pub(super) gone: RefCell<Vec<String>>,
@@ -95,6 +97,7 @@ impl NodeChange {
             files: RefCell::default(),
             is_restart_due: Cell::default(),
             is_starting_over: Cell::default(),
+            offers_repair: Cell::default(),
             progress: RefCell::new(ChangeState::Idle.into()),
             gone: RefCell::default(),
             may_skip_monitors: Cell::default(),

@@ -60,6 +60,9 @@ impl StatusHistory {
     pub(crate) fn new(context: &ApiContext, data_dir: Option<&Path>) -> StatusHistory {
         let (delays, now) = (SealDelays::default(), context.clock.now());
         let last = Counters::now(now.mono, delays);
+        if let Some(Err(error)) = data_dir.map(|dir| HistoryFile::in_dir(dir).repair()) {
+            log::warn!("the history of the status cannot be checked or repaired: {error}");
+        }
         StatusHistory {
             data_dir: data_dir.map(Path::to_owned),
             last,

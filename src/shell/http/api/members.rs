@@ -99,6 +99,9 @@ pub(crate) fn serve_absent_members(request: &ApiRequest<'_>) -> ApiResult {
 /// must send.
 pub(crate) async fn poll_outage_alerts(request: &ApiRequest<'_>) -> ApiResult {
     let mut order: WatchOrder = request.parse_json_body("bad_watch")?;
+    if request.query.number("memory_lost") > Some(0) {
+        request.service.damaged_files.borrow_mut().note_watcher_loss(request.now().mono);
+    }
     if let Some(report) = order.sending.take() {
         ask_core(request.context(), Request::Sending(Box::new(report))).await?;
     }

@@ -25,9 +25,9 @@ use super::request::ApiRequest;
 use super::{ApiError, ApiState, members};
 use crate::documents::{Invitation, find_member};
 use crate::shell::disk::backup_file::CarriedMonitor;
-use crate::shell::disk::json_file;
 use crate::shell::disk::restore_file::PendingRestore;
 use crate::shell::disk::small_file::SmallFile;
+use crate::shell::disk::{json_file, repair_request};
 
 /// A file in the data directory, with the members that are gone and lack our vote to drop them.
 pub(crate) const MEMBERS_TO_DROP_FILE: &str = "members-to-drop.json";
@@ -117,7 +117,11 @@ pub(super) async fn begin(request: &ApiRequest<'_>) -> ApiResult {
             change.may_skip_monitors.set(true);
             return show(request);
         }
-        NodeAction::Restart => change.files().map(|_| (ChangeState::Restarting, Vec::new()))?,
+        NodeAction::Restart => {
+            change.files()?;
+            ask_for_repair(request)?;
+            (ChangeState::Restarting, Vec::new())
+        }
         NodeAction::Cancel => change.files()?.cancel().map(|()| (ChangeState::Idle, Vec::new()))?,
     };
     change.progress.replace(state.into());
@@ -126,6 +130,14 @@ pub(super) async fn begin(request: &ApiRequest<'_>) -> ApiResult {
     // If the channel is full, the task wakes anyway.
     let _ = change.wake.0.try_send(());
     show(request)
+}
+
+/// A start reads little of the database, and might not meet the damage that this process has met.
+fn ask_for_repair(request: &ApiRequest<'_>) -> Result<(), ApiError> {
+    let is_needed =
+        request.service.change.offers_repair.get() && request.engine().has_found_damage();
+    let dir = request.handle.data_dir.as_deref().filter(|_| is_needed);
+    dir.map_or(Ok(()), repair_request::leave).map_err(disk_error)
 }
 
 async fn take_wish(

@@ -128,7 +128,8 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         get("/v1/watch", Read, Sync(members::serve_absent_members))
             .summary("Who is away, and who tells this node's owner"),
         post("/v1/watch", Write, Async(|it| Box::pin(members::poll_outage_alerts(it))))
-            .summary("The same for a program that writes to owners, with what it is to write"),
+            .summary("The same for a program that writes to owners, with what it is to write")
+            .numeric_options(&["memory_lost"]),
         get("/v1/invitations/{key}", Write, Sync(invitations::sign_for_key))
             .summary("Sign an invitation, without remembering it"),
         get("/v1/invitations", Read, Sync(invitations::list))

@@ -53,7 +53,7 @@ pub(crate) struct ApiState {
     pub apps: Vec<AppRoutes>,
     /// Where the updater leaves its status.
     pub updater_dir: PathBuf,
-    damaged_files: RefCell<health::DamagedFiles>,
+    pub(super) damaged_files: RefCell<health::DamagedFiles>,
     /// `None` if another program embeds the node, and looks after the machine.
     pub machine: RefCell<Option<MachineHealth>>,
     tokens: Option<TokenFile>,
@@ -149,6 +149,9 @@ impl ApiState {
             self.handle.data_dir.as_deref(),
             now,
         ));
+        if self.change.offers_repair.get() {
+            problems.extend(health::find_database_damage(&engine));
+        }
         problems.extend(self.handle.address_warning.borrow().clone());
         problems.extend(self.handle.absence_causes.borrow().blocked_port.clone());
         if let Some(dir) = &self.handle.data_dir {
