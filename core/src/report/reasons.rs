@@ -45,6 +45,12 @@ impl ReasonKind {
     }
 }
 
+/// Whether the reason with this code often comes and goes by itself. Its alert then waits for an
+/// hour, and has no all-clear.
+pub fn is_unsteady(code: &str) -> bool {
+    ReasonKind::of(code).is_unsteady
+}
+
 /// Why no seal can be expected at present, if that is so.
 pub fn why_no_seal(verdict: &Verdict) -> Option<&str> {
     let mut causes = ReasonKind::all().iter().filter(|kind| kind.stops_seals);

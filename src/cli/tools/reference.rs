@@ -6,7 +6,7 @@ use std::fmt::Write;
 use std::path::Path;
 
 use hypernode_core::internal::report::health::Reason;
-use hypernode_core::internal::report::reasons::ReasonKind;
+use hypernode_core::internal::report::reasons::{ReasonKind, is_unsteady};
 
 use super::help::GROUPS;
 use super::tree;
@@ -62,11 +62,11 @@ fn health_page() -> String {
          `status` adds names, figures and commands to what the page says.\n\n\
          | code | health | alert | when | the page says |\n|---|---|---|---|---|\n"
     );
-    for ReasonKind { code, health, meaning, is_urgent, is_unsteady, .. } in ReasonKind::all() {
+    for ReasonKind { code, health, meaning, is_urgent, .. } in ReasonKind::all() {
         assert!(!meaning.is_empty(), "the row of {code} does not say when it is given");
         let reason = Reason::new(code, "");
         let event = event_of(&reason);
-        let wait = if *is_unsteady { ", after an hour" } else { "" };
+        let wait = if is_unsteady(code) { ", after an hour" } else { "" };
         let alert = match (reason.raises_alert(false), reason.raises_alert(true)) {
             (false, _) => "none".to_owned(),
             (true, false) => format!("`{event}`, among friends{wait}"),

@@ -10,7 +10,7 @@ use hypernode_core::contract::status::Duty;
 use hypernode_core::internal::homes::line::{LineState, VerdictKind};
 use hypernode_core::internal::report::health::{Health, Reason, Verdict};
 use hypernode_core::internal::report::holder::{HolderStatus, Stage};
-use hypernode_core::internal::report::reasons::{AlertKind, ReasonKind};
+use hypernode_core::internal::report::reasons::{AlertKind, ReasonKind, is_unsteady};
 use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::internal::report::turns::PastTurn;
 use hypernode_core::types::clock::Timestamp;
@@ -143,8 +143,7 @@ impl Condition {
 
     /// Whether the condition is a reason that often comes and goes by itself.
     pub(super) fn is_unsteady(&self) -> bool {
-        self.event == Event::Trouble
-            && ReasonKind::of(self.subject.as_deref().unwrap_or_default()).is_unsteady
+        self.event == Event::Trouble && self.subject.as_deref().is_some_and(is_unsteady)
     }
 
     /// Whether the condition can come from members being out of reach.

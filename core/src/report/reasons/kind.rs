@@ -18,9 +18,8 @@ pub struct ReasonKind {
     pub alert: AlertKind,
     /// Whether the alert is sent at once. Otherwise the reason must last for a while.
     pub is_urgent: bool,
-    /// Whether the reason often comes and goes by itself. Its alert then waits for an hour, and has
-    /// no all-clear.
-    pub is_unsteady: bool,
+    /// Whether the reason often comes and goes by itself.
+    pub(super) is_unsteady: bool,
     /// Whether a dead internet connection cannot be the cause.
     pub is_local: bool,
     /// Whether the reason is about the whole network, so that every node gives it.
