@@ -255,7 +255,7 @@ def test_damage_that_a_running_node_finds_leads_to_the_repair(network):
             file.seek(found.start())
             file.write(bytes(len(text)))
     card.ask("/v1/records")
-    wait("the reason", 30, lambda: "database_damaged" in [it["code"] for it in card.ask("/overview")["reasons"]])
+    wait("the reason", 30, lambda: "database_damaged" in [it["code"] for it in card.do("/overview")["reasons"]])
     card.do("/v1/node", {"action": "restart"})
     wait("the buttons", 60, lambda: card.ask("/rescue").get("trouble"))
     assert repair(card, DATABASE, is_alone=True) == "new_network"

@@ -134,8 +134,7 @@ pub(super) async fn begin(request: &ApiRequest<'_>) -> ApiResult {
 
 /// A start reads little of the database, and might not meet the damage that this process has met.
 fn ask_for_repair(request: &ApiRequest<'_>) -> Result<(), ApiError> {
-    let is_needed =
-        request.service.change.offers_repair.get() && request.engine().has_found_damage();
+    let is_needed = request.service.find_repairable_damage(&request.engine()).is_some();
     let dir = request.handle.data_dir.as_deref().filter(|_| is_needed);
     dir.map_or(Ok(()), repair_request::leave).map_err(disk_error)
 }

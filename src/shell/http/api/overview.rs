@@ -90,13 +90,16 @@ pub(crate) fn serve_overview(request: &ApiRequest<'_>) -> ApiResult {
             )
         })
     };
-    let known = engine
-        .node()
-        .ok()
-        .zip(facts.as_ref())
-        .map(read)
-        .transpose()
-        .map_err(redact_storage_error)?;
+    let known = engine.node().ok().zip(facts.as_ref()).map(read).transpose();
+    let (known, verdict) = match (known, request.service.find_repairable_damage(&engine)) {
+        (Ok(known), _) => (known, verdict),
+        // The page needs an answer to show its button, even if the core can do without that part.
+        (Err(_), Some(damage)) => {
+            let health = Health::StorageFailed;
+            (None, Verdict { health, reasons: vec![Reason { health, ..damage }] })
+        }
+        (Err(error), None) => return Err(redact_storage_error(error)),
+    };
     let mut known = known.unwrap_or_else(|| OverviewDocument::without_database(network, now));
     let (version, verdict) = (env!("CARGO_PKG_VERSION"), visible_health(verdict, access));
     let verdict = ExplainedVerdict::new(verdict, network.source == Source::Ledger);

@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use hypernode_core::internal::report::health::Reason;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Height, Monotonic};
 use hypernode_core::types::point::SealRef;
@@ -20,6 +21,7 @@ use crate::documents::SharesDocument;
 use crate::settings::value::HttpPortConfig;
 use crate::shell::disk::tokens::TokenFile;
 use crate::shell::disk::update_status;
+use crate::shell::engine::Engine;
 use crate::shell::health;
 use crate::shell::health::machine::MachineHealth;
 use crate::shell::host::tasks::JobSupervisor;
@@ -149,9 +151,7 @@ impl ApiState {
             self.handle.data_dir.as_deref(),
             now,
         ));
-        if self.change.offers_repair.get() {
-            problems.extend(health::find_database_damage(&engine));
-        }
+        problems.extend(self.find_repairable_damage(&engine));
         problems.extend(self.handle.address_warning.borrow().clone());
         problems.extend(self.handle.absence_causes.borrow().blocked_port.clone());
         if let Some(dir) = &self.handle.data_dir {
@@ -166,6 +166,11 @@ impl ApiState {
         }
         engine.board.problems = problems;
         self.health_checked_at.set(now.mono);
+    }
+
+    /// The reason about a damaged database, if a restart would offer its repair.
+    pub(super) fn find_repairable_damage(&self, engine: &Engine) -> Option<Reason> {
+        health::find_database_damage(engine).filter(|_| self.change.offers_repair.get())
     }
 
     /// Like [`Self::refresh_health_problems`], unless that was done a moment ago.
