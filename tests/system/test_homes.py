@@ -9,9 +9,15 @@ The phones subscribe to a real ntfy server, so the test needs `micromamba`, or `
 Raspberry Pi, a board knows the time at once after a power cut, and has lost no unsynced write.
 """
 
+import contextlib
+import json
+import time
+
 import pytest
-from lib.home_story import Story
+from lib.home_story import AFTERMATH_SECONDS, Story
 from lib.homes import NAMES
+from lib.records import Api
+from lib.waiting import wait
 
 MAY_BE_OFF = "has not answered SINCE. The power or the internet may be off there."
 
@@ -78,3 +84,26 @@ def test_power_cut_just_after_a_new_address_is_told(network):
     story.new_addresses(story.founder)
     story.power_cut("ben")
     story.finish(texts_of_power_cut("ben"))
+
+
+def expect_one_message_each(story, words, seconds):
+    wait("the messages", seconds, lambda: all(story.phone(it, story.began) for it in story.boards), pause=3)
+    time.sleep(AFTERMATH_SECONDS)
+    for board in story.boards:
+        texts = story.phone(board, story.began)
+        assert [words in it for it in texts] == [True], texts
+
+
+def test_lost_forwarding_is_told_once_and_as_no_outage(network):
+    story = Story(network, 2)
+    story.founder.router.lose_forwarding()
+    expect_one_message_each(story, "power and internet work at both ends. Check the port forwarding", 300)
+
+
+def test_start_over_is_told_once(network):
+    story = Story(network, 2)
+    order = {"action": "start_over", "wish": {"network": "second", "name": "ben"}}
+    with contextlib.closing(Api(network, "ben")) as api:
+        api.request("POST", "/v1/node", json.dumps(order), {"Content-Type": "application/json"})
+        assert json.load(api.getresponse())["state"] == "working"
+    expect_one_message_each(story, "and gave up its place in the network", 480)

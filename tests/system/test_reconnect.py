@@ -136,6 +136,7 @@ def test_founder_that_is_restored_at_a_new_address_is_found(network):
 
 
 def test_node_that_restarts_does_not_repeat_its_letter(network):
+    """The letters of a roll call come later, have their own limits, and are not counted here."""
     homes = Homes(network, 2)
     anna, ben = homes.gather()
 

@@ -126,6 +126,13 @@ class Router(Machine):
         """Its owner forwards a port by hand."""
         self.sh(f"nft add rule inet filter prerouting iifname eth0 tcp dport {port} dnat ip to {ip}")
 
+    def lose_forwarding(self):
+        """It is reset to its factory settings. It also picks random ports now, so no hole can be punched."""
+        self.sh("nft flush chain inet filter prerouting")
+        self.sh("nft add rule inet filter prerouting jump prerouting_miniupnpd")
+        self.sh("nft insert rule inet filter postrouting meta nfproto ipv4 oifname eth0 masquerade fully-random")
+        self.forget_connections()
+
     def change_address(self):
         """Its provider gives it another IPv4 address. Packets to the old one are lost, and forwarded ports stay."""
         self.ip = str(ipaddress.ip_address(self.ip) + 256)

@@ -293,12 +293,13 @@ impl Task {
                 continue;
             }
             let next_recipient = || {
-                let mut search = self.search.borrow_mut();
-                search
-                    .take_recipient(self.now(), &hosts)
-                    .or_else(|| search.take_roll_call_recipient(self.now()))
+                let (mut search, now) = (self.search.borrow_mut(), self.now());
+                match search.take_recipient(now, &hosts) {
+                    Some(member) => Some((member, "its address")),
+                    None => Some((search.take_roll_call_recipient(now)?, "a sign of life")),
+                }
             };
-            while let Some(member) = next_recipient() {
+            while let Some((member, what)) = next_recipient() {
                 let pair = pairs.iter().find(|it| it.0 == member);
                 let Some(((_, pair), nonce)) = pair.zip(random::bytes().ok()) else { continue };
                 has_written.set(true);
@@ -308,7 +309,7 @@ impl Task {
                     call.on_written(self.now());
                 }
                 let name = display_name(self.handle.engine().names(), &member);
-                log::info!("{name} is missing, so this node has left its address at {server}");
+                log::info!("{name} is missing, so this node has left {what} at {server}");
             }
         }
     }
