@@ -198,10 +198,12 @@ impl Memory {
             let key = format!("{event} {}", subject.unwrap_or_default());
             let begun = before.get(&key).copied().unwrap_or(now);
             self.lasting.insert(key.clone(), begun);
-            let grace = match event {
-                Event::CutOff => CUT_OFF_GRACE_SECONDS,
-                _ if condition.is_unsteady() => UNSTEADY_GRACE_SECONDS,
-                _ => ALERT_GRACE_SECONDS,
+            let grace = if event == Event::CutOff {
+                CUT_OFF_GRACE_SECONDS
+            } else if condition.is_unsteady() {
+                UNSTEADY_GRACE_SECONDS
+            } else {
+                ALERT_GRACE_SECONDS
             };
             let is_due = condition.is_certain || now >= begun + grace;
             let is_symptom = event == Event::SealLate && self.has_said(Event::SealLate)
