@@ -37,6 +37,7 @@ use super::host::clock::SystemClock;
 use super::host::process::{Control, ControlSignals, Tie};
 use super::host::service_manager::ServiceManager;
 use super::host::tasks::JobSupervisor;
+use super::http::api::absence_causes::start_over_frame;
 use super::http::api::change_state::ChangeFiles;
 use super::http::api::{self, Api, ApiContext, ApiState, NodeHandle, Submission, node_change};
 use super::net::discovery::{Discoverer, DiscoveryOptions};
@@ -81,6 +82,8 @@ pub(crate) struct Launch {
     pub fallback_worker: Option<FallbackWorker>,
     pub recorder: Option<Recorder>,
     pub change_files: Option<Box<dyn ChangeFiles>>,
+    /// Whether a start that fails leads to the page with the repairs.
+    pub offers_repair: bool,
 }
 
 impl Launch {
@@ -94,6 +97,7 @@ impl Launch {
             fallback_worker: None,
             recorder: None,
             change_files: None,
+            offers_repair: false,
         }
     }
 }
@@ -147,6 +151,7 @@ pub(crate) async fn drive_node(
     driver.apps.start(&executor, &driver.api.service.handle, launch.store, launch.fallback_worker);
     let service = Rc::clone(&driver.api.service);
     service.change.files.replace(launch.change_files);
+    service.change.offers_repair.set(launch.offers_repair);
     let own_monitors = driver.apps.own_monitors_reader();
     let changing = executor.spawn(async move { node_change::work(&service, own_monitors).await });
     let why = driver.run_until_stopped().await;
@@ -257,7 +262,7 @@ impl Driver {
         let handle = NodeHandle::new(view, Some(&settings.data_dir), settings.clone(), &tasks);
         let apps = Apps::new();
         let service = ApiState::with_apps(handle, apps.routes());
-        service.machine.replace(Some(MachineHealth::new(&settings.data_dir)));
+        service.machine.replace(Some(MachineHealth::new(settings)));
         let api = Api::start_with(executor, socket, &settings.api_socket, Rc::new(service));
         log_start(settings, &public_key);
         Ok(Driver {
@@ -472,8 +477,10 @@ impl Driver {
         // The core goes first, since it closes the connection of a peer that sends too much.
         if let (Some((peer, frame)), Ok(node)) = (extension, self.engine.borrow().node()) {
             self.apps.on_frame(node, now, peer, &frame);
+            let handle = &self.api.service.handle;
+            handle.absence_causes.borrow_mut().on_frame(node, now.wall, peer, &frame);
             if let ExtensionMessage::Preferences(new) = &*frame {
-                self.api.service.handle.settings.watched.borrow_mut().on_frame(node, peer, new);
+                handle.settings.watched.borrow_mut().on_frame(node, peer, new);
             }
         }
         let StepOutcome { outward, is_lost, stop } = outcome;
@@ -582,6 +589,9 @@ impl Driver {
         let Driver { clock, engine, mut tcp, api, apps, ledger_poller, .. } = self;
         if let (Some(watch), Ok(node)) = (&ledger_poller, engine.borrow().node()) {
             watch.keep_summary(node.ledger());
+        }
+        if api.service.change.is_starting_over.get() {
+            tcp.send_extension(&tcp.peers(), &start_over_frame());
         }
         apps.stop(clock.now()).await;
         api.stop().await;

@@ -6,7 +6,7 @@ use std::fmt::Write;
 use std::path::Path;
 
 use hypernode_core::internal::report::health::Reason;
-use hypernode_core::internal::report::reasons::ReasonKind;
+use hypernode_core::internal::report::reasons::{ReasonKind, is_unsteady};
 
 use super::help::GROUPS;
 use super::tree;
@@ -47,11 +47,12 @@ fn health_page() -> String {
         assert!(!meaning.is_empty(), "the row of {code} does not say when it is given");
         let reason = Reason::new(code, "");
         let event = event_of(&reason);
+        let wait = if is_unsteady(code) { ", after an hour" } else { "" };
         let alert = match (reason.raises_alert(false), reason.raises_alert(true)) {
             (false, _) => "none".to_owned(),
-            (true, false) => format!("`{event}`, among friends"),
+            (true, false) => format!("`{event}`, among friends{wait}"),
             (true, true) if *is_urgent => format!("`{event}`, at once"),
-            (true, true) => format!("`{event}`"),
+            (true, true) => format!("`{event}`{wait}"),
         };
         writeln!(page, "| `{code}` | {} | {alert} | {meaning} |", health.name()).unwrap();
     }
@@ -61,7 +62,8 @@ fn health_page() -> String {
 #[test]
 fn page_sends_no_holder_to_strangers_or_to_a_terminal() {
     let is_for_friends_only = |code: &str| {
-        code.starts_with("join_") || ["one_port", "bare_address", "mailbox_off"].contains(&code)
+        code.starts_with("join_")
+            || ["one_port", "port_blocked", "bare_address", "mailbox_off"].contains(&code)
     };
     for kind in ReasonKind::all() {
         assert_eq!(ReasonKind::of(kind.code).meaning, kind.meaning, "{} has two rows", kind.code);

@@ -23,13 +23,17 @@ use crate::services::alerts::message::{Event, Message};
 use crate::services::alerts::outbox::Outbox;
 use crate::services::alerts::wording::{Board, PastOutage, Wording, test_text};
 use crate::shell::disk::json_file;
-use crate::shell::disk::small_file::SmallFile;
+use crate::shell::disk::small_file::{Contents, SmallFile, set_aside};
 
 /// Problems that may end by themselves are reported only after this many seconds.
 const ALERT_GRACE_SECONDS: u64 = 120;
 /// Being cut off is reported only if no member's absence has explained it by then. One that was
 /// switched off is away after six minutes.
 const CUT_OFF_GRACE_SECONDS: u64 = 480;
+/// A hint that often comes and goes, such as one about ports, is reported after this time.
+const UNSTEADY_GRACE_SECONDS: u64 = 3_600;
+/// Such a hint is reported again only if it has been gone for this long.
+const UNSTEADY_MEMORY_SECONDS: u64 = 24 * 3_600;
 /// A test that was sent longer ago than this is not passed on.
 const TEST_AGE_MS_MAX: u64 = 60_000;
 /// The largest state file in bytes, which is enough for thousands of offline members.
@@ -48,6 +52,9 @@ pub(crate) struct Memory {
     written: String,
     #[serde(skip)]
     is_unwritable: bool,
+    /// Whether the file was damaged beyond repair when this process started.
+    #[serde(skip)]
+    pub(super) was_lost: bool,
     /// The conditions that have been reported and still hold, by event and subject.
     said: BTreeMap<String, Condition>,
     /// When each current condition was first seen, in seconds since the service has started.
@@ -95,9 +102,17 @@ impl Memory {
                 .action("give --remember another name"));
         }
         // With a lost file we start anew, and report again what is still the case.
-        let mut memory: Memory = saved.read_or_default(json_file::parse).map_err(|error| {
+        let contents = saved.read(json_file::parse).map_err(|error| {
             file::io_failure("file", format!("{} cannot be read", path.display()), &error)
         })?;
+        let mut memory = match contents {
+            Contents::Valid(memory) => memory,
+            Contents::Missing => Memory::default(),
+            Contents::Lost => {
+                set_aside(path);
+                Memory { was_lost: true, ..Memory::default() }
+            }
+        };
         if memory.owner.contacts.is_empty() {
             memory.owner.contacts.extend(memory.contact.clone());
         }
@@ -183,11 +198,16 @@ impl Memory {
             let key = format!("{event} {}", subject.unwrap_or_default());
             let begun = before.get(&key).copied().unwrap_or(now);
             self.lasting.insert(key.clone(), begun);
-            let grace =
-                if event == Event::CutOff { CUT_OFF_GRACE_SECONDS } else { ALERT_GRACE_SECONDS };
+            let grace = if event == Event::CutOff {
+                CUT_OFF_GRACE_SECONDS
+            } else if condition.is_unsteady() {
+                UNSTEADY_GRACE_SECONDS
+            } else {
+                ALERT_GRACE_SECONDS
+            };
             let is_due = condition.is_certain || now >= begun + grace;
             let is_symptom = event == Event::SealLate && self.has_said(Event::SealLate)
-                || event == Event::CutOff && !facts.is_public && self.has_said(Event::MemberAway);
+                || event == Event::CutOff && !facts.is_public && self.has_explained_isolation();
             if !is_due
                 || is_symptom
                 || self.said.contains_key(&key)
@@ -220,6 +240,7 @@ impl Memory {
             // If seals were late for several reasons, only the last one to end gives an all-clear.
             let mut similar = self.said.values().filter(|it| it.event == condition.event);
             let is_silent = facts.is_about_former_member(&condition)
+                || condition.is_unsteady()
                 || condition.event == Event::SealLate && similar.nth(1).is_some();
             let ended_at = before.get(&key).copied().unwrap_or(now);
             let to = Timestamp(facts.time.0.saturating_sub(1000 * (now - ended_at)));
@@ -231,7 +252,8 @@ impl Memory {
                 member.zip(outage).map(|(member, it)| facts.correct_start(member, it, from));
             let awaits_cause =
                 member.is_some() && outage.is_none() && now < ended_at + CAUSE_WAIT_SECONDS;
-            if awaits_cause && !is_silent || self.outbox.is_sending(&key) {
+            let may_return = condition.is_unsteady() && now < ended_at + UNSTEADY_MEMORY_SECONDS;
+            if awaits_cause && !is_silent || may_return || self.outbox.is_sending(&key) {
                 self.doubted.push(key.clone());
                 self.ending.insert(key, ended_at);
                 continue;
@@ -259,6 +281,11 @@ impl Memory {
     /// Whether the owner knows one of the reasons for which the node is not healthy.
     fn has_said_reason(&self, facts: &PollFindings) -> bool {
         facts.reasons.iter().any(|(event, code)| self.said.contains_key(&format!("{event} {code}")))
+    }
+
+    fn has_explained_isolation(&self) -> bool {
+        self.has_said(Event::MemberAway)
+            || self.said.values().any(|it| it.subject.as_deref() == Some("port_blocked"))
     }
 
     fn has_said(&self, event: Event) -> bool {
@@ -481,6 +508,18 @@ mod tests {
         assert_eq!(said(facts(Event::SealLate, "votes_missing")), [Event::SealLate]);
         assert_eq!(said(facts(Event::SealLate, "no_seal")), []);
         assert_eq!(said(facts(Event::Trouble, "quorum_thin")), [Event::Over]);
+    }
+
+    #[test]
+    fn closed_port_is_told_once_although_its_hint_comes_and_goes() {
+        let mut memory = Memory::default();
+        let told_at = (0..3 * UNSTEADY_MEMORY_SECONDS).step_by(600).filter(|now| {
+            let mut facts = poll(false, true);
+            let hint = Condition::new(Event::Trouble, Some("port_closed".into()), String::new());
+            facts.conditions.extend((*now < 50_000 && now % 9_000 < 6_000).then_some(hint));
+            !memory.queue_alerts_for_changes(*now, &facts).is_empty()
+        });
+        assert_eq!(Vec::from_iter(told_at), [UNSTEADY_GRACE_SECONDS]);
     }
 
     fn away_condition() -> Condition {

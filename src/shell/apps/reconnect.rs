@@ -4,7 +4,8 @@
 //! the network: by a DNS name, as a *letter* in a mailbox on an ntfy server, or as a signed
 //! *address card* that one owner sends to another. Flags, JSON keys and texts call that a "line".
 //! `search.rs` decides when the mailbox is used, and `task.rs` does it. `risk.rs` warns beforehand,
-//! and `routes.rs` serves the page and the command.
+//! `roll_call.rs` tells a closed port from an outage, and `routes.rs` serves the page and the
+//! command.
 //!
 //! A node names the hosts of its record, and its outer IPv4 address if that differs. It learns that
 //! by STUN (RFC 8489), or else from the router's port mapping. The answer of a STUN server never
@@ -25,6 +26,7 @@ pub(super) use task::run;
 
 mod letter;
 mod risk;
+mod roll_call;
 mod routes;
 mod search;
 mod task;
