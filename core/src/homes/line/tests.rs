@@ -135,7 +135,7 @@ impl Board {
 
 #[test]
 fn idle_board_calls_nobody_and_writes_only_its_marks() {
-    for (has_friend, marks) in [(false, 15), (true, 9)] {
+    for (has_friend, marks) in [(false, 14), (true, 9)] {
         let board = Board::new(has_friend);
         assert_eq!((board.test_count, board.mark_count), (0, marks));
         board.assert_own(&[]);
