@@ -113,11 +113,11 @@ impl Board {
         self.line.on_frame(friend(), &codec::encode(report));
     }
 
-    /// Times may be half a minute off.
+    /// Times may be off by half of the time between two marks.
     #[track_caller]
     fn assert_own(&self, expected: &[LineVerdict]) {
         let found = self.line.verdicts.own();
-        let is_near = |a: Timestamp, b: Timestamp| a.0.abs_diff(b.0) <= 30_000;
+        let is_near = |a: Timestamp, b: Timestamp| a.0.abs_diff(b.0) <= 35_000;
         let agree = |(a, b): (&LineVerdict, &LineVerdict)| {
             let ends = a.to.zip(b.to);
             a.kind == b.kind && is_near(a.from, b.from) && ends.is_some_and(|(a, b)| is_near(a, b))
