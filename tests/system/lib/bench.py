@@ -27,6 +27,8 @@ def open_network(*tools):
         if "HYPERNODE" not in os.environ:
             subprocess.run(["cargo", "build", "--locked", "--release"], check=True, cwd=REPOSITORY)
         os.environ["HYPERNODE"] = str(REPOSITORY / os.environ.get("HYPERNODE", "target/release/hypernode"))
+        if not Path(os.environ["HYPERNODE"]).is_file():
+            raise SystemExit(f"there is no program {os.environ['HYPERNODE']}; correct or unset HYPERNODE")
         # With a PID namespace, nothing outlives the benchmark.
         namespaces = ["--net", "--mount-proc", "--pid", "--fork", "--kill-child"]
         os.execvp("unshare", ["unshare", *namespaces, sys.executable, *sys.argv])
