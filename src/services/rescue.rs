@@ -48,7 +48,9 @@ pub(crate) fn refuse_silent_damage(config: &Path, layers: &Layers) -> Result<(),
             format!("correct it; if it is right, delete {}", LastGood::path(config).display());
         return Err(Failure::new(Exit::Configuration, "configuration", message).action(action));
     }
-    if repair_request::take(&layers.data_dir()) || damage::is_database_emptied(layers) {
+    // The key is repaired first, and a request for the database's repair must outlast that.
+    let is_requested = !damage::is_key_damaged(layers) && repair_request::take(&layers.data_dir());
+    if is_requested || damage::is_database_emptied(layers) {
         let message =
             format!("the database in {} is damaged or empty", layers.data_dir().display());
         return Err(Failure::new(Exit::Damaged, "database", message)

@@ -444,6 +444,9 @@ impl Engine {
                 // The shell may know more exactly what is wrong with the disk.
                 let exact = self.board.problems.iter().filter(|it| it.health == verdict.health);
                 verdict.reasons.splice(..0, exact.cloned());
+                // The owner must save the key before the restart that such a failure calls for.
+                let key = self.board.problems.iter().find(|it| it.code == "key_damaged");
+                verdict.reasons.extend(key.cloned());
                 return (verdict, None);
             }
         };

@@ -260,3 +260,14 @@ def test_damage_that_a_running_node_finds_leads_to_the_repair(network):
     wait("the buttons", 60, lambda: card.ask("/rescue").get("trouble"))
     assert repair(card, DATABASE, is_alone=True) == "new_network"
     card.wait_for_health()
+
+
+def test_restart_waits_for_a_backup_when_only_the_running_node_has_the_key(network):
+    card, _ = lone_board(network)
+    card.damage("key.pem")
+    assert card.ask("/v1/node", {"action": "restart"})["error"]["code"] == "key_damaged"
+    card.back_up()
+    card.do("/v1/node", {"action": "restart"})
+    wait("the buttons", 60, lambda: card.ask("/rescue").get("trouble"))
+    assert repair(card, "key.pem", is_alone=True) == "backup"
+    card.wait_for_health()

@@ -151,7 +151,7 @@ pub(super) fn is_database_emptied(layers: &Layers) -> bool {
         && identity(layers).is_some_and(|it| it.state.vote.is_some())
 }
 
-fn is_key_damaged(layers: &Layers) -> bool {
+pub(super) fn is_key_damaged(layers: &Layers) -> bool {
     let Ok(key) = secret::read(&layers.key()) else { return true };
     identity(layers).is_some_and(|it| it.public_key != key.public())
 }

@@ -112,6 +112,7 @@ async fn create(request: &ApiRequest<'_>) -> ApiResult {
     }
     let salt = random::bytes()?;
     let file = request.handle.compute(move || backup.encrypt(&order.password, salt)).await;
+    request.note_backup_given();
     ok("hypernode.backup_file/1", NewBackup { file })
 }
 

@@ -26,7 +26,7 @@ const WATCHER_FILE: &str = "watch.json";
 const FILES: [(&str, &str); 15] = [
     ("settings.json", "Your settings are lost, so enter your contact for alerts again"),
     ("login.json", "The password is lost, and \"Log in\" in the manual says how to set a new one"),
-    ("tokens.json", "All logins have ended, so log in again and give your programs new tokens"),
+    ("tokens.json", "Logins from before that have ended, so give your programs new tokens"),
     ("backup.json", "The board has forgotten your last backup, so keep that file and make another"),
     ("restore.json", "The restore cannot be finished, so restore your backup again"),
     ("members-to-drop.json", "Vote again to remove the members that are gone"),

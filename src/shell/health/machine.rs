@@ -55,6 +55,11 @@ impl MachineHealth {
         }
         &self.problems
     }
+
+    /// Reads the key file now.
+    pub(crate) fn is_key_damaged(&self) -> bool {
+        find_file_problem(&self.key, &[]).is_some_and(|it| it.code == "key_damaged")
+    }
 }
 
 /// What is wrong with disk space, memory, temperature and power supply.
@@ -81,18 +86,22 @@ fn find_file_problem(key: &Path, dirs: &[&Path]) -> Option<Reason> {
         access(*dir, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK) == Err(Errno::ACCESS)
             || file_permissions::stranger(dir).is_some()
     };
-    let (code, text) = match key_file::read_key(key) {
-        Err(KeyError::Wide { .. }) => ("permissions", "other users have access to the node's key"),
+    let text = match key_file::read_key(key) {
+        Err(KeyError::Wide { .. }) => "other users have access to the node's key",
         Err(KeyError::Io { error, .. }) if file_permissions::is_denied(&error) => {
-            ("permissions", "the node may no longer read its key")
+            "the node may no longer read its key"
         }
-        Err(_) => ("key_damaged", "the node can no longer read its key file"),
+        Err(_) => {
+            let text =
+                "the node can no longer read its key file. Download a backup on its page now";
+            return Some(Reason::new("key_damaged", text));
+        }
         Ok(_) if dirs.iter().any(is_unusable) => {
-            ("permissions", "some of the node's files have a wrong owner or wrong permissions")
+            "some of the node's files have a wrong owner or wrong permissions"
         }
         Ok(_) => return None,
     };
-    Some(Reason::new(code, format!("{text}; `hypernode check` says more")))
+    Some(Reason::new("permissions", format!("{text}; `hypernode check` says more")))
 }
 
 fn find_system_problems(updater_dir: &Path, now: Timestamp) -> Vec<Reason> {

@@ -237,7 +237,7 @@ impl HolderInputs<'_> {
                 "It has cost only the fee. Send it again with exactly one output of the amount \
                  shown, and do not let the wallet take the fee from that."
             }
-            "no_collateral" => "Add coins, also for the fee, and send it again.",
+            "no_collateral" => "Once the owner has enough coins, also for the fee, send it again.",
             "sender_taken" => "Unregister the other node first, or use another owner.",
             "ip_taken" => "Each member needs an IP of its own. Send it again with another one.",
             "too_early" => "Send it again when the ledger has reached that block.",

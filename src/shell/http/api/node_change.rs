@@ -28,6 +28,7 @@ use crate::shell::disk::backup_file::CarriedMonitor;
 use crate::shell::disk::restore_file::PendingRestore;
 use crate::shell::disk::small_file::SmallFile;
 use crate::shell::disk::{json_file, repair_request};
+use crate::shell::health::machine::MachineHealth;
 
 /// A file in the data directory, with the members that are gone and lack our vote to drop them.
 pub(crate) const MEMBERS_TO_DROP_FILE: &str = "members-to-drop.json";
@@ -97,6 +98,9 @@ pub(super) async fn begin(request: &ApiRequest<'_>) -> ApiResult {
     if !matches!(action, NodeAction::Restart | NodeAction::Cancel | NodeAction::SkipMonitors) {
         check_owner(request, &password).await?;
     }
+    if matches!(action, NodeAction::Restart | NodeAction::SignAgain | NodeAction::GoOnWithout) {
+        check_key_survives_restart(request.service)?;
+    }
     let change = &request.service.change;
     let (state, gone) = match action {
         NodeAction::StartOver => (take_wish(request, wish, new_key).await?, Vec::new()),
@@ -130,6 +134,16 @@ pub(super) async fn begin(request: &ApiRequest<'_>) -> ApiResult {
     // If the channel is full, the task wakes anyway.
     let _ = change.wake.0.try_send(());
     show(request)
+}
+
+/// With a damaged key file, this process may hold the only copy of the key.
+fn check_key_survives_restart(service: &ApiState) -> Result<(), ApiError> {
+    let is_damaged = service.machine.borrow().as_ref().is_some_and(MachineHealth::is_key_damaged);
+    if is_damaged && !service.change.has_given_backup.get() {
+        let message = "the key on this board's card is damaged, so a restart could lose it";
+        return Err(ApiError::conflict("key_damaged", message, "download a backup first"));
+    }
+    Ok(())
 }
 
 /// A start reads little of the database, and might not meet the damage that this process has met.
