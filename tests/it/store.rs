@@ -411,3 +411,17 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn reads_leave_the_table_of_readers_alone_and_see_each_commit() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut store = open(dir.path()).unwrap();
+    let table = || fs::read(dir.path().join("chain/lock.mdb")).unwrap();
+    for number in 0..2 {
+        store.persist(&batch(number, 800)).unwrap();
+        assert_holds(&store, 0..number + 1, 800);
+        let (before, reader) = (table(), store.reader());
+        assert!(table() == before, "a read has changed the file");
+        reader.finish().unwrap();
+    }
+}

@@ -53,6 +53,7 @@ pub use self::error::StoreError;
 pub use self::inspect::{Depth, Inspection, inspect};
 use self::journal::damage::JournalDamage;
 use self::journal::{JOURNAL_BYTES, Journal, JournalId};
+use self::kept_txn::{KeptTxn, ReadTxn};
 pub use self::reader::StoreReader;
 use self::reader::TreeView;
 pub(crate) use self::replacement::ReplacementDatabase;
@@ -67,6 +68,7 @@ mod changes;
 mod error;
 mod inspect;
 mod journal;
+mod kept_txn;
 mod layout;
 mod make;
 mod pages;
@@ -141,6 +143,8 @@ pub struct Store {
 }
 
 struct OpenStore {
+    /// Stays empty in a process that only reads, since that learns of no commit.
+    kept_txn: KeptTxn,
     env: Env<WithoutTls>,
     tree: Tree,
     page_bytes: u64,
@@ -286,7 +290,8 @@ impl Store {
     pub fn reader(&self) -> StoreReader<'_> {
         let view = self.require_open().and_then(|open| {
             let txn = open.begin_read(&self.dir)?;
-            Ok(TreeView { tree: open.tree, txn, journaled: Cow::Borrowed(&self.journaled) })
+            let journaled = Cow::Borrowed(&self.journaled);
+            Ok(TreeView { tree: open.tree, txn, journaled, keep_in: Some(&open.kept_txn) })
         });
         StoreReader::new(&self.dir, view)
     }
@@ -429,13 +434,14 @@ impl OpenStore {
             Ok((tree, page_bytes, file))
         };
         let (tree, page_bytes, file) = begin().map_err(failed)?;
-        let open = OpenStore { env, tree, page_bytes, file };
+        let open = OpenStore { kept_txn: KeptTxn::default(), env, tree, page_bytes, file };
         open.pad_truncated_file().map_err(|error| StoreError::io(dir, "open", error))?;
         Ok(open)
     }
 
-    fn begin_read(&self, dir: &Path) -> Result<RoTxn<'_, WithoutTls>, StoreError> {
-        self.env.read_txn().map_err(|error| StoreError::from_lmdb(dir, "read", error))
+    fn begin_read(&self, dir: &Path) -> Result<ReadTxn, StoreError> {
+        let txn = self.kept_txn.take().map_or_else(|| self.env.clone().static_read_txn(), Ok);
+        txn.map_err(|error| StoreError::from_lmdb(dir, "read", error))
     }
 
     /// Reads the changes that the journal in `dir` holds for the database as `txn` sees it.
@@ -562,6 +568,7 @@ impl OpenStore {
     ) -> heed::Result<()> {
         // If the disk is full, the write itself reports that.
         let _ = self.preallocate();
+        drop(self.kept_txn.take());
         let mut txn = self.env.write_txn()?;
         // LMDB skips a commit that changes nothing. The journal would then keep its id, and its old
         // entries would still count. So in that case the salt is written even if it is the same.

@@ -69,8 +69,11 @@ fn other_thread_ends_the_wait_each_time() {
     block_on(in_time(async {
         for _ in 0..3 {
             // The timer of our own ends a wait that nobody has interrupted.
-            let late = async { Err(Timer::after(Duration::from_secs(30)).await) };
-            assert!(late.or(async { Ok(smol::Timer::after(MOMENT).await) }).await.is_ok());
+            let late = async {
+                Timer::after(Duration::from_secs(30)).await;
+                None
+            };
+            assert!(late.or(async { Some(smol::Timer::after(MOMENT).await) }).await.is_some());
         }
     }));
 }

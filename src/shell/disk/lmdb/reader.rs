@@ -8,11 +8,11 @@ use std::borrow::Cow;
 use std::cell::RefCell;
 use std::path::Path;
 
-use heed::{RoTxn, WithoutTls};
 use hypernode_core::contract::tables::{Reader, Table};
 use hypernode_core::types::message::space::SnapshotPart;
 
 use super::changes::{Change, Changes};
+use super::kept_txn::{KeptTxn, ReadTxn};
 use super::layout::{self, SearchStep, TableLayout};
 use super::{StoreError, Tree, value};
 use crate::shell::disk::snapshot_file;
@@ -36,9 +36,13 @@ impl<'a> StoreReader<'a> {
         }
     }
 
-    /// Ends the transaction. After an error, discard everything that was derived from its reads.
+    /// Ends the reading. After an error, discard everything that was derived from its reads.
     pub fn finish(self) -> Result<(), StoreError> {
-        self.failure.into_inner().map_or(Ok(()), Err)
+        self.failure.into_inner().map_or(Ok(()), Err)?;
+        if let Some(TreeView { txn, keep_in: Some(kept), .. }) = self.view {
+            kept.keep(txn);
+        }
+        Ok(())
     }
 
     /// Reads one of the store's metadata records, and ends the transaction.
@@ -102,8 +106,10 @@ enum ReadError {
 /// One state of LMDB's tree, and the changes that the journal holds for that state.
 pub(super) struct TreeView<'a> {
     pub tree: Tree,
-    pub txn: RoTxn<'a, WithoutTls>,
+    pub txn: ReadTxn,
     pub journaled: Cow<'a, Changes>,
+    /// Where the transaction waits for the next reader.
+    pub keep_in: Option<&'a KeptTxn>,
 }
 
 impl TreeView<'_> {

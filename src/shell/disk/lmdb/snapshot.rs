@@ -16,6 +16,7 @@ use heed::{EnvFlags, EnvOpenOptions};
 use hypernode_core::types::hash::Hash;
 use rustix::fs::{FlockOperation, flock};
 
+use super::kept_txn::KeptTxn;
 use super::{
     DATA_FILE, MAP_ALIGNMENT_BYTES, OpenStore, PRUNING_HEADROOM_BYTES, SIGN_STATE_MIRROR_KEY,
     StoreError, StoreReader, Tree, TreeView, make,
@@ -67,7 +68,7 @@ impl ReadOnlyStore {
         let tree = tree.ok_or_else(|| StoreError::damaged(&dir, "it has no tree"))?;
         let page_bytes = u64::from(tree.stat(&txn).map_err(heed)?.page_size);
         txn.commit().map_err(heed)?;
-        let open = OpenStore { env, tree, page_bytes, file };
+        let open = OpenStore { kept_txn: KeptTxn::default(), env, tree, page_bytes, file };
         if open.used_bytes() > open.file.metadata().map_err(io)?.len() {
             return Err(StoreError::damaged(&dir, "its file is cut off"));
         }
@@ -104,7 +105,7 @@ impl ReadOnlyStore {
             let txn = self.open.begin_read(&self.dir)?;
             let journaled = Cow::Owned(self.open.replay_journal(&self.dir, &txn)?);
             if self.open.begin_read(&self.dir)?.id() == txn.id() {
-                return Ok(TreeView { tree: self.open.tree, txn, journaled });
+                return Ok(TreeView { tree: self.open.tree, txn, journaled, keep_in: None });
             }
         }
         let why = io::Error::other("the node writes faster than its journal can be read");

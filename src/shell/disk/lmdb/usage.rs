@@ -33,8 +33,10 @@ impl Store {
     pub(crate) fn usage(&self) -> Result<DiskUsage, StoreError> {
         let open = self.require_open()?;
         let failed = |error| StoreError::io(&self.dir, "measure", error);
-        let tree = open.env.read_txn().and_then(|txn| open.tree.stat(&txn));
+        let txn = open.begin_read(&self.dir)?;
+        let tree = open.tree.stat(&txn);
         let tree = tree.map_err(|error| StoreError::from_lmdb(&self.dir, "measure", error))?;
+        open.kept_txn.keep(txn);
         let disk = rustix::fs::fstatvfs(&open.file).map_err(|error| failed(error.into()))?;
         let pages = tree.branch_pages + tree.leaf_pages + tree.overflow_pages;
         Ok(DiskUsage {

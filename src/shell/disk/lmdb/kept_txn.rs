@@ -1,0 +1,27 @@
+//! One read transaction that serves all reads between two commits.
+//!
+//! Each new transaction writes to LMDB's table of readers, which is a mapped file. The kernel would
+//! write that page to the card twice a minute, also on an idle board.
+
+use std::sync::Mutex;
+
+use heed::{RoTxn, WithoutTls};
+
+pub(super) type ReadTxn = RoTxn<'static, WithoutTls>;
+
+/// Empty while the transaction is in use, and after a commit.
+#[derive(Default)]
+pub(super) struct KeptTxn(Mutex<Option<ReadTxn>>);
+
+impl KeptTxn {
+    pub(super) fn take(&self) -> Option<ReadTxn> {
+        self.0.lock().ok()?.take()
+    }
+
+    /// Only for a transaction whose reads have all worked. After an error LMDB refuses further ones.
+    pub(super) fn keep(&self, txn: ReadTxn) {
+        if let Ok(mut kept) = self.0.lock() {
+            *kept = Some(txn);
+        }
+    }
+}
