@@ -14,6 +14,8 @@ use hypernode_core::types::clock::{Monotonic, Now, Timestamp};
 const SYNCHRONISED_FILE: &str = "/run/systemd/timesync/synchronized";
 /// How often we ask the system, until it calls the clock synchronised.
 const SYNC_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Far below the least change of the wall time that the core notices.
+const READING_TIME_MAX: Duration = Duration::from_millis(20);
 /// The maximum error that the kernel reports for a clock that no time service has set.
 const UNSYNCHRONISED_ERROR_MICROS: c_long = 16_000_000;
 
@@ -46,9 +48,9 @@ impl SystemClock {
         if let Some(now) = self.virtual_time.get() {
             return now;
         }
-        let at = Instant::now();
+        let (at, wall) = read_together(Instant::now, SystemTime::now);
         // A clock before 1970 is as wrong as one in 1970.
-        let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let wall = wall.duration_since(UNIX_EPOCH).unwrap_or_default();
         Now {
             wall: Timestamp(milliseconds(wall)),
             mono: Monotonic(milliseconds(at.duration_since(self.start))),
@@ -67,6 +69,17 @@ impl SystemClock {
                 self.last_sync_check.set(Some((at, answer)));
                 answer
             }
+        }
+    }
+}
+
+/// Reads both clocks at one moment. A busy machine can suspend us between the two, which would look
+/// like a clock that was set, and cost a slot.
+fn read_together<T>(monotonic: impl Fn() -> Instant, wall: impl Fn() -> T) -> (Instant, T) {
+    loop {
+        let both = (monotonic(), wall());
+        if monotonic().duration_since(both.0) < READING_TIME_MAX {
+            return both;
         }
     }
 }
@@ -140,5 +153,17 @@ mod tests {
         assert!(!clock.synchronised(after(0), || false));
         assert!(clock.synchronised(after(1), || true));
         assert!(clock.synchronised(after(86_400), || false));
+    }
+
+    #[test]
+    fn pause_between_the_two_readings_is_not_taken_for_a_set_clock() {
+        let (start, seconds) = (SystemClock::start().start, Cell::new(0));
+        let wall_after_pause = || {
+            seconds.set(1);
+            seconds.get()
+        };
+        let (at, wall) =
+            read_together(|| start + Duration::from_secs(seconds.get()), wall_after_pause);
+        assert_eq!(at.duration_since(start).as_secs(), wall);
     }
 }
