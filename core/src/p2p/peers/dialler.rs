@@ -54,7 +54,6 @@ use crate::types::compact::CollectTree;
 use crate::types::endpoint::Endpoint;
 use crate::types::host_port::{HostName, HostPort};
 use crate::types::key::PublicKey;
-use crate::types::message::ByeReason;
 use crate::types::rng::Rng;
 
 pub(crate) use attempt::DialOutcome;
@@ -296,9 +295,8 @@ impl Dialler {
 
     /// Whether a target has closed our last connection for lack of room.
     pub(crate) fn was_full(&self, key: &PublicKey) -> bool {
-        let full = (Some(*key), Some(DialOutcome::Closed(Some(ByeReason::Full))));
         let mut attempts = self.endpoints_of(key).filter_map(|it| self.attempts.get(&it));
-        attempts.any(|it| (it.answered_by, it.outcome) == full)
+        attempts.any(|it| it.answered_by == Some(*key) && it.was_full())
     }
 
     /// Restarts the long backoff for a member whose connection has just ended, whoever had dialled.

@@ -580,9 +580,9 @@ fn member_without_room_is_left_alone_for_a_while_and_is_missed_only_when_a_dial_
     test.peers.bye(PeerId(1), ByeReason::Full);
     test.at(100, |_, peers, ctx| peers.on_disconnected(ctx, PeerId(1), Fault::None));
     assert!(test.peers.is_full(&key));
-    assert_eq!(test.dialled(7_000), []);
-    assert_eq!(test.dialled(13_000), [fixture::endpoint(2)], "a node without peers is eager");
-    test.at(13_001, |_, peers, ctx| {
+    assert_eq!(test.dialled(22_000), []);
+    assert_eq!(test.dialled(38_000), [fixture::endpoint(2)]);
+    test.at(38_001, |_, peers, ctx| {
         peers.on_dial_failed(ctx, fixture::endpoint(2), DialFailure::Silent)
     });
     assert!(!test.peers.is_full(&key));

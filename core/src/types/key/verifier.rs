@@ -35,13 +35,16 @@ struct VerifierState {
     /// Exactly the entries of `verified_cache`, oldest first, for eviction.
     eviction_order: VecDeque<Hash>,
     /// The `Hello` signatures that were made through this verifier, by key and signed bytes.
-    hello_signatures: BTreeMap<(PublicKey, [u8; 41]), Signature>,
+    /// `None` on a real node, where no two connections have the same greeting.
+    hello_signatures: Option<BTreeMap<(PublicKey, [u8; 41]), Signature>>,
     recorder: KeyOperationRecorder,
 }
 
 impl Default for Verifier {
     fn default() -> Verifier {
-        Verifier::remembering(VERIFIED_CACHE_CAPACITY)
+        let verifier = Verifier::remembering(VERIFIED_CACHE_CAPACITY);
+        verifier.0.borrow_mut().hello_signatures = Some(BTreeMap::new());
+        verifier
     }
 }
 
@@ -49,7 +52,7 @@ impl Verifier {
     /// A verifier that remembers up to `cache_capacity` signatures.
     pub fn remembering(cache_capacity: usize) -> Verifier {
         let (verified_cache, eviction_order, hello_signatures) =
-            (BTreeSet::new(), VecDeque::new(), BTreeMap::new());
+            (BTreeSet::new(), VecDeque::new(), None);
         Verifier(Rc::new(RefCell::new(VerifierState {
             cache_capacity,
             checks: 0,
@@ -167,12 +170,19 @@ impl Verifier {
         parts: &[&[u8]],
     ) -> Signature {
         let (public, text) = (key.public(), bytes_to_sign(purpose, network_id, parts));
-        let made = self.0.borrow().hello_signatures.get(&(public, text)).copied();
+        let made = self
+            .0
+            .borrow()
+            .hello_signatures
+            .as_ref()
+            .and_then(|it| it.get(&(public, text)).copied());
         let sign = || made.unwrap_or_else(|| Signature(*key.0.sk.sign(text, None)));
         let signature = self.0.borrow_mut().recorder.compute_or_replay(&[&text, &public.0], sign);
         self.cache_as_verified(Claim::of_text(public, text, signature).id);
-        if made.is_none() && matches!(purpose, Purpose::Identity) {
-            let greetings = &mut self.0.borrow_mut().hello_signatures;
+        let is_new_greeting = made.is_none() && matches!(purpose, Purpose::Identity);
+        if let (true, Some(greetings)) =
+            (is_new_greeting, &mut self.0.borrow_mut().hello_signatures)
+        {
             if greetings.len() >= HELLO_SIGNATURES_MAX {
                 greetings.clear();
             }

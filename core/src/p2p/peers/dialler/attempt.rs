@@ -128,6 +128,11 @@ impl DialHistory {
             && self.failing_since.is_none_or(|since| self.ended_at.since(since) < PROMPT_DIALS_MS)
     }
 
+    /// Whether the node there has closed our last connection for lack of room.
+    pub(crate) fn was_full(&self) -> bool {
+        self.outcome == Some(DialOutcome::Closed(Some(ByeReason::Full)))
+    }
+
     /// Lets the next dial come at once.
     pub(crate) fn reset_backoff(&mut self) {
         (self.ended_at, self.backoff_ms, self.jittered_backoff_ms) = (Monotonic(0), 0, 0);
@@ -181,8 +186,9 @@ impl DialHistory {
             |most_ms: u64| self.jittered_backoff_ms * most_ms / self.backoff_ms.max(most_ms);
         self.ended_at.plus(match pace {
             DialPace::Prompt => capped(PROMPT_BACKOFF_MAX_MS),
-            DialPace::Eager => capped(ISOLATED_BACKOFF_MAX_MS),
-            DialPace::Urgent => self.jittered_backoff_ms,
+            // After an answer we know that our own line works.
+            DialPace::Eager if !self.was_full() => capped(ISOLATED_BACKOFF_MAX_MS),
+            DialPace::Eager | DialPace::Urgent => self.jittered_backoff_ms,
             DialPace::Backoff => backoff_ms.max(self.jittered_backoff_ms),
             // Spread the few dials of a quota, so that they are not all gone after four seconds.
             DialPace::Limited => match self.dial_count {
