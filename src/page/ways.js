@@ -9,7 +9,11 @@ const WAYS = [
   ["Ask again", "start-over", "join_declined join_expired join_not_asked dropped"],
   ["Use another invitation", "start-over", "join_unknown join_waiting observer"],
   ["Let it vote again", "restart", "sign_state"],
-  ["Restart", "restart", "sync_stuck tips_differ no_seal no_blocks storage database_damaged space_down space_stuck task"],
+  [
+    "Restart",
+    "restart",
+    "sync_stuck tips_differ no_seal no_blocks storage database_damaged space_down space_stuck task",
+  ],
   ["See updates", "update", "update_needed"],
   ["Connect again", "reconnect", "members_unreachable no_peers port_lost"],
   ["Is a board gone for good?", "members", "votes_missing few_peers voters_leaving away"],
