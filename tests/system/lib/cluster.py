@@ -95,6 +95,16 @@ class Node:
         os.close(process)
         self.pid = None
 
+    def cut_power(self):
+        """Like `kill`, but no peer sees a connection end. The node must have a machine of its own."""
+        self.machine.sh("ip link set eth0 down")
+        self.kill()
+
+    def plug_in(self):
+        """Brings the machine back after `cut_power`, but does not start the node."""
+        self.machine.sh("ip link set eth0 up")
+        self.machine.set_addresses(self.ip)
+
     def cut_line(self):
         """Every packet between this node and the others is lost. The node must have a machine of its own."""
         internet.sh("nft -f -", text=DEAD_LINE.format(name=self.machine.name))
