@@ -33,11 +33,8 @@ const FRAME_OVERHEAD_BYTES: usize = 64;
 const WRITE_STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a closing connection may take to send what is queued.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
-/// The most bytes of one read in the middle of a long frame.
+/// The size of the buffer for one read from the socket.
 const READ_BUFFER_BYTES: usize = 16 * 1024;
-/// The same between frames. When hundreds of peers send their votes at once, each connection holds
-/// what it has read until the driver has taken it.
-const SHORT_READ_BYTES: usize = 2 * 1024;
 /// The most memory that a connection uses apart from its send queue: one record in each direction,
 /// as ciphertext and plaintext, and the largest unsolicited frame, raw and decoded.
 pub const CONNECTION_BYTES: usize = READ_BUFFER_BYTES + 4 * RECORD_PLAIN_MAX + 2 * QUORUM_BYTES_MAX;
@@ -260,7 +257,6 @@ async fn read_loop<T>(
             return Fault::Damaged;
         }
         decoder.push(&plain);
-        let has_read = !bytes.is_empty();
         drop((bytes, plain));
         let mut messages = 0;
         loop {
@@ -288,8 +284,7 @@ async fn read_loop<T>(
         }
         decoder.drop_consumed();
         rate_limit.pay(opener.records() - before, messages).await;
-        let most = if has_read && messages == 0 { READ_BUFFER_BYTES } else { SHORT_READ_BYTES };
-        bytes = stream.receive(most).await.unwrap_or_default();
+        bytes = stream.receive(READ_BUFFER_BYTES).await.unwrap_or_default();
         if byte_count::count_received(bytes.len()) == 0 {
             return Fault::None;
         }
