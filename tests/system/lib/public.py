@@ -252,6 +252,9 @@ class Stage:
         self._start(new)
         self.register(new)
         reader = f"{new.get('/v1/status')['public_key']}@{new.public_address}"
+        keeper, other, *_ = self.honest_readers()
+        mistyped = reader.replace(new.public_address, other.public_address)
+        assert "has another key" in keeper.run("network", "trust", "--add-reader", mistyped).stderr
         self.sign_list(self.restart_keys[:2], "--remove", old.public_address, "--add-reader", reader)
         self.servers[position] = new
         self.sell(old)

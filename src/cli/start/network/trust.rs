@@ -5,6 +5,7 @@
 //! restart, a file can carry it from one keeper to the next, and each one's node checks it.
 
 mod edit;
+mod new_readers;
 mod signers;
 mod text;
 
@@ -47,7 +48,7 @@ pub(crate) struct Trust {
     #[argh(option)]
     pub add_host: Vec<String>,
 
-    /// a reader, restart key or host that is to go, by its public key or its host
+    /// a reader, restart key or host that is to go, by its public key, its host or a founder's name
     #[argh(option)]
     pub remove: Vec<String>,
 
@@ -71,7 +72,8 @@ pub(crate) struct Trust {
     #[argh(switch)]
     pub unchecked: bool,
 
-    /// do without the signatures of added keys, and of the keys of a second list with one number
+    /// do without the signatures of added keys, and of the keys of a second list with one number,
+    /// and do not check who answers at the host of a new reader
     #[argh(switch)]
     pub force: bool,
 }
@@ -105,6 +107,9 @@ impl Trust {
             }
         }
         let mut report = TrustReport::new(&document, &network, &signers)?;
+        if is_checked && !self.force {
+            report.warnings.extend(new_readers::visit(&report.list, &network)?);
+        }
         match report.missing_signatures {
             0 if is_checked => report.network_file = Some(self.submit(global, &document)?),
             _ if self.file.is_some() || self.key.is_empty() => {}
@@ -137,11 +142,13 @@ impl Trust {
                 ));
             }
             let mut draft: TrustDocument = global.client()?.fetch_json("/v1/trust")?;
-            return self.edit(&mut draft.next.list).map(|()| draft);
+            let network = FILE.parse_network(&draft.network)?;
+            return self.edit(&mut draft.next.list, &network).map(|()| draft);
         };
         // The next keeper may repeat the first one's whole command.
-        let mut wanted = TrustList::after(&FILE.parse_network(&given.network)?);
-        self.edit(&mut wanted)?;
+        let network = FILE.parse_network(&given.network)?;
+        let mut wanted = TrustList::after(&network);
+        self.edit(&mut wanted, &network)?;
         if self.has_changes() && wanted != given.next.list {
             return Err(Failure::usage("the file holds a list with other changes")
                 .action("sign it with only --file and --key, or give --file a new name"));

@@ -89,6 +89,9 @@ fn list_replaces_a_reader_and_a_key_on_all_nodes_and_in_the_join_line() {
     let changes =
         format!("--remove {lost} --add-key {new} --remove 127.1.0.1 --add-reader {ben}@127.1.0.2");
     coin.refuses(ANNA, &format!("network trust --remove {new}"), "usage");
+    let draft = coin.says(ANNA, &format!("network trust {}", changes.replace("127.1.0.1", "Anna")));
+    assert_eq!(draft["list"]["readers"].as_array().map(Vec::len), Some(1), "{draft}");
+    assert!(draft["warnings"].to_string().contains("check the new reader's host"), "{draft}");
     coin.refuses(
         ANNA,
         &format!("network trust {changes} --key ../2.pem --key ../3.pem"),

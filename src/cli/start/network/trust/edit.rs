@@ -3,6 +3,8 @@
 use hypernode_core::internal::trust::TrustList;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::name::Name;
+use hypernode_core::types::network::Network;
 
 use super::Trust;
 use crate::base::failure::Failure;
@@ -13,8 +15,8 @@ impl Trust {
         add_reader.len() + add_key.len() + add_host.len() + remove.len() + restart.len() > 0
     }
 
-    pub(super) fn edit(&self, list: &mut TrustList) -> Result<(), Failure> {
-        self.remove.iter().try_for_each(|text| remove(list, text.trim()))?;
+    pub(super) fn edit(&self, list: &mut TrustList, network: &Network) -> Result<(), Failure> {
+        self.remove.iter().try_for_each(|text| remove(list, text.trim(), network))?;
         for reader in &self.add_reader {
             list.readers.retain(|it| it.key != reader.key);
             list.readers.push(reader.clone());
@@ -36,9 +38,12 @@ impl Trust {
     }
 }
 
-/// Removes all that has this public key or host. A mistyped one must not leave a stolen key in.
-fn remove(list: &mut TrustList, text: &str) -> Result<(), Failure> {
-    let key = parse_key(text.split_once('@').map_or(text, |(key, _)| key));
+/// Removes all that has this public key, host or name. A typo must not leave a stolen key in.
+fn remove(list: &mut TrustList, text: &str, network: &Network) -> Result<(), Failure> {
+    let is_named = |name: Name| name.as_str().eq_ignore_ascii_case(text);
+    let founder = network.founders.iter().find(|it| it.name.is_some_and(is_named));
+    let key = parse_key(text.split_once('@').map_or(text, |(key, _)| key))
+        .or(founder.map(|it| it.public_key));
     let (host, before) = (HostPort::typed(text).ok(), list.clone());
     list.readers.retain(|it| Some(it.key) != key && Some(&it.host) != host.as_ref());
     list.restart_keys.retain(|it| Some(*it) != key);

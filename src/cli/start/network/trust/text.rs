@@ -69,7 +69,7 @@ pub(super) fn print_change(
 
 /// Marks what the list adds with `+`, and what it removes with `-`.
 fn print_rows(report: &TrustReport, network: &Network, out: &mut Output) -> Result<(), Failure> {
-    let (old, new) = (rows(&TrustList::after(network)), rows(&report.list));
+    let (old, new) = (rows(&TrustList::after(network), network), rows(&report.list, network));
     for row in &new {
         out.line(format_args!("{} {row}", if old.contains(row) { ' ' } else { '+' }))?;
     }
@@ -81,9 +81,12 @@ fn print_rows(report: &TrustReport, network: &Network, out: &mut Output) -> Resu
     Ok(())
 }
 
-fn rows(list: &TrustList) -> Vec<String> {
-    let readers =
-        list.readers.iter().map(|it| format!("reader       {}\n{:15}at {}", it.key, "", it.host));
+fn rows(list: &TrustList, network: &Network) -> Vec<String> {
+    let readers = list.readers.iter().map(|reader| {
+        let founder = network.founders.iter().find(|it| it.public_key == reader.key);
+        let name = founder.and_then(|it| it.name).map(|it| format!("{it} ")).unwrap_or_default();
+        format!("reader       {}\n{:15}{name}at {}", reader.key, "", reader.host)
+    });
     let keys = list.restart_keys.iter().map(|it| format!("restart key  {it}"));
     let hosts = list.hosts.iter().map(|it| format!("host         {it}"));
     let restarts = list.restarts.iter().map(|it| format!("restart      {it}"));

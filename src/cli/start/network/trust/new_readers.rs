@@ -1,0 +1,29 @@
+//! Visits the readers that a list adds, so that a mistyped host shows before anybody signs.
+
+use hypernode_core::internal::trust::TrustList;
+use hypernode_core::types::network::Network;
+
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+use crate::base::input::peer_client::{PeerClient, with_peer};
+
+/// Fails if another node answers at a reader's host. Silence gives only a warning, since a keeper
+/// behind the reader's own router may be unable to reach it.
+pub(super) fn visit(list: &TrustList, network: &Network) -> Result<Vec<String>, Failure> {
+    let mut warnings = Vec::new();
+    for reader in list.readers.iter().filter(|it| !network.readers().contains(it)) {
+        match with_peer(network.id(), &reader.host, async |it: &mut PeerClient| Ok(it.hello.key)) {
+            Ok(key) if key == reader.key => {}
+            Ok(key) => {
+                let message = format!("the node at {} has another key: {key}", reader.host);
+                return Err(Failure::new(Exit::Failed, "other_node", message).action(
+                    "correct --add-reader, or give --force if the reader will move there",
+                ));
+            }
+            Err(failure) => {
+                warnings.push(format!("check the new reader's host: {}", failure.message()));
+            }
+        }
+    }
+    Ok(warnings)
+}
