@@ -440,13 +440,15 @@ impl Engine {
         let node = match self.node() {
             Ok(node) => node,
             Err(Failure { cause, action }) => {
+                let problem = |code: &str| self.board.problems.iter().find(|it| it.code == code);
+                let action =
+                    problem("database_damaged").map_or(*action, |_| "repair it on the page");
                 let mut verdict = Verdict::storage_failed(cause, action);
                 // The shell may know more exactly what is wrong with the disk.
                 let exact = self.board.problems.iter().filter(|it| it.health == verdict.health);
                 verdict.reasons.splice(..0, exact.cloned());
                 // The owner must save the key before the restart that such a failure calls for.
-                let key = self.board.problems.iter().find(|it| it.code == "key_damaged");
-                verdict.reasons.extend(key.cloned());
+                verdict.reasons.extend(problem("key_damaged").cloned());
                 return (verdict, None);
             }
         };

@@ -10,6 +10,7 @@ use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::{self, NewToken, TokenOrder, TokensDocument};
+use crate::settings::SettingKey;
 use crate::shell::disk::file_permissions;
 use crate::shell::disk::tokens::{TokenError, TokenFile};
 use crate::shell::host::clock::SystemClock;
@@ -104,7 +105,7 @@ impl Token {
                 out.json("token", &store.add(&new.name, new.write, new.write_data)?)?;
             }
             (Action::New(New { name, write, write_data, .. }), false) => {
-                let has_port = store.list()?.http.is_some();
+                let has_port = store.list()?.http.is_some() || has_etcd_port(global);
                 let made = store.add(name, *write, *write_data)?;
                 if !has_port {
                     print_stderr(format_args!(
@@ -220,6 +221,11 @@ impl TokenStore {
             TokenStore::File(tokens, _) => tokens.revoke(name).map(drop).map_err(|it| failure(&it)),
         }
     }
+}
+
+fn has_etcd_port(global: &GlobalOptions) -> bool {
+    let layers = Layers::read(global.config());
+    layers.and_then(|it| it.value(SettingKey::Etcd, |it| it.etcd_listen.is_some())).unwrap_or(false)
 }
 
 fn rights(token: &documents::Token) -> &'static str {

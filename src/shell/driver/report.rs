@@ -52,10 +52,12 @@ impl HealthReporter {
         };
         let reasons: Vec<&str> =
             verdict.reasons.iter().map(|reason| reason.text.as_str()).collect();
-        match reasons.is_empty() {
-            true => log::log!(level, "health: {}", health.name()),
-            false => log::log!(level, "health: {}: {}", health.name(), reasons.join("; ")),
-        }
+        let separator = match health {
+            _ if reasons.is_empty() => "",
+            Health::Healthy => ", but note: ",
+            _ => ": ",
+        };
+        log::log!(level, "health: {}{separator}{}", health.name(), reasons.join("; "));
     }
 }
 

@@ -190,10 +190,10 @@ impl HolderInputs<'_> {
         if let Some(other) = facts.other_node {
             let message = format!("The owner has registered another node, {other}, not this one.");
             let next = "An owner can have one node. Unregister that one, or use another owner.";
-            return self
-                .answer(Stage::Refused, message, None)
-                .with_cause("other_node")
-                .with_next(next, None);
+            let answer = self.answer(Stage::Refused, message, None).with_cause("other_node");
+            // Perhaps nothing was sent yet, so the stage's own title could mislead.
+            let title = "The owner has another node".to_owned();
+            return RegistrationStatus { title, ..answer.with_next(next, None) };
         }
         self.without_any_row(member.is_some())
     }
@@ -225,10 +225,13 @@ impl HolderInputs<'_> {
                 .with_cause("rolled_back")
                 .with_next(next, None);
         }
-        self.answer(Stage::NotSent, "The ledger has no registration of this node.", None).with_next(
-            "Send the transaction, unless you have. It shows here once it is mined.",
-            None,
-        )
+        let mut next =
+            "Send the transaction, unless you have. It shows here once it is mined.".to_owned();
+        if self.own_tip.is_some() {
+            next += " A node that is only to be a reader needs none.";
+        }
+        self.answer(Stage::NotSent, "The ledger has no registration of this node.", None)
+            .with_next(next, None)
     }
 
     fn refused(&self, row: &RefusedRow) -> RegistrationStatus {
