@@ -2,7 +2,7 @@
 //!
 //! One node forges in virtual time, with a record in each block. The only record of the rare topic
 //! is in its first blocks. The questions go through the API's HTTP, and the newest record of the
-//! common topic is the figure beside them. Nothing is asserted.
+//! common topic is the figure beside them. It also times opening the node. Nothing is asserted.
 
 #![allow(clippy::print_stdout, reason = "a table on the terminal is what this is for")]
 #![allow(clippy::disallowed_methods, reason = "it takes times")]

@@ -1,6 +1,12 @@
 //! What sealing costs: `cargo bench --bench seals [-- NODES… [short|day|lossy]]` prints a table.
 //! Delays and bytes are virtual and the same on every machine; the time to check a certificate is
 //! CPU time beside as many bare verifications.
+//!
+//! It simulates the main network's slots and dial lists, links of 100 to 120 ms one way, and clocks
+//! up to 300 ms off. `lossy` adds 5 % loss. The delay runs from the end of the last forging slot
+//! until the last node has adopted the seal. Its floor is 600 ms: three steps of two hops.
+//!
+//! A run with 1,000 members, or with 500 for a day, needs 3 to 4 GB.
 
 #![allow(
     clippy::print_stdout,

@@ -3,7 +3,8 @@
 //!
 //! The chain is filled in large batches up to a height, then blocks come one at a time, as from the
 //! network. Bytes are those that the disk under the directory has written, for whomever: give it a
-//! directory on a disk of its own, as `benches/quiet-disk` does.
+//! directory on a disk of its own, as `benches/quiet-disk` does. They include the file system's
+//! journal. To measure a real card, give it a directory on that card.
 //!
 //! If `WRITES` names a file of `benches/masternode-day`, the writes in it are measured instead.
 

@@ -1,8 +1,8 @@
-//! Figures of speed: `cargo bench --bench figures [-- NAME]` prints a table.
+//! Figures of speed: `cargo bench --bench figures [-- NAME]` prints a table. For example, `plan`
+//! times the plan of a round, and `start` the start of the program and of a node.
 //!
 //! What is compared is measured in one run, taking turns, in CPU time of the thread (a start in
-//! wall time), so that a busy machine slows both alike. Nothing is asserted: read the ratios, and
-//! keep them in `docs/performance.md`.
+//! wall time), so that a busy machine slows both alike. Nothing is asserted: read the ratios.
 
 #![allow(clippy::print_stdout, reason = "a table on the terminal is what this is for")]
 #![allow(clippy::disallowed_methods, reason = "it takes its arguments")]
