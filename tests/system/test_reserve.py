@@ -52,7 +52,7 @@ def test_member_that_writes_without_pause_fills_no_disk(network):
     wait("the drop", network.rounds(6), lambda: "dropped" in codes(hog))
     # `watch` tells of a condition when it has lasted for two minutes.
     wait("a message", 180, lambda: any(it.owner == "anna" and "nearly full" in it.text for it in network.ntfy.messages))
-    assert not [it for it in network.ntfy.messages if it.owner == "hog" and "missed its slot" in it.text]
+    assert not [it for it in network.ntfy.messages if it.owner == "hog" and "missed its turn" in it.text]
 
 
 def test_one_small_disk_evicts_old_records_and_keeps_working(network):

@@ -12,7 +12,7 @@ KINDS = {
     "your board was away": r"(?:The power was off|Your internet was down) from [^.]+\. Your board (\w+) is back",
     "a member is away": r"(\w+)'s board (?:has not answered|was switched off)",
     "a member is back": r"(\w+)'s board is back",
-    "somebody wants to join": r"(?:[\w, ]+ would like to admit )?(\w+)(?: wants to join|\. `hypernode members`)",
+    "somebody wants to join": r"(?:[\w, ]+ would like to admit )?(\w+)(?: wants to join|\. Your board's page)",
     "test": r"This is a test that was asked for on (\w+)",
     "alone": r"Your board cannot reach the other boards",
     "not alone any more": r"Your board reaches the other boards again",
