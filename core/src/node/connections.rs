@@ -5,6 +5,7 @@
 mod ipv6;
 
 use std::net::Ipv4Addr;
+use std::ops::Bound::{Excluded, Unbounded};
 
 use super::replica::Replica;
 use super::setup::Setup;
@@ -181,14 +182,15 @@ impl Connections {
         )
     }
 
-    /// The members that are not active, and of which we know an address.
+    /// The members that are not active, and of which we know an address. They begin after our own
+    /// address: if all nodes began with the same ones, these would have to serve a whole launch.
     fn inactive_members(
         &self,
         replica: &Replica,
         state: &SealedState,
     ) -> impl Iterator<Item = Target> {
-        let others =
-            self.address_book.keys().iter().filter(|(address, _)| **address != replica.own_address);
+        let (keys, own) = (self.address_book.keys(), replica.own_address);
+        let others = keys.range((Excluded(own), Unbounded)).chain(keys.range(..own));
         let absent = others.filter(|(address, _)| state.active_at(address).is_none());
         absent.filter_map(|(address, key)| {
             Some(self.address_book.dial_target(state.member(address)?, *key))

@@ -696,7 +696,8 @@ impl Peers {
     /// There are three kinds, each with its own limit, so that none can take what another needs:
     /// peers that have not said who they are, observers, and masternodes. Of masternodes we keep
     /// those that have us on their dial list: the lottery decides who these are, so that nobody can
-    /// be on many lists by wanting to.
+    /// be on many lists by wanting to. At a launch the founders are on all lists. So among those we
+    /// keep the active members, since blocks and seals depend on them.
     fn evict_if_over_limit(&mut self, ctx: &mut EventContext, new: PeerId) -> bool {
         let kind = |peer: &Peer| (peer.dialled, peer.is_ready(), peer.masternode);
         let Some(kind_of_new) = self.peers.get(&new).map(kind) else { return false };
@@ -712,7 +713,8 @@ impl Peers {
         }
         let evicted = match kind_of_new {
             (_, true, true) => {
-                let masternodes = alike.iter().map(|it| (it.id, it.endpoint.ip, it.dials_us));
+                let rank = |peer: &Peer| (peer.dials_us, self.is_active(peer));
+                let masternodes = alike.iter().map(|it| (it.id, it.endpoint.ip, rank(it)));
                 choose_evicted(&masternodes.collect::<Vec<_>>())
             }
             _ => before_identity(
@@ -723,6 +725,12 @@ impl Peers {
         let Some(evicted) = evicted else { return true };
         self.close(ctx, evicted, ByeReason::Full);
         evicted != new
+    }
+
+    /// Whether a peer is among the members from which this round's plan is drawn.
+    fn is_active(&self, peer: &Peer) -> bool {
+        let known = self.round_plan.as_ref().zip(peer.address.as_ref());
+        known.is_some_and(|((anchor, _), address)| anchor.state.active_at(address).is_some())
     }
 
     /// Whether a masternode has us on its dial list in this round.

@@ -7,6 +7,7 @@
 //! May import: `membership`.
 
 mod coin;
+mod crowd;
 mod shares;
 mod stage;
 mod trust;

@@ -23,9 +23,9 @@ use crate::types::endpoint::subnet;
 pub type MemberAddresses = Rc<BTreeMap<IpAddr, usize>>;
 
 /// Chooses the connection to evict. `connections` are given oldest first, each with its IP address
-/// and whether we prefer to keep it.
-pub(crate) fn choose_evicted<T: Copy>(connections: &[(T, IpAddr, bool)]) -> Option<T> {
-    let mut sizes: BTreeMap<(bool, IpAddr), usize> = BTreeMap::new();
+/// and how much we prefer to keep it.
+pub(crate) fn choose_evicted<T: Copy, K: Copy + Ord>(connections: &[(T, IpAddr, K)]) -> Option<T> {
+    let mut sizes: BTreeMap<(K, IpAddr), usize> = BTreeMap::new();
     for (_, ip, keep) in connections {
         *sizes.entry((*keep, subnet(*ip))).or_default() += 1;
     }

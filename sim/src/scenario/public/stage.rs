@@ -60,7 +60,7 @@ impl Stage {
     /// A network that has run until all twelve members vote.
     pub(super) fn launched(seed: &str) -> Stage {
         let mut rng = Rng::from_text(seed);
-        let mut stage = Stage::new(seed, participants(&mut rng), MEMBERS, &mut rng);
+        let mut stage = Stage::new(seed, participants(HOSTS, &mut rng), MEMBERS, &mut rng);
         stage.run_rounds(4);
         assert!((0..MEMBERS).all(|host| stage.votes(host)), "{seed}");
         stage
@@ -235,9 +235,9 @@ pub(super) fn restart_keys() -> [SecretKey; 3] {
     [1, 2, 3].map(|byte| SecretKey::from_seed([byte; 32]))
 }
 
-fn participants(rng: &mut Rng) -> Participants {
+pub(super) fn participants(hosts: usize, rng: &mut Rng) -> Participants {
     let spec = NetworkSpec {
-        strangers: HOSTS - SERVERS,
+        strangers: hosts - SERVERS,
         slots: 5,
         slot_seconds: 30,
         tests_per_slot: 1,

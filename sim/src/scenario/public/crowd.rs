@@ -1,0 +1,40 @@
+//! A launch with more boards than the founders have room for. Until a seal has heard the boards,
+//! the founders are on everybody's dial list.
+
+use hypernode_core::types::rng::Rng;
+
+use super::stage::{SERVERS, Stage, participants};
+use crate::participants::Participants;
+
+const MEMBERS: usize = 48;
+const ACCEPTED: usize = 24;
+
+#[test]
+fn crowded_launch_keeps_the_founders_together_and_makes_no_board_a_hub() {
+    let mut rng = Rng::from_text("crowd");
+    let all = Participants { nodes: MEMBERS, ..participants(MEMBERS, &mut rng) };
+    let mut stage = Stage::new("crowd", all, MEMBERS, &mut rng);
+    stage.world.limits.accepted = ACCEPTED;
+    stage.run_rounds(0);
+    let founders = Vec::from_iter((0..SERVERS).map(|host| stage.world.hosts[host].public_key()));
+    let (mut fewest_founders, mut most_peers) = (SERVERS, 0);
+    while stage.round() < 2 {
+        for host in 0..MEMBERS {
+            let peers = stage.node(host).connected_members();
+            if host < SERVERS {
+                let others = peers.filter(|(_, key)| founders.contains(key));
+                fewest_founders = fewest_founders.min(others.count());
+            } else {
+                most_peers = most_peers.max(peers.count());
+            }
+        }
+        stage.run_for(1_000);
+    }
+    assert!(
+        fewest_founders == SERVERS - 1 && most_peers < ACCEPTED,
+        "{fewest_founders}, {most_peers}"
+    );
+    stage.run_rounds(2);
+    assert!((0..MEMBERS).all(|host| stage.votes(host)));
+    stage.check();
+}
