@@ -37,10 +37,19 @@ def open_network(*tools):
         try:
             yield network
         except Exception:
-            print_ends_of_logs(network.directory)
+            print_ends_of_logs(network.directory, most=12)
+            print("All logs are in", copy_logs(network.directory))
             raise
         finally:
             network.close()
+
+
+def copy_logs(directory: Path) -> Path:
+    """Copies the logs to a directory that outlives the benchmark, and returns that."""
+    kept = Path(tempfile.mkdtemp(prefix="hypernode-logs-"))
+    for log in directory.rglob("*.log"):
+        (kept / "-".join(log.relative_to(directory).parts)).write_bytes(log.read_bytes())
+    return kept
 
 
 def main(usage, *parts, tools=()):

@@ -163,8 +163,8 @@ def written_bytes(path):
     return 512 * int(Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat").read_text().split()[6])
 
 
-def print_ends_of_logs(directory):
-    for log in sorted(it for it in directory.rglob("*.log") if "chromium" not in it.parts):
+def print_ends_of_logs(directory, most=None):
+    for log in sorted(it for it in directory.rglob("*.log") if "chromium" not in it.parts)[:most]:
         print(f"-- {log}", *log.read_text(errors="replace").splitlines()[-8:], sep="\n")
 
 
