@@ -18,7 +18,7 @@ fn crowded_launch_keeps_the_founders_together_and_makes_no_board_a_hub() {
     stage.run_rounds(0);
     let founders = Vec::from_iter((0..SERVERS).map(|host| stage.world.hosts[host].public_key()));
     let (mut fewest_founders, mut most_peers) = (SERVERS, 0);
-    while stage.round() < 2 {
+    while stage.round() < 3 {
         for host in 0..MEMBERS {
             let peers = stage.node(host).connected_members();
             if host < SERVERS {
@@ -34,7 +34,7 @@ fn crowded_launch_keeps_the_founders_together_and_makes_no_board_a_hub() {
         fewest_founders == SERVERS - 1 && most_peers < ACCEPTED,
         "{fewest_founders}, {most_peers}"
     );
-    stage.run_rounds(2);
+    stage.run_rounds(1);
     assert!((0..MEMBERS).all(|host| stage.votes(host)));
     stage.check();
 }
