@@ -150,6 +150,10 @@ class Network:
             print(line, file=file)
 
     def close(self):
+        # All get the signal first, since the busy rest of a crowd would make each wait last a second.
+        for process in self.processes:
+            if process.returncode is None:
+                os.killpg(process.pid, signal.SIGKILL)
         for process in self.processes:
             kill(process)
         self.ntfy.close()
