@@ -180,7 +180,8 @@ class Runner:
         log.parent.mkdir(parents=True, exist_ok=True)
         with log.open("a") as writer, log.open(errors="replace") as reader:
             process = subprocess.Popen(
-                [self.script, "--part", part.name],
+                # A run in the background ignores Ctrl-C, and so would the programs to which tests send it.
+                ["env", "--default-signal=INT", self.script, "--part", part.name],
                 stdin=subprocess.DEVNULL,
                 stdout=writer,
                 stderr=writer,
