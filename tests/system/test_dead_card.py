@@ -281,7 +281,8 @@ def test_friend_survives_a_dead_card_and_then_a_theft(network):
     wait_until(stolen + 30)
     seal, began = newest_seal(anna), time.time()
     owner = restore(homes, ben, backup, "cold_key")
-    assert owner.do("/v1/status")["reasons"][0]["code"] == "restoring"
+    # While the board fetches blocks, that reason comes first.
+    assert next(it["code"] for it in owner.do("/v1/status")["reasons"] if it["code"] != "syncing") == "restoring"
     expect_alarm(homes, ben, shop, began)
     expect_one_history(homes.boards, seal, began)
     assert anna.members()["ben"]["address"] != old["address"]
