@@ -278,8 +278,8 @@ impl InspectedDb {
 ));
             }
             return out.line(format_args!(
-                "the database in {dir} is damaged, or is not the one that was meant; move it away and start the node: \
-                 it fetches the chain from its peers. Leave the sign state where it is."
+                "the database in {dir} is damaged, or is not the one that was meant; move only its folder `chain` away \
+                 and start the node: it fetches the chain from its peers. Leave the sign state where it is."
             ));
         }
         let (entries, height) = (verdict.entries, verdict.height);
