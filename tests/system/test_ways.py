@@ -247,16 +247,18 @@ def test_start_over_survives_a_kill_after_each_step(network):
     stop_with_plan(owner, NEW_NETWORK)
     files = ["sign/sign-state", "data/chain/data.mdb"]
     before = [(anna.directory / it).read_bytes() for it in files]
-    # Each start is killed at a flush. It gets one flush further than the last, unless that has changed a file.
-    flush, kills = 1, 0
+    # Each start is killed at a flush. It gets one flush further than the last, unless that has led to new files.
+    # Old states do not count, since a step that is repeated removes and writes the same copy again.
+    flush, kills, seen = 1, 0, []
 
     def listing():
         return {(it, it.stat().st_size) for it in anna.directory.rglob("*") if "draft" not in it.name}
 
     while (anna.directory / "sign/next").exists():
-        listed, inject = listing(), f"inject=fsync:signal=KILL:when={flush}"
+        seen.append(listing())
+        inject = f"inject=fsync:signal=KILL:when={flush}"
         assert anna.execute("strace", "-e", "trace=fsync", "-e", inject, anna.program, "run").returncode == -9
-        flush, kills = flush + 1 if listing() == listed else 1, kills + 1
+        flush, kills = flush + 1 if listing() in seen else 1, kills + 1
     network.log(f"killed {kills} times")
     assert kills > 15
     anna.start(with_watch=False)
