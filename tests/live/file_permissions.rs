@@ -137,13 +137,14 @@ fn files_made_by_root_belong_to_owner_of_directory() {
         home.command(0, &["run"]).stderr(open_log(&home.dir.join("../log"))).spawn().unwrap();
     let socket = home.dir.join("api.sock");
     crate::harness::process::wait_for("its socket", || socket.exists().then_some(()));
-    let files = home.files();
-    assert!(files.len() > 10, "{files:?}");
-    for path in files {
-        assert_eq!(fs::metadata(&path).unwrap().uid(), owner, "{}", path.display());
-    }
     node.kill().unwrap();
     node.wait().unwrap();
+    let files = home.files();
+    assert!(files.len() > 10, "{files:?}");
+    // A draft gets its owner just after it is created.
+    for path in files.iter().filter(|it| !it.to_string_lossy().contains(".hypernode-draft-")) {
+        assert_eq!(fs::metadata(path).unwrap().uid(), owner, "{}", path.display());
+    }
 }
 
 #[test]
