@@ -103,7 +103,9 @@ impl Page {
             return out.json("page", &report).map(|()| Exit::Done);
         }
         if matches!(store, TokenStore::File(..)) && waiting_setup(global)?.is_none() {
-            print_stderr("the node is not running: the link works once it is");
+            print_stderr(
+                "the node is not running: the link works once it runs or waits for a repair",
+            );
         }
         self.say_how_to_open_to_home(global, at);
         if at.ip.is_unspecified() && report.link.starts_with("http://127.") {

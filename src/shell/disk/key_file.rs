@@ -40,9 +40,9 @@ pub fn read_key(path: &Path) -> Result<SecretKey, KeyError> {
         return Err(KeyError::Wide { path: path.to_owned(), mode });
     }
     let bytes = read_up_to(file, KEY_FILE_BYTES_MAX).map_err(failed)?;
-    // Bytes that are not text become an empty string, which fails as a format error.
-    let text = text_encoding::decode(bytes).unwrap_or_default();
-    SecretKey::from_pem(&text).map_err(|error| KeyError::Format { path: path.to_owned(), error })
+    text_encoding::decode(bytes)
+        .map_or(Err(PemError::Damaged), |text| SecretKey::from_pem(&text))
+        .map_err(|error| KeyError::Format { path: path.to_owned(), error })
 }
 
 impl KeyError {
@@ -72,7 +72,8 @@ impl KeyError {
             KeyError::Missing { .. } => "make one with `hypernode init`, or correct its path",
             KeyError::Wide { .. } => "chmod 600 the file, and consider who may have read it",
             KeyError::Format { .. } => {
-                "put the key file of this node there, or what `hypernode key export --secret` prints"
+                "put the key file of this node there, or what `hypernode key export --secret` prints; \
+                 with a backup file, use the page of `hypernode run --rescue`"
             }
             KeyError::Io { error, .. } => file_permissions::action(error, "check the disk"),
         }
@@ -102,6 +103,10 @@ mod tests {
             }
         }
         fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).expect("it is ours");
+        let mut garbled = key.to_pem().into_bytes();
+        garbled[40..44].copy_from_slice(b"\xff\0\x81\xfe");
+        fs::write(&path, garbled).expect("it is ours");
+        assert!(matches!(read_key(&path), Err(KeyError::Format { error: PemError::Damaged, .. })));
         for text in [b"nonsense".as_slice(), b"\xff\xfe", b""] {
             fs::write(&path, text).expect("it is ours");
             assert!(matches!(read_key(&path), Err(KeyError::Format { .. })));

@@ -51,7 +51,10 @@ impl SignStateError {
                  first with `hypernode sign-state wait`"
             }
             SignStateError::Locked { .. } => "stop the node that uses it first",
-            SignStateError::OtherKey { .. } => "give each key its own directory for its sign state",
+            SignStateError::OtherKey { .. } => {
+                "give each key its own directory for its sign state; if you have not changed the key, its file is \
+                 damaged: repair it on the page of `hypernode run --rescue`"
+            }
             SignStateError::OtherNetwork { .. } => {
                 "give each network its own directory for its sign state"
             }
