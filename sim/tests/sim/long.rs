@@ -33,7 +33,7 @@ fn byzantine_votes_are_noticed_and_harmless() {
     let mut said = ByzantineVotes::default();
     let (mut seals, mut views, mut two_blocks) = (0, 0, 0);
     for seed in seeds(1..21) {
-        let rounds = 4 + seed % 3;
+        let rounds = 4 + (seed % 3) as u32;
         let options = Options {
             seed: format!("byzantine {seed}"),
             nodes: 10,
