@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use harness::mesh::{self, Mesh};
+use harness::mesh::Mesh;
 
 #[path = "../harness/lib.rs"]
 mod harness;

@@ -141,12 +141,12 @@ fn network_seals_again_from_an_archive_of_more_than_a_thousand_objects() {
     wait_until("more seals", || seal(&mesh, 1) > first["seal"].as_u64().unwrap() + 1);
     drop(nodes);
     // The members may have stopped in the middle of a seal. The one with the newest seal must push.
-    let pushes =
-        (0..NODES).map(|node| minio.run(&mesh, node, &push)).filter(|it| it["error"].is_null());
-    let last = pushes
-        .inspect(|it| assert!(it["objects_sent"].as_u64() < Some(segments / 10), "{it}"))
-        .last()
-        .unwrap();
+    let pushes = (0..NODES).map(|node| minio.run(&mesh, node, &push));
+    let mut pushes: Vec<_> = pushes.filter(|it| it["error"].is_null()).collect();
+    for it in &pushes {
+        assert!(it["objects_sent"].as_u64() < Some(segments / 10), "{it}");
+    }
+    let last = pushes.pop().unwrap();
 
     (0..NODES).for_each(|node| delete(&mesh.dir(node).join("data")));
     let restoring = minio.command(&mesh, 0, &["restore", URL]).spawn().unwrap();
