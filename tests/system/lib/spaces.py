@@ -47,7 +47,7 @@ def found_together(network, profile, *boards):
         wait(f"the store of {board}", network.rounds(12), lambda it=board: is_ready(it))
     # A round takes its pace from an earlier round's seal. Until then each write waits for the next slot.
     paced = first.ask("status")["seal"]["round"] + 2
-    wait("the pace", network.rounds(3), lambda: first.ask("status")["round"] >= paced)
+    wait("the pace", network.rounds(3), lambda: (first.ask("status")["round"] or 0) >= paced)
     network.log(f"{len(boards)} members serve the store")
 
 
