@@ -201,7 +201,10 @@ impl MonitorsView<'_> {
         };
         let is_awaited =
             |home| !findings.0.contains_key(home) && !tracker.passed.contains_key(home);
-        let is_open = probers.len() < hoped_for && age_ms < WAIT_FOR_HELPERS_MS
+        // A record that had to wait is no longer young when the probers are first chosen.
+        let awaits_first_step = !tracker.calendar.is_loaded;
+        let is_open = awaits_first_step
+            || probers.len() < hoped_for && age_ms < WAIT_FOR_HELPERS_MS
             || probers.iter().any(is_awaited)
             || !probers.is_empty() && tracker.state == MonitorState::Unknown;
         is_open && age_ms < FIRST_CHECK_MS && !definition.is_job() && !tracker.is_paused()

@@ -399,3 +399,15 @@ fn new_monitor_has_results_from_three_homes_within_seconds() {
     });
     println!("first results: {latest_ms} ms");
 }
+
+#[test]
+fn monitor_whose_record_waited_for_the_network_to_start_gets_its_first_check() {
+    let mut village = Village::new(1, 0);
+    let cloud = village.port("cloud", 3_600);
+    village.run(10 * SECOND);
+    village.set(ANNA, &cloud);
+    while village.show(ANNA, ANNA, "cloud").unwrap().is_checking {
+        village.run(100);
+    }
+    assert_eq!(village.show(ANNA, ANNA, "cloud").unwrap().summary.state, MonitorState::Up);
+}
