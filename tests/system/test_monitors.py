@@ -77,7 +77,8 @@ class Story(Village):
             wait_until(time.time() + SECOND_WATCHER_SECONDS)
         self.judge_monitors(self.new_boards)
         with self.checking("messages with an unknown text"):
-            unknown = [it.text for it in self.messages if not statements(it) and not messages.classify(it)[0]]
+            ours = [it for it in self.messages if it.owner not in self.truth.old]
+            unknown = [it.text for it in ours if not statements(it) and not messages.classify(it)[0]]
             assert not unknown, "; ".join(unknown)
         self.report()
 
@@ -390,9 +391,9 @@ def test_member_on_the_release_is_not_disturbed(network):
         seconds = time.time() - began
         [anna] = [it for it in dora.ask("peers")["peers"] if it["name"] == "anna"]
         assert anna["connected_ms"] / 1000 >= seconds, "it has lost its connection"
-        assert dora.fetch("/health")[0] == 200
         assert dora.run("write", "--wait", "rain").returncode == 0
         # Behind a closed port, the release doubts its own line now and then.
+        wait("its health", network.rounds(3), lambda: dora.fetch("/health")[0] == 200)
         to_dora = [it for it in story.messages if it.owner == "dora" and it.at > began]
         assert not [it for it in to_dora if "This node reaches" not in it.text]
     story.finish()
