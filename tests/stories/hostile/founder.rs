@@ -77,20 +77,23 @@ fn founder_that_withholds_announced_data_stops_nobody() {
         founder
     });
     target.attack("blocks in slots of others", |attack| {
-        // A node ignores blocks from before the last round, and on a busy machine signing them
-        // takes that long. So they are signed ahead of their slot.
-        let (status, signed_in, _) = wait_for("a round", || now(attack));
-        let (round, slot) = (signed_in.0 + 2..signed_in.0 + 100)
-            .map(|round| (Round(round), Slot(0)))
-            .find(|(round, slot)| !is_hostile_slot(attack, *round, *slot))
-            .unwrap();
-        let headers = (0..BLOCKS).map(|number| header(attack, &status, round, slot, number, &[]));
-        let blocks: Vec<Message> = headers.map(empty_block).collect();
-        wait_for("their slot", || now(attack).filter(|(_, now, _)| *now >= round));
-        let mut founder = founder_that_sends(attack, blocks.into_iter());
-        drain_messages(&mut founder);
-        let refused = attack.target.node().status().unwrap().refused_blocks;
-        assert!(refused.values().sum::<u64>() >= BLOCKS, "{refused:?}");
+        // A node does not count blocks from before the last round, so each batch is signed anew.
+        const BATCH: u64 = 100;
+        let (mut founder, mut sent) = (founder(attack), 0);
+        wait_for("that they are refused", || {
+            drain_messages(&mut founder);
+            let (status, round, slot) = now(attack)?;
+            if status.refused_blocks.values().sum::<u64>() >= BLOCKS {
+                return Some(());
+            }
+            if !is_hostile_slot(attack, round, slot) {
+                for number in sent..sent + BATCH {
+                    founder.send(&empty_block(header(attack, &status, round, slot, number, &[])));
+                }
+                sent += BATCH;
+            }
+            None
+        });
         founder
     });
 }
