@@ -270,7 +270,9 @@ impl InvariantChecker {
     fn on_proposers_block_sent(&mut self, time: u64, index: usize, signed: &SignedHeader) {
         let (hash, parent) = (signed.hash(), &signed.header.previous);
         self.honest_proposers_blocks.insert(hash);
-        if !self.seals.is_certified(parent) && !self.oracle.has_listed_checkpoint() {
+        // Genesis is final without a certificate.
+        let is_final = signed.header.height.0 == 1 || self.seals.is_certified(parent);
+        if !is_final && !self.oracle.has_listed_checkpoint() {
             let what = format!("the proposer's block {hash} is on a block that is not final");
             self.blame(time, index, what);
         }

@@ -145,3 +145,11 @@ fn honest_nodes_halt_with_proof_when_ten_of_sixteen_break_agreement() {
     assert!(report.conflicts > 0, "agreement holds: look for another seed");
     assert!(report.halted >= 3, "{} halted", report.halted);
 }
+
+/// In this run one of two founders starts hours late, and a record waits for the first block.
+#[test]
+fn proposer_may_forge_on_genesis() {
+    let faults = "200%".parse().unwrap();
+    let report = run(&Options { seed: "219412212".to_owned(), nodes: 2, rounds: 12, faults });
+    assert!(report.violations.is_empty(), "{:?}", report.violations);
+}
