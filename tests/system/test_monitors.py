@@ -77,7 +77,8 @@ class Story(Village):
             wait_until(time.time() + SECOND_WATCHER_SECONDS)
         self.judge_monitors(self.new_boards)
         with self.checking("messages with an unknown text"):
-            ours = [it for it in self.messages if it.owner not in self.truth.old]
+            old_senders = {(name, self.boards[name].router.ip) for name in self.truth.old}
+            ours = [it for it in self.messages if (it.owner, it.sender_ip) not in old_senders]
             unknown = [it.text for it in ours if not statements(it) and not messages.classify(it)[0]]
             assert not unknown, "; ".join(unknown)
         self.report()
