@@ -46,7 +46,7 @@ fn released_program_catches_up_and_is_not_left_behind_unless_room_is_short() {
     let new: Vec<_> = (0..OLD).map(|node| mesh.start(node, &[KEEP])).collect();
     wait_until("more seals than a node keeps", || seal(&mesh, 0) > left + 14);
     wait_until("all wait for it", || {
-        (0..OLD).all(|node| kept(&mesh, node)["pruning_waits_for"] == "n3")
+        (0..OLD).all(|node| kept(&mesh, node)["pruning_waits_for"] == "dora")
     });
     assert!((0..OLD).all(|node| kept(&mesh, node)["first_seal"].as_u64() <= Some(stamped)));
     fs::write(mesh.dir(2).join("data/photos"), vec![1; 50 << 20]).unwrap();
