@@ -170,6 +170,11 @@ impl Run {
         let round_ms = self.stage.round_ms();
         let deadline = self.stage.round() + 2 * SEALS_UNTIL_JUMP;
         while self.seals() < seals {
+            // With a third silent voter, no seal can come until the board is back.
+            if LAZY.into_iter().any(|host| self.stage.votes(host) && self.is_lucky(host)) {
+                self.switch_on(JUMPER, off_since);
+                return self.run_for(3 * round_ms);
+            }
             assert!(self.stage.round() < deadline, "{}: seals have stopped", self.stage.seed);
             self.run_for(round_ms);
         }
@@ -190,16 +195,21 @@ impl Run {
         checks.oracle.chain(&checks.seals.newest_adopted(WITNESS).expect("it is launched").block)
     }
 
+    /// Whether a lazy holder has guessed a seal's tag, as one guess in 65,536 does.
+    fn is_lucky(&self, host: usize) -> bool {
+        let (key, guesses) = (self.stage.world.hosts[host].public_key(), self.guesses(host));
+        let chain = self.sealed_chain();
+        chain.iter().any(|it| it.seal.index > 0 && guesses.contains(&tag(&it.seal, &key)))
+    }
+
     fn check_lazy_holders(&self) {
         let (stage, chain) = (&self.stage, self.sealed_chain());
         for host in LAZY {
-            let (key, guesses) = (stage.world.hosts[host].public_key(), self.guesses(host));
+            let key = stage.world.hosts[host].public_key();
             let mut sent = chain.iter().flat_map(|it| &it.keys).filter_map(|it| it.statement());
             assert!(sent.any(|it| it.sender == key), "{}: nothing was handed in", stage.seed);
-            // One seal in 65,536 has the tag that was guessed.
-            let is_lucky =
-                chain.iter().any(|it| it.seal.index > 0 && guesses.contains(&tag(&it.seal, &key)));
-            assert!(is_lucky || stage.shares(host) == 0 && !stage.votes(host), "{}", stage.seed);
+            let has_nothing = stage.shares(host) == 0 && !stage.votes(host);
+            assert!(has_nothing || self.is_lucky(host), "{}", stage.seed);
         }
     }
 
