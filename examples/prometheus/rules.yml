@@ -135,6 +135,14 @@ groups:
           summary: Seals will stop if a few more voters fail
           description: Keep your nodes running, and put off maintenance. `hypernode status` says how much weight may still fail.
 
+      - alert: HypernodeTrustDiffers
+        expr: hypernode_health_reason{code=~"trust_divided|trust_differs"} == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} and other nodes trust different keys: {{ $labels.code }}"
+          description: Keep it running, and run `hypernode status` on it. See docs/operate/trust.md.
+
       - alert: HypernodeMonitorDown
         # The homes have confirmed the failure already, so the rule need not wait. One alert for each monitor, however
         # many nodes report it.

@@ -41,6 +41,8 @@ TROUBLES = [
     ("HypernodeRegistrationFails", {'hypernode_health_reason{code="registration_ended"}': "1x20"}),
     ("HypernodeLedgerStale", {'hypernode_health_reason{code="ledger_stale"}': "1x20"}),
     ("HypernodeQuorumThin", {'hypernode_health_reason{code="quorum_thin"}': "1x20"}),
+    ("HypernodeTrustDiffers", {'hypernode_health_reason{code="trust_divided"}': "1x20"}),
+    ("HypernodeTrustDiffers", {'hypernode_health_reason{code="trust_differs"}': "1x20"}),
     ("HypernodeMonitorDown", {
         'hypernode_monitor_up{instance="a",monitor="cloud",member="anna"}': "0x20",
         'hypernode_monitor_up{instance="b",monitor="cloud",member="anna"}': "0x20",
