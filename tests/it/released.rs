@@ -20,6 +20,9 @@ mod generic_methods_0_3_0;
 #[path = "../released/0.4.0/generic_methods.rs"]
 mod generic_methods_0_4_0;
 #[rustfmt::skip]
+#[path = "../released/0.5.0/generic_methods.rs"]
+mod generic_methods_0_5_0;
+#[rustfmt::skip]
 #[path = "../released/one_node.rs"]
 mod one_node;
 #[rustfmt::skip]
@@ -34,3 +37,6 @@ mod paths_0_3_0;
 #[rustfmt::skip]
 #[path = "../released/0.4.0/paths.rs"]
 mod paths_0_4_0;
+#[rustfmt::skip]
+#[path = "../released/0.5.0/paths.rs"]
+mod paths_0_5_0;

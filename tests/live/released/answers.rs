@@ -16,7 +16,7 @@ use hypernode::shell::http::client;
 use serde_json::{Value, json};
 
 use super::old_node::OldNode;
-use crate::harness::released::{PUBLIC, kept, listed};
+use crate::harness::released::{PUBLIC_0_4_0, PUBLIC_0_5_0, kept, listed};
 
 /// The exit code or HTTP status, and the answer.
 fn ask(node: &OldNode, question: &str) -> (i32, Vec<Value>) {
@@ -133,9 +133,22 @@ fn files_of_0_4_0_are_read_whole_and_answers_keep_their_keys() {
     assert!(found.is_empty(), "{found:#?}");
 }
 
+#[test]
+fn files_of_0_5_0_are_read_whole_and_answers_keep_their_keys() {
+    let found = differences("0.5.0");
+    assert!(found.is_empty(), "{found:#?}");
+}
+
 /// Its network file does not list the restart, so the node must find that in its database.
 #[test]
 fn files_of_a_restarted_public_network_are_read_whole_and_answers_keep_their_keys() {
-    let found = differences(PUBLIC);
+    let found = differences(PUBLIC_0_4_0);
+    assert!(found.is_empty(), "{found:#?}");
+}
+
+/// The node finds both the restart and the trust list only in its database.
+#[test]
+fn files_of_a_public_network_with_a_trust_list_are_read_whole_and_answers_keep_their_keys() {
+    let found = differences(PUBLIC_0_5_0);
     assert!(found.is_empty(), "{found:#?}");
 }

@@ -6,8 +6,9 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use hypernode::shell::disk::key_file;
+use hypernode::shell::disk::sign_state_file::SignStateFile;
 use hypernode::shell::disk::store::Store;
+use hypernode::shell::disk::{key_file, sign_state_mirror};
 use hypernode::shell::host::clock::SystemClock;
 use hypernode_core::node::{Node, Setup};
 use hypernode_core::types::clock::{DAY_MS, Monotonic, Now, Timestamp};
@@ -17,11 +18,13 @@ use serde_json::{Value, json};
 use super::answers::lost_values;
 use super::old_node::{OldNode, get};
 use crate::harness::process::{free_endpoint, wait_for};
-use crate::harness::released::{PUBLIC, read_json};
+use crate::harness::released::{PUBLIC_0_4_0, PUBLIC_0_5_0, kept, read_json};
 
-const RELEASES: [&str; 3] = ["0.2.0", "0.3.0", "0.4.0"];
+const RELEASES: [&str; 4] = ["0.2.0", "0.3.0", "0.4.0", "0.5.0"];
 /// The releases that have a journal and a login.
-const SINCE_0_3_0: [&str; 2] = ["0.3.0", "0.4.0"];
+const SINCE_0_3_0: [&str; 3] = ["0.3.0", "0.4.0", "0.5.0"];
+/// The releases that have a backup file, exported monitors and verdicts.
+const SINCE_0_4_0: [&str; 2] = ["0.4.0", "0.5.0"];
 const STORE: &str = "node/data/programs/kv1-default";
 
 /// The HTTP status and the JSON with which a TCP port answers. A request with a body is a POST.
@@ -128,7 +131,9 @@ fn last_record_of_a_killed_node_is_read_from_its_journal() {
 
 #[test]
 fn export_and_archive_of_the_release_bring_their_snapshot() {
-    for (release, name) in [("0.3.0", "snapshot-23"), ("0.4.0", "snapshot-49")] {
+    for (release, name) in
+        [("0.3.0", "snapshot-23"), ("0.4.0", "snapshot-49"), ("0.5.0", "snapshot-47")]
+    {
         for command in ["db import export.zst", "archive restore archive"] {
             let node = OldNode::of(release);
             let snapshot = node.dir.join(STORE).join(name);
@@ -160,6 +165,7 @@ fn monitors_of_the_release_keep_their_secrets_and_their_files_are_understood() {
     for (release, count, secret) in [
         ("0.3.0", 3, "c10fac686d3bf56e16e5d256684aa31e"),
         ("0.4.0", 6, "292e0e7dc80a54117dd797c0e4b362b0"),
+        ("0.5.0", 6, "1d491dbcd6ac2758e0e3dd5ea692c4c9"),
     ] {
         let mut node = OldNode::of(release);
         node.start();
@@ -183,6 +189,7 @@ fn outage_of_the_release_keeps_its_times_and_its_cause() {
     for (release, times) in [
         ("0.3.0", (1_798_716_818_456, 1_798_716_818_508)),
         ("0.4.0", (1_798_844_203_437, 1_798_844_203_624)),
+        ("0.5.0", (1_798_974_275_326, 1_798_974_275_655)),
     ] {
         let old = OldNode::of(release);
         let network =
@@ -218,56 +225,120 @@ fn outage_of_the_release_keeps_its_times_and_its_cause() {
 
 #[test]
 fn backup_file_of_the_release_brings_keys_settings_and_monitors_to_a_new_board() {
-    let (mut old, [port, listen]) = (OldNode::of("0.4.0"), [free_endpoint(), free_endpoint()]);
-    old.spawn(&format!("setup --dir new --http {port} --listen {listen}"), &[]);
-    let header = "Content-Type: application/json";
-    let (_, login) = request(&port, "/claim", header, r#"{"password": "that of the new board"}"#);
-    let header = format!("{header}\r\nAuthorization: Bearer {}", login["token"].as_str().unwrap());
-    let (file, password) = (old.read("node.hnbackup"), "the password of the release");
-    // The first way unlocks the cold key. It makes no node, because no member answers.
-    for way in ["cold_key", "same_key"] {
-        let order = json!({"file": file, "password": password, "way": way});
-        let (status, answer) = request(&port, "/setup/restore", &header, &order.to_string());
-        assert_eq!(status, 200, "{way}: {answer}");
+    for release in SINCE_0_4_0 {
+        let (mut old, [port, listen]) = (OldNode::of(release), [free_endpoint(), free_endpoint()]);
+        old.spawn(&format!("setup --dir new --http {port} --listen {listen}"), &[]);
+        let header = "Content-Type: application/json";
+        let (_, login) =
+            request(&port, "/claim", header, r#"{"password": "that of the new board"}"#);
+        let header =
+            format!("{header}\r\nAuthorization: Bearer {}", login["token"].as_str().unwrap());
+        let (file, password) = (old.read("node.hnbackup"), "the password of the release");
+        // The first way unlocks the cold key. It makes no node, because no member answers.
+        for way in ["cold_key", "same_key"] {
+            let order = json!({"file": file, "password": password, "way": way});
+            let (status, answer) = request(&port, "/setup/restore", &header, &order.to_string());
+            assert_eq!(status, 200, "{way}: {answer}");
+        }
+        let settings =
+            wait_for("the new node", || get(&old.dir.join("new/api.sock"), "/v1/settings"));
+        assert_eq!(settings["second_contact"], "mailto:second@example.invalid", "{settings}");
+        assert_eq!(old.read("new/key.pem"), old.read("node/key.pem"));
+        assert!(old.read("new/data/restore.json").contains("X-Secret: of the release"));
+        // Each board notes a digest of every part of the file: the old one as it wrote it, and the new
+        // one as it read it.
+        let [written, read] =
+            ["node", "new"].map(|it| read_json(&old.dir.join(it).join("data/backup.json")));
+        assert_eq!(lost_values(&written, &read), [""; 0]);
     }
-    let settings = wait_for("the new node", || get(&old.dir.join("new/api.sock"), "/v1/settings"));
-    assert_eq!(settings["second_contact"], "mailto:second@example.invalid", "{settings}");
-    assert_eq!(old.read("new/key.pem"), old.read("node/key.pem"));
-    assert!(old.read("new/data/restore.json").contains("X-Secret: of the release"));
-    // Each board notes a digest of every part of the file: the old one as it wrote it, and the new
-    // one as it read it.
-    let [written, read] =
-        ["node", "new"].map(|it| read_json(&old.dir.join(it).join("data/backup.json")));
-    assert_eq!(lost_values(&written, &read), [""; 0]);
 }
 
 #[test]
 fn monitors_that_the_release_has_exported_are_those_of_its_node() {
-    let mut node = OldNode::of("0.4.0");
-    node.start();
-    let imported = node.json("monitor import --config node monitors.toml");
-    let monitors = imported["monitors"].as_array().unwrap();
-    assert_eq!(monitors.iter().map(|it| &it["outcome"]).collect::<Vec<_>>(), ["unchanged"; 6]);
-    // The import would also change nothing if both the file and the chain had lost a setting.
-    let exported = node.json("monitor export --config node --secrets");
-    let parse = |text: &str| text.parse::<toml::Table>().unwrap();
-    assert_eq!(parse(exported["text"].as_str().unwrap()), parse(&node.read("monitors.toml")));
+    for release in SINCE_0_4_0 {
+        let mut node = OldNode::of(release);
+        node.start();
+        let imported = node.json("monitor import --config node monitors.toml");
+        let monitors = imported["monitors"].as_array().unwrap();
+        assert_eq!(monitors.iter().map(|it| &it["outcome"]).collect::<Vec<_>>(), ["unchanged"; 6]);
+        // The import would also change nothing if both the file and the chain had lost a setting.
+        let exported = node.json("monitor export --config node --secrets");
+        let parse = |text: &str| text.parse::<toml::Table>().unwrap();
+        assert_eq!(parse(exported["text"].as_str().unwrap()), parse(&node.read("monitors.toml")));
+    }
 }
 
 #[test]
 fn payouts_of_the_release_are_computed_alike_and_continued() {
-    let mut node = OldNode::of(PUBLIC);
-    node.start();
-    let pay = "rewards --config node --amount 700 --payout";
     // The second payout has the rounds that the restart has sealed.
-    for (from, to) in [(0, 3), (4, 9)] {
-        node.json(&format!("{pay} again --from {from} --to {to}"));
-        let [old, new] = ["payouts", "again"].map(|it| format!("{it}/payout-db060c04-{from}-{to}"));
-        assert_eq!(node.read(&format!("{new}.csv")), node.read(&format!("{old}.csv")));
-        let [old, new] = [old, new].map(|it| read_json(&node.dir.join(it + ".json")));
-        assert_eq!(lost_values(&old, &new), [""; 0]);
+    for (release, id, periods) in
+        [(PUBLIC_0_4_0, "db060c04", [(0, 3), (4, 9)]), (PUBLIC_0_5_0, "43a3c0e3", [(0, 2), (3, 8)])]
+    {
+        let mut node = OldNode::of(release);
+        node.start();
+        let pay = "rewards --config node --amount 700 --payout";
+        for (from, to) in periods {
+            node.json(&format!("{pay} again --from {from} --to {to}"));
+            let [old, new] = ["payouts", "again"].map(|it| format!("{it}/payout-{id}-{from}-{to}"));
+            assert_eq!(node.read(&format!("{new}.csv")), node.read(&format!("{old}.csv")));
+            let [old, new] = [old, new].map(|it| read_json(&node.dir.join(it + ".json")));
+            assert_eq!(lost_values(&old, &new), [""; 0]);
+        }
+        let first_unpaid = periods[1].1 + 1;
+        if release == PUBLIC_0_5_0 {
+            // The record of paid rounds must suffice without the payouts' files.
+            fs::create_dir(node.dir.join("tidied")).unwrap();
+            let record = node.read("payouts/.paid-rounds");
+            fs::write(node.dir.join("tidied/.paid-rounds"), record).unwrap();
+            assert_eq!(node.json(&format!("{pay} tidied"))["from"], first_unpaid);
+        }
+        assert_eq!(node.json(&format!("{pay} payouts"))["from"], first_unpaid);
     }
-    assert_eq!(node.json(&format!("{pay} payouts"))["from"], 10);
+}
+
+/// With the first file, the node has to verify the list in its database.
+#[test]
+fn trust_list_of_the_release_is_in_force_with_the_network_file_from_before_and_after_it() {
+    for file in ["network.toml", "listed.toml"] {
+        let mut node = OldNode::of(PUBLIC_0_5_0);
+        fs::copy(node.dir.join(file), node.dir.join("node/network.toml")).unwrap();
+        node.start();
+        let sent = node.json("network trust --config node --file list.json --out again.toml");
+        let parse = |name| Network::parse(&node.read(name)).unwrap().to_toml();
+        assert_eq!(sent["in_force"], 1, "{file}: {sent}");
+        assert_eq!(parse("again.toml"), parse("listed.toml"), "{file}");
+    }
+}
+
+#[test]
+fn damaged_files_are_restored_from_the_copies_of_the_release() {
+    let mut node = OldNode::of("0.5.0");
+    let names = ["settings.json", "login.json", "backup.json", "monitors/secrets.json"];
+    let paths = names.map(|name| format!("node/data/{name}"));
+    for path in &paths {
+        // The file is still valid JSON, so only its checksum shows the damage.
+        fs::write(node.dir.join(path), node.read(path).replacen('\n', " ", 1)).unwrap();
+    }
+    node.start();
+    for path in &paths {
+        let released = fs::read_to_string(kept("0.5.0").join(path)).unwrap();
+        wait_for(&format!("the repair of {path}"), || (node.read(path) == released).then_some(()));
+    }
+}
+
+/// A mirror that is not understood counts as empty, so the node would start without an error.
+#[test]
+fn mirror_in_a_database_of_the_release_says_what_its_sign_state_does() {
+    // These nodes were stopped cleanly, so their mirrors are up to date.
+    for release in [PUBLIC_0_4_0, PUBLIC_0_5_0] {
+        let old = OldNode::of(release);
+        let signed = SignStateFile::look(&old.dir.join("node/sign")).unwrap();
+        let store = Store::open(&old.dir.join("node/data"), signed.network_id, 64 << 20).unwrap();
+        let stored = store.mirrored_sign_state().unwrap().unwrap();
+        let mirror = sign_state_mirror::decode(&stored, signed.public_key);
+        assert!(mirror.block.is_some() && mirror.vote.is_some(), "{release}: {mirror:?}");
+        assert_eq!((mirror.block, mirror.vote), (signed.state.block, signed.state.vote));
+    }
 }
 
 /// Adds to all times in a file of verdicts, and returns the verdicts.
@@ -290,29 +361,34 @@ fn shift_verdicts(file: &mut Value, shift_ms: i64) -> Vec<Value> {
 /// A node lists only the verdicts of the last week, so this moves them to yesterday.
 #[test]
 fn verdicts_of_the_release_are_listed_and_its_last_mark_gives_another() {
-    let mut node = OldNode::of("0.4.0");
-    let path = node.dir.join("node/data/line/verdicts.json");
-    let mut file = read_json(&path);
-    let yesterday = i64::try_from(SystemClock::start().now().wall.0 - DAY_MS).unwrap();
-    let shift_ms = yesterday - file["own"][0]["from"].as_i64().unwrap();
-    let stored = shift_verdicts(&mut file, shift_ms);
-    for kind in ["stopped", "power_off", "line_down"] {
-        assert!(stored.iter().any(|it| it["kind"] == kind), "{kind}");
-    }
-    fs::write(&path, file.to_string()).unwrap();
-    // With a contact, the node would send mails about these outages.
-    fs::remove_file(node.dir.join("node/data/settings.json")).unwrap();
+    for release in SINCE_0_4_0 {
+        let mut node = OldNode::of(release);
+        let path = node.dir.join("node/data/line/verdicts.json");
+        let mut file = read_json(&path);
+        let yesterday = i64::try_from(SystemClock::start().now().wall.0 - DAY_MS).unwrap();
+        let shift_ms = yesterday - file["own"][0]["from"].as_i64().unwrap();
+        let stored = shift_verdicts(&mut file, shift_ms);
+        for kind in ["stopped", "power_off", "line_down"] {
+            assert!(stored.iter().any(|it| it["kind"] == kind), "{kind}");
+        }
+        fs::write(&path, file.to_string()).unwrap();
+        // With a contact, the node would send mails about these outages.
+        fs::remove_file(node.dir.join("node/data/settings.json")).unwrap();
 
-    node.start();
-    let line = wait_for("the verdicts", || get(&node.socket(), "/v1/line"));
-    for verdict in &stored {
-        let mut listed = line["verdicts"].as_array().unwrap().iter();
-        assert!(listed.any(|it| lost_values(verdict, it).is_empty()), "{verdict} is not in {line}");
-    }
+        node.start();
+        let line = wait_for("the verdicts", || get(&node.socket(), "/v1/line"));
+        for verdict in &stored {
+            let mut listed = line["verdicts"].as_array().unwrap().iter();
+            assert!(
+                listed.any(|it| lost_values(verdict, it).is_empty()),
+                "{verdict} is not in {line}"
+            );
+        }
 
-    // The mark is that of a running node in another boot. Where the kernel's boot id is hidden, the
-    // node may take that for a crash.
-    node.stop();
-    let added = read_json(&path)["own"][file["own"].as_array().unwrap().len()].clone();
-    assert!(added["kind"] == "power_off" || added["kind"] == "stopped", "{added}");
+        // The mark is that of a running node in another boot. Where the kernel's boot id is hidden, the
+        // node may take that for a crash.
+        node.stop();
+        let added = read_json(&path)["own"][file["own"].as_array().unwrap().len()].clone();
+        assert!(added["kind"] == "power_off" || added["kind"] == "stopped", "{added}");
+    }
 }
