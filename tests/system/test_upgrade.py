@@ -2,9 +2,9 @@
 
     [RELEASE=0.1.0] tests/system/run test_upgrade.py
 
-From the newest release or from 0.3.0, two are updated and two are not, so that each seal needs both kinds. They make
-both switches together, and share the key-value store. Then the others are updated, and one goes back with what the new
-program has stored. That one is updated last.
+From the newest release, or any other since 0.3.0, two are updated and two are not, so that each seal needs both kinds.
+They make both switches together, and share the key-value store. Then the others are updated, and one goes back with
+what the new program has stored. That one is updated last.
 
 From 0.2.0, the one that has gone back is off while the others make the switch to the rules of 0.3, and returns with the
 old program.
