@@ -39,6 +39,7 @@
 mod availability;
 mod blocks;
 mod connections;
+pub(crate) mod division;
 mod facts;
 #[cfg(test)]
 mod hostile;
@@ -322,7 +323,8 @@ impl Node {
     /// Forges a block if the present slot is ours. The block is checked like any other, and is sent
     /// only if our own rules accept it.
     fn forge(&mut self, ctx: &mut EventContext) {
-        let Some(forged) = self.signing.forge(ctx, &self.replica) else { return };
+        let intended = self.members.inquiry().intended();
+        let Some(forged) = self.signing.forge(ctx, &self.replica, intended) else { return };
         let is_added = self.replica.blocks.add_own_block(ctx, &forged);
         if is_added {
             self.advance_chain(ctx);

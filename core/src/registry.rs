@@ -16,4 +16,5 @@ pub(crate) mod inquiry;
 pub mod leavers;
 pub mod ledger;
 pub(crate) mod own_readings;
+pub mod payees;
 pub(crate) mod readers;

@@ -18,5 +18,5 @@ mod restoring;
 pub mod signing;
 pub mod standing;
 pub mod status;
-pub(crate) mod trust;
+pub mod trust;
 pub mod turns;

@@ -25,4 +25,5 @@ pub mod state;
 mod switch;
 mod test_results;
 pub mod validity;
+pub(crate) mod voters;
 pub mod written;

@@ -126,7 +126,7 @@ impl InvariantChecker {
         let start = genesis(&participants.network);
         InvariantChecker {
             honest: hosts.iter().filter(|host| host.honest).map(Host::public_key).collect_tree(),
-            registered: participants.network.founders.iter().map(|it| it.public_key).collect_tree(),
+            registered: hosts[..participants.nodes].iter().map(Host::public_key).collect_tree(),
             oracle,
             violations: Vec::new(),
             honest_blocks_by_slot: BTreeMap::new(),

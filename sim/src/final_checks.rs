@@ -417,7 +417,7 @@ impl World {
     }
 
     pub(crate) fn honest_tip(&self) -> Option<Point> {
-        self.hosts.iter().position(|host| host.honest).map(|index| self.checks.tips[index])
+        self.honest_hosts().next().map(|index| self.checks.tips[index])
     }
 }
 

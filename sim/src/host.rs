@@ -12,6 +12,7 @@ use hypernode_core::node::supervisor::Supervisor;
 use hypernode_core::retention::policy::Retention;
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::endpoint::Endpoint;
+use hypernode_core::types::hash::Hash;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::{PublicKey, SecretKey};
 use hypernode_core::types::message::Message;
@@ -23,6 +24,7 @@ use hypernode_core::types::sign::SignRecord;
 use super::byzantine::Byzantine;
 use super::clock::HostClock;
 use super::disk::{Disk, DiskError};
+use super::ledger::LedgerView;
 use super::router::Router;
 use super::script::Script;
 
@@ -86,6 +88,9 @@ pub(crate) struct Host {
     /// Whether the process should run. It is false before a late start and after the host was
     /// switched off.
     pub should_run: bool,
+    /// Whether the owner keeps the host switched off, whatever the fault plan says.
+    pub is_unplugged: bool,
+    pub ledger_view: LedgerView,
 }
 
 /// A scheduled crash, which waits for a trigger.
@@ -147,6 +152,8 @@ impl Host {
             unseen_clock_steps: None,
             frozen_inputs: None,
             should_run: false,
+            is_unplugged: false,
+            ledger_view: LedgerView::Frozen,
         }
     }
 
@@ -225,15 +232,16 @@ impl Host {
         listed_checkpoints.find(|listed| listed.point() == *block).map(Checkpoint::seal)
     }
 
-    /// Whether the host's seal `index` is a listed checkpoint with new voters, or follows one.
-    pub(crate) fn follows_listed_checkpoint(&self, index: u64) -> bool {
-        let mut below = self.listed_checkpoints().filter(|listed| listed.index <= index);
-        below.any(|listed| {
+    /// The newest listed checkpoint with new voters that the host's seal `index` is or follows.
+    pub(crate) fn followed_checkpoint(&self, index: u64) -> Option<(u64, Hash)> {
+        let below = self.listed_checkpoints().filter(|listed| listed.index <= index);
+        let followed = below.filter(|listed| {
             let held = tables::seal(&self.disk, listed.index);
             held.map_or(Floor::of(&self.disk).seal > listed.index, |held| {
-                held.checkpoint() == listed
+                held.checkpoint() == *listed
             })
-        })
+        });
+        followed.map(|listed| (listed.index, listed.id())).max()
     }
 
     /// Starts the countdown of the scheduled crash if `outputs` contain its trigger.

@@ -22,12 +22,14 @@ mod byzantine;
 mod checks;
 mod clock;
 mod closed_ports;
+mod coin;
 mod disk;
 mod faults;
 mod final_checks;
 mod forgery;
 mod honest_network;
 mod host;
+mod ledger;
 mod load;
 mod network;
 mod oracle;
@@ -47,6 +49,8 @@ mod village;
 mod watch_client;
 mod world;
 
+#[doc(hidden)]
+pub mod internal;
 #[cfg(feature = "scenarios")]
 pub mod scenario;
 

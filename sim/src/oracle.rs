@@ -7,11 +7,13 @@
 
 mod beats;
 mod blocks;
+mod book;
 mod decisions;
 mod draw;
 mod figures;
 pub(crate) mod heard;
 mod listed;
+mod payout;
 mod proposers;
 mod quick;
 mod records;
@@ -39,6 +41,8 @@ use hypernode_core::types::point::{Point, SealRef};
 use hypernode_core::types::seal::Quorum;
 use hypernode_core::types::tx::{Body, Tx, TxKey};
 
+pub(crate) use book::Book;
+pub(crate) use payout::Payout;
 pub(crate) use seals::{CertificateVerdict, ValidSeal};
 
 use draw::RoundDraw;
@@ -46,6 +50,9 @@ use listed::ListedCheckpoint;
 pub(crate) use proposers::MARK;
 pub(crate) use records::CALLS_TOPIC;
 use records::{ChainRecord, record_of};
+
+/// The position in `Oracle::listed_checkpoints` of the newest one that a chain follows, if any.
+type Listing = Option<usize>;
 
 /// What the oracle knows about a block, including whether it is valid.
 #[derive(Debug, Clone)]
@@ -64,6 +71,7 @@ pub(crate) struct CheckedBlock {
     pub forger: PublicKey,
     /// The seal that the block's header names.
     pub seal: SealRef,
+    listing: Listing,
     pub reveal: Option<Hash>,
     /// The weight of the chain up to this block: the number of distinct forgers in each beat,
     /// summed.
@@ -121,14 +129,13 @@ pub(crate) struct Oracle {
     invalid_certificates: Vec<(Hash, &'static str)>,
     /// A cache of draws, by the anchor's checkpoint id and the round.
     draws: BTreeMap<(Hash, Round), Rc<RoundDraw>>,
-    /// The checkpoint with new voters that operators last added to network files.
-    listed_checkpoint: Option<ListedCheckpoint>,
-    /// The registries that the PoW ledger has had, where there is one.
-    pub ledger: Vec<Vec<Registered>>,
-    /// The descendants of the listed block that were forged with a network file that lists it.
-    blocks_on_listed_chain: BTreeSet<BlockHash>,
-    /// A cache of computed states, by block and id of the previous seal.
-    states: BTreeMap<(BlockHash, Hash), Rc<SealedState>>,
+    /// The checkpoints with new voters that operators or restarts have added, oldest first.
+    listed_checkpoints: Vec<ListedCheckpoint>,
+    /// For the seal of each round, the registries that some chain of the PoW ledger has had.
+    ledger_registries: BTreeMap<Round, Vec<Vec<Registered>>>,
+    /// A cache of computed states, by block, id of the previous seal, and position in
+    /// `ledger_registries`. `None` stands for the present registry.
+    states: BTreeMap<(BlockHash, Hash, Option<usize>), Rc<SealedState>>,
 }
 
 impl Oracle {
@@ -144,9 +151,8 @@ impl Oracle {
             pending_certificates: BTreeMap::new(),
             invalid_certificates: Vec::new(),
             draws: BTreeMap::new(),
-            listed_checkpoint: None,
-            ledger: Vec::new(),
-            blocks_on_listed_chain: BTreeSet::new(),
+            listed_checkpoints: Vec::new(),
+            ledger_registries: BTreeMap::new(),
             states: BTreeMap::new(),
             network,
             verifier,
@@ -179,9 +185,7 @@ impl Oracle {
             let fault = self.check_block(signed, messages).err();
             let is_marked = self.is_marked(header);
             let adds_forger = !is_marked && !self.has_forged_in_round(header);
-            if self.is_on_listed_chain(header) {
-                self.blocks_on_listed_chain.insert(point.hash);
-            }
+            let listing = self.listing_of(header);
             let parent = self.blocks.get(&header.previous);
             let below = parent.map_or(0, |parent| parent.weight);
             let last_proposers_height = match self.is_proposers_block(header) {
@@ -192,10 +196,8 @@ impl Oracle {
                 std::iter::repeat(tx.sender_address(&self.network)).zip(reports(tx).to_vec())
             };
             let reports = messages.iter().flat_map(with_sender).collect();
-            let [draw, previous_round_draw] =
-                [header.round, header.round.previous()].map(|round| {
-                    self.draw_on(&header.previous, round, self.is_on_listed_chain(header))
-                });
+            let [draw, previous_round_draw] = [header.round, header.round.previous()]
+                .map(|round| self.draw_on(&header.previous, round, listing));
             let beat_rounds = |round: Round| {
                 let draw = if round == header.round { &draw } else { &previous_round_draw };
                 draw.as_ref().map_or(1, |draw| draw.beat_rounds)
@@ -215,6 +217,7 @@ impl Oracle {
                 history: OnceCell::new(),
                 forger: header.forger,
                 seal: header.seal,
+                listing,
                 reveal: header.reveal.filter(|_| !is_marked),
                 weight: below
                     + u64::from(

@@ -12,8 +12,9 @@ use hypernode_core::rules::validity::Rules;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::endpoint::Endpoint;
+use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::{PublicKey, SecretKey, Verifier};
-use hypernode_core::types::network::{Network, Profile};
+use hypernode_core::types::network::{LedgerReader, Network, Profile};
 use hypernode_core::types::rng::Rng;
 
 /// Start of round 0 in simulated networks, Unix time in seconds.
@@ -24,8 +25,9 @@ const PORT: u16 = 6969;
 /// A network and the keys of its hosts, with what they share in a simulation.
 pub(crate) struct Participants {
     pub network: Rc<Network>,
-    /// Founders in the order of the network's list, then strangers.
+    /// Founders in the order of the network's list, then later members, then strangers.
     pub keys: Vec<SecretKey>,
+    /// How many hosts are no strangers.
     pub nodes: usize,
     pub plans: Plans,
     /// The anchor of genesis.
@@ -106,6 +108,11 @@ pub(crate) fn endpoint(host: usize) -> Endpoint {
     Endpoint { ip: ip(host).into(), port: PORT }
 }
 
+/// The restart keys of each public network.
+pub(crate) fn restart_keys() -> [SecretKey; 3] {
+    [1, 2, 3].map(|byte| SecretKey::from_seed([byte; 32]))
+}
+
 pub(crate) fn random_bytes(rng: &mut Rng) -> [u8; 32] {
     let mut bytes = [0; 32];
     bytes.chunks_mut(8).for_each(|part| part.copy_from_slice(&rng.next_u64().to_be_bytes()));
@@ -131,6 +138,36 @@ impl Participants {
             nodes: spec.nodes,
             verifier: Verifier::default(),
         }
+    }
+
+    /// The same participants on another network, whose file has `new` in place of each `old`.
+    pub(crate) fn with_edited_file(self, edits: &[(&str, String)]) -> Participants {
+        let mut text = self.network.to_toml();
+        for (old, new) in edits {
+            assert!(text.contains(old), "the network file lacks {old}");
+            text = text.replace(old, new);
+        }
+        let network = Rc::new(Network::parse(&text).expect("the edits keep it valid"));
+        let anchor = Rc::new(Anchor::genesis(&network));
+        Participants { plans: Plans::new(network.clone(), anchor.clone()), network, anchor, ..self }
+    }
+
+    /// Gives a network with a ledger these readers, and restart keys. The first `members` hosts may
+    /// register, and are honest although they are no founders.
+    pub(crate) fn into_public(self, members: usize, readers: &[usize]) -> Participants {
+        let mut network = Network::clone(&self.network);
+        network
+            .set_readers(readers.iter().map(|host| self.reader(*host)).collect())
+            .expect("they differ");
+        network
+            .set_restart_keys(restart_keys().map(|key| key.public()).to_vec())
+            .expect("they differ");
+        Participants { network: Rc::new(network), nodes: members, ..self }
+    }
+
+    /// A host as a network file or a trust list names a reader.
+    pub(crate) fn reader(&self, host: usize) -> LedgerReader {
+        LedgerReader::new(self.keys[host].public(), HostPort::Ip(endpoint(host)))
     }
 
     /// The rules that the hosts follow.

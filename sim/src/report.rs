@@ -195,6 +195,15 @@ pub fn fault_scope(options: &Options) -> FaultScope {
 /// Removes faults from the plan of a failed run as long as it still fails, in at most `runs_max`
 /// runs. Returns the report of the smallest failing plan.
 pub fn shrink(report: &Report, runs_max: u32) -> Report {
+    shrink_with(report, runs_max, run_plan)
+}
+
+/// Like `shrink`, for the kind of run that `run_plan` makes.
+pub(crate) fn shrink_with(
+    report: &Report,
+    runs_max: u32,
+    run_plan: fn(&Options, Vec<Fault>) -> Report,
+) -> Report {
     let mut best = report.clone();
     let mut runs = 0;
     let mut part = best.plan.len().div_ceil(2);

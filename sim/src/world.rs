@@ -9,8 +9,10 @@ mod cut;
 mod driver;
 mod injection;
 mod link;
+mod mining;
 mod operator;
 mod relay;
+mod restraint;
 mod submit;
 mod watch;
 
@@ -39,6 +41,7 @@ use super::checks::InvariantChecker;
 use super::clock::HostClock;
 use super::faults::{Fault, FaultKind};
 use super::host::Host;
+use super::ledger::Ledger;
 use super::network::{Frame, Net, Process};
 use super::participants::Participants;
 use super::queue::{DueItem, Queue};
@@ -101,6 +104,8 @@ pub(crate) enum Task {
     Watch(usize),
     /// Operators repair what nodes cannot recover from by themselves.
     RecoverByOperators,
+    /// The PoW ledger gets a block.
+    Mine { interval_ms: u64 },
     /// The periodic checks run.
     Inspect,
     /// A host held a better chain than its tip `than`, and must have switched by now.
@@ -112,6 +117,8 @@ pub(crate) struct World {
     pub participants: Rc<Participants>,
     pub hosts: Vec<Host>,
     pub net: Net,
+    /// The PoW ledger. It has no blocks until `start_mining` is called.
+    pub ledger: Ledger,
     nat_holes: NatHoles,
     relay_tickets: BTreeMap<Ticket, IssuedRelayTicket>,
     pub checks: InvariantChecker,
@@ -132,6 +139,8 @@ pub(crate) struct World {
     /// The text of each write request.
     write_request_texts: BTreeMap<RequestId, String>,
     coalition: Rc<Coalition>,
+    /// Whether the Byzantine hosts behave at present, because they have too many of the votes.
+    are_byzantine_restrained: bool,
     /// The partitions that wait for a voting step, or were triggered by one and still last.
     vote_partitions: Vec<VotePartition>,
     /// The votes that a scenario drops.
@@ -203,6 +212,8 @@ impl World {
             blocking_answer: None,
             write_request_texts: BTreeMap::new(),
             coalition,
+            are_byzantine_restrained: false,
+            ledger: Ledger::new(participants.clone()),
             vote_partitions: Vec::new(),
             vote_drop_rules: Vec::new(),
             votes_lost: 0,
@@ -225,8 +236,10 @@ impl World {
         self.participants.network.clock.at(self.start.plus(self.now)).map(|(round, _)| round)
     }
 
+    /// The honest hosts, except those that their owners have unplugged.
     pub(crate) fn honest_hosts(&self) -> impl Iterator<Item = usize> {
-        (0..self.hosts.len()).filter(|host| self.hosts[*host].honest)
+        (0..self.hosts.len())
+            .filter(|host| self.hosts[*host].honest && !self.hosts[*host].is_unplugged)
     }
 
     /// Makes a host the attacker of a scenario. It follows `script`, and no longer counts as
@@ -341,6 +354,7 @@ impl World {
             Task::Write { host, round, count } => self.write_texts(host, round, count),
             Task::Watch(host) => self.poll_watch_client(host),
             Task::RecoverByOperators => self.recover_by_operators(),
+            Task::Mine { interval_ms } => self.mine(interval_ms),
             Task::Inspect => self.check_limits_and_tips(),
             Task::CheckTipSwitched { process: Process { host, incarnation }, than } => {
                 let stays =

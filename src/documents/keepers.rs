@@ -2,6 +2,7 @@
 
 use hypernode_core::internal::trust::{SignedList, TrustList};
 use hypernode_core::types::extension::restart::Restart;
+use hypernode_core::types::hash::Hash;
 use serde::{Deserialize, Serialize};
 
 use super::VoterDocument;
@@ -47,4 +48,7 @@ pub(crate) struct TrustDocument {
     pub network: String,
     /// Another signed list with the number of the one in force, if a peer has shown one.
     pub rival: Option<TrustList>,
+    /// The ids of restarts that the node follows, although the list in force has voided them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub voided: Vec<Hash>,
 }

@@ -31,6 +31,9 @@ pub(crate) struct MasternodeDocument {
     /// Null where wallets send an operation and data, as Bismuth's does.
     #[serde(default)]
     pub wallet: Option<WalletDocument>,
+    /// A sentence about each reward address with more than a third of the registered weight.
+    #[serde(default)]
+    pub large_payees: Vec<String>,
 }
 
 /// What the operator has said that the registration should contain.

@@ -2,11 +2,13 @@
 //! wallet or for our tool, and the registry's addresses as a wallet writes them.
 
 use hypernode_core::internal::Coin;
+use hypernode_core::internal::registry::payees::LargePayee;
 use hypernode_core::internal::report::facts::Facts;
 use hypernode_core::internal::report::holder::{HolderStatus, RegisterTransaction};
 use hypernode_core::node::Node;
 use hypernode_core::rules::registry::{Registry, WEIGHT_MAX};
 use hypernode_core::types::address::Address;
+use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::Now;
 use hypernode_core::types::hex;
 use hypernode_core::types::network::Network;
@@ -110,6 +112,26 @@ impl<'a> AddressBook<'a> {
         let known = self.known.iter().find(|(it, _)| *it == hash);
         self.coin.look_up(self.ledger, &hash).or_else(|| known.map(|(_, text)| text.clone()))
     }
+}
+
+/// A sentence about each reward address that has more than a third of the registered weight. If
+/// the ledger does not know how the address is written, one of its nodes is named.
+pub(crate) fn describe_large_payees(
+    network: &Network,
+    registered: &[Registered],
+    ledger: &Registry,
+) -> Vec<String> {
+    let describe = |payee: LargePayee| {
+        let text = match Coin::of(network) {
+            Some(coin) => coin.look_up(ledger, &payee.reward),
+            None => Some(ledger.text_of(&payee.reward))
+                .filter(|it| network.address_forms().read(it) == Some(payee.reward)),
+        };
+        payee.describe(
+            &text.unwrap_or_else(|| format!("the reward address of {}", payee.first_node)),
+        )
+    };
+    LargePayee::find(registered).into_iter().map(describe).collect()
 }
 
 /// The options that every command of the tool takes. It finds the node of a named coin by itself.

@@ -34,13 +34,13 @@
  *   blocks: number, message: string}, ledger: {source: "seal" | "ledger" | "readers" | "none", height: number | null,
  *   mined_at: number | null, fresh: boolean | null, message: string}, quorum: {state: "safe" | "thin" | "stalled" | "unknown",
  *   weight: number, heard_weight: number | null, spare_weight: number | null, voters: number, heard_voters: number | null,
- *   message: string}, registry: {source: "ledger" | "readers" | "none", known_round: number | null,
+ *   missing_weight: number | null, message: string}, registry: {source: "ledger" | "readers" | "none", known_round: number | null,
  *   stuck: "readers_silent" | "readers_behind" | "readers_disagree" | "voters_unaware" | null, differs: boolean,
  *   readers: Array<{key: Hex32, host: string, state: "agrees" | "differs" | "unconfirmed" | "behind" | "silent", round: number | null,
  *   height: number | null, block: Hex32 | null}>, readers_needed: number, restart_keys: number}, given: {owner: string | null,
  *   reward: string | null, ip: string | null, configured: boolean}, shares: {today: Shares | null, week: Shares | null},
  *   wallet: {coin: string | null, choices: Array<{weight: number, amount: string, payload: string, command: string}>,
- *   leave_command: string | null, network_file: string | null} | null}} Masternode
+ *   leave_command: string | null, network_file: string | null} | null, large_payees: Array<string>}} Masternode
  * @typedef {{name: string, state: "new" | "up" | "away" | "void", unknown: boolean, silent: boolean, since: number | null, votes: boolean,
  *   own: boolean, connected: boolean, round_trip_ms: number | null}} Member
  * @typedef {{members: Array<Listed>, public: boolean, total: number, matching: number, follow_missing: Array<string>,

@@ -12,7 +12,7 @@ const WAYS = [
   [
     "Restart",
     "restart",
-    "sync_stuck tips_differ no_seal no_blocks storage database_damaged space_down space_stuck task",
+    "sync_stuck tips_differ no_seal no_blocks storage database_damaged restart_voided space_down space_stuck task",
   ],
   ["See updates", "update", "update_needed"],
   ["Connect again", "reconnect", "members_unreachable no_peers port_lost"],

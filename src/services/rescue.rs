@@ -51,8 +51,10 @@ pub(crate) fn refuse_silent_damage(config: &Path, layers: &Layers) -> Result<(),
     // The key is repaired first, and a request for the database's repair must outlast that.
     let is_requested = !damage::is_key_damaged(layers) && repair_request::take(&layers.data_dir());
     if is_requested || damage::is_database_emptied(layers) {
-        let message =
-            format!("the database in {} is damaged or empty", layers.data_dir().display());
+        let message = format!(
+            "the database in {} is damaged or empty, or holds a voided restart",
+            layers.data_dir().display()
+        );
         return Err(Failure::new(Exit::Damaged, "database", message)
             .action("move its folder `chain` away, and start again"));
     }

@@ -9,8 +9,9 @@
 //! Both are passed on, so that those halt too.
 //!
 //! A restart that races with a trust list counts only where it arrives first. A chain may rest on
-//! it there, so it is never dropped. Both sides warn, until a further list names it.
+//! it there, so it is never dropped. `node/division.rs` says what the keepers can do about that.
 
+use std::cmp::Reverse;
 use std::rc::Rc;
 
 use super::trust_lists::{SIGNATURE_COST_BYTES, TrustLists, charge_member};
@@ -25,6 +26,7 @@ use crate::types::extension::restart::{Restart, RestartMessage};
 use crate::types::hash::Hash;
 use crate::types::network::Network;
 use crate::types::network::trust_list::{ListMark, RESTARTS_MAX};
+use crate::types::point::SealRef;
 
 /// The restarts that this node holds, and the network that results from them.
 pub(crate) struct Restarts {
@@ -37,30 +39,36 @@ pub(crate) struct Restarts {
     ids: Vec<Hash>,
     /// The checkpoints of two restarts that contradict each other.
     contradiction: Option<[Checkpoint; 2]>,
-    /// The id of a restart that we follow, although the newest trust list has voided it.
-    unlisted: Option<Hash>,
+    /// The restarts that we follow, although the newest trust list has voided them.
+    unlisted: Vec<SealRef>,
 }
 
 /// The network as a node with this database sees it: the file, and the trust lists and restarts
 /// that it has stored.
 pub fn with_stored_restarts(file: &Network, db: &dyn Reader) -> Rc<Network> {
-    Restarts::open(TrustLists::open(Rc::new(file.clone()), db).network().clone(), db).network
+    Restarts::open(&TrustLists::open(Rc::new(file.clone()), db), db).network
 }
 
 impl Restarts {
     /// Reads the stored restarts. They count even if other keys are trusted by now, because the
     /// chain rests on them.
-    pub(crate) fn open(file: Rc<Network>, db: &dyn Reader) -> Restarts {
-        let network = file.clone();
+    pub(crate) fn open(lists: &TrustLists, db: &dyn Reader) -> Restarts {
+        let (file, network) = (lists.network().clone(), lists.network().clone());
+        // The owner may have installed the network file of a restart that was voided afterwards.
+        let newer_list = ListMark::of(&file).filter(|_| !lists.earlier_networks().is_empty());
+        let voided =
+            file.checkpoints.iter().filter(|it| newer_list.is_some_and(|list| list.voids(it)));
+        let unlisted = voided.map(|it| it.checkpoint.seal()).collect();
         let mut restarts =
-            Restarts { file, network, ids: Vec::new(), contradiction: None, unlisted: None };
+            Restarts { file, network, ids: Vec::new(), contradiction: None, unlisted };
         for (_, restart) in pruned::rows(db, RowKind::Restart, &[]) {
             restarts.list(&restart);
             if ListMark::of(&restarts.file).is_some()
                 && restarts.network.checkpoints.contains(&restart.to_listed())
-                && !counts_on(&restarts.file, &restart)
             {
-                restarts.unlisted = Some(restart.checkpoint.id());
+                let seal = restart.checkpoint.seal();
+                restarts.unlisted.retain(|it| *it != seal);
+                restarts.unlisted.extend((!counts_on(&restarts.file, &restart)).then_some(seal));
             }
         }
         restarts
@@ -71,21 +79,35 @@ impl Restarts {
         if Rc::ptr_eq(&self.file, lists.network()) {
             return;
         }
-        *self = Restarts::open(lists.network().clone(), &ctx.db);
+        *self = Restarts::open(lists, &ctx.db);
         let named = ListMark::of(&self.file).into_iter().flat_map(|mark| &mark.restarts);
         for id in named.filter(|id| self.is_wanted(id)) {
             send(ctx, followers(peers), RestartMessage::Want(*id));
         }
     }
 
-    pub(crate) fn unlisted(&self) -> Option<Hash> {
-        self.unlisted
+    pub(crate) fn unlisted(&self) -> &[SealRef] {
+        &self.unlisted
     }
 
-    /// The id of a restart that a connected member follows, and that our trust list has voided.
-    pub(crate) fn missed(&self, peers: &Peers) -> Option<Hash> {
-        let members = peers.ready().filter(|peer| peer.masternode);
-        members.filter_map(|peer| peer.void_restart).find(|id| !self.ids.contains(id))
+    /// Whether we follow this restart, although the newest trust list has voided it.
+    pub(crate) fn is_void(&self, id: &Hash) -> bool {
+        self.unlisted.iter().any(|it| it.checkpoint == *id)
+    }
+
+    /// Whether the network file itself lists a restart that the newest trust list has voided.
+    pub(crate) fn is_file_voided(&self) -> bool {
+        self.file.checkpoints.iter().any(|it| self.unlisted.contains(&it.checkpoint.seal()))
+    }
+
+    /// The restarts that connected members follow, and that our trust list has voided. The one on
+    /// which most was sealed comes first.
+    pub(crate) fn missed<'a>(&'a self, peers: &'a Peers) -> impl Iterator<Item = &'a Checkpoint> {
+        let mut members =
+            Vec::from_iter(peers.ready().filter(|it| it.masternode && it.void_restart.is_some()));
+        members.sort_by_key(|peer| Reverse(peer.tip.map(|tip| tip.seal.index)));
+        let shown = members.into_iter().filter_map(|peer| peer.void_restart.as_deref());
+        shown.filter(|checkpoint| !self.ids.contains(&checkpoint.id()))
     }
 
     pub(crate) fn network(&self) -> &Rc<Network> {
@@ -115,7 +137,7 @@ impl Restarts {
         let sent_before = ctx.out.count();
         match message {
             RestartMessage::Have(ids) => {
-                for id in ids.iter().filter(|id| self.is_wanted(id)) {
+                for id in ids.iter().filter(|id| self.is_wanted(id) || self.is_void(id)) {
                     send(ctx, vec![from], RestartMessage::Want(*id));
                 }
             }
@@ -141,21 +163,28 @@ impl Restarts {
         }
     }
 
-    /// Stores a restart and sends it to all peers, if it is new and counts.
+    /// Stores a restart and sends it to all peers, if it is new and counts. Keepers who sign again
+    /// after a list often sign the same checkpoint, which then takes the place of the voided one.
     pub(crate) fn add(&mut self, ctx: &mut EventContext, peers: &Peers, restart: &Restart) {
-        if !self.is_wanted(&restart.checkpoint.id()) || !restart.is_within_limits() {
+        let id = restart.checkpoint.id();
+        let voided = self.ids.iter().position(|held| *held == id).filter(|_| self.is_void(&id));
+        if (voided.is_none() && !self.is_wanted(&id)) || !restart.is_within_limits() {
             return;
         }
         ctx.budget.spend(restart.signatures.len());
         if !counts_on(&self.file, restart) {
             return;
         }
-        pruned::put(&mut ctx.db, RowKind::Restart, &row_key(self.ids.len()), restart);
-        self.list(restart);
+        let key = row_key(voided.unwrap_or(self.ids.len()));
+        pruned::put(&mut ctx.db, RowKind::Restart, &key, restart);
+        self.unlisted.retain(|it| it.checkpoint != id);
+        if voided.is_none() {
+            self.list(restart);
+        }
         send(ctx, followers(peers), RestartMessage::Restart(Box::new(restart.clone())));
     }
 
-    /// Remembers that a peer holds a restart which would have counted before our newest list.
+    /// Remembers that a peer holds a restart which would have counted under an earlier list.
     fn note_if_void(
         &self,
         ctx: &mut EventContext,
@@ -163,11 +192,13 @@ impl Restarts {
         lists: &TrustLists,
         restart: &Restart,
     ) {
-        let id = restart.checkpoint.id();
-        let (Some(peer), Some(before)) = (peer, lists.network_before()) else { return };
-        if self.is_wanted(&id) {
+        let Some(peer) = peer.filter(|_| self.is_wanted(&restart.checkpoint.id())) else { return };
+        for network in lists.earlier_networks() {
             ctx.budget.spend(restart.signatures.len());
-            peer.void_restart = counts_on(before, restart).then_some(id).or(peer.void_restart);
+            if counts_on(network, restart) {
+                peer.void_restart = Some(Box::new(restart.checkpoint));
+                return;
+            }
         }
     }
 

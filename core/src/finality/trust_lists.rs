@@ -30,6 +30,8 @@ use crate::types::version::FIRST_WITH_TRUST_LISTS;
 pub(super) const SIGNATURE_COST_BYTES: u64 = 16 * 1024;
 /// A key of the database has at most 511 bytes.
 const PART_BYTES: usize = 384;
+/// A voided restart is recognised for so many lists. Each costs a check of its signatures.
+const EARLIER_NETWORKS_MAX: usize = 8;
 
 /// The trust lists that this node holds, and the network that results from them.
 pub(crate) struct TrustLists {
@@ -39,8 +41,8 @@ pub(crate) struct TrustLists {
     stored: Vec<(Hash, SignedList)>,
     /// The network with the newest list in force.
     network: Rc<Network>,
-    /// The network before that list. `None` if the file is the newest.
-    before: Option<Rc<Network>>,
+    /// The networks before that list, the latest first. Empty if the file is the newest.
+    earlier: Vec<Rc<Network>>,
     /// Another list with the number of ours, which a peer has shown and the same keys have signed.
     rival: Option<TrustList>,
 }
@@ -52,7 +54,7 @@ impl TrustLists {
             file_digest,
             stored: Vec::new(),
             network: file,
-            before: None,
+            earlier: Vec::new(),
             rival: None,
         };
         (0..=u8::MAX).map_while(|position| read(db, position)).for_each(|it| lists.insert(it));
@@ -64,8 +66,8 @@ impl TrustLists {
         &self.network
     }
 
-    pub(crate) fn network_before(&self) -> Option<&Network> {
-        self.before.as_deref()
+    pub(crate) fn earlier_networks(&self) -> &[Rc<Network>] {
+        &self.earlier
     }
 
     pub(crate) fn rival(&self) -> Option<&TrustList> {
@@ -160,7 +162,8 @@ impl TrustLists {
         let number_before = list_number(&self.network);
         for (_, signed) in &self.stored {
             if let Some(next) = successor(&self.network, signed) {
-                self.before = Some(std::mem::replace(&mut self.network, Rc::new(next)));
+                self.earlier.insert(0, std::mem::replace(&mut self.network, Rc::new(next)));
+                self.earlier.truncate(EARLIER_NETWORKS_MAX);
                 self.rival = None;
             }
         }
@@ -170,7 +173,7 @@ impl TrustLists {
     fn note_rival(&mut self, signed: SignedList) {
         let is_other = signed.list.number == list_number(&self.network)
             && self.stored.iter().all(|(_, held)| held.list != signed.list);
-        if is_other && self.before.as_ref().is_some_and(|it| successor(it, &signed).is_some()) {
+        if is_other && self.earlier.first().is_some_and(|it| successor(it, &signed).is_some()) {
             self.rival = Some(signed.list);
         }
     }

@@ -169,6 +169,10 @@ impl Blocks {
         true
     }
 
+    pub(super) fn set_contested_index(&mut self, index: Option<u64>) {
+        self.certificates.set_contested_index(index);
+    }
+
     pub(super) fn round(&self) -> Option<Round> {
         self.round
     }

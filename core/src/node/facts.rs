@@ -18,7 +18,7 @@ impl Facts {
             has_only_ipv6: node.connections.reachability().has_only_ipv6(),
             ports: node.port_facts(),
             space: node.space_facts(),
-            trust: node.trust_facts(),
+            trust: node.trust_facts(now),
             restore: node.restore_progress().map(|it| it.stage),
             board: BoardFacts::default(),
             status,

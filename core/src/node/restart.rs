@@ -17,7 +17,7 @@ use crate::contract::tables::Reader;
 use crate::rules::quorum::is_two_thirds;
 use crate::rules::sealed::Heard;
 use crate::types::address::Address;
-use crate::types::checkpoint::Voter;
+use crate::types::checkpoint::{Checkpoint, Voter};
 use crate::types::clock::{Now, Round};
 use crate::types::extension::restart::Restart;
 use crate::types::extension::trust::TrustSummary;
@@ -122,13 +122,16 @@ impl<'a> Standstill<'a> {
         }
         // A peer can claim anything, so the operator may overrule what rests on that.
         if !is_forced {
-            standstill.check_that_nobody_seals()?;
+            if node.missed_restarts().any(|it| !node.has_sealed_past(it)) {
+                return Err(Objection::Divided);
+            }
+            standstill.check_that_nobody_seals(None)?;
         }
         Ok(standstill)
     }
 
     /// An unsigned restart whose voters are all members that would vote.
-    pub fn draft(&self, db: &dyn Reader) -> Result<Restart, RestartRefusal> {
+    fn draft(&self, db: &dyn Reader) -> Result<Restart, RestartRefusal> {
         let chain = self.node.replica.chain();
         let prepared = self.prepared_block(db).filter(|it| !chain.is_main(it, db));
         let last = || Some(chain.last_before(self.first_unfinished_round(), db)?.point);
@@ -138,7 +141,7 @@ impl<'a> Standstill<'a> {
     }
 
     /// Checks that a restart fits our chain, and that its voters would seal.
-    pub fn check(&self, restart: &Restart, db: &dyn Reader) -> Result<(), RestartRefusal> {
+    fn check(&self, restart: &Restart, db: &dyn Reader) -> Result<(), RestartRefusal> {
         let (chain, point) = (self.node.replica.chain(), restart.checkpoint.point());
         let keeps = |prepared: Point| {
             let are_both_main = chain.is_main(&prepared, db) && chain.is_main(&point, db);
@@ -152,12 +155,18 @@ impl<'a> Standstill<'a> {
         self.check_followers(&restart.voters)
     }
 
+    /// What a keeper's node does with a request: it checks the given restart, or else drafts one.
+    pub fn examine(&self, given: Option<&Restart>, db: &dyn Reader) -> Result<Restart, Objection> {
+        let restart = given.cloned().map_or_else(|| self.draft(db), Ok)?;
+        match restart.missing_signatures(self.node.network()) {
+            0 => self.check(&restart, db)?,
+            _ => self.check_before_signing(&restart, db)?,
+        }
+        Ok(restart)
+    }
+
     /// Like `check`, and also refuses a restart with which its author would take the network over.
-    pub fn check_before_signing(
-        &self,
-        restart: &Restart,
-        db: &dyn Reader,
-    ) -> Result<(), Objection> {
+    fn check_before_signing(&self, restart: &Restart, db: &dyn Reader) -> Result<(), Objection> {
         self.check(restart, db)?;
         let ours = self.draft_at(restart.checkpoint.point(), db).ok_or(RestartRefusal::Outdated)?;
         let (kept, all) = weigh(&ours.voters, |key| has_voter(&restart.voters, key));
@@ -175,17 +184,27 @@ impl<'a> Standstill<'a> {
         Some(Restart { checkpoint, voters, signatures: BTreeMap::new() })
     }
 
-    fn check_that_nobody_seals(&self) -> Result<(), Objection> {
+    /// Checks that the old voters cannot seal. Those who follow `restart` are heard, but do not
+    /// vote with them.
+    pub(super) fn check_that_nobody_seals(
+        &self,
+        restart: Option<&Checkpoint>,
+    ) -> Result<(), Objection> {
         let (replica, chain) = (&self.node.replica, self.node.replica.chain());
-        if self.node.trust_facts().missed_restart.is_some() {
-            return Err(Objection::Divided);
-        }
-        let mut tips = replica.member_peers().filter_map(|peer| peer.tip);
+        // Whoever follows a voided restart has seals that we do not take.
+        let ours = replica.member_peers().filter(|peer| peer.void_restart.is_none());
+        let mut tips = ours.filter_map(|peer| peer.tip);
         if chain.is_behind() || tips.any(|tip| tip.seal.index > chain.certified_index()) {
             return Err(RestartRefusal::NotUpToDate.into());
         }
-        let (voting, all) = weigh(&replica.sealed_state().voters, |key| self.would_vote(key));
-        match (is_two_thirds(voting, all), is_two_thirds(all - voting, all)) {
+        let follows = |key: &PublicKey| {
+            let shown = replica.peers.with_key(key).and_then(|peer| peer.void_restart.as_deref());
+            shown.is_some() && shown == restart
+        };
+        let voters = &replica.sealed_state().voters;
+        let (voting, all) = weigh(voters, |key| self.would_vote(key) && !follows(key));
+        let (following, _) = weigh(voters, follows);
+        match (is_two_thirds(voting, all), is_two_thirds(all - voting - following, all)) {
             (true, _) => Err(RestartRefusal::VotersPresent.into()),
             (_, true) => Err(RestartRefusal::MayBeCutOff.into()),
             (false, false) => Ok(()),

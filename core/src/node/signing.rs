@@ -225,8 +225,12 @@ impl Signing {
         &mut self,
         ctx: &mut EventContext,
         replica: &Replica,
+        intended: &IntendedRegistration,
     ) -> Option<ForgedBlock> {
-        let inputs = self.forge_inputs(ctx, replica);
+        let mut inputs = self.forge_inputs(ctx, replica);
+        if self.earning.holds_blocks_back(replica, intended) {
+            inputs.signing_blocked.get_or_insert(MissReason::Refused);
+        }
         let forged = self.schedule.tick(ctx, &inputs, &self.sign_state)?;
         self.sign_state = forged.signed;
         Some(forged)

@@ -12,6 +12,7 @@ use crate::finality::restarts::Restarts;
 use crate::finality::trust_lists::TrustLists;
 use crate::p2p::peers::{Peer, Peers};
 use crate::report::facts::TrustFacts;
+use crate::types::clock::Now;
 use crate::types::extension::ExtensionMessage;
 use crate::types::extension::restart::Restart;
 use crate::types::extension::trust::{TrustMessage, TrustSummary};
@@ -48,7 +49,7 @@ impl Trust {
     pub(super) fn open(setup: &Setup, db: &dyn Reader) -> Trust {
         let lists = TrustLists::open(setup.network.clone(), db);
         Trust {
-            restarts: Restarts::open(lists.network().clone(), db),
+            restarts: Restarts::open(&lists, db),
             lists,
             own_entry_points: [&setup.entry_points[..], &setup.network.peers].concat(),
         }
@@ -57,6 +58,10 @@ impl Trust {
     /// The network with the newest list in force, and with the checkpoints of the restarts.
     pub(super) fn network(&self) -> &Rc<Network> {
         self.restarts.network()
+    }
+
+    pub(super) fn restarts(&self) -> &Restarts {
+        &self.restarts
     }
 
     pub(super) fn entry_points(&self) -> Vec<HostPort> {
@@ -102,6 +107,7 @@ impl Node {
         if let Some(checkpoints) = trust.restarts.contradiction() {
             replica.blocks.halt_on_two_restarts(ctx, checkpoints);
         }
+        replica.blocks.set_contested_index(trust.restarts.unlisted().first().map(|it| it.index));
         let network = trust.network();
         if Rc::ptr_eq(network, &replica.network) {
             return;
@@ -117,7 +123,7 @@ impl Node {
         members.registry.follow_listed_readers(replica, ctx.now.mono);
     }
 
-    pub(super) fn trust_facts(&self) -> TrustFacts {
+    pub(super) fn trust_facts(&self, now: Now) -> TrustFacts {
         let Node { trust, replica, .. } = self;
         let (network, key) = (self.network(), self.public_key());
         if network.source != Source::Ledger {
@@ -130,8 +136,7 @@ impl Node {
             || network.readers().iter().any(|it| it.key == key);
         TrustFacts {
             number: ours.number,
-            unlisted_restart: trust.restarts.unlisted(),
-            missed_restart: trust.restarts.missed(&replica.peers),
+            division: self.division(now),
             has_rival: trust.lists.rival().is_some(),
             is_outnumbered: 2 * differing > replica.member_peers().count(),
             maintains_older_form: is_maintainer && !begins_with_todays_rules(network),

@@ -8,6 +8,7 @@ use crate::homes::line::LineState;
 use crate::membership::admission::AdmissionProgress;
 use crate::types::clock::Height;
 use crate::types::hash::Hash;
+use crate::types::network::trust_list::RestartRisk;
 
 /// What is known about a node at one moment.
 pub struct Facts {
@@ -80,16 +81,25 @@ pub(crate) struct SpaceFacts {
 pub(crate) struct TrustFacts {
     /// The number of the list in force.
     pub number: u32,
-    /// A restart that the list has voided, and that we follow.
-    pub unlisted_restart: Option<Hash>,
-    /// A restart that the list has voided, and that a connected member follows.
-    pub missed_restart: Option<Hash>,
+    pub division: Option<Division>,
     /// Whether the keys have signed another list with this number.
     pub has_rival: bool,
     /// Whether most connected members trust other keys, and are not merely behind.
     pub is_outnumbered: bool,
     /// Whether we are a founder or reader of a network whose file has the older form.
     pub maintains_older_form: bool,
+}
+
+/// Who follows a restart that the trust list has voided.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Division {
+    /// This node does.
+    Follows,
+    /// This node does, and has proof that the others have sealed on without it. If its network
+    /// file lists the restart, a new database alone would not help.
+    LeftBehind { is_in_file: bool },
+    /// A connected member does. Without a risk, a further list should name the restart with this id.
+    Missed(Hash, Option<RestartRisk>),
 }
 
 /// Those whose records are refused.

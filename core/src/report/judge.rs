@@ -69,7 +69,12 @@ fn check_work(facts: &Facts) -> Vec<Reason> {
     let excuse = |reason| excuse_at_start(reason, status);
     let mut reasons = Vec::from_iter(joining::check(facts));
     reasons.extend(found.into_iter().flatten().chain(of_table).map(excuse));
-    if standing::has_lost_membership(status) {
+    if reasons.iter().any(|it| it.code == "restart_voided") {
+        // Peers and seals are missing because of that, and the advice for them would not help.
+        reasons.retain(|it| {
+            it.code == "restart_voided" || [Health::Healthy, Health::Halted].contains(&it.health)
+        });
+    } else if standing::has_lost_membership(status) {
         reasons.extend(standing::describe_loss(facts));
     } else if facts.lacks_quorum && reasons.iter().all(|it| it.health == Health::Healthy) {
         reasons.push(excuse(progress::too_few_voters(facts)));

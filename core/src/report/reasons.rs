@@ -283,6 +283,16 @@ const REASONS: &[ReasonKind] = &[
         .alerts()
         .about_network()
         .check(trust::division),
+    degraded("restart_voided", "The network has gone on without this board")
+        .when("the node follows [a voided restart](../operate/trust.md#if-the-nodes-are-divided), and the others have sealed on")
+        .advice(
+            "It earns nothing until it has fetched the chain again. Paste the coin's newest join \
+             line if you have given it another lately. Then restart the board on its page, which \
+             offers the repair. The key and the registration stay.",
+        )
+        .link("Restart and repair", "#/settings/restart")
+        .alerts_at_once()
+        .check(trust::left_behind),
     warning("trust_differs", "This board may need a newer join line")
         .when("most connected members [trust other keys](../operate/trust.md#if-most-keys-are-lost), and no trust list leads there")
         .advice("Take the line only from the coin's own site. The board keeps its registration.")

@@ -28,16 +28,15 @@
 //!   tickets after `activity_rounds` of them (3 on the main network: some hours). It loses its vote
 //!   only after `voting_rounds` full seals (168: a week). Both are numbers of seals in spite of
 //!   their names; as a rule there is one seal in a round.
-//! - The voters change only when the new ones could still seal if any single one of them failed.
-//!   Otherwise the old ones go on (`next_voters`), but for those whom the members have dropped
-//!   (`voters_without_dropped`).
+//! - As a rule, the voters change only when the new ones could still seal if any single one of them
+//!   failed (`voters.rs`).
 //!
 //! No block can be taken back here. After a reorganisation the caller begins at the last seal again
 //! (`core/src/blocks/chain/sealed.rs`). The state that decides whether the *next block* is valid,
 //! and that moves back and forth with the chain, is in `core/src/rules/state.rs`.
 //!
 //! Tickets go by full seals too, or a fifth of the members could silence gossip and soon own every
-//! slot. Without the spare voter, four voters would shrink to three that must all stay up.
+//! slot.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,9 +49,9 @@ use crate::rules::figure_counter::MemberStatsCounter;
 use crate::rules::figures::Figures;
 use crate::rules::heard::{EarlierSeals, has_strict_shares};
 use crate::rules::plan::Plan;
-use crate::rules::quorum::is_two_thirds;
 use crate::rules::sealed::{Anchor, Commitment, Heard, Penalty, SealedState, Writer};
 use crate::rules::state::{EVIDENCE_AGE_MAX, commitment_of, is_within_evidence_age};
+use crate::rules::voters::{Election, has_quorum};
 use crate::types::address::Address;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered, Voter};
 use crate::types::clock::{Round, Slot};
@@ -63,7 +62,7 @@ use crate::types::hash::{BlockHash, Hash};
 use crate::types::header::Header;
 use crate::types::key::PublicKey;
 use crate::types::merkle::GrowingTree;
-use crate::types::network::{Network, Source};
+use crate::types::network::Network;
 use crate::types::point::SealRef;
 use crate::types::tx::{Body, Statement, Subject, Tx, TxKey};
 
@@ -280,9 +279,10 @@ impl SealedStateBuilder {
         };
         let mut heard = self.last_heard_by_member(network);
         heard.retain(|_, entry| entry.last_round >= since(values.voting_rounds));
-        let voters = next_voters(&registered, &heard, &self.last_seen_rounds)
-            .or_else(|| self.voters_without_dropped(network, &registered))
-            .unwrap_or_else(|| before.voters.clone());
+        let key_of = |address: &Address| heard.get(address).map(|it| it.public_key);
+        let is_present = |key: &PublicKey| self.last_seen_rounds.contains_key(key);
+        let voters =
+            Election::new(network, &registered, key_of, &is_present).next_voters(&before.voters);
         let leaving = self.leaving_voters(network, &registered, &voters);
         let active_since = since(values.activity_rounds);
         let next = self.last_block_round.next();
@@ -361,22 +361,12 @@ impl SealedStateBuilder {
     /// members is measured. The seal of the last block is added if it is full.
     fn recent_full_seal_rounds(&self, window: usize) -> Vec<Round> {
         let is_full = !self.has_only_non_beat_blocks()
-            && self.are_two_thirds_heard(&self.previous_seal.state.voters);
+            && has_quorum(&self.previous_seal.state.voters, |key| {
+                self.last_seen_rounds.contains_key(key)
+            });
         let mut rounds = self.previous_seal.state.full_seals.clone();
         rounds.extend(self.first_round.filter(|_| is_full));
         rounds.split_off(rounds.len().saturating_sub(window))
-    }
-
-    /// Whether voters with more than two thirds of the weight of these were heard since the last
-    /// seal.
-    fn are_two_thirds_heard(&self, voters: &[Voter]) -> bool {
-        let (mut heard, mut total) = (0, 0);
-        for voter in voters {
-            let weight = u64::from(voter.weight);
-            total += weight;
-            heard += if self.last_seen_rounds.contains_key(&voter.public_key) { weight } else { 0 };
-        }
-        is_two_thirds(heard, total)
     }
 
     /// The members that the last seal lists as heard, updated with those heard since.
@@ -392,28 +382,6 @@ impl SealedStateBuilder {
             heard.insert(address, Heard { address, public_key, last_round });
         }
         heard
-    }
-
-    /// The present voters without those whom the members have dropped, if there are such and the
-    /// others are there to go on alone. With one to spare, `next_voters` has replaced them already.
-    /// But three who drop the fourth have none to spare, and whoever was dropped may be switched
-    /// off: if it kept its vote, it would soon be missing.
-    ///
-    /// A voter that has left the registry of a PoW ledger keeps its vote. Nobody has decided
-    /// against it, and its machine runs on.
-    fn voters_without_dropped(
-        &self,
-        network: &Network,
-        registry: &[Registered],
-    ) -> Option<Vec<Voter>> {
-        let before = &self.previous_seal.state.voters;
-        let stays = |voter: &&Voter| {
-            let address = network.address_of(&voter.public_key);
-            registry.binary_search_by(|entry| entry.address.cmp(&address)).is_ok()
-        };
-        let staying: Vec<Voter> = before.iter().filter(stays).copied().collect();
-        let is_due = network.source == Source::Members && staying.len() < before.len();
-        (is_due && self.are_two_thirds_heard(&staying)).then_some(staying)
     }
 
     /// The voters that the new registry no longer lists, with their last entries. With these they
@@ -462,36 +430,6 @@ fn weight_lookup(anchor: &Anchor, network: &Network) -> impl Fn(&Address) -> u64
         };
         entry.map_or(0, |it| u64::from(it.weight))
     }
-}
-
-/// The voters after this seal: all registered members that were heard lately, with their weights.
-///
-/// Returns none, and the present voters go on, if the new ones could not seal without the heaviest
-/// of them. Only members heard since the last seal (`seen`) are counted as able to seal.
-///
-/// Example: A, B, C and D vote with equal weights, and D has been away for a week. While it is
-/// away, A, B and C must all take part in every seal, whether D keeps its vote or not. The
-/// difference shows when D comes back and C fails before the next seal. D has kept its vote, so A,
-/// B and D can seal. Without this rule only A, B and C would be voters. A and B are too few, and D
-/// could not help them, because only a seal could make it a voter again.
-fn next_voters(
-    registry: &[Registered],
-    heard: &BTreeMap<Address, Heard>,
-    seen: &BTreeMap<PublicKey, Round>,
-) -> Option<Vec<Voter>> {
-    let (mut total, mut present, mut heaviest) = (0, 0, 0);
-    let mut voters = Vec::new();
-    for entry in registry {
-        let Some(Heard { public_key, .. }) = heard.get(&entry.address) else { continue };
-        let weight = u64::from(entry.weight);
-        total += weight;
-        if seen.contains_key(public_key) {
-            present += weight;
-            heaviest = heaviest.max(weight);
-        }
-        voters.push(Voter { public_key: *public_key, weight: entry.weight });
-    }
-    is_two_thirds(present - heaviest, total).then_some(voters)
 }
 
 #[cfg(test)]

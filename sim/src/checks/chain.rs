@@ -215,13 +215,16 @@ impl InvariantChecker {
 
     /// A block that a host holds whole and that would make a better chain than the one it follows.
     /// Blocks of slots that have not begun by its clock do not count: it has them from a time when
-    /// its clock was ahead.
+    /// its clock was ahead. A halted host need not follow any chain.
     pub(crate) fn find_better_tip(
         &self,
         index: usize,
         host: &Host,
         time: u64,
     ) -> Option<BlockHash> {
+        if self.seals.halted.contains(&index) {
+            return None;
+        }
         let now = host.clock.now(time).wall;
         let tip = self.tips[index].hash;
         let weight = match self.oracle.get(&tip) {

@@ -21,9 +21,9 @@ use crate::host::Host;
 use crate::oracle::CALLS_TOPIC;
 use crate::oracle::CertificateVerdict;
 
-/// Identifies a consensus instance: whether it follows a listed checkpoint with new voters, and the
-/// seal's index.
-type ConsensusInstance = (bool, u64);
+/// Identifies a consensus instance: the index and id of the listed checkpoint with new voters that
+/// it follows, and the seal's index.
+type ConsensusInstance = (Option<(u64, Hash)>, u64);
 
 /// What hosts have sealed.
 #[derive(Default)]
@@ -171,11 +171,8 @@ impl InvariantChecker {
     /// instance.
     fn check_certificate(&mut self, time: u64, index: usize, host: &Host, seal: &Seal) {
         let (number, id) = (seal.certificate.checkpoint.index, seal.certificate.checkpoint.id());
-        let ids = self
-            .seals
-            .certified
-            .entry((host.follows_listed_checkpoint(number), number))
-            .or_default();
+        let ids =
+            self.seals.certified.entry((host.followed_checkpoint(number), number)).or_default();
         let first = ids.insert(id);
         self.seals.certified_blocks.insert(seal.certificate.checkpoint.block);
         let conflict = first && ids.len() > 1;

@@ -20,7 +20,7 @@ use hypernode_core::types::tx::{Body, Tx, TxKey};
 use super::beats::has_rules_2;
 use super::decisions::ballot_error;
 use super::draw::RoundDraw;
-use super::{CheckedBlock, MARK, Oracle, reports};
+use super::{CheckedBlock, Listing, MARK, Oracle, reports};
 
 /// For how many rounds or seals evidence stays valid. Its penalty lasts as many beats.
 pub(super) const EVIDENCE_WINDOW: u64 = 24;
@@ -58,8 +58,7 @@ impl Oracle {
         let mut sorted = ids.clone();
         sorted.sort();
         require(sorted == ids, "with messages out of order")?;
-        let anchor =
-            self.anchor_on(&header.previous, header.round, self.is_on_listed_chain(header));
+        let anchor = self.anchor_on(&header.previous, header.round, self.listing_of(header));
         let sealed = self.seals.get(&anchor.checkpoint).ok_or("on an unknown anchor")?;
         let most = sealed.state.parameters.messages_max as usize;
         require(messages.len() <= most, "with too many messages")?;
@@ -111,23 +110,18 @@ impl Oracle {
 
     /// The seal named by the last block before a round, on the chain up to `tip`.
     pub(crate) fn anchor(&self, tip: &BlockHash, round: Round) -> SealRef {
-        self.anchor_on(tip, round, self.blocks_on_listed_chain.contains(tip))
+        self.anchor_on(tip, round, self.listing_at(tip))
     }
 
-    pub(super) fn anchor_on(
-        &self,
-        tip: &BlockHash,
-        round: Round,
-        follows_listing: bool,
-    ) -> SealRef {
+    pub(super) fn anchor_on(&self, tip: &BlockHash, round: Round, listing: Listing) -> SealRef {
         let block = self.last_before(tip, round);
-        block.map_or(self.genesis_seal_ref, |block| self.effective_seal_ref(block, follows_listing))
+        block.map_or(self.genesis_seal_ref, |block| self.effective_seal_ref(block, listing))
     }
 
     /// The jurors and tests of a round on the chain of `tip`. `None` if the anchor's state is
     /// unknown.
     pub(crate) fn draw(&mut self, tip: &BlockHash, round: Round) -> Option<Rc<RoundDraw>> {
-        self.draw_on(tip, round, self.blocks_on_listed_chain.contains(tip))
+        self.draw_on(tip, round, self.listing_at(tip))
     }
 
     /// Whether `message` reports a test that the chain of `tip` has not planned for its sender. No
@@ -144,9 +138,9 @@ impl Oracle {
         &mut self,
         tip: &BlockHash,
         round: Round,
-        follows_listing: bool,
+        listing: Listing,
     ) -> Option<Rc<RoundDraw>> {
-        let anchor = self.anchor_on(tip, round, follows_listing);
+        let anchor = self.anchor_on(tip, round, listing);
         let key = (anchor.checkpoint, round);
         if !self.draws.contains_key(&key) {
             let state = self.seals.get(&anchor.checkpoint)?.state.clone();
@@ -157,7 +151,7 @@ impl Oracle {
 
     fn check_forger(&mut self, header: &Header) -> Result<(), &'static str> {
         let draw = self
-            .draw_on(&header.previous, header.round, self.is_on_listed_chain(header))
+            .draw_on(&header.previous, header.round, self.listing_of(header))
             .ok_or("on an unknown anchor")?;
         let juror = draw.jurors.get(header.slot.0 as usize).copied();
         let forger = self.network.address_of(&header.forger);
@@ -203,8 +197,8 @@ impl Oracle {
         let round = message.round.0;
         require(round == header.round.0 || round + 1 == header.round.0, "with an old message")?;
         let sender = message.sender_address(&self.network);
-        let follows_listing = self.is_on_listed_chain(header);
-        let anchor = self.anchor_on(&header.previous, message.round, follows_listing);
+        let listing = self.listing_of(header);
+        let anchor = self.anchor_on(&header.previous, message.round, listing);
         let sealed = self.seals.get(&anchor.checkpoint).ok_or("on an unknown anchor")?;
         let state = &sealed.state;
         let longest = if has_rules_2(state) { 60 * 1024 } else { 1024 };
@@ -225,7 +219,7 @@ impl Oracle {
                     ascend && (1..=128).contains(&reports.len()),
                     "with a bad list of reports",
                 )?;
-                let draw = self.draw_on(&header.previous, message.round, follows_listing);
+                let draw = self.draw_on(&header.previous, message.round, listing);
                 let draw = draw.ok_or("on an unknown anchor")?;
                 let is_in =
                     reports.iter().all(|report| draw.takes_part_in_test(&sender, report.test));

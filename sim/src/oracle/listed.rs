@@ -2,6 +2,7 @@
 //! (`docs/protocol.md` §2). Some hosts may still have the old file. A later block is validated by
 //! the file that its forger had, which the seals named by its chain reveal.
 
+use hypernode_core::rules::sealed::Heard;
 use hypernode_core::types::checkpoint::{Checkpoint, Voter};
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::hash::BlockHash;
@@ -9,8 +10,8 @@ use hypernode_core::types::header::Header;
 use hypernode_core::types::network::{Listed, Setting};
 use hypernode_core::types::point::SealRef;
 
-use super::state::{checkpoint_of, state_after};
-use super::{CheckedBlock, Oracle, ValidSeal};
+use super::state::checkpoint_of;
+use super::{CheckedBlock, Listing, Oracle, ValidSeal};
 
 /// A checkpoint with new voters that is listed in network files.
 #[derive(Debug, Clone)]
@@ -19,6 +20,8 @@ pub(crate) struct ListedCheckpoint {
     block: BlockHash,
     round: Round,
     voters: Vec<Voter>,
+    /// What the chain of `block` has followed up to there.
+    before: Listing,
 }
 
 impl ListedCheckpoint {
@@ -39,9 +42,17 @@ impl Oracle {
         let point = chain.last()?.point;
         let last = seals.last()?.state.clone();
         let registry = last.registry.clone();
-        let mut state =
-            state_after(&self.network, &registry, &chain, &seals, Some((round, &voters)));
-        state.voters.clone_from(&voters);
+        let mut state = self.compute_state(&block, &before, None)?;
+        let heard = voters.iter().map(|&Voter { public_key, .. }| Heard {
+            address: self.network.address_of(&public_key),
+            public_key,
+            last_round: round,
+        });
+        state.heard = heard.collect();
+        let leaving = state.heard.iter().filter(|it| last.registered(&it.address).is_none());
+        state.leaving = leaving.filter_map(|it| state.member(&it.address).copied()).collect();
+        (state.voters, state.full_seals, state.active_since) =
+            (voters.clone(), Vec::new(), Round(0));
         let parameters = listed.parameters.unwrap_or(last.parameters);
         (state.registry, state.parameters) = (registry, parameters);
         state.later_parameters.clone_from(&last.later_parameters);
@@ -58,44 +69,51 @@ impl Oracle {
         state.voids.clone_from(&last.voids);
         let checkpoint = checkpoint_of(&state, index, point);
         self.seals.insert(checkpoint.id(), ValidSeal { checkpoint, before, state: state.into() });
-        self.listed_checkpoint =
-            Some(ListedCheckpoint { seal: checkpoint.seal(), block, round, voters });
+        let (seal, before) = (checkpoint.seal(), self.listing_at(&block));
+        if self.listed_checkpoints.iter().all(|it| it.seal != seal) {
+            self.listed_checkpoints.push(ListedCheckpoint { seal, block, round, voters, before });
+        }
         Some(checkpoint)
     }
 
     /// Whether a checkpoint has been listed. Hosts with and without it then refuse each other's
     /// chains.
     pub(crate) fn has_listed_checkpoint(&self) -> bool {
-        self.listed_checkpoint.is_some()
+        !self.listed_checkpoints.is_empty()
     }
 
-    /// Whether a block descends from the listed block and was forged with the network file that
-    /// lists it.
-    pub(super) fn is_on_listed_chain(&self, header: &Header) -> bool {
-        let Some(listed) = &self.listed_checkpoint else { return false };
-        let on_it = header.previous == listed.block && header.seal == listed.seal;
-        on_it || self.blocks_on_listed_chain.contains(&header.previous)
+    /// The newest listed checkpoint that the forger of a block, or of one of its ancestors, knew.
+    pub(super) fn listing_of(&self, header: &Header) -> Listing {
+        let is_on = |it: &ListedCheckpoint| header.previous == it.block && header.seal == it.seal;
+        self.listed_checkpoints.iter().position(is_on).or(self.listing_at(&header.previous))
     }
 
-    /// The seal that `block` counts as naming. On a chain that follows the listed checkpoint, the
+    /// Like `listing_of`, for a block that was added.
+    pub(super) fn listing_at(&self, block: &BlockHash) -> Listing {
+        self.blocks.get(block)?.listing
+    }
+
+    /// The listed checkpoints that a chain follows, newest first.
+    fn followed(&self, listing: Listing) -> impl Iterator<Item = &ListedCheckpoint> {
+        let get = |listing: Listing| self.listed_checkpoints.get(listing?);
+        std::iter::successors(get(listing), move |it| get(it.before))
+    }
+
+    /// The seal that `block` counts as naming. On a chain that follows a listed checkpoint, the
     /// listed block counts as naming that checkpoint.
-    pub(super) fn effective_seal_ref(
-        &self,
-        block: &CheckedBlock,
-        follows_listing: bool,
-    ) -> SealRef {
-        let listed = self.listed_checkpoint.as_ref();
-        let listed = listed.filter(|listed| follows_listing && listed.block == block.point.hash);
+    pub(super) fn effective_seal_ref(&self, block: &CheckedBlock, listing: Listing) -> SealRef {
+        let listed = self.followed(listing).find(|listed| listed.block == block.point.hash);
         listed.map_or(block.seal, |listed| listed.seal)
     }
 
-    /// Whether `block` descends from the block of `seal`, and both agree on whether the listed
-    /// checkpoint applies.
+    /// Whether `block` descends from the block of `seal`, and both agree on which listed
+    /// checkpoints apply.
     pub(super) fn descends_from(&self, block: &BlockHash, seal: &Checkpoint) -> bool {
-        let is_meant = self.listed_checkpoint.as_ref().is_none_or(|listed| {
+        let is_meant = self.listed_checkpoints.iter().all(|listed| {
             // The old voters may go on to seal the listed block or its ancestors, under the listed
             // index or later ones.
-            let is_above = |block| self.blocks_on_listed_chain.contains(block);
+            let is_above =
+                |block| self.followed(self.listing_at(block)).any(|it| it.seal == listed.seal);
             match seal.seal() == listed.seal || is_above(&seal.block) {
                 true => *block == listed.block || is_above(block),
                 false => seal.index < listed.seal.index || !is_above(block),

@@ -86,8 +86,7 @@ impl Oracle {
 
     /// The state of the anchor of a block's round.
     pub(super) fn anchor_state(&self, header: &Header) -> Option<&SealedState> {
-        let anchor =
-            self.anchor_on(&header.previous, header.round, self.is_on_listed_chain(header));
+        let anchor = self.anchor_on(&header.previous, header.round, self.listing_of(header));
         Some(&self.seals.get(&anchor.checkpoint)?.state)
     }
 

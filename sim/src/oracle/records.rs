@@ -73,8 +73,8 @@ impl Oracle {
             let of_round = chain.iter().filter(|block| block.round == header.round);
             let earlier = of_round.flat_map(|block| &block.records).filter(is_of_sender);
             let bytes: u64 = earlier.chain(own).map(|it| it.bytes).sum();
-            let follows_listing = self.is_on_listed_chain(header);
-            let anchor = self.anchor_on(&header.previous, record.round, follows_listing);
+            let listing = self.listing_of(header);
+            let anchor = self.anchor_on(&header.previous, record.round, listing);
             let sealed = self.seals.get(&anchor.checkpoint).ok_or("on an unknown anchor")?;
             let address = self.network.address_of(&record.sender);
             let mut members = sealed.state.registry.iter().chain(&sealed.state.leaving);

@@ -176,28 +176,45 @@ impl Oracle {
         all && 3 * weight > 2 * total
     }
 
-    /// The state that a seal of `block` after the seal `before` would have. `None` while `before`
-    /// is unknown.
-    pub(crate) fn state_at(&mut self, block: &BlockHash, before: &Hash) -> Option<Rc<SealedState>> {
-        let key = (*block, *before);
+    /// Lets the seal of a round bring a registry.
+    pub(crate) fn allow_registry(&mut self, round: Round, registry: Vec<Registered>) {
+        let allowed = self.ledger_registries.entry(round).or_default();
+        if !allowed.contains(&registry) {
+            allowed.push(registry);
+        }
+    }
+
+    /// The state that a seal of `block` after the seal `before` would have, with the registry at this
+    /// position among those of the block's round. `None` while `before` is unknown.
+    fn state_with(
+        &mut self,
+        block: &BlockHash,
+        before: &Hash,
+        position: Option<usize>,
+    ) -> Option<Rc<SealedState>> {
+        let key = (*block, *before, position);
         if let Some(state) = self.states.get(&key) {
             return Some(state.clone());
         }
-        let state = Rc::new(self.compute_state(block, before, None)?);
+        let registry = position.map(|at| &self.registries_for(block)[at]);
+        let state = Rc::new(self.compute_state(block, before, registry)?);
         self.states.insert(key, state.clone());
         Some(state)
     }
 
-    /// All states that a seal of `block` after the seal `before` may have: one with the current
-    /// registry, and one for each registry of the PoW ledger.
-    fn possible_states_at(&mut self, block: &BlockHash, before: &Hash) -> Vec<Rc<SealedState>> {
-        let present = self.state_at(block, before);
-        let ledger = self.ledger.iter();
-        let renewed = ledger.filter_map(|it| self.compute_state(block, before, Some(it)));
-        present.into_iter().chain(renewed.map(Rc::new)).collect()
+    fn registries_for(&self, block: &BlockHash) -> &[Vec<Registered>] {
+        let allowed = self.blocks.get(block).and_then(|it| self.ledger_registries.get(&it.round));
+        allowed.map_or(&[], Vec::as_slice)
     }
 
-    fn compute_state(
+    /// All states that a seal of `block` after the seal `before` may have: one with the current
+    /// registry, and one for each registry that the PoW ledger has had for its round.
+    fn possible_states_at(&mut self, block: &BlockHash, before: &Hash) -> Vec<Rc<SealedState>> {
+        let positions = [None].into_iter().chain((0..self.registries_for(block).len()).map(Some));
+        positions.filter_map(|position| self.state_with(block, before, position)).collect()
+    }
+
+    pub(super) fn compute_state(
         &self,
         block: &BlockHash,
         before: &Hash,
@@ -205,7 +222,7 @@ impl Oracle {
     ) -> Option<SealedState> {
         let seals = self.round_seals_up_to(before)?;
         let is_below = |seal: SealRef| seals.iter().any(|it| it.checkpoint.seal() == seal);
-        let listed = self.listed_checkpoint.as_ref().filter(|listed| is_below(listed.seal));
+        let listed = self.listed_checkpoints.iter().rfind(|listed| is_below(listed.seal));
         let brought = listed.map(ListedCheckpoint::round_and_voters);
         let present = &seals.last()?.state.registry;
         let registry = registry.unwrap_or(present);

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
+use hypernode_core::internal::network::genesis_rules;
 use hypernode_core::rules::sealed::{Commitment, Heard, Penalty, SealedState};
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::{Checkpoint, Registered, Voter};
@@ -218,20 +219,29 @@ fn next_voters(
     if is_safe {
         return next;
     }
-    // A member that was voted out still loses its vote if a quorum of the others was heard. Ledger
-    // networks have no such decision.
     let old = &before.state.voters;
+    let sum = |voters: &mut dyn Iterator<Item = &Voter>| -> u32 {
+        voters.map(|voter| u32::from(voter.weight)).sum()
+    };
+    let can_seal = |voters: &[Voter]| {
+        let here = sum(&mut voters.iter().filter(|voter| appears_in(&blocks, &voter.public_key)));
+        here * 3 > 2 * sum(&mut voters.iter())
+    };
+    if network.source == Source::Ledger {
+        // From revision 1 on, four voters are enough to release those who are no candidates.
+        let is_candidate = |voter: &&Voter| next.iter().any(|it| it.public_key == voter.public_key);
+        let stay: Vec<Voter> = old.iter().filter(is_candidate).copied().collect();
+        let releases = genesis_rules(network).is_some_and(|it| it.revision() > 0) && stay != *old;
+        let others = [stay, next].into_iter().find(|it| releases && it.len() > 3 && can_seal(it));
+        return others.unwrap_or(old.clone());
+    }
+    // A member that was voted out still loses its vote if a quorum of the others was heard.
     let may_stay = |voter: &&Voter| {
         let address = network.address_of(&voter.public_key);
         registry.iter().any(|entry| entry.address == address)
     };
     let stay: Vec<Voter> = old.iter().filter(may_stay).copied().collect();
-    let sum = |voters: &mut dyn Iterator<Item = &Voter>| -> u32 {
-        voters.map(|voter| u32::from(voter.weight)).sum()
-    };
-    let here = sum(&mut stay.iter().filter(|voter| appears_in(&blocks, &voter.public_key)));
-    let go_on = network.source == Source::Members && here * 3 > 2 * sum(&mut stay.iter());
-    if go_on { stay } else { old.clone() }
+    if can_seal(&stay) { stay } else { old.clone() }
 }
 
 /// The new beacon: the hash of the previous seal's beacon and the secrets revealed since.

@@ -4,13 +4,13 @@
 //!
 //! `TEST_SCALE=500 cargo sim drawn_public` runs a campaign.
 //!
-//! May import: `membership`.
+//! May import: no other scenario.
 
-mod coin;
 mod crowd;
 mod shares;
 mod stage;
 mod trust;
+mod week;
 
 use hypernode_core::contract::event::step::Input;
 use hypernode_core::contract::registry_status::{ReaderState, RegistrySource, StuckCause};
@@ -20,7 +20,8 @@ use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::rng::Rng;
 
 use crate::honest_network::{adopted_seal_index, all_sealed_round, seal_of};
-use stage::{HOSTS, LedgerView, MEMBERS, NEWCOMER, SERVERS, Stage};
+use crate::ledger::LedgerView;
+use stage::{HOSTS, MEMBERS, NEWCOMER, SERVERS, Stage};
 
 /// The five boards that vanish, which leaves seven of twelve voters.
 const VANISHING: std::ops::Range<usize> = 7..MEMBERS;
@@ -49,8 +50,8 @@ fn each_seal_has_the_ledgers_registry_although_one_reader_fails() {
         (LedgerView::Lying, ReaderState::Differs),
     ] {
         let mut stage = Stage::launched("one reader");
-        stage.views[2] = view;
-        stage.coin.sell(5);
+        stage.world.hosts[2].ledger_view = view;
+        stage.world.ledger.sell(5);
         stage.start_newcomer();
         for _ in 0..6 {
             stage.run_rounds(1);
@@ -71,7 +72,7 @@ fn each_seal_has_the_ledgers_registry_although_one_reader_fails() {
 fn all_say_that_the_list_is_stuck_while_two_readers_are_dead() {
     let mut stage = Stage::launched("two readers");
     (1..SERVERS).for_each(|host| stage.world.switch_off(host));
-    stage.coin.sell(5);
+    stage.world.ledger.sell(5);
     stage.run_rounds(4);
     assert_eq!(stuck_causes(&stage), [Some(StuckCause::ReadersSilent)]);
     assert!(stage.votes(5), "one reader of three was believed");
@@ -86,7 +87,7 @@ fn all_say_that_the_list_is_stuck_while_two_readers_are_dead() {
 fn server_says_that_the_list_is_stuck_if_boards_have_no_readers() {
     let mut stage = Stage::launched("no readers");
     (0..MEMBERS).for_each(|host| stage.world.deliver(host, Input::Readers(Vec::new()), 0));
-    stage.coin.sell(5);
+    stage.world.ledger.sell(5);
     stage.run_rounds(9);
     assert_eq!(stage.registry_status(0).stuck, Some(StuckCause::VotersUnaware));
     assert_eq!(stage.registry_status(4).source, RegistrySource::None);
@@ -102,12 +103,12 @@ fn server_says_that_the_list_is_stuck_if_boards_have_no_readers() {
 fn readers_serve_more_boards_than_they_can_hold_connections() {
     let mut stage = Stage::launched("visits");
     stage.world.limits.observers = 3;
-    (0..SERVERS).for_each(|host| stage.coin.sell(host));
+    (0..SERVERS).for_each(|host| stage.world.ledger.sell(host));
     stage.run_rounds(4);
     stage.world.limits.accepted = 3;
     (0..SERVERS).for_each(|host| stage.world.restart(host, 0));
     stage.run_rounds(1);
-    stage.coin.sell(5);
+    stage.world.ledger.sell(5);
     stage.run_rounds(3);
     assert!(!stage.votes(0) && !stage.votes(5) && stage.is_registry_current());
     let accepted = stage.world.status(0).map(|it| it.peers.accepted);
@@ -118,10 +119,10 @@ fn readers_serve_more_boards_than_they_can_hold_connections() {
 #[test]
 fn newcomer_with_a_ledger_finds_the_members_when_all_founders_have_left() {
     let mut stage = Stage::launched("no founders");
-    (0..SERVERS).for_each(|host| stage.coin.sell(host));
+    (0..SERVERS).for_each(|host| stage.world.ledger.sell(host));
     stage.run_rounds(4);
     (0..SERVERS).for_each(|host| stage.world.switch_off(host));
-    stage.views[NEWCOMER] = LedgerView::True;
+    stage.world.hosts[NEWCOMER].ledger_view = LedgerView::True;
     stage.start_newcomer();
     stage.run_rounds(1);
     assert_eq!(adopted_seal_index(&stage.world, NEWCOMER), adopted_seal_index(&stage.world, 4));
@@ -202,16 +203,16 @@ fn drawn_public_networks_never_go_on_with_different_seals() {
 
 /// One holder sells and another registers, while up to two readers are late, forked or lying.
 fn trouble_readers(stage: &mut Stage, rng: &mut Rng) {
-    let views = [LedgerView::Late, LedgerView::Frozen, LedgerView::Forked, LedgerView::Lying];
+    let views = [LedgerView::Late(12), LedgerView::Frozen, LedgerView::Forked, LedgerView::Lying];
     for _ in 0..=rng.below(2) {
-        stage.views[rng.index(SERVERS)] = views[rng.index(views.len())];
+        stage.world.hosts[rng.index(SERVERS)].ledger_view = views[rng.index(views.len())];
     }
-    stage.coin.sell(SERVERS);
+    stage.world.ledger.sell(SERVERS);
     stage.run_for(rng.below(2 * stage.round_ms()));
     stage.start_newcomer();
     stage.world.restart(rng.index(MEMBERS), rng.below(stage.round_ms()));
     stage.run_rounds(1 + rng.below(3));
-    stage.views[..SERVERS].fill(LedgerView::True);
+    stage.world.hosts[..SERVERS].iter_mut().for_each(|host| host.ledger_view = LedgerView::True);
     stage.run_rounds(5);
     assert!(stage.is_registry_current() && stage.votes(NEWCOMER), "{}", stage.seed);
     assert_eq!(stuck_causes(stage), [None], "{}", stage.seed);

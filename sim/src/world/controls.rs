@@ -6,7 +6,6 @@ use std::rc::Rc;
 
 use hypernode_core::contract::event::step::Input;
 use hypernode_core::contract::event::{Effect, Event, Fault, PeerId};
-use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::seal::Step;
@@ -40,6 +39,24 @@ impl World {
         if self.hosts[host].supervisor.is_some() {
             self.kill(host, true);
         }
+    }
+
+    /// The owner switches a host off. No fault's end and no healing starts it again.
+    pub(crate) fn unplug(&mut self, host: usize) {
+        self.hosts[host].is_unplugged = true;
+        self.switch_off(host);
+    }
+
+    pub(crate) fn plug_in(&mut self, host: usize) {
+        self.hosts[host].is_unplugged = false;
+        self.start_at(host, self.now);
+    }
+
+    /// The owner moves a host's database away, and starts the node again.
+    pub(crate) fn replace_database(&mut self, host: usize) {
+        self.restart(host, 1_000);
+        self.hosts[host].disk.wipe();
+        self.checks.seals.halted.remove(&host);
     }
 
     /// Cuts the power of all running hosts at once. Each starts again within `BLACKOUT_MS_MAX`.
@@ -127,10 +144,6 @@ impl World {
             self.net.drop_frames(other_end(peer));
         }
         self.net.relayed_by(host).into_iter().for_each(|peer| self.net.drop_frames(peer));
-    }
-
-    pub(crate) fn deliver_ledger_news(&mut self, host: usize, news: LedgerNews) {
-        self.deliver(host, Event::Ledger(news), 0);
     }
 
     pub(crate) fn schedule_crash(&mut self, host: usize, crash: ScheduledCrash) {

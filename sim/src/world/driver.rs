@@ -38,7 +38,8 @@ impl World {
     /// Starts a host's process on its disk, or opens a node again in one whose node has failed.
     pub(crate) fn start_node(&mut self, index: usize, incarnation: u32) {
         let host = &mut self.hosts[index];
-        if host.incarnation != incarnation || host.node().is_some() || !host.should_run {
+        let may_run = host.should_run && !host.is_unplugged;
+        if host.incarnation != incarnation || host.node().is_some() || !may_run {
             return;
         }
         if host.supervisor.is_none() {
@@ -326,6 +327,9 @@ impl World {
         // A block that the host has forged counts as held, like one that it has received.
         if let Note::BlockStored { point, .. } | Note::Forged { point, .. } = note {
             self.checks.on_block_stored(index, &self.hosts[index], point);
+        }
+        if let Note::Sealed { .. } = note {
+            self.restrain_byzantine_hosts();
         }
         if let Note::TipChanged { tip, .. } = note {
             self.checks.on_tip_changed(self.now, index, &self.hosts[index], *tip);

@@ -66,6 +66,7 @@ impl World {
                     wrapper.start_misbehaving(fault.kind);
                 }
                 self.queue.add(self.now, Task::SendUnsolicited(fault.host));
+                self.restrain_byzantine_hosts();
             }
         }
     }
@@ -163,7 +164,10 @@ impl World {
             self.hosts[index].crash = None;
             self.start_at(index, self.now);
         }
-        self.queue.add(self.now + OPERATOR_DELAY_MS, Task::RecoverByOperators);
+        // On a public network, that is the job of the keepers of the restart keys.
+        if self.participants.network.restart_keys().is_empty() {
+            self.queue.add(self.now + OPERATOR_DELAY_MS, Task::RecoverByOperators);
+        }
     }
 
     /// Ends a host's process and all its connections. `power` says whether the cause is a power

@@ -5,6 +5,7 @@ mod addresses;
 mod attacks_network;
 mod clock;
 mod closed_ports;
+mod coin;
 mod environment;
 mod member_tests;
 mod outages;

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use hypernode_core::internal::trust::list_number;
+use hypernode_core::internal::trust::{ListMark, list_number};
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::network::{Network, NetworkError};
 
@@ -59,17 +59,19 @@ pub(crate) fn parse(text: &str) -> Result<Network, NetworkError> {
     Network::parse(text).map_err(|error| match error {
         NetworkError::Syntax { line, why } => {
             let line = line.map(|line| toml_text::error_line_to_report(text, line));
-            NetworkError::Syntax {
-                line,
-                why: toml_text::explain_parse_error(text, line.unwrap_or(1), &why),
-            }
+            let why = match why.starts_with("unknown field `revision`") {
+                true => "the key \"revision\" belongs in the table [rules]".to_owned(),
+                false => toml_text::explain_parse_error(text, line.unwrap_or(1), &why),
+            };
+            NetworkError::Syntax { line, why }
         }
         NetworkError::Value { .. } => error,
     })
 }
 
 /// The text of a node's file with the hosts, readers and restart keys of `given`, or `None` if it
-/// has those already. It keeps its checkpoints, since the node's chain may rest on them.
+/// has those already. It keeps its checkpoints, since the node's chain may rest on them, except for
+/// restarts that a newer trust list has voided.
 pub(crate) fn updated(path: &Path, given: &Network) -> Result<Option<String>, Failure> {
     let (present, mut merged) = (load_file(path)?, given.clone());
     if list_number(given) < list_number(&present) {
@@ -77,7 +79,10 @@ pub(crate) fn updated(path: &Path, given: &Network) -> Result<Option<String>, Fa
         return Err(Failure::new(Exit::Failed, "older_line", message)
             .action("take the newest one from the coin's own site"));
     }
-    merged.checkpoints.extend(present.checkpoints.iter().cloned());
+    let newer_list = ListMark::of(given).filter(|it| it.number > list_number(&present));
+    let kept =
+        present.checkpoints.iter().filter(|it| !newer_list.is_some_and(|list| list.voids(it)));
+    merged.checkpoints.extend(kept.cloned());
     merged.checkpoints.compact_sort_by_key(|listed| listed.checkpoint.index);
     merged.checkpoints.dedup();
     let text = merged.to_toml();

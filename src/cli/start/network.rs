@@ -195,14 +195,12 @@ impl Check {
         let text = network_file::read(&file)?;
         let (errors, mut warnings) = review::find_errors_and_warnings(&text);
         let network = Definition::parse(&text).ok();
+        let mut notes = Vec::new();
         if let Some(network) = &network {
-            warnings.extend(
-                self.check_ledger(network, &file)?
-                    .into_iter()
-                    .map(|it| Finding::from_risk(&text, it)),
-            );
+            let (risks, ledger_notes) = self.check_ledger(network, &file)?;
+            warnings.extend(risks.into_iter().map(|it| Finding::from_risk(&text, it)));
+            notes = [launch_check::notes(network), ledger_notes].concat();
         }
-        let notes = network.as_ref().map(launch_check::notes).unwrap_or_default();
         let exit = match errors.is_empty() {
             false => Exit::Configuration,
             true if self.strict && !warnings.is_empty() => Exit::Failed,
@@ -227,20 +225,26 @@ impl Check {
         Ok(exit)
     }
 
-    fn check_ledger(&self, network: &Definition, file: &Path) -> Result<Vec<Risk>, Failure> {
+    /// The risks and the notes that the ledger shows.
+    fn check_ledger(
+        &self,
+        network: &Definition,
+        file: &Path,
+    ) -> Result<(Vec<Risk>, Vec<String>), Failure> {
         match &self.ledger {
             Some(_) if network.source != Source::Ledger => {
                 Err(Failure::usage("this network has no PoW ledger").action("leave out --ledger"))
             }
             Some(path) => {
                 let now = SystemClock::start().now().wall;
-                Ok(ledger_check::find_risks(network, file, path, now))
+                Ok(ledger_check::find_risks_and_notes(network, file, path, now))
             }
             None if launch_check::applies_to(network) => {
                 let message = "not checked: unless the founders are registered there, the first four who register take over";
-                Ok(vec![Risk::new("ledger_unchecked", "ledger", message, "add --ledger FILE")])
+                let risk = Risk::new("ledger_unchecked", "ledger", message, "add --ledger FILE");
+                Ok((vec![risk], Vec::new()))
             }
-            None => Ok(Vec::new()),
+            None => Ok(Default::default()),
         }
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::compact::CollectTree;
+use hypernode_sim::internal::{COIN_NODES_MIN, draw_coin_options, shrink_coin};
 use hypernode_sim::{
     CLOSED_PORTS_NODES_MAX, Mix, NODES_MAX, Options, ROUNDS_MAX, Report, SwitchReport,
 };
@@ -53,6 +54,12 @@ pub(crate) struct Sim {
     #[argh(switch)]
     pub recovery: bool,
 
+    /// simulate a coin's network of at least 4 nodes, whose holders register, sell and vanish, and
+    /// check seals and payouts. The seed decides what is not given; the rounds are those with
+    /// faults, and have 5 + 1 slots of 60 s
+    #[argh(switch)]
+    pub coin: bool,
+
     /// number of members; 10 otherwise
     #[argh(option, from_str_fn(parse_positive))]
     pub nodes: Option<u64>,
@@ -99,6 +106,7 @@ enum Details<'a> {
     ClosedPorts(ClosedPortsSummary),
     Switch(SwitchSummary<'a>),
     Retries(&'a BTreeMap<&'static str, u64>),
+    Coin(&'a BTreeMap<&'static str, u64>),
     Recovery { recovery_ms: Vec<u64> },
 }
 
@@ -122,17 +130,28 @@ struct ClosedPortsSummary {
     messages: usize,
 }
 
+/// Reduces the faults of a failed run, in at most so many runs.
+type Shrink = fn(&Report, u32) -> Report;
+
 /// Prints the result of a run, and how long it has taken by `clock`.
 struct Printer<'a> {
     json: bool,
     clock: SystemClock,
+    /// `None` if this kind of run cannot be shrunk.
+    shrink: Option<Shrink>,
     out: &'a mut Output,
 }
 
 impl Sim {
     /// Runs the simulation. Exits with 1 if an invariant was violated.
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let mut printer = Printer { json: global.json, clock: SystemClock::start(), out };
+        let mut printer =
+            Printer { json: global.json, clock: SystemClock::start(), shrink: None, out };
+        if self.coin && (self.recovery || self.switch || self.retries || self.closed_ports) {
+            return Err(Failure::usage(
+                "--coin draws its own network; give only one kind of simulation",
+            ));
+        }
         if self.recovery {
             let is_shaped = self.nodes.or(self.rounds).is_some() || self.faults.is_some();
             if is_shaped || self.switch || self.retries || self.closed_ports {
@@ -147,6 +166,7 @@ impl Sim {
             return Err(Failure::usage("--retries goes only with --seed, --nodes and --rounds"));
         }
         let mut options = match self.drawn {
+            _ if self.coin => draw_coin_options(self.seed),
             _ if self.retries => Options::drawn_for_retries(self.seed),
             _ if self.switch => Options::drawn_for_switch(self.seed),
             true => Options::drawn(self.seed),
@@ -174,6 +194,10 @@ impl Sim {
         if self.switch {
             return run_switch(&options, printer);
         }
+        if self.coin {
+            return run_coin(&options, printer);
+        }
+        printer.shrink = Some(hypernode_sim::shrink);
         printer.finish(&hypernode_sim::run(&options), None, &options.command())
     }
 }
@@ -181,6 +205,19 @@ impl Sim {
 fn check_at_most(option: &str, number: Option<u64>, most: u32) -> Result<Option<u32>, Failure> {
     let usage = || Failure::usage(format!("--{option}: 1 to {most} are possible"));
     number.map(|it| u32::try_from(it).ok().filter(|it| *it <= most).ok_or_else(usage)).transpose()
+}
+
+fn run_coin(options: &Options, mut printer: Printer) -> CommandResult {
+    if options.nodes < COIN_NODES_MIN {
+        return Err(Failure::usage(format!(
+            "--nodes: with --coin, at least {COIN_NODES_MIN} are needed"
+        )));
+    }
+    let run = hypernode_sim::internal::run_coin(options);
+    let counts = list(run.counts.clone().into_iter().collect());
+    printer.line(&format!("on the coin's network: {}", counts.replace('_', " ")))?;
+    printer.shrink = Some(shrink_coin);
+    printer.finish(&run.report, Some(Details::Coin(&run.counts)), &run.command())
 }
 
 fn run_recovery(seed: &str, mut printer: Printer) -> CommandResult {
@@ -250,8 +287,6 @@ impl Printer<'_> {
     /// Prints the report. If the run has failed, also prints the `command` that replays it.
     fn finish(self, report: &Report, details: Option<Details>, command: &str) -> CommandResult {
         let elapsed_ms = self.clock.now().mono.0;
-        // Only an ordinary run can be shrunk, and scripts need only the result.
-        let shrinks = details.is_none() && !self.json;
         match self.json {
             true => self.out.json("sim", &summarise(report, details, elapsed_ms))?,
             false => print_report(report, elapsed_ms, self.out)?,
@@ -260,9 +295,10 @@ impl Printer<'_> {
             return Ok(Exit::Done);
         }
         self.out.flush()?;
-        if shrinks {
+        // Scripts need only the result.
+        if let Some(shrink) = self.shrink.filter(|_| !self.json) {
             let runs = (SHRINK_BUDGET_MS / elapsed_ms.max(1)).min(SHRINK_RUNS_MAX);
-            print_minimal_faults(report, u32::try_from(runs).unwrap_or(0));
+            print_minimal_faults(report, shrink, u32::try_from(runs).unwrap_or(0));
         }
         print_stderr(format_args!("replay: {command}"));
         Ok(Exit::Failed)
@@ -365,9 +401,9 @@ fn print_report(report: &Report, elapsed_ms: u64, out: &mut Output) -> Result<()
 }
 
 /// Prints a reduced set of faults that still causes a violation.
-fn print_minimal_faults(report: &Report, runs_max: u32) {
+fn print_minimal_faults(report: &Report, shrink: Shrink, runs_max: u32) {
     if runs_max > 0 && !report.plan.is_empty() {
-        let least = hypernode_sim::shrink(report, runs_max);
+        let least = shrink(report, runs_max);
         let (kept, all) = (least.plan.len(), report.plan.len());
         print_stderr(format_args!("{kept} of {all} faults are enough for a violation:"));
         for fault in &least.plan {

@@ -86,7 +86,10 @@ impl Damage {
                  one, write a new card and join again. A masternode must then be registered again; \
                  your coins are not on this board, and are safe."
             }
-            Damage::Database => "The database with the board's copy of the chain is damaged.",
+            Damage::Database => {
+                "The database with the board's copy of the chain is damaged, or holds a restart of \
+                 the network that was voided."
+            }
             Damage::SignState => "The board's record of what it has signed is damaged.",
         }
     }

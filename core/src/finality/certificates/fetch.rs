@@ -28,6 +28,7 @@ use crate::p2p::peers::{Lottery, Peers, answer_ms};
 use crate::types::clock::Monotonic;
 use crate::types::codec;
 use crate::types::message::{ByeReason, Message, SEALS_BYTES_MAX, SEALS_MAX};
+use crate::types::point::SealRef;
 use crate::types::seal::{Seal, Step};
 
 /// Seals checked in one event, however few signatures they have: each costs a hash over the
@@ -46,6 +47,11 @@ pub(crate) struct SealFetcher {
     /// Members whom we need not ask for the certificate of a listed checkpoint: we have asked them,
     /// or lacked none when they came.
     asked_for_missing_certificate: BTreeSet<PeerId>,
+    /// The index of a restart that we follow although it is void. Others may have a certificate for
+    /// it, which we would never meet, since we ask only for the seals after ours.
+    contested_index: Option<u64>,
+    /// Members whom we have asked for that certificate.
+    asked_for_contested_seal: BTreeSet<PeerId>,
     /// How many seals that we already hold are requested again from each peer. The default is 1.
     seal_overlap_by_peer: BTreeMap<PeerId, u64>,
     /// Who sent our last seal. If that is discarded, others are asked first.
@@ -102,6 +108,8 @@ impl SealFetcher {
             peer_lottery: Lottery::new(answer_ms(slot_ms)),
             backoff: Backoff::default(),
             asked_for_missing_certificate: BTreeSet::new(),
+            contested_index: None,
+            asked_for_contested_seal: BTreeSet::new(),
             seal_overlap_by_peer: BTreeMap::new(),
             last_seal_sender: None,
             due: Monotonic(0),
@@ -146,10 +154,19 @@ impl Certificates {
         self.fetch.wake();
     }
 
+    /// Names the index of a voided restart that we follow, so that we look for a seal against it.
+    pub(crate) fn set_contested_index(&mut self, index: Option<u64>) {
+        if std::mem::replace(&mut self.fetch.contested_index, index) != index {
+            self.fetch.asked_for_contested_seal.clear();
+            self.fetch.wake();
+        }
+    }
+
     /// Forgets a disconnected peer. Returns whether it owed us an answer.
     pub(crate) fn on_disconnected(&mut self, peer: PeerId) -> bool {
         self.fetch.backoff.remove(peer);
         self.fetch.asked_for_missing_certificate.remove(&peer);
+        self.fetch.asked_for_contested_seal.remove(&peer);
         self.fetch.seal_overlap_by_peer.remove(&peer);
         self.fetch.wake();
         self.fetch.request.take_if(|request| request.peer == peer).is_some()
@@ -178,7 +195,10 @@ impl Certificates {
             self.fetch.penalize_and_back_off(peers, late.peer, now);
         }
         let brings = self.next_listed_checkpoint().is_some_and(|listed| listed.voters.is_some());
-        let asked = self.fetch.request.is_some() || !brings && self.ask_for_newer_seals(ctx, peers);
+        let asked = self.fetch.request.is_some()
+            || !brings
+                && (self.ask_for_contested_seal(ctx, peers)
+                    || self.ask_for_newer_seals(ctx, peers));
         if !asked && self.next_listed_checkpoint().is_some() {
             // No peer can supply a certificate. A checkpoint that replaces the voters has none.
             self.store_listed_checkpoint(&mut ctx.db);
@@ -217,6 +237,28 @@ impl Certificates {
         let overlap = if self.is_last_certified { overlap } else { 0 };
         let after = self.last.index.saturating_sub(overlap);
         fetch.send_request(ctx, peer, after, Some(promised));
+        true
+    }
+
+    /// Asks each member once for the contested seal, as soon as it shows a seal from there on that
+    /// we do not hold. False when there is no such member.
+    fn ask_for_contested_seal(&mut self, ctx: &mut EventContext, peers: &Peers) -> bool {
+        let Some(index) =
+            self.fetch.contested_index.filter(|it| (1..=self.last.index).contains(it))
+        else {
+            return false;
+        };
+        let is_other = |seal: SealRef| {
+            seal.index >= index
+                && self.stored_checkpoint(seal.index, &ctx.db).is_none_or(|it| it.seal() != seal)
+        };
+        let mut unasked =
+            peers.masternodes().filter(|it| !self.fetch.asked_for_contested_seal.contains(&it.id));
+        let Some(peer) = unasked.find(|it| it.tip.is_some_and(|tip| is_other(tip.seal))) else {
+            return false;
+        };
+        self.fetch.asked_for_contested_seal.insert(peer.id);
+        self.fetch.send_request(ctx, peer.id, index - 1, None);
         true
     }
 

@@ -5,7 +5,7 @@
 //!   would waste it.
 //! - A node does not begin to work for a reward address that its owner does not want. Anybody can
 //!   copy a pending registration with another address, and would then earn on this board.
-//!   A founder whose registration was copied still forges, and those rounds earn for the copy.
+//!   A block would earn too, so the node forges only if the chain would otherwise stand still.
 
 use crate::contract::event::step::IntendedRegistration;
 use crate::contract::event_context::EventContext;
@@ -66,6 +66,18 @@ impl Earning {
         now >= until
     }
 
+    /// Whether we leave our slots empty, because a block would earn for an unwanted address.
+    pub(super) fn holds_blocks_back(
+        &self,
+        replica: &Replica,
+        intended: &IntendedRegistration,
+    ) -> bool {
+        let tip_round = replica.chain().tip().at.map(|(round, _)| round.next());
+        let entry = replica.sealed_state().registered(&replica.own_address);
+        tip_round >= replica.blocks.round()
+            && entry.is_some_and(|it| self.refuses(it, intended, replica))
+    }
+
     pub(super) fn on_heartbeat_sent(
         &mut self,
         ctx: &mut EventContext,
@@ -90,14 +102,7 @@ impl Earning {
         replica: &Replica,
     ) -> bool {
         let network = &replica.network;
-        let read = |text: &Option<String>| network.read_given_address(text.as_ref()?);
-        // A program that sends registrations chooses the owner itself.
-        let owner = read(&intended.owner).filter(|_| network.registers_by_operation());
-        let is_unwanted = match read(&intended.reward) {
-            Some(reward) => reward != entry.reward,
-            None => owner.is_some_and(|it| it != entry.owner && it != entry.reward),
-        };
-        let has_worked_for_it = match self.worked_for {
+        let has_worked_for_it = || match self.worked_for {
             Some(digest) => digest == reward_digest(entry),
             // The database may be new, and then only the seal tells whether we have earned.
             None => {
@@ -105,14 +110,29 @@ impl Earning {
             }
         };
         let is_founders = entry.since == 0;
-        has_strict_shares(network) && is_unwanted && !has_worked_for_it && !is_founders
+        if !has_strict_shares(network) || is_founders || has_worked_for_it() {
+            return false;
+        }
+        let read = |text: &Option<String>| network.read_given_address(text.as_ref()?);
+        // A program that sends registrations chooses the owner itself.
+        let owner = read(&intended.owner).filter(|_| network.registers_by_operation());
+        match read(&intended.reward) {
+            Some(reward) => reward != entry.reward,
+            None => owner.is_some_and(|it| it != entry.owner && it != entry.reward),
+        }
     }
 
     /// Whether two of our heartbeats in a row have not counted, although their rounds are sealed.
     pub(in crate::node) fn are_heartbeats_lost(&self, replica: &Replica) -> bool {
         let state = replica.sealed_state();
         let heard_in = state.active_at(&replica.own_address).map(|it| it.last_round);
-        let sealed = self.sent_in.iter().flatten().filter(|round| **round <= state.round);
+        // A seal forgets that it has heard a member who leaves, even if that one comes back.
+        let Some(figures) = state.figures.of(&replica.own_address) else { return false };
+        let sealed = self
+            .sent_in
+            .iter()
+            .flatten()
+            .filter(|round| (figures.since.next()..=state.round).contains(round));
         sealed.filter(|round| heard_in < Some(**round)).count() >= 2
     }
 }

@@ -7,6 +7,7 @@ use crate::contract::event::PeerId;
 use crate::contract::status::PeerStatus;
 use crate::rules::names::Names;
 use crate::types::address::Address;
+use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Height, Monotonic, Now, Timestamp};
 use crate::types::endpoint::Endpoint;
 use crate::types::extension::trust::TrustSummary;
@@ -58,8 +59,8 @@ pub struct Peer {
     pub sees_us_at: Option<IpAddr>,
     /// Whom the peer says that it trusts.
     pub(crate) trust: Option<TrustSummary>,
-    /// The id of a restart that the peer follows, and that our trust list has voided.
-    pub(crate) void_restart: Option<Hash>,
+    /// The checkpoint of a restart that the peer follows, and that our trust list has voided.
+    pub(crate) void_restart: Option<Box<Checkpoint>>,
     pub tip: Option<Tip>,
     /// The peer has all blocks from this height on. `None` if its version does not report that;
     /// such a version can neither jump over old blocks nor help others to.

@@ -9,6 +9,7 @@ use crate::contract::status::LedgerState;
 use crate::report::progress::{SEAL_OVERDUE_ROUNDS, seal_age};
 use crate::report::signing;
 use crate::rules::beats::Beats;
+use crate::rules::voters;
 use crate::types::address::Address;
 use crate::types::checkpoint::Voter;
 use crate::types::clock::{Round, Slot, Timestamp, words};
@@ -62,6 +63,10 @@ pub struct QuorumMargin {
     pub spare_weight: Option<u64>,
     pub voters: u64,
     pub heard_voters: Option<u64>,
+    /// How many more members of weight 1 must run before newcomers get a vote, or those who have
+    /// left lose theirs. Null if nobody waits for that.
+    #[serde(default)]
+    pub missing_weight: Option<u64>,
     pub message: String,
 }
 
@@ -197,6 +202,7 @@ impl HolderInputs<'_> {
             spare_weight: None,
             voters: voters.len() as u64,
             heard_voters: None,
+            missing_weight: self.missing_weight(),
             message: message.to_owned(),
         };
         let is_alone = status.peers.masternodes == 0 && status.peers.to_dial > 0;
@@ -231,9 +237,10 @@ impl HolderInputs<'_> {
             count => format!(" {count} more run, but do not vote."),
         };
         let message = format!(
-            "{} of {} voters were heard lately.{mute} {outlook}",
+            "{} of {} voters were heard lately.{mute} {outlook}{}",
             heard.len(),
-            voters.len()
+            voters.len(),
+            self.missing_weight_text()
         );
         QuorumMargin {
             heard_weight: Some(heard_weight),
@@ -243,6 +250,21 @@ impl HolderInputs<'_> {
         }
     }
 
+    fn missing_weight(&self) -> Option<u64> {
+        let present = self.heard_lately();
+        voters::missing_weight(self.network, self.state, &|key| present.contains(key))
+    }
+
+    /// A sentence to append if the voters cannot change for lack of weight. It begins with a space.
+    pub(super) fn missing_weight_text(&self) -> String {
+        let members = match self.missing_weight() {
+            None => return String::new(),
+            Some(1) => "one more member of weight 1 runs".to_owned(),
+            Some(weight) => format!("{weight} more members of weight 1 run"),
+        };
+        format!(" The voters change once {members}.")
+    }
+
     fn would_not_vote(&self, voter: &PublicKey) -> bool {
         match *voter == self.status.public_key {
             true => signing::why_unsigned(self.status).is_some(),
@@ -250,9 +272,14 @@ impl HolderInputs<'_> {
         }
     }
 
-    /// The voters that have shown lately that they run. In a large network we are connected with
-    /// few of them, but the chain has the heartbeats of all. One may slip into the next round.
     fn heard_voters(&self) -> impl Iterator<Item = &Voter> {
+        let keys = self.heard_lately();
+        self.state.voters.iter().filter(move |voter| keys.contains(&voter.public_key))
+    }
+
+    /// The members that have shown lately that they run. In a large network we are connected with
+    /// few of them, but the chain has the heartbeats of all. One may slip into the next round.
+    fn heard_lately(&self) -> BTreeSet<PublicKey> {
         let HolderInputs { state, presence, .. } = self;
         // Between beats, nobody has to send a heartbeat.
         let last_beat =
@@ -265,8 +292,6 @@ impl HolderInputs<'_> {
             true => it.address == self.address || presence.is_there(&it.public_key),
             false => it.last_round >= since && has_run(&it.address),
         });
-        let keys: BTreeSet<PublicKey> =
-            heard.map(|it| it.public_key).filter(|key| presence.away(key).is_none()).collect_tree();
-        state.voters.iter().filter(move |voter| keys.contains(&voter.public_key))
+        heard.map(|it| it.public_key).filter(|key| presence.away(key).is_none()).collect_tree()
     }
 }

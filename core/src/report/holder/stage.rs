@@ -362,8 +362,8 @@ impl HolderInputs<'_> {
             return answer;
         }
         let next = "It earns already. It also gets a vote once enough members run to seal without \
-                    the heaviest of them, which takes at least four.";
-        answer.with_next(next, None)
+                    the heaviest of them.";
+        answer.with_next(next.to_owned() + &self.missing_weight_text(), None)
     }
 
     fn voided(&self) -> RegistrationStatus {
@@ -394,11 +394,19 @@ impl HolderInputs<'_> {
                 Stage::Ending,
                 "Its vote is still needed for seals. Keep it running: it earns until others take over.",
             ),
+            (None, None) if self.may_have_to_forge() => (
+                Stage::Ending,
+                "It has no vote any more. Keep it running until the next block, which it may have to forge.",
+            ),
             (None, None) => (
                 Stage::Ended,
                 "The node earns nothing, and may be switched off. To come back, register again.",
             ),
         };
+        let mut next = next.to_owned();
+        if self.sealed_entry().is_none() && self.is_voter() {
+            next += &self.missing_weight_text();
+        }
         let Some(Ending { height, entry, cause }) = ending else {
             // A ledger that has neither the registration nor its end has rolled it back.
             let has_vanished = !self.is_view_stale()
@@ -438,6 +446,12 @@ impl HolderInputs<'_> {
         let answer = self.answer(stage, message, Some(entry)).with_cause(code);
         let next_at = self.sealed_entry().and(self.expected_seal());
         RegistrationStatus { height: Some(*height), missing, ..answer.with_next(next, next_at) }
+    }
+
+    /// Whether we have a turn, and no block has named the newest seal yet. Until one has, jurors are
+    /// drawn from the members before that seal. If all of those left, no block would ever come.
+    fn may_have_to_forge(&self) -> bool {
+        self.status.duties.next.is_some() && self.status.tip.round <= Some(self.state.round)
     }
 
     /// About when a seal takes in the ledger's last change. `None` if that is overdue or held up.

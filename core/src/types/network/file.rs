@@ -208,13 +208,16 @@ impl Network {
     /// Encodes all that the network's nodes must share. Endpoints and checkpoints are left out.
     pub fn definition(&self) -> Vec<u8> {
         let says_all = self.address_forms == AddressForms::All && !has_implied_address_forms(self);
-        let source = match (self.source, says_all) {
-            (source, _) if self.genesis_rules.is_some() => DefinedSource::WithRules {
-                source,
+        if let Some(rules) = self.genesis_rules {
+            let source = DefinedSource::WithRules {
+                source: self.source,
                 has_all_addresses: says_all,
                 coins: self.collateral,
-                later_parameters: later_parameters_at_genesis(self),
-            },
+                later_parameters: rules.defined_values(),
+            };
+            return encode_definition(self, source);
+        }
+        let source = match (self.source, says_all) {
             (Source::Members, _) => DefinedSource::Members,
             (Source::Ledger, _) if self.collateral != DEFAULT_COLLATERAL => {
                 DefinedSource::LedgerWithCollateral {
@@ -256,7 +259,10 @@ pub fn with_todays_rules(network: &Network, profile: Profile) -> Result<Network,
         }
     }
     settings.retain(|it| it.parameter != super::PRIVATE || network.source == Source::Members);
-    network.genesis_rules = Some(GenesisRules::from_settings(&settings));
+    let rules = GenesisRules::from_settings(&settings);
+    // Among friends the revision changes nothing, and would only keep release 0.5.0 out.
+    let has_ledger = network.source == Source::Ledger;
+    network.genesis_rules = Some(if has_ledger { rules.with_newest_revision() } else { rules });
     network.profile = Some(profile);
     validate(to_file(&network))
 }
@@ -418,8 +424,9 @@ fn check_form(file: &NetworkFile) -> BoundsResult {
         Some((_, key, comment)) => out_of_bounds_error(
             key,
             format!(
-                "only for a file with a table [rules]. Add that to a new network. One that runs \
-                 already would get another id, so write `{comment}` there"
+                "only for a file with a table [rules]. On a new network, add that table; a coin's \
+                 also needs `revision = 1` in it. A running network would get another id by it, so \
+                 replace this key there by a comment of the form `{comment}`"
             ),
         ),
         None => Ok(()),
@@ -626,7 +633,7 @@ impl DefinedSource {
     fn genesis_rules(&self) -> Result<Option<GenesisRules>, NetworkError> {
         let DefinedSource::WithRules { later_parameters, .. } = self else { return Ok(None) };
         let rules = GenesisRules::from_settings(later_parameters);
-        if rules.settings() != *later_parameters {
+        if rules.defined_values() != *later_parameters {
             return Err(value_error(None, ("rules", "they need a newer version".to_owned())));
         }
         Ok(Some(rules))

@@ -4,7 +4,8 @@
 //! A file without it is of the *older form*. Its network begins with the rules of release 0.1.0,
 //! and votes itself through the upgrades (§22). Releases before 0.5.0 read only that form.
 
-use serde::{Deserialize, Serialize};
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::bounds::{BoundsResult, out_of_bounds_error};
 use super::{
@@ -15,18 +16,27 @@ use crate::types::clock::Clock;
 /// The longest time for which an idle network may forge nothing.
 pub(crate) const IDLE_FORGING_PAUSE_MS_MAX: u64 = 6 * 3_600_000;
 
-/// The values with which the later parameters begin.
+/// The newest revision of the rules. Only networks with a ledger differ by it so far.
+const REVISION_MAX: u64 = 1;
+/// The number under which a definition lists the revision. No parameter has it, and it is not part
+/// of the sealed state, so no vote can change it.
+const REVISION_NUMBER: u16 = u16::MAX;
+
+/// The values with which the later parameters begin, and the revision of the rules.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct GenesisRules {
     beat_rounds: u64,
     pace_ms: u64,
     private: bool,
+    /// 0 is never written, because release 0.5.0 refuses this key.
+    #[serde(skip_serializing_if = "is_zero", deserialize_with = "deserialize_revision")]
+    revision: u64,
 }
 
 impl Default for GenesisRules {
     fn default() -> GenesisRules {
-        GenesisRules { beat_rounds: 1, pace_ms: 0, private: false }
+        GenesisRules { beat_rounds: 1, pace_ms: 0, private: false, revision: 0 }
     }
 }
 
@@ -38,7 +48,23 @@ impl GenesisRules {
             beat_rounds: value(BEAT_ROUNDS),
             pace_ms: value(PACE_MS),
             private: value(PRIVATE) > 0,
+            revision: value(REVISION_NUMBER).min(REVISION_MAX),
         }
+    }
+
+    pub(super) fn with_newest_revision(self) -> GenesisRules {
+        GenesisRules { revision: REVISION_MAX, ..self }
+    }
+
+    /// The revision of the rules. Networks that release 0.5.0 has made have 0.
+    pub fn revision(self) -> u64 {
+        self.revision
+    }
+
+    /// What the network's definition lists. Revision 0 is left out, so that older ids stay.
+    pub(super) fn defined_values(self) -> Vec<Setting> {
+        let revision = Setting { parameter: REVISION_NUMBER, value: self.revision };
+        self.settings().into_iter().chain(Some(revision).filter(|it| it.value > 0)).collect()
     }
 
     /// The later parameters of the genesis state, by ascending number.
@@ -64,6 +90,20 @@ impl GenesisRules {
         if self.private && source == Source::Ledger {
             return out_of_bounds_error("rules.private", "a network with a ledger is public");
         }
+        if self.revision > REVISION_MAX {
+            let why =
+                format!("this version knows 0 to {REVISION_MAX}; correct it, or update hypernode");
+            return out_of_bounds_error("rules.revision", why);
+        }
         Ok(())
     }
+}
+
+#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn is_zero(number: &u64) -> bool {
+    *number == 0
+}
+
+fn deserialize_revision<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
+    u64::deserialize(deserializer).map_err(|_| Error::custom("revision: expected 0 or 1"))
 }

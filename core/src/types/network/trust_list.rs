@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::trusted::labelled_comments;
-use super::{LedgerReader, Network, NetworkError, RESTART_KEYS_MAX};
+use super::{LedgerReader, Listed, Network, NetworkError, RESTART_KEYS_MAX};
 use crate::types::codec;
 use crate::types::hash::{Hash, hash};
 use crate::types::host_port::{HostPort, PEERS_MAX};
@@ -63,8 +63,13 @@ pub struct ListMark {
 pub enum ListRefusal {
     /// The next list must have this number.
     OtherNumber(u32),
+    /// The list does not name the one in force as the one before, so nodes could not pass on the
+    /// chain of lists.
+    OtherPrevious,
     /// Newcomers could not follow the restart with this id any more.
     OmitsRestart(Hash),
+    /// The list adds the restart with this id, which may halt nodes.
+    AddsRestart(Hash, RestartRisk),
     Invalid(NetworkError),
 }
 
@@ -131,12 +136,14 @@ impl SignedList {
         ListMark::of(network).is_some_and(|mark| mark.digest == self.digest())
     }
 
-    /// What a keeper's node checks before the list is signed. Peers check only the signatures, or
-    /// they could come to different results.
-    pub fn check(&self, network: &Network) -> Result<(), ListRefusal> {
+    /// Checks that this can be the next list of a network.
+    pub(crate) fn check(&self, network: &Network) -> Result<(), ListRefusal> {
         let next = TrustList::after(network);
         if self.list.number != next.number {
             return Err(ListRefusal::OtherNumber(next.number));
+        }
+        if self.list.previous != next.previous {
+            return Err(ListRefusal::OtherPrevious);
         }
         if let Some(omitted) = next.restarts.difference(&self.list.restarts).next() {
             return Err(ListRefusal::OmitsRestart(*omitted));
@@ -171,6 +178,12 @@ impl ListMark {
         network.trust_list.as_ref()
     }
 
+    /// Whether this list voids a checkpoint of a network file that is older than the list. A list
+    /// names all checkpoints with new voters that hold.
+    pub fn voids(&self, listed: &Listed) -> bool {
+        listed.voters.is_some() && !self.restarts.contains(&listed.checkpoint.id())
+    }
+
     /// Says that the network's keys and hosts are those of this list.
     pub fn put_into(self, network: &mut Network) {
         network.trust_list = Some(self);
@@ -194,6 +207,23 @@ impl ListMark {
             Some(ListMark { number, digest, restarts })
         })
     }
+}
+
+/// Why a node does not advise that a trust list names a restart, so that all nodes follow it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RestartRisk {
+    /// No connected member has shown the restart.
+    Unknown,
+    /// This node follows the restart, and so does not see whether the others have sealed on.
+    Followed,
+    /// This node has a seal in the restart's place, or proof that others have one.
+    SealedOn,
+    /// Enough of the old voters vote to seal without the restart.
+    VotersPresent,
+    /// So few voters are heard that the others could be sealing.
+    MayBeCutOff,
+    /// This node cannot tell yet: it is behind, or seals have not been missing for long.
+    TooEarly,
 }
 
 /// The number of the list that is in force, or 0 while the network has had none.

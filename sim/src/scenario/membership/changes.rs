@@ -5,20 +5,14 @@
 //! All members are founders, so that their nodes run from the start. The ledger begins with nobody:
 //! the first one who registers there drops all others from the registry.
 
-use std::rc::Rc;
-
-use hypernode_core::contract::ledger_news::LedgerNews;
-use hypernode_core::rules::registry::{Registry, Scope, sealable};
 use hypernode_core::types::checkpoint::Voter;
-use hypernode_core::types::clock::{Round, Timestamp};
+use hypernode_core::types::clock::Round;
 use hypernode_core::types::decision::Decision;
-use hypernode_core::types::hash::hash;
-use hypernode_core::types::pow::{COIN, Order, OrderKind, PowAddress, PowBlock, PowRow};
 use hypernode_core::types::rng::Rng;
 
 use crate::checks::Violation;
-use crate::honest_network::{WARM_UP_MS, all_sealed_round, small_spec, start_hosts, state_of};
-use crate::participants::{Participants, endpoint};
+use crate::honest_network::{all_sealed_round, small_spec, start_hosts, state_of};
+use crate::ledger::{LedgerView, Transaction};
 use crate::world::World;
 
 /// The time between two blocks of the ledger.
@@ -46,81 +40,18 @@ pub struct Changes {
     pub violations: Vec<Violation>,
 }
 
-/// A simulated PoW ledger.
-struct Ledger {
-    participants: Rc<Participants>,
-    registry: Registry,
-    blocks: Vec<PowBlock>,
-    rng: Rng,
-}
-
-impl Ledger {
-    fn new(participants: Rc<Participants>, rng: Rng) -> Ledger {
-        let registry = Registry::new(Scope::new(&participants.network));
-        Ledger { registry, blocks: Vec::new(), rng, participants }
+/// Runs until a time. In every second block, a random member registers or unregisters.
+fn run_with_changes(world: &mut World, until: u64, rng: &mut Rng) {
+    while world.now < until {
+        if rng.one_in(2) {
+            let host = rng.index(world.participants.nodes);
+            world.ledger.send(match world.ledger.book().has_node(host) {
+                true => Transaction::Unregister { owner: host, host },
+                false => Transaction::Register { owner: host, reward: host, host },
+            });
+        }
+        world.run_until(until.min(world.now + POW_BLOCK_INTERVAL_MS));
     }
-
-    /// Mines the next block: the first brings the collateral, in later ones masternodes come and
-    /// go.
-    fn mine(&mut self) {
-        let height = self.blocks.len() as u64 + 1;
-        let nodes = self.participants.nodes;
-        let rows = match height {
-            1 => (0..nodes).map(|host| collateral_row(host, 1 + host as i128 % 3)).collect(),
-            _ if self.rng.one_in(2) => vec![self.toggle_random_registration(height)],
-            _ => Vec::new(),
-        };
-        let mined_at = Timestamp(
-            self.participants.network.clock.origin.0 - WARM_UP_MS + height * POW_BLOCK_INTERVAL_MS,
-        );
-        let block = pow_block(height, mined_at, rows);
-        self.registry.apply(&block);
-        self.blocks.push(block);
-    }
-
-    /// Makes a ledger row that registers a random member, or unregisters it if it is registered.
-    fn toggle_random_registration(&mut self, height: u64) -> PowRow {
-        let host = self.rng.index(self.participants.nodes);
-        let is_registered = self.registry.by_owner().any(|hn| hn.owner == owner_address(host));
-        let kind = if is_registered { OrderKind::Unregister } else { OrderKind::Register };
-        registration_row(&self.participants, host, kind, height)
-    }
-}
-
-/// The ledger address that owns a host's collateral.
-pub(in crate::scenario) fn owner_address(host: usize) -> PowAddress {
-    let digest = hash("sim-owner", &[&(host as u64).to_be_bytes()]);
-    PowAddress(*digest.0.first_chunk().expect("a digest has 32 bytes"))
-}
-
-/// A ledger row that pays a host's owner the collateral for `weight`.
-pub(in crate::scenario) fn collateral_row(host: usize, weight: i128) -> PowRow {
-    let received = weight * 10_000 * COIN;
-    PowRow { sender: None, recipient: Some(owner_address(host)), sent: 0, received, order: None }
-}
-
-/// A ledger row that registers or unregisters a host.
-pub(in crate::scenario) fn registration_row(
-    participants: &Participants,
-    host: usize,
-    kind: OrderKind,
-    height: u64,
-) -> PowRow {
-    let data = format!("{}:{}", endpoint(host), participants.address(host));
-    let height = i64::try_from(height).expect("few blocks");
-    let order =
-        Some(Box::new(Order { height, sender: owner_address(host).to_string(), kind, data }));
-    PowRow { sender: Some(owner_address(host)), recipient: None, sent: 0, received: 0, order }
-}
-
-pub(in crate::scenario) fn pow_block(
-    height: u64,
-    mined_at: Timestamp,
-    rows: Vec<PowRow>,
-) -> PowBlock {
-    let id = hash("sim-pow", &[&height.to_be_bytes()]);
-    let last_row = i64::try_from(height).expect("few blocks");
-    PowBlock { height, id, mined_at: Some(mined_at), last_row, damage: None, rows }
 }
 
 /// Whether one member after the other is away for a while, as long as the voters that run can seal.
@@ -142,24 +73,16 @@ fn pick_spare_host(world: &World, rng: &mut Rng) -> Option<usize> {
     (3 * left > 2 * weight(&mut voters.iter())).then_some(host)
 }
 
-/// Restarts the absent host when its time is up, and returns it. If none is absent, may switch one
-/// off.
-fn rotate_absence(
-    world: &mut World,
-    away: &mut Option<(usize, u64)>,
-    round: u64,
-    rng: &mut Rng,
-) -> Option<usize> {
+/// Restarts the absent host when its time is up. If none is absent, may switch one off.
+fn rotate_absence(world: &mut World, away: &mut Option<(usize, u64)>, round: u64, rng: &mut Rng) {
     if let Some((host, _)) = away.take_if(|(_, until)| round >= *until) {
-        world.start_at(host, world.now);
-        return Some(host);
+        return world.start_at(host, world.now);
     }
     if away.is_none() && round > 0 {
         *away =
             pick_spare_host(world, rng).map(|host| (host, round + 1 + rng.below(AWAY_ROUNDS_MAX)));
         away.iter().for_each(|(host, _)| world.switch_off(*host));
     }
-    None
 }
 
 /// In one round of three, all running hosts vote to void a member or, more often, to reinstate one.
@@ -188,44 +111,27 @@ pub fn changes(seed: &str, rounds: u64, absences: Absences) -> Changes {
     let participants = world.participants.clone();
     // Draw by how many rounds each host's ledger lags, or that it has none. A registry comes into
     // force when two thirds know it.
-    let late = (0..nodes).map(|_| match rng.below(12) {
-        0 => None,
-        1 => Some(1 + rng.below(LEDGER_LAG_ROUNDS_MAX)),
-        _ => Some(0),
-    });
-    let late: Vec<Option<u64>> = late.collect();
-    let mut delivered = vec![0; nodes];
-    let mut ledger = Ledger::new(participants.clone(), rng.fork("ledger"));
+    let blocks_per_round = participants.network.clock.round_ms().div_ceil(POW_BLOCK_INTERVAL_MS);
+    for host in 0..nodes {
+        world.hosts[host].ledger_view = match rng.below(12) {
+            0 => LedgerView::Frozen,
+            1 => {
+                let blocks = (1 + rng.below(LEDGER_LAG_ROUNDS_MAX)) * blocks_per_round;
+                LedgerView::Late(usize::try_from(blocks).expect("a few rounds"))
+            }
+            _ => LedgerView::True,
+        };
+        world.ledger.fund(host, 1 + host as u64 % 3);
+    }
+    world.start_mining(POW_BLOCK_INTERVAL_MS);
+    let mut orders = rng.fork("ledger");
     let (mut with_blocks, mut sealed, mut registries, mut electorates, mut voids) = (0, 0, 0, 0, 0);
     let mut opinions = rng.clone().fork("opinions");
     let mut before = participants.anchor.state.clone();
     let mut away: Option<(usize, u64)> = None;
     for round in 0..rounds {
         let until = world.end_of_forging(round) + participants.network.clock.round_ms() / 2;
-        while (ledger.blocks.len() as u64 + 1) * POW_BLOCK_INTERVAL_MS <= until {
-            ledger.mine();
-            world.run_until(
-                (ledger.blocks.len() as u64 * POW_BLOCK_INTERVAL_MS).max(WARM_UP_MS / 2),
-            );
-            let registry = sealable(ledger.registry.by_owner());
-            if !world.checks.oracle.ledger.contains(&registry) {
-                world.checks.oracle.ledger.push(registry);
-            }
-            for (host, late) in late.iter().enumerate() {
-                let Some(late) = late else { continue };
-                let behind = late * participants.network.clock.round_ms() / POW_BLOCK_INTERVAL_MS;
-                let behind = usize::try_from(behind).expect("a few rounds");
-                let known = ledger.blocks.len().saturating_sub(behind);
-                if known > delivered[host] && world.hosts[host].node().is_some() {
-                    let after = delivered[host].checked_sub(1).map(|last| ledger.blocks[last].id);
-                    let blocks = ledger.blocks[delivered[host]..known].to_vec();
-                    world
-                        .deliver_ledger_news(host, LedgerNews::Blocks { after, blocks, end: true });
-                    delivered[host] = known;
-                }
-            }
-        }
-        world.run_until(until);
+        run_with_changes(&mut world, until, &mut orders);
         let gone = away.map(|(host, _)| host);
         let remaining = (0..nodes).find(|host| Some(*host) != gone).unwrap_or(0);
         let chain = world.checks.oracle.chain(&world.checks.tips[remaining].hash);
@@ -240,9 +146,7 @@ pub fn changes(seed: &str, rounds: u64, absences: Absences) -> Changes {
         }
         maybe_vote_on_voiding(&mut world, round, &mut opinions);
         if absences == Absences::OneAtATime {
-            let back = rotate_absence(&mut world, &mut away, round, &mut rng);
-            // A restarted node reads the ledger from the beginning.
-            back.into_iter().for_each(|host| delivered[host] = 0);
+            rotate_absence(&mut world, &mut away, round, &mut rng);
         }
     }
     world.check_disks();

@@ -2,20 +2,13 @@
 //! is silent (`docs/protocol.md` §5): seals come round after round, with the new registry as soon
 //! as enough know it, and with the present one until then.
 
-use hypernode_core::contract::ledger_news::LedgerNews;
-use hypernode_core::rules::registry::sealable;
-use hypernode_core::types::checkpoint::Registered;
-use hypernode_core::types::clock::Timestamp;
-use hypernode_core::types::pow::{OrderKind, PowBlock};
 use hypernode_core::types::rng::Rng;
 
-use super::changes::{collateral_row, owner_address, pow_block, registration_row};
 use crate::checks::Violation;
 use crate::honest_network::{
-    WARM_UP_MS, adopted_seal_index, all_sealed_round, small_spec, start_hosts, state_of,
+    adopted_seal_index, all_sealed_round, small_spec, start_hosts, state_of,
 };
-use crate::participants::{Participants, endpoint, ip};
-use crate::world::World;
+use crate::ledger::LedgerView;
 
 /// The number of members, chosen so that each tested percentage is a whole number of hosts.
 const NODES: usize = 20;
@@ -23,9 +16,8 @@ const NODES: usize = 20;
 const OFFLINE_MEMBERS: usize = 2;
 /// Rounds that are to be sealed.
 const ROUNDS: u64 = 5;
-/// The number of ledger blocks before round 0. The second holds all registrations.
-const POW_BLOCKS_BEFORE_START: u64 = 20;
-const POW_BLOCK_INTERVAL_MS: u64 = 30_000;
+/// So short that the registrations are deep enough before round 0.
+const POW_BLOCK_INTERVAL_MS: u64 = 20_000;
 
 /// The result of [`late_registry`].
 #[derive(Debug)]
@@ -56,37 +48,18 @@ pub fn late_registry(seed: &str, unknowing_percent: usize, dropped: usize) -> La
     let mut rng = Rng::from_text(seed);
     let mut world = start_hosts(&spec, OFFLINE_MEMBERS..NODES, &mut rng);
     let participants = world.participants.clone();
-    let start = Timestamp(participants.network.clock.origin.0 - WARM_UP_MS);
-    world.checks.oracle.ledger.push(expected_registry(&participants, dropped));
     let unknowing = NODES * unknowing_percent / 100;
     let knowing = OFFLINE_MEMBERS..NODES - unknowing.min(NODES - OFFLINE_MEMBERS);
-    let origin = participants.network.clock.origin;
-    let mut height = 0;
-    let mut mine_until = |world: &mut World, until: u64| {
-        while origin.0 - POW_BLOCKS_BEFORE_START * POW_BLOCK_INTERVAL_MS
-            + (height + 1) * POW_BLOCK_INTERVAL_MS
-            <= start.0 + until
-        {
-            height += 1;
-            let mined_at = Timestamp(
-                origin.0 - POW_BLOCKS_BEFORE_START * POW_BLOCK_INTERVAL_MS
-                    + height * POW_BLOCK_INTERVAL_MS,
-            );
-            world.run_until(mined_at.0.saturating_sub(start.0).max(WARM_UP_MS / 2));
-            let after = (height > 1).then(|| block(&participants, height - 1, dropped).id);
-            let blocks = vec![block(&participants, height, dropped)];
-            let news = LedgerNews::Blocks { after, blocks, end: true };
-            knowing.clone().for_each(|host| world.deliver_ledger_news(host, news.clone()));
-        }
-        world.run_until(until);
-    };
+    world.hosts[knowing.clone()].iter_mut().for_each(|host| host.ledger_view = LedgerView::True);
+    (0..NODES - dropped).for_each(|host| world.ledger.register(host, 1));
+    world.start_mining(POW_BLOCK_INTERVAL_MS);
     let (mut sealed, running) = (0, OFFLINE_MEMBERS..NODES);
     for round in 0..ROUNDS {
         let late = world.end_of_forging(round) + participants.network.clock.round_ms() / 2;
-        mine_until(&mut world, late);
+        world.run_until(late);
         sealed += u64::from(all_sealed_round(&world, running.clone(), round));
     }
-    let expected = expected_registry(&participants, dropped);
+    let expected = world.ledger.book().registry();
     let taken = |host| state_of(&world, host).is_some_and(|state| state.registry == expected);
     let all = running.clone().filter(|host| taken(*host)).count();
     let indices: Vec<u64> = running.clone().map(|host| adopted_seal_index(&world, host)).collect();
@@ -111,35 +84,4 @@ pub fn late_registry(seed: &str, unknowing_percent: usize, dropped: usize) -> La
         tests_not_passed,
         violations,
     }
-}
-
-/// The registry that the ledger yields: all founders but the last `dropped`.
-fn expected_registry(participants: &Participants, dropped: usize) -> Vec<Registered> {
-    let of = |(host, founder): (usize, &hypernode_core::types::network::Founder)| Registered {
-        address: participants.network.address_of(&founder.public_key),
-        name: None,
-        ip: ip(host),
-        port: endpoint(host).port,
-        weight: 1,
-        owner: owner_address(host),
-        reward: owner_address(host),
-        since: 2,
-    };
-    let founders = participants.network.founders.iter().enumerate().take(NODES - dropped);
-    sealable(founders.map(of).collect::<Vec<_>>().iter())
-}
-
-/// A block of the ledger: the first brings the collateral, the second the registrations.
-fn block(participants: &Participants, height: u64, dropped: usize) -> PowBlock {
-    let hosts = 0..NODES - dropped;
-    let rows = match height {
-        1 => hosts.map(|host| collateral_row(host, 1)).collect(),
-        2 => hosts
-            .map(|host| registration_row(participants, host, OrderKind::Register, height))
-            .collect(),
-        _ => Vec::new(),
-    };
-    let start =
-        participants.network.clock.origin.0 - POW_BLOCKS_BEFORE_START * POW_BLOCK_INTERVAL_MS;
-    pow_block(height, Timestamp(start + height * POW_BLOCK_INTERVAL_MS), rows)
 }

@@ -4,7 +4,6 @@
 use hypernode_core::types::rng::Rng;
 
 use super::stage::{SERVERS, Stage, participants};
-use crate::participants::Participants;
 
 const MEMBERS: usize = 48;
 const ACCEPTED: usize = 24;
@@ -12,7 +11,7 @@ const ACCEPTED: usize = 24;
 #[test]
 fn crowded_launch_keeps_the_founders_together_and_makes_no_board_a_hub() {
     let mut rng = Rng::from_text("crowd");
-    let all = Participants { nodes: MEMBERS, ..participants(MEMBERS, &mut rng) };
+    let all = participants(MEMBERS, &mut rng);
     let mut stage = Stage::new("crowd", all, MEMBERS, &mut rng);
     stage.world.limits.accepted = ACCEPTED;
     stage.run_rounds(0);

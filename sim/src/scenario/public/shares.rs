@@ -3,24 +3,21 @@
 
 mod drawn;
 
-use std::rc::Rc;
-
 use hypernode_core::contract::event::Effect;
 use hypernode_core::contract::event::step::{Input, IntendedRegistration};
 use hypernode_core::internal::registry::leavers;
 use hypernode_core::internal::report::facts::Facts;
 use hypernode_core::internal::report::holder::HolderStatus;
 use hypernode_core::rules::figures::Figures;
-use hypernode_core::rules::plan::Plans;
-use hypernode_core::rules::sealed::Anchor;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::message::Message;
-use hypernode_core::types::network::{Network, Profile};
+use hypernode_core::types::network::Profile;
 use hypernode_core::types::rng::Rng;
 
-use super::stage::{HOSTS, NEWCOMER, SERVERS, Stage, WITNESS, with_readers};
+use super::stage::{HOSTS, NEWCOMER, READERS, SERVERS, Stage, WITNESS};
+use crate::honest_network::all_sealed_round;
+use crate::ledger::{Transaction, address_of};
 use crate::participants::{NetworkSpec, Participants};
-use crate::scenario::membership::changes::owner_address;
 use crate::script::{Script, ScriptContext, drop_sends};
 
 /// The hosts that run from the start. Two of them may fail.
@@ -48,14 +45,9 @@ impl Stage {
             profile: Some(Profile::Ledger),
             ..NetworkSpec::new(SERVERS)
         };
-        let founded = Participants::new(&spec, &mut rng);
-        let text = founded.network.to_toml();
-        assert!(text.contains("beat_rounds = 1"));
-        let text = text.replace("beat_rounds = 1", &format!("beat_rounds = {beat_rounds}"));
-        let network = Rc::new(Network::parse(&text).expect("only a number has changed"));
-        let anchor = Rc::new(Anchor::genesis(&network));
-        let plans = Plans::new(network.clone(), anchor.clone());
-        let participants = with_readers(Participants { network, anchor, plans, ..founded });
+        let beats = ("beat_rounds = 1", format!("beat_rounds = {beat_rounds}"));
+        let founded = Participants::new(&spec, &mut rng).with_edited_file(&[beats]);
+        let participants = founded.into_public(HOSTS, &READERS);
         Stage::new(seed, participants, members, &mut rng)
     }
 
@@ -76,7 +68,7 @@ impl Stage {
     fn intend(&mut self, host: usize, owner: Option<usize>, reward: Option<usize>) {
         let mut intended = IntendedRegistration::default();
         [intended.owner, intended.reward] =
-            [owner, reward].map(|it| it.map(|it| owner_address(it).to_string()));
+            [owner, reward].map(|it| it.map(|it| address_of(it).to_string()));
         self.world.deliver(host, Input::Registration(intended), 0);
     }
 
@@ -127,16 +119,88 @@ fn copied_registration_earns_nothing_but_a_later_change_of_mind_only_warns() {
 }
 
 #[test]
+fn active_member_forges_nothing_for_a_thief_who_has_copied_its_new_registration() {
+    let (mut stage, thief) = (Stage::with_voters("thief", 5), HOSTS);
+    stage.intend(3, Some(3), None);
+    stage.world.ledger.fund(thief, 3);
+    stage.world.ledger.send(Transaction::Unregister { owner: 3, host: 3 });
+    stage.world.ledger.send(Transaction::Register { owner: thief, reward: thief, host: 3 });
+    stage.run_rounds(2);
+    let entry = stage.state().registered(&stage.world.participants.address(3)).copied();
+    assert_eq!(entry.map(|it| it.reward), Some(address_of(thief)));
+    assert_eq!(stage.earned_in(5, 3), 0);
+    stage.check();
+}
+
+#[test]
+fn member_that_registers_anew_is_not_told_that_its_heartbeats_were_lost() {
+    let mut stage = Stage::with_voters("anew", 5);
+    stage.world.ledger.send(Transaction::Unregister { owner: 3, host: 3 });
+    stage.run_rounds(1);
+    stage.world.ledger.send(Transaction::Register { owner: 3, reward: 3, host: 3 });
+    for _ in 0..5 {
+        stage.run_rounds(1);
+        assert_eq!(stage.warning_codes(3), [""; 0]);
+    }
+    assert!(stage.votes(3));
+}
+
+#[test]
+fn sellers_who_alone_have_tickets_are_not_sent_away_before_the_next_block() {
+    let mut stage = Stage::of_new_form("last tickets", SERVERS, 1);
+    stage.run_rounds(2);
+    (0..SERVERS).for_each(|host| stage.world.ledger.sell(host));
+    for host in SERVERS..SERVERS + 4 {
+        stage.world.ledger.register(host, 1);
+        stage.world.start_at(host, stage.world.now);
+    }
+    for _ in 0..8 * stage.round_ms() / 1_000 {
+        stage.run_for(1_000);
+        let has_ended =
+            |host: &usize| stage.holder(*host).registration.title == "Registration ended";
+        let released = Vec::from_iter(stage.running().filter(has_ended));
+        released.into_iter().for_each(|host| stage.world.switch_off(host));
+    }
+    assert_eq!(stage.running().min(), Some(SERVERS));
+    assert!(all_sealed_round(&stage.world, stage.running(), stage.round()));
+}
+
+#[test]
+fn sellers_are_released_beside_a_heavy_newcomer_who_is_told_what_is_missing() {
+    let mut stage = Stage::with_voters("heavy", 6);
+    stage.world.ledger.register(NEWCOMER, 3);
+    stage.world.start_at(NEWCOMER, stage.world.now);
+    stage.run_rounds(5);
+    [3, 5].into_iter().for_each(|host| stage.world.ledger.sell(host));
+    stage.run_rounds(3);
+    assert!([3, 5].iter().all(|it| stage.holder(*it).registration.title == "Registration ended"));
+    [3, 5].into_iter().for_each(|host| stage.world.switch_off(host));
+    stage.run_rounds(2);
+    assert!(stage.is_registry_current());
+    let holder = stage.holder(NEWCOMER);
+    assert_eq!(holder.quorum.missing_weight, Some(3));
+    assert!(holder.registration.text().ends_with("once 3 more members of weight 1 run."));
+    for host in 6..9 {
+        stage.world.ledger.register(host, 1);
+        stage.world.start_at(host, stage.world.now);
+    }
+    stage.run_rounds(6);
+    assert!(stage.votes(NEWCOMER));
+    stage.check();
+}
+
+#[test]
 fn voter_that_has_sold_earns_nothing_also_in_its_last_round() {
-    let mut stage = Stage::with_voters("sold", 5);
-    stage.world.switch_off(2);
-    stage.coin.sell(3);
+    let mut stage = Stage::of_new_form("sold", 4, 1);
+    stage.world.start_at(WITNESS, 0);
+    stage.run_rounds(4);
+    stage.world.ledger.sell(3);
     stage.run_rounds(5);
     assert!(stage.votes(3) && stage.earned_in(2, 3) == 0);
     assert!(stage.holder(3).registration.text().contains("earns nothing"));
     let shares = stage.shares(3);
-    stage.world.start_at(2, stage.world.now);
-    stage.run_rounds(3);
+    stage.world.ledger.register(WITNESS, 1);
+    stage.run_rounds(5);
     let (world, rounds) = (&stage.world, (Round(0), stage.state().round));
     let (disk, network) = (&world.hosts[WITNESS].disk, &world.participants.network);
     let period = leavers::of_period(disk, network, rounds, &Figures::default()).unwrap();

@@ -38,6 +38,7 @@ pub(super) fn add_holder(
         lines.add("", &trouble, false);
     }
     lines.add("quorum", &quorum.message, quorum.state == QuorumState::Safe);
+    document.large_payees.iter().for_each(|it| lines.add("payee", &format!("{it}."), true));
 }
 
 /// Adds where the registration stands, and what to send. `weight` counts only where the

@@ -2,7 +2,8 @@
 //! tells. What the ledger tells is in `ledger_check.rs`.
 
 use hypernode_core::internal::Coin;
-use hypernode_core::internal::network::begins_with_todays_rules;
+use hypernode_core::internal::network::{begins_with_todays_rules, genesis_rules};
+use hypernode_core::internal::report::trust::OLDER_FORM_FLAWS;
 use hypernode_core::types::endpoint::is_public;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::name::title;
@@ -50,7 +51,7 @@ pub(super) fn find_risks(network: &Network) -> Vec<Risk> {
     if !applies_to(network) {
         return Vec::new();
     }
-    let checks = [check_voters, check_endpoints, find_trust_risks];
+    let checks = [check_rules, check_voters, check_endpoints, find_trust_risks];
     checks.iter().flat_map(|check| check(network)).collect()
 }
 
@@ -62,6 +63,13 @@ pub(super) fn find_trust_risks(network: &Network) -> Vec<Risk> {
 /// What is no mistake, but must be known by whoever launches the network.
 pub(super) fn notes(network: &Network) -> Vec<String> {
     let mut notes = Vec::new();
+    if network.source == Source::Members && !begins_with_todays_rules(network) {
+        notes.push(
+            "without a table [rules], the file has the older form, so the network has to upgrade \
+             before writes are final at once. Only a new network can add the table"
+                .to_owned(),
+        );
+    }
     if !applies_to(network) {
         return notes;
     }
@@ -113,6 +121,29 @@ pub(super) fn registration_data(network: &Network, founder: &Founder) -> String 
     let missing = if begins_with_todays_rules(network) { "0.0.0.0:6969" } else { "IP:PORT" };
     let endpoint = endpoint.map_or(missing.to_owned(), |endpoint| endpoint.to_string());
     format!("{endpoint}:{}", network.address_of(&founder.public_key))
+}
+
+/// Names the flaws of older rules while they can still be avoided.
+fn check_rules(network: &Network) -> Vec<Risk> {
+    let (code, key, message, change) = match genesis_rules(network).map(|it| it.revision()) {
+        None => (
+            "older_form",
+            "source",
+            format!("without a table [rules], the file has the older form: {OLDER_FORM_FLAWS}"),
+            "add the two lines `[rules]` and `revision = 1` at its end",
+        ),
+        Some(0) => (
+            "older_revision",
+            "rules.revision",
+            "with revision 0, one heavy holder can keep sellers voting, and seals stop when they switch off".to_owned(),
+            "set `revision = 1` in [rules]",
+        ),
+        Some(_) => return Vec::new(),
+    };
+    let action = format!(
+        "before the launch, {change}. That changes the id, so never do it on a running network"
+    );
+    vec![Risk::new(code, key, message, action)]
 }
 
 fn check_voters(network: &Network) -> Vec<Risk> {

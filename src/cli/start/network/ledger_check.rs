@@ -14,6 +14,7 @@ use hypernode_core::types::network::{Founder, Network};
 use super::launch_check::{Risk, founder_title, registration_data};
 use crate::base::text::output::{escape_path, shell_quote};
 use crate::base::text::progress::Progress;
+use crate::documents::wallet::describe_large_payees;
 use crate::shell::disk::ledger::LedgerFile;
 use crate::units::date;
 use crate::units::duration::words;
@@ -38,22 +39,24 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 /// What the checks need of a ledger.
 struct Ledger {
     registered: Vec<Registered>,
+    /// A sentence about each reward address with more than a third of the weight.
+    large_payees: Vec<String>,
     height: u64,
     newest_mined_at: Timestamp,
     /// The mean time between blocks. It is above 0.
     block_ms: u64,
 }
 
-/// Reads the whole ledger, and returns the risks of launching the network on it.
-pub(super) fn find_risks(
+/// Reads the whole ledger. Returns the risks of launching the network on it, and notes.
+pub(super) fn find_risks_and_notes(
     network: &Network,
     network_file: &Path,
     path: &Path,
     now: Timestamp,
-) -> Vec<Risk> {
+) -> (Vec<Risk>, Vec<String>) {
     let ledger = match read(network, path) {
         Ok(ledger) => ledger,
-        Err(risk) => return vec![risk],
+        Err(risk) => return (vec![risk], Vec::new()),
     };
     let explain_command = format!(
         "hypernode registry explain --network {} --ledger {}",
@@ -68,7 +71,7 @@ pub(super) fn find_risks(
     }
     let strangers = check_strangers(network, &ledger, &explain_command);
     risks.extend(strangers.filter(|_| now < launch_time(network)));
-    risks
+    (risks, ledger.large_payees)
 }
 
 #[allow(clippy::disallowed_methods, reason = "the command does nothing else while it waits")]
@@ -112,8 +115,10 @@ fn read(network: &Network, path: &Path) -> Result<Ledger, Risk> {
         let action = "wait for the PoW node; a program that writes the ledger must give each block a reward row";
         return Err(Risk::new("ledger_empty", "ledger", message, action));
     };
+    let registered = Vec::from_iter(follower.registry().by_owner().copied());
     Ok(Ledger {
-        registered: follower.registry().by_owner().copied().collect(),
+        large_payees: describe_large_payees(network, &registered, follower.registry()),
+        registered,
         height,
         newest_mined_at: newest,
         block_ms: (newest.since(oldest) / (height - first)).max(1),

@@ -296,6 +296,20 @@ mod tests {
     }
 
     #[test]
+    fn example_of_a_coin_has_no_warning_until_its_rules_are_older() {
+        let example = include_str!("../../../../config/coin.toml");
+        let codes =
+            |text: &str| Vec::from_iter(find_errors_and_warnings(text).1.iter().map(|it| it.code));
+        assert_eq!(find_errors_and_warnings(example), (Vec::new(), Vec::new()));
+        assert_eq!(codes(&example.replace("revision = 1", "")), [Some("older_revision")]);
+        let older =
+            FILE.to_owned() + &example[example.find("[[founders]]").expect("it has some")..];
+        assert!(codes(&older).contains(&Some("older_form")));
+        let advised = older + "[rules]\nrevision = 1\n";
+        assert!(codes(&advised).iter().all(|it| it.is_some_and(|it| !it.starts_with("older_"))));
+    }
+
+    #[test]
     fn network_without_founders_is_worth_a_warning() {
         let (errors, warnings) = find_errors_and_warnings(FILE);
         assert_eq!(errors, Vec::new());

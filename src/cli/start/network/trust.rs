@@ -52,7 +52,7 @@ pub(crate) struct Trust {
     #[argh(option)]
     pub remove: Vec<String>,
 
-    /// the id of a restart that all nodes are to follow, although this one does not yet
+    /// the id of a restart that all nodes are to follow, if `hypernode status` advises that
     #[argh(option)]
     pub restart: Vec<Hash>,
 
@@ -72,10 +72,30 @@ pub(crate) struct Trust {
     #[argh(switch)]
     pub unchecked: bool,
 
-    /// do without the signatures of added keys, and of the keys of a second list with one number,
-    /// and do not check who answers at the host of a new reader
+    /// do without the signatures of added keys, although a mistyped one then goes unnoticed
+    #[argh(switch)]
+    pub without_added_keys: bool,
+
+    /// do without the signatures of the keys of a second list with one number, although the nodes
+    /// that follow that list then stay apart
+    #[argh(switch)]
+    pub without_rival_keys: bool,
+
+    /// do not check who answers at the host of a new reader
+    #[argh(switch)]
+    pub no_visit: bool,
+
+    /// remove the last reader, although nodes without a ledger then let nobody join or leave
+    #[argh(switch)]
+    pub no_readers: bool,
+
+    /// all four options above
     #[argh(switch)]
     pub force: bool,
+
+    /// name a restart that your node does not advise; every node that has sealed without it halts
+    #[argh(switch)]
+    pub may_halt: bool,
 }
 
 #[derive(Serialize)]
@@ -99,15 +119,23 @@ impl Trust {
         let keys = Keys::read(&self.key)?;
         let (mut document, is_checked) = self.check(global, self.read_or_draft(global)?)?;
         let network = FILE.parse_network(&document.network)?;
-        let signers = Signers::of(&document, &network, self.force);
+        let signers = Signers::of(&document, &network, &self);
         let is_sent = list_number(&network) == document.next.list.number;
         if !is_sent {
+            self.check_readers_stay(&document.next.list, &network)?;
             for key in keys.among(&signers.all(), &network)? {
                 document.next.sign(key, &network);
             }
         }
         let mut report = TrustReport::new(&document, &network, &signers)?;
-        if is_checked && !self.force {
+        report.warnings.extend(document.voided.iter().map(|id| {
+            format!("this node follows restart {id}, but the list in force has voided it: see `hypernode status`")
+        }));
+        if self.may_halt {
+            let text = "with --may-halt, nobody checks the restarts that this list adds: each node that has sealed without one halts";
+            report.warnings.push(text.to_owned());
+        }
+        if is_checked && !self.force && !self.no_visit {
             report.warnings.extend(new_readers::visit(&report.list, &network)?);
         }
         match report.missing_signatures {
@@ -126,7 +154,7 @@ impl Trust {
         }
         if global.json {
             out.json("network.trust", &report)?;
-        } else if self.has_changes() || self.file.is_some() || !self.key.is_empty() {
+        } else if !self.only_shows() {
             text::print_change(&report, &network, self.file.as_deref(), out)?;
         } else {
             text::print_in_force(&report, &network, out)?;
@@ -134,11 +162,33 @@ impl Trust {
         Ok(Exit::Done)
     }
 
+    /// Whether the command only shows the list that is in force.
+    fn only_shows(&self) -> bool {
+        !self.has_changes() && self.file.is_none() && self.key.is_empty()
+    }
+
+    /// The route with the keeper's word, if that is given. Nodes before version 0.6 take no option.
+    fn route(&self, path: &str) -> String {
+        format!("{path}{}", if self.may_halt { "?may_halt=1" } else { "" })
+    }
+
+    fn check_readers_stay(&self, list: &TrustList, network: &Network) -> Result<(), Failure> {
+        if !list.readers.is_empty() || network.readers().is_empty() || self.no_readers || self.force
+        {
+            return Ok(());
+        }
+        let message = "this list removes the last reader, so boards could let nobody join or leave";
+        Err(Failure::new(Exit::Failed, "no_readers", message).action(
+            "name a new one with --add-reader. If all voters have a ledger, add --no-readers",
+        ))
+    }
+
     fn read_or_draft(&self, global: &GlobalOptions) -> Result<TrustDocument, Failure> {
         let Some(given) = FILE.read::<TrustDocument>(self.file.as_deref())? else {
             if self.file.is_some() && !self.key.is_empty() && !self.has_changes() {
                 return Err(Failure::usage("no change is given for that list").action(
-                    "check the file's name; to make a list without changes, leave out --key first",
+                    "check the file's name. To void a restart with a list that changes nothing, first \
+                     make the file by running this without --key",
                 ));
             }
             let mut draft: TrustDocument = global.client()?.fetch_json("/v1/trust")?;
@@ -167,7 +217,11 @@ impl Trust {
         if !given.next.is_intact(&network) {
             return Err(FILE.changed());
         }
-        let answer = keeper::ask_own_node::<TrustDocument>(global, "/v1/trust/check", &given.next)?;
+        if self.only_shows() {
+            return Ok((given, true));
+        }
+        let route = self.route("/v1/trust/check");
+        let answer = keeper::ask_own_node::<TrustDocument>(global, &route, &given.next)?;
         let Some(own) = answer else {
             FILE.go_on_unchecked(self.unchecked || self.key.is_empty())?;
             return Ok((given, false));
@@ -188,7 +242,8 @@ impl Trust {
         if !is_written {
             file::check_creatable(&path, "network file")?;
         }
-        let answer: TrustDocument = api::parse(&global.client()?.post("/v1/trust", signed)?)?;
+        let answer: TrustDocument =
+            api::parse(&global.client()?.post(&self.route("/v1/trust"), signed)?)?;
         if !is_written {
             file::create(&path, &answer.network, FILE_MODE, "network file")?;
         }

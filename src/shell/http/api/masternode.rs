@@ -13,7 +13,7 @@ use hypernode_core::types::network::Source;
 use super::ApiError;
 use super::answer::{ApiResult, ask_core, ok};
 use super::request::ApiRequest;
-use crate::documents::wallet::WalletDocument;
+use crate::documents::wallet::{WalletDocument, describe_large_payees};
 use crate::documents::{
     GivenChange, GivenDocument, LedgerDocument, MasternodeDocument, SharesDocument,
 };
@@ -98,7 +98,12 @@ pub(super) fn describe(
     };
     let reward = given.intended.reward.as_deref().unwrap_or_default();
     let wallet = WalletDocument::new(engine.network(), (&node.address(), &holder), reward);
-    let mut document = MasternodeDocument { status: holder, given, shares, wallet };
+    let large_payees = describe_large_payees(
+        engine.network(),
+        &node.sealed_state().registry,
+        node.ledger().registry(),
+    );
+    let mut document = MasternodeDocument { status: holder, given, shares, wallet, large_payees };
     if let Some(turns) = engine.turns(request.now().wall) {
         document.add_turns(&turns, request.now().wall);
     }

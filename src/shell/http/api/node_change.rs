@@ -11,6 +11,7 @@ use hypernode_core::contract::tables;
 use hypernode_core::internal::Acknowledged;
 use hypernode_core::internal::report::facts::Facts;
 use hypernode_core::internal::report::judge::judge;
+use hypernode_core::internal::trust::is_left_behind;
 use hypernode_core::node::Node;
 use hypernode_core::types::decision::Decision;
 use serde::Deserialize;
@@ -147,8 +148,11 @@ fn check_key_survives_restart(service: &ApiState) -> Result<(), ApiError> {
 }
 
 /// A start reads little of the database, and might not meet the damage that this process has met.
+/// A node that a voided restart has left behind needs the same repair.
 fn ask_for_repair(request: &ApiRequest<'_>) -> Result<(), ApiError> {
-    let is_needed = request.service.find_repairable_damage(&request.engine()).is_some();
+    let (service, engine) = (request.service, request.engine());
+    let is_needed = service.find_repairable_damage(&engine).is_some()
+        || service.change.offers_repair.get() && engine.node().is_ok_and(is_left_behind);
     let dir = request.handle.data_dir.as_deref().filter(|_| is_needed);
     dir.map_or(Ok(()), repair_request::leave).map_err(disk_error)
 }

@@ -60,11 +60,7 @@ async fn examine(
         let without = find_members(node, &order.without)?;
         engine.read(|db| {
             let standstill = Standstill::find(node, &without, order.force, now)?;
-            let restart = order.restart.clone().map_or_else(|| standstill.draft(db), Ok)?;
-            match restart.missing_signatures(network) {
-                0 => standstill.check(&restart, db)?,
-                _ => standstill.check_before_signing(&restart, db)?,
-            }
+            let restart = standstill.examine(order.restart.as_ref(), db)?;
             let (old, new, names) = (&node.sealed_state().voters, &restart.voters, engine.names());
             let votes =
                 VoteChanges { gained: only_in(new, old, names), lost: only_in(old, new, names) };
@@ -128,7 +124,7 @@ fn objection_error(objection: Objection) -> ApiError {
         Objection::Divided => ApiError::unprocessable(
             "divided",
             "other nodes follow a restart already, and a second one would halt them",
-            "let a trust list name that one, as `hypernode status` says",
+            "`hypernode status` says whether a trust list should name that one",
         ),
         Objection::LeavesOut { kept, all } => ApiError::unprocessable(
             "leaves_out",

@@ -1,7 +1,10 @@
 //! The routes with which the keepers of the restart keys replace readers, keys and hosts
 //! (`docs/operate/trust.md`).
 
-use hypernode_core::internal::trust::{ListRefusal, SignedList, TrustList, list_input, rival_list};
+use hypernode_core::internal::trust::{
+    ListRefusal, RestartRisk, SignedList, TrustList, check_list, list_input, rival_list,
+    voided_restarts,
+};
 
 use super::answer::{ApiResult, ok};
 use super::request::ApiRequest;
@@ -18,14 +21,16 @@ pub(super) fn show(request: &ApiRequest<'_>) -> ApiResult {
     }
     let next = SignedList { list: TrustList::after(network), signatures: Default::default() };
     let (network, rival) = (network.to_toml(), rival_list(node).cloned());
-    ok("hypernode.trust/1", TrustDocument { next, network, rival })
+    ok("hypernode.trust/1", TrustDocument { next, network, rival, voided: voided_restarts(node) })
 }
 
 /// Says whether a keeper should sign a list, and sends nothing.
 pub(super) fn check(request: &ApiRequest<'_>) -> ApiResult {
     let signed: SignedList = request.parse_json_body("bad_list")?;
     if !signed.is_in_force_on(request.engine().network()) {
-        signed.check(request.engine().network()).map_err(refusal_error)?;
+        let may_halt = request.query.number("may_halt").is_some_and(|it| it > 0);
+        let checked = check_list(request.engine().node()?, &signed, may_halt, request.now());
+        checked.map_err(refusal_error)?;
     }
     show(request)
 }
@@ -53,12 +58,58 @@ fn refusal_error(refusal: ListRefusal) -> ApiError {
         ListRefusal::OtherNumber(next) => {
             ("outdated", format!("this list is not the next one, which has number {next}"), again)
         }
+        ListRefusal::OtherPrevious => (
+            "outdated",
+            "this list does not follow the one that is in force here".to_owned(),
+            again,
+        ),
+        ListRefusal::AddsRestart(id, risk) => {
+            let (why, action) = explain_risk(risk);
+            (
+                "may_halt",
+                format!("this list makes all nodes follow restart {id}, but {why}"),
+                action,
+            )
+        }
         ListRefusal::OmitsRestart(id) => (
             "omits_restart",
             format!("this list omits restart {id}, which the node follows"),
-            again,
+            "see `hypernode status`. If that says nothing of the restart, delete all copies of the \
+             list's file, and begin again beside this node",
         ),
         ListRefusal::Invalid(error) => ("bad_list", error.to_string(), "correct the list"),
     };
     ApiError::unprocessable(code, message, action)
+}
+
+/// Why a list should not name a restart, and what to do.
+fn explain_risk(risk: RestartRisk) -> (&'static str, &'static str) {
+    match risk {
+        RestartRisk::Unknown => (
+            "no member that this node is connected with follows it",
+            "copy the id from `hypernode status`, and sign beside the node that shows it",
+        ),
+        RestartRisk::Followed => (
+            "this node follows it already, and cannot see whether the others would halt",
+            "see `hypernode status` beside a node that has not followed it, and sign there. If no \
+             such node is left, add --may-halt",
+        ),
+        RestartRisk::SealedOn => (
+            "the voters have sealed on without it, and each node that has such a seal would halt",
+            "send no such list. The nodes that follow the restart need new databases, as their \
+             `hypernode status` says",
+        ),
+        RestartRisk::VotersPresent => (
+            "enough voters are running to seal without it, and would halt once they have",
+            "wait a round, and see `hypernode status` again; if they still do not agree, add --may-halt",
+        ),
+        RestartRisk::MayBeCutOff => (
+            "this node hears less than a third of the voters, so the others may be sealing without it",
+            "make sure from another place that nothing is sealed without the restart, then add --may-halt",
+        ),
+        RestartRisk::TooEarly => (
+            "this node cannot tell yet whether the others seal without it",
+            "wait until `hypernode status` advises this list",
+        ),
+    }
 }

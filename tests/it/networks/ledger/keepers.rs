@@ -6,7 +6,9 @@ use std::os::unix::fs::PermissionsExt;
 use hypernode_core::contract::event::step::Input;
 use hypernode_core::internal::trust::list_number;
 use hypernode_core::retention::policy::Keep;
+use hypernode_core::types::extension::restart::Restart;
 use hypernode_core::types::key::SecretKey;
+use hypernode_core::types::network::Network;
 use serde_json::{Value, json};
 
 use super::coin::{Coin, MAIN};
@@ -97,6 +99,12 @@ fn list_replaces_a_reader_and_a_key_on_all_nodes_and_in_the_join_line() {
         &format!("network trust {changes} --key ../2.pem --key ../3.pem"),
         "unsigned",
     );
+    coin.refuses(ANNA, "network trust --remove anna", "no_readers");
+    coin.signs(ANNA, "network trust --remove anna --no-readers", 2);
+    let unknown = "7".repeat(64);
+    coin.refuses(ANNA, &format!("network trust --restart {unknown} --force"), "may_halt");
+    coin.signs(ANNA, &format!("network trust --restart {unknown} --may-halt"), 2);
+    coin.signs(ANNA, &format!("network trust --add-key {new}"), 3);
     coin.signs(ANNA, &format!("{sign} ../2.pem {changes}"), 2);
     coin.refuses(OFFLINE, &format!("{sign} ../3.pem"), "unchecked");
     coin.signs(OFFLINE, &format!("{sign} ../4.pem --unchecked"), 1);
@@ -159,10 +167,24 @@ fn restart_that_a_node_refuses_is_not_signed_and_a_list_voids_one_that_is() {
     coin.signs(OFFLINE, &format!("{sign} ../2.pem"), 0);
     coin.signs(BEN, "network trust --key ../1.pem --key ../2.pem", 0);
     coin.pass_rounds(1);
-    let restart = serde_json::from_value(coin.file("restart.json")["restart"].take()).unwrap();
+    let restart: Box<Restart> =
+        serde_json::from_value(coin.file("restart.json")["restart"].take()).unwrap();
+    let listed = restart.to_listed();
     coin.mesh.handle(ANNA, Input::Restart(restart));
     coin.pass_seals(2);
     assert_eq!(coin.mesh.engine(ANNA).network().checkpoints, []);
+
+    // The list's file also takes the restart out of the file of a node that has installed it.
+    let folder = coin.mesh.folder.path();
+    let first = Network::parse(coin.file("restart.json")["network"].as_str().unwrap()).unwrap();
+    fs::write(folder.join("voided.toml"), first.with_checkpoint(&listed).unwrap().to_toml())
+        .unwrap();
+    fs::write(folder.join("newest.toml"), coin.mesh.engine(ANNA).network().to_toml()).unwrap();
+    for (file, checkpoints) in [("voided.toml", 1), ("newest.toml", 0)] {
+        json_in(folder, &format!("join {file} --no-start --dir new"));
+        let shown = json_in(folder, "network show --config new");
+        assert_eq!(shown["checkpoints"].as_array().unwrap().len(), checkpoints);
+    }
 }
 
 #[test]
@@ -178,6 +200,9 @@ fn list_that_races_with_a_restart_divides_the_nodes_until_the_next_names_it() {
     coin.refuses(CLEO, "network restart", "divided");
     coin.signs(CLEO, "network trust --file ../list.json", 2);
     coin.refuses(ANNA, "network trust --file ../list.json --key ../1.pem", "omits_restart");
+
+    coin.refuses(ANNA, &format!("network trust {keys}"), "may_halt");
+    assert!(coin.says(ANNA, "network trust")["warnings"].to_string().contains("has voided it"));
 
     let id = restart["id"].as_str().unwrap();
     coin.signs(CLEO, &format!("network trust --restart {id} {keys}"), 0);

@@ -166,13 +166,29 @@ fn id_of_the_new_form_covers_the_rules_but_not_the_keys_or_the_kind() {
         let defined = Network::from_definition(&network.definition());
         assert_eq!(defined, Ok(Network { profile: None, ..network }));
     }
-    assert_eq!(edited("[constants]", "[rules]\n[constants]").unwrap().id(), launched().id());
+    let id_with = |rules| edited("[constants]", &format!("{rules}\n[constants]")).unwrap().id();
+    assert_eq!(id_with("[rules]\nrevision = 1"), launched().id());
+    assert!(ids.insert(id_with("[rules]")));
+    assert_eq!(id_with("[rules]\nrevision = 0"), id_with("[rules]"));
 }
 
 #[test]
-fn definition_with_an_unknown_later_parameter_is_refused() {
+fn file_that_release_0_5_0_can_read_is_written_without_a_revision() {
+    let friends = with_todays_rules(&crate::fixture::network(3, &[]), Profile::Friends).unwrap();
+    for network in [friends, edited("[constants]", "[rules]\n[constants]").unwrap()] {
+        assert!(!network.to_toml().contains("revision"));
+    }
+}
+
+#[test]
+fn definition_with_an_unknown_later_parameter_or_revision_is_refused() {
+    refuses_definition_with(Setting { parameter: 11, value: 1 });
+    refuses_definition_with(Setting { parameter: u16::MAX, value: 2 });
+}
+
+fn refuses_definition_with(unknown: Setting) {
     let mut later_parameters = later_parameters_at_genesis(&launched());
-    later_parameters.push(Setting { parameter: 11, value: 1 });
+    later_parameters.push(unknown);
     let source = DefinedSource::WithRules {
         source: Source::Ledger,
         has_all_addresses: true,
@@ -193,6 +209,7 @@ fn mistakes_in_the_new_form_are_named() {
         ("[rules]\nbeat_rounds = 0", "rules.beat_rounds: expected 1 to 6"),
         ("[rules]\npace_ms = 180001", "rules.pace_ms: "),
         ("[rules]\nprivate = true", "rules.private: "),
+        ("[rules]\nrevision = 2", "rules.revision: this version knows 0 to 1"),
     ] {
         check("[constants]", &format!("{keys}\n[constants]"), expected);
     }

@@ -84,7 +84,7 @@ impl Run {
         let mut stage = Stage::of_new_form(seed, VOTERS, beat_rounds);
         stage.world.hosts.iter_mut().for_each(|host| host.retention.keep = Keep::For(0));
         for host in LAZY {
-            stage.coin.register(host);
+            stage.world.ledger.register(host, 1);
             stage.world.checks.mark_dishonest(&stage.world.hosts[host].public_key());
         }
         stage.run_rounds(0);

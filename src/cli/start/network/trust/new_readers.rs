@@ -17,7 +17,7 @@ pub(super) fn visit(list: &TrustList, network: &Network) -> Result<Vec<String>, 
             Ok(key) => {
                 let message = format!("the node at {} has another key: {key}", reader.host);
                 return Err(Failure::new(Exit::Failed, "other_node", message).action(
-                    "correct --add-reader, or give --force if the reader will move there",
+                    "correct --add-reader, or give --no-visit if the reader will move there",
                 ));
             }
             Err(failure) => {

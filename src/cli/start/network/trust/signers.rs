@@ -4,6 +4,7 @@ use hypernode_core::internal::trust::SignedList;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
 
+use super::Trust;
 use crate::documents::keepers::TrustDocument;
 
 /// The keys that are asked to sign one list.
@@ -16,12 +17,14 @@ pub(super) struct Signers {
 }
 
 impl Signers {
-    pub(super) fn of(document: &TrustDocument, network: &Network, is_forced: bool) -> Signers {
+    pub(super) fn of(document: &TrustDocument, network: &Network, options: &Trust) -> Signers {
         let (present, new) = (network.restart_keys(), &document.next.list.restart_keys);
         let mut signers =
             Signers { groups: vec![present.to_vec(), new.clone()], added: Vec::new() };
-        if !is_forced {
+        if !options.force && !options.without_added_keys {
             signers.added.extend(new.iter().filter(|key| !present.contains(key)));
+        }
+        if !options.force && !options.without_rival_keys {
             signers.groups.extend(document.rival.as_ref().map(|it| it.restart_keys.clone()));
         }
         signers

@@ -1,0 +1,261 @@
+//! Runs of a coin's network: the ordinary faults meet a ledger, and people who register, sell and
+//! follow the program's advice.
+//!
+//! | part | file |
+//! |---|---|
+//! | who holds what, and what happens when | `coin/story.rs` |
+//! | what the owners of nodes do about what they are told | `coin/owners.rs` |
+//! | what the keepers of the restart keys do | `coin/keepers.rs` |
+//! | the commands with which they do it | `coin/commands.rs` |
+//! | who has run, and so must have earned | `coin/attendance.rs` |
+//! | whether the payouts are right | `coin/money.rs` |
+//!
+//! A run has a launch, then the rounds with faults, and then as many as the network and its people
+//! need to settle.
+
+pub(crate) mod attendance;
+pub(crate) mod commands;
+mod keepers;
+pub(crate) mod money;
+mod owners;
+mod story;
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use hypernode_core::internal::report::facts::Facts;
+use hypernode_core::types::clock::{Round, Timestamp};
+use hypernode_core::types::network::Profile;
+use hypernode_core::types::rng::Rng;
+
+use super::faults::{Fault, FaultKind, FaultScope, Mix, draw_fault_plan};
+use super::honest_network::WARM_UP_MS;
+use super::participants::{NetworkSpec, Participants};
+use super::report::{Options, Report, build_report, shrink_with};
+use super::world::{Task, World};
+use attendance::Attendance;
+use keepers::Keepers;
+use owners::Owners;
+use story::Story;
+
+/// Three founders, and one holder.
+pub const COIN_NODES_MIN: u32 = 4;
+/// Rounds take six minutes. So a run has many seals, and a ban still ends within one round.
+const SLOTS: u32 = 5;
+const SLOT_MS: u64 = 60_000;
+const ROUND_MS: u64 = (SLOTS as u64 + 1) * SLOT_MS;
+const POW_BLOCK_INTERVAL_MS: u64 = 30_000;
+/// The rounds before the faults begin, in which the first holders become voters.
+const LAUNCH_ROUNDS: u64 = 4;
+/// How often people look at their nodes.
+const LOOK_INTERVAL_MS: u64 = SLOT_MS / 2;
+/// The network must have settled this many rounds after the last thing that was drawn. That leaves
+/// time for a restart, a list and a new database, one after the other.
+const SETTLING_ROUNDS_MAX: u64 = 30;
+/// A network has settled when nothing is wrong with it for so many rounds.
+const SETTLED_ROUNDS: u64 = 3;
+/// The reasons that no node may give in the end.
+const LASTING_TROUBLES: [&str; 7] = [
+    "halted",
+    "not_heard",
+    "registry_differs",
+    "registry_stuck",
+    "restart_voided",
+    "trust_differs",
+    "trust_divided",
+];
+
+/// How often things have happened in a run, by their names in the output.
+type Counts = BTreeMap<&'static str, u64>;
+
+/// The result of a run of a coin's network.
+#[derive(Debug, Clone)]
+pub struct CoinReport {
+    /// The general report. The rounds of its options are those with faults.
+    pub report: Report,
+    /// How often things have happened, such as sales and restarts, and how much was checked.
+    pub counts: BTreeMap<&'static str, u64>,
+}
+
+struct Run {
+    world: World,
+    story: Story,
+    owners: Owners,
+    keepers: Keepers,
+    attendance: Attendance,
+    counts: Counts,
+}
+
+impl CoinReport {
+    /// The command line that repeats this run.
+    pub fn command(&self) -> String {
+        let options = &self.report.options;
+        let faults = if options.faults == Mix::Default { " --faults default" } else { "" };
+        format!("{}{faults} --coin", options.command())
+    }
+}
+
+/// A network for [`run_coin`], whose size, length and amount of faults the seed decides.
+pub fn draw_coin_options(seed: String) -> Options {
+    let mut rng = Rng::from_text(&format!("coin {seed}"));
+    let nodes = 6 + rng.below_u32(13).min(rng.below_u32(13));
+    let rounds = 14 + rng.below_u32(11);
+    let faults = [10, 25, 50, 100][rng.index(4)];
+    let faults = if faults == 100 { Mix::Default } else { Mix::Percent(faults) };
+    Options { seed, nodes, rounds, faults }
+}
+
+/// Runs a coin's network of at least [`COIN_NODES_MIN`] nodes. `options.rounds` are the rounds with
+/// faults.
+pub fn run_coin(options: &Options) -> CoinReport {
+    let scope = FaultScope {
+        nodes: options.nodes as usize,
+        weights: Story::draw(options).weights(),
+        voters_go: true,
+        slot_ms: SLOT_MS,
+        round_ms: ROUND_MS,
+        start: round_start(LAUNCH_ROUNDS),
+        heal: healing_time(options),
+    };
+    run_plan(options, draw_fault_plan(&options.faults, &scope, &mut options.rng().fork("plan")))
+}
+
+/// Removes faults from the plan of a failed run as long as it still fails. The story stays.
+pub fn shrink_coin(report: &Report, runs_max: u32) -> Report {
+    shrink_with(report, runs_max, |options, plan| run_plan(options, plan).report)
+}
+
+fn round_start(round: u64) -> u64 {
+    WARM_UP_MS + round * ROUND_MS
+}
+
+fn healing_time(options: &Options) -> u64 {
+    round_start(LAUNCH_ROUNDS + u64::from(options.rounds))
+}
+
+fn run_plan(options: &Options, plan: Vec<Fault>) -> CoinReport {
+    let (story, mut rng) = (Story::draw(options), options.rng().fork("run"));
+    let strangers = plan.iter().filter(|fault| fault.kind == FaultKind::Stranger);
+    let hosts = strangers.map(|fault| fault.host + 1).fold(options.nodes as usize, usize::max);
+    let participants = Rc::new(draw_participants(&story, hosts, &mut rng.fork("cast")));
+    let start = Timestamp(participants.network.clock.origin.0 - WARM_UP_MS);
+    let mut world = World::new(participants, plan.clone(), start, rng.fork("world"));
+    story.launch(&mut world, &mut rng.fork("starts"));
+    world.start_mining(POW_BLOCK_INTERVAL_MS);
+    world.schedule_task(WARM_UP_MS, Task::Inspect);
+    world.schedule_task(healing_time(options), Task::Heal);
+    let mut run = Run {
+        owners: Owners::new(rng.fork("owners")),
+        keepers: Keepers::new(rng.fork("keepers")),
+        attendance: Attendance::default(),
+        counts: Counts::new(),
+        story,
+        world,
+    };
+    run.run_until(healing_time(options));
+    if run.settle() {
+        run.check();
+    }
+    CoinReport { report: build_report(options, plan, &run.world), counts: run.counts }
+}
+
+fn draw_participants(story: &Story, hosts: usize, rng: &mut Rng) -> Participants {
+    let spec = NetworkSpec {
+        strangers: hosts - story.founders,
+        slots: SLOTS,
+        slot_seconds: SLOT_MS / 1_000,
+        forge_peers_min: 1,
+        activity_rounds: 1 + rng.below_u32(3),
+        voting_rounds: [6, 12, 168][rng.index(3)],
+        tests_per_slot: 1,
+        ledger: true,
+        profile: Some(Profile::Ledger),
+        ..NetworkSpec::new(story.founders)
+    };
+    let mut edits = vec![
+        ("depth = 2", format!("depth = {}", 2 + rng.below(5))),
+        ("step = 1", format!("step = {}", [1, 1, 4, 10][rng.index(4)])),
+    ];
+    edits.extend(story.has_older_revision.then(|| ("revision = 1", "revision = 0".to_owned())));
+    let founded = Participants::new(&spec, rng).with_edited_file(&edits);
+    founded.into_public(story.weights().len(), &story.readers)
+}
+
+impl Run {
+    fn run_until(&mut self, time: u64) {
+        let Run { world, story, owners, keepers, attendance, counts } = self;
+        while world.now < time && !world.checks.should_stop() {
+            world.run_until(time.min(world.now + LOOK_INTERVAL_MS));
+            attendance.take(world);
+            story.play(world, owners, keepers, counts);
+            owners.act(world, counts);
+            keepers.act(world, counts);
+            world.restrain_byzantine_hosts();
+        }
+    }
+
+    /// Runs until nothing is wrong any more. Returns false, with a violation, if that never comes.
+    fn settle(&mut self) -> bool {
+        // A clock that was ahead may have signed slots that are still to come.
+        let signed = self.world.checks.signed_at.keys().map(|(_, round, _)| round.0 + 1).max();
+        let last_drawn = self.story.last_time().max(round_start(signed.unwrap_or(0)));
+        let first = (last_drawn.max(self.world.now) - WARM_UP_MS).div_ceil(ROUND_MS);
+        let (mut good_rounds, mut trouble) = (0, String::new());
+        for round in first..first + SETTLING_ROUNDS_MAX {
+            // The seal of the round before has had time for some views by the end of the last slot.
+            self.run_until(round_start(round) + u64::from(SLOTS) * SLOT_MS - 1_000);
+            good_rounds += 1;
+            if let Some(found) = self.find_trouble(Round(round - 1)) {
+                (good_rounds, trouble) = (0, found);
+            }
+            if good_rounds == SETTLED_ROUNDS || self.world.checks.should_stop() {
+                return good_rounds == SETTLED_ROUNDS;
+            }
+        }
+        self.world.checks.report_violation(
+            self.world.now,
+            None,
+            format!("does not settle: {trouble}"),
+        );
+        false
+    }
+
+    /// The first thing that is wrong with the network, which should have sealed `round` by now.
+    fn find_trouble(&self, round: Round) -> Option<String> {
+        let world = &self.world;
+        if self.owners.is_busy() || self.keepers.is_busy() {
+            return Some("somebody has yet to act".to_owned());
+        }
+        let trouble_of = |index: usize| {
+            let host = &world.hosts[index];
+            let Some(node) = host.node() else { return Some("does not run".to_owned()) };
+            let (state, reasons) = (node.sealed_state(), world.verdict(index)?.reasons);
+            let holder = Facts::gather(node, host.clock.now(world.now)).holder?;
+            let is_told_why = holder.registration.voting || holder.quorum.missing_weight.is_some();
+            if let Some(reason) = reasons.iter().find(|it| LASTING_TROUBLES.contains(&&*it.code)) {
+                Some(format!("says: {}", reason.text))
+            } else if state.round < round {
+                Some(format!("has no seal after round {}", state.round))
+            } else if state.registry != world.ledger.book().registry() {
+                Some("has not sealed the ledger's registry".to_owned())
+            } else if state.registered(&node.address()).is_some() && !is_told_why {
+                Some("has no vote, and is not told what is missing".to_owned())
+            } else {
+                None
+            }
+        };
+        world.honest_hosts().find_map(|host| Some(format!("host {host} {}", trouble_of(host)?)))
+    }
+
+    fn check(&mut self) {
+        let Run { world, story, attendance, counts, .. } = self;
+        world.check_agreement(world.round().unwrap_or_default());
+        world.check_disks();
+        counts.insert("rounds_owed", attendance.check_shares(world));
+        counts.insert("payouts_compared", money::check_payouts(world));
+        money::check_no_collateral_earns_twice(world, &story.collateral_of_owner());
+        if !story.has_older_revision {
+            money::check_sellers_are_released(world);
+        }
+    }
+}

@@ -1,0 +1,317 @@
+//! Draws who holds what on a coin's network, and what happens to them. What people do in answer to
+//! their nodes is not drawn here, but decided in `owners.rs` and `keepers.rs`.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+
+use hypernode_core::types::compact::{CollectTree, CompactSort};
+use hypernode_core::types::pow::PowAddress;
+use hypernode_core::types::rng::Rng;
+
+use super::keepers::Keepers;
+use super::owners::Owners;
+use super::{Counts, LAUNCH_ROUNDS, ROUND_MS, healing_time, round_start};
+use crate::honest_network::START_WINDOW_MS;
+use crate::ledger::{Account, LedgerView, Transaction, address_of};
+use crate::report::Options;
+use crate::world::World;
+
+/// The default of a network file, in coins.
+const COLLATERAL: u64 = 10_000;
+/// Accounts that own no host of their own are numbered from here, above all hosts.
+const OTHER_ACCOUNTS: Account = 1 << 20;
+/// The reward address that all nodes of the large holder share.
+const LARGE_HOLDER: Account = OTHER_ACCOUNTS - 1;
+
+/// Something that happens at a drawn time.
+#[derive(Debug, Clone, Copy)]
+enum Happening {
+    Send(Transaction),
+    /// The owner of a host has sold, and leaves it on for so many milliseconds at most.
+    WaitForRelease(usize, u64),
+    Unplug(usize),
+    PlugIn(usize),
+    View(usize, LedgerView),
+    RollBack(usize),
+    /// The keepers want this host as a reader, in place of the first one.
+    ReplaceReader(usize),
+}
+
+struct Holder {
+    weight: u64,
+    reward: Account,
+    has_ledger: bool,
+    /// When the host is first plugged in. With 0 it is registered before the launch.
+    joins_at: u64,
+    /// The host whose owner had this collateral first.
+    collateral: usize,
+}
+
+/// The hosts of a run, and what is still to happen.
+pub(super) struct Story {
+    /// The first hosts are the founders, each with a ledger.
+    pub founders: usize,
+    pub readers: Vec<usize>,
+    /// Whether the network has the rules of release 0.5.0.
+    pub has_older_revision: bool,
+    holders: Vec<Holder>,
+    /// Sorted by time.
+    happenings: VecDeque<(u64, Happening)>,
+    /// The time with faults.
+    faulty: Range<u64>,
+}
+
+impl Story {
+    pub(super) fn draw(options: &Options) -> Story {
+        let (mut rng, nodes) = (options.rng().fork("story"), options.nodes as usize);
+        let founders = [3, 3, 3, 4, 5][rng.index(5)].min(nodes - 1);
+        let mut story = Story {
+            founders,
+            readers: Vec::from_iter(0..if founders == 5 { 5 } else { 3 }),
+            has_older_revision: rng.one_in(8),
+            holders: draw_holders(nodes, founders, &mut rng.fork("holders")),
+            happenings: VecDeque::new(),
+            faulty: round_start(LAUNCH_ROUNDS)..healing_time(options),
+        };
+        story.draw_trade(&mut rng.fork("trade"));
+        story.draw_refused_requests(&mut rng.fork("refused"));
+        story.draw_absences(&mut rng.fork("absences"));
+        story.draw_ledger_troubles(&mut rng.fork("ledgers"));
+        story.happenings.make_contiguous().compact_sort_by_key(|(at, _)| *at);
+        story
+    }
+
+    pub(super) fn weights(&self) -> Vec<u64> {
+        self.holders.iter().map(|it| it.weight).collect()
+    }
+
+    /// For each owner's address, a number that all owners of the same collateral share.
+    pub(super) fn collateral_of_owner(&self) -> BTreeMap<PowAddress, usize> {
+        let holders = self.holders.iter().enumerate();
+        holders.map(|(host, it)| (address_of(host), it.collateral)).collect_tree()
+    }
+
+    /// When the last drawn thing happens.
+    pub(super) fn last_time(&self) -> u64 {
+        self.happenings.back().map_or(0, |(at, _)| *at)
+    }
+
+    /// Registers and starts the hosts that are there at the launch.
+    pub(super) fn launch(&self, world: &mut World, rng: &mut Rng) {
+        for (host, holder) in self.holders.iter().enumerate() {
+            world.hosts[host].is_unplugged = holder.joins_at > 0;
+            if holder.has_ledger {
+                world.hosts[host].ledger_view = LedgerView::True;
+            }
+            if holder.joins_at == 0 {
+                world.ledger.fund(host, holder.weight);
+                world.ledger.send(self.registration(host));
+            }
+        }
+        (0..world.hosts.len()).for_each(|host| world.start_at(host, rng.below(START_WINDOW_MS)));
+    }
+
+    /// Lets all happen whose time has come.
+    pub(super) fn play(
+        &mut self,
+        world: &mut World,
+        owners: &mut Owners,
+        keepers: &mut Keepers,
+        counts: &mut Counts,
+    ) {
+        while let Some((_, happening)) =
+            self.happenings.front().copied().filter(|(at, _)| *at <= world.now)
+        {
+            self.happenings.pop_front();
+            match happening {
+                Happening::Send(transaction) => world.ledger.send(transaction),
+                Happening::WaitForRelease(host, ms) => {
+                    owners.wait_for_release(host, world.now + ms)
+                }
+                Happening::Unplug(host) => world.unplug(host),
+                Happening::PlugIn(host) if owners.has_left(host) => {}
+                Happening::PlugIn(host) => world.plug_in(host),
+                Happening::View(host, view) => {
+                    if world.hosts.iter().all(|it| it.ledger_view != LedgerView::Forked) {
+                        world.ledger.fork_off();
+                    }
+                    world.hosts[host].ledger_view = view;
+                }
+                Happening::RollBack(blocks) => world.ledger.roll_back(blocks),
+                Happening::ReplaceReader(host) => keepers.want_reader(host),
+            }
+            happening.name().into_iter().for_each(|name| *counts.entry(name).or_default() += 1);
+        }
+    }
+
+    fn add(&mut self, at: u64, happening: Happening) {
+        self.happenings.push_back((at, happening));
+    }
+
+    fn draw_time(&self, rng: &mut Rng) -> u64 {
+        self.faulty.start + rng.below(self.faulty.end - self.faulty.start)
+    }
+
+    fn registration(&self, host: usize) -> Transaction {
+        Transaction::Register { owner: host, reward: self.holders[host].reward, host }
+    }
+
+    /// Draws who comes late, who sells, and who registers anew.
+    fn draw_trade(&mut self, rng: &mut Rng) {
+        let boards = self.founders..self.holders.len();
+        let (mut latecomers, early): (Vec<usize>, Vec<usize>) = boards.partition(|_| rng.one_in(4));
+        let sellers_in_ten = [1, 3, 6][rng.index(3)];
+        // Half of the sellers sell together, as they do when the price falls.
+        let crash_at = self.draw_time(rng);
+        for host in early.into_iter().chain(rng.one_in(4).then_some(self.founders - 1)) {
+            let at = if rng.one_in(2) { crash_at } else { self.draw_time(rng) };
+            if rng.below(10) < sellers_in_ten {
+                let buyer = rng.one_in(2).then(|| latecomers.pop()).flatten();
+                self.add_sale(at, host, buyer, rng);
+            } else if rng.one_in(4) {
+                self.add_new_registration(at, host, rng);
+            }
+        }
+        for host in latecomers {
+            let (at, coins) = (self.draw_time(rng), self.holders[host].weight * COLLATERAL);
+            self.add(
+                at,
+                Happening::Send(Transaction::Transfer { from: None, to: Some(host), coins }),
+            );
+            self.add_newcomer(at, host, rng);
+        }
+    }
+
+    /// An owner sells one coin, or all of the collateral. A buyer registers a node with it at once.
+    fn add_sale(&mut self, at: u64, host: usize, buyer: Option<usize>, rng: &mut Rng) {
+        let weight = self.holders[host].weight;
+        let coins = if buyer.is_none() && rng.one_in(2) { 1 } else { weight * COLLATERAL };
+        self.add(at, Happening::Send(Transaction::Transfer { from: Some(host), to: buyer, coins }));
+        // The manual asks a reader to keep running.
+        if host >= self.founders {
+            self.add(at, Happening::WaitForRelease(host, (4 + rng.below(8)) * ROUND_MS));
+        }
+        if let Some(buyer) = buyer {
+            (self.holders[buyer].weight, self.holders[buyer].collateral) = (weight, host);
+            self.add_newcomer(at, buyer, rng);
+        }
+    }
+
+    /// A holder registers, and plugs the board in up to two rounds before or after that.
+    fn add_newcomer(&mut self, at: u64, host: usize, rng: &mut Rng) {
+        self.holders[host].joins_at = at + rng.below(4 * ROUND_MS) - 2 * ROUND_MS;
+        self.add(self.holders[host].joins_at, Happening::PlugIn(host));
+        self.add(at, Happening::Send(self.registration(host)));
+    }
+
+    /// An owner unregisters, and registers again with another reward address, perhaps with more coins.
+    fn add_new_registration(&mut self, at: u64, host: usize, rng: &mut Rng) {
+        self.add(at, Happening::Send(Transaction::Unregister { owner: host, host }));
+        let (at, coins) =
+            (at + [0, rng.below(4 * ROUND_MS)][rng.index(2)], rng.below(3) * COLLATERAL);
+        self.add(at, Happening::Send(Transaction::Transfer { from: None, to: Some(host), coins }));
+        let reward = OTHER_ACCOUNTS + host;
+        self.add(at, Happening::Send(Transaction::Register { owner: host, reward, host }));
+    }
+
+    /// Draws requests that the ledger must refuse as long as the first founder is registered.
+    fn draw_refused_requests(&mut self, rng: &mut Rng) {
+        let (rich, poor, host) =
+            (OTHER_ACCOUNTS - 2, OTHER_ACCOUNTS - 3, rng.index(self.holders.len()));
+        for (to, coins) in [(rich, 3 * COLLATERAL), (poor, COLLATERAL - 1)] {
+            self.add(0, Happening::Send(Transaction::Transfer { from: None, to: Some(to), coins }));
+        }
+        for request in [
+            Transaction::Register { owner: rich, reward: rich, host: 0 },
+            Transaction::Register { owner: poor, reward: poor, host },
+            Transaction::Register { owner: 0, reward: 0, host },
+            Transaction::Unregister { owner: rich, host },
+            Transaction::Unregister { owner: 0, host: host.max(1) },
+        ] {
+            self.add(self.draw_time(rng), Happening::Send(request));
+        }
+    }
+
+    /// Draws up to two groups that vanish at once. Their hosts come back together, one by one, or never.
+    fn draw_absences(&mut self, rng: &mut Rng) {
+        for _ in 0..[0, 1, 1, 1, 2][rng.index(5)] {
+            let (at, percent) = (self.draw_time(rng), [0, 30, 50, 50, 87][rng.index(5)]);
+            let (away_ms, spread_ms) =
+                (ROUND_MS + rng.below(8 * ROUND_MS), [1, ROUND_MS, 6 * ROUND_MS][rng.index(3)]);
+            let is_for_good = rng.one_in(5);
+            for host in 0..self.holders.len() {
+                let Holder { reward, joins_at, has_ledger, .. } = self.holders[host];
+                let is_drawn =
+                    if percent == 0 { reward == LARGE_HOLDER } else { rng.below(100) < percent };
+                if !is_drawn || joins_at > at {
+                    continue;
+                }
+                self.add(at, Happening::Unplug(host));
+                // Whoever may be a reader comes back.
+                if !is_for_good || has_ledger {
+                    self.add(at + away_ms + rng.below(spread_ms), Happening::PlugIn(host));
+                }
+            }
+        }
+    }
+
+    fn draw_ledger_troubles(&mut self, rng: &mut Rng) {
+        let servers =
+            Vec::from_iter((0..self.holders.len()).filter(|it| self.holders[*it].has_ledger));
+        for _ in 0..rng.below(4) {
+            let (host, at) = (servers[rng.index(servers.len())], self.draw_time(rng));
+            let views = [
+                LedgerView::Late(1 + rng.index(30)),
+                LedgerView::Frozen,
+                LedgerView::Forked,
+                LedgerView::Lying,
+            ];
+            self.add(at, Happening::View(host, views[rng.index(views.len())]));
+            let until = self.faulty.end.min(at + rng.below(6 * ROUND_MS));
+            self.add(until, Happening::View(host, LedgerView::True));
+        }
+        for _ in 0..rng.below(4) {
+            // The longer ones undo registrations that are sealed already.
+            let blocks = 1 + [rng.index(2), rng.index(30)][rng.index(2)];
+            self.add(self.draw_time(rng), Happening::RollBack(blocks));
+        }
+        if rng.one_in(2) {
+            // The first founder does not sell. If it is drawn, the list changes nothing.
+            let others =
+                servers.iter().filter(|it| **it < self.founders && !self.readers[1..].contains(it));
+            let host = others.copied().next_back().unwrap_or(0);
+            self.add(self.draw_time(rng), Happening::ReplaceReader(host));
+        }
+    }
+}
+
+impl Happening {
+    /// Its name among the counts of a run, if it is counted.
+    fn name(self) -> Option<&'static str> {
+        match self {
+            Happening::Send(Transaction::Transfer { from: Some(_), .. }) => Some("sales"),
+            Happening::Unplug(_) => Some("absences"),
+            Happening::View(_, view) if view != LedgerView::True => Some("wrong_ledgers"),
+            Happening::RollBack(_) => Some("rollbacks"),
+            _ => None,
+        }
+    }
+}
+
+/// Draws the stakes: mostly heavy ones as on Bismuth, mostly light ones, or any. In half of the runs
+/// one holder has many of the boards.
+fn draw_holders(nodes: usize, founders: usize, rng: &mut Rng) -> Vec<Holder> {
+    let weights: &[u64] = [&[3, 3, 3, 3, 2, 1][..], &[1, 1, 1, 1, 1, 3], &[1, 2, 3]][rng.index(3)];
+    let large_holders_percent = [0, 0, 40, 70][rng.index(4)];
+    let holder = |host: usize| {
+        let is_large = host >= founders && rng.below(100) < large_holders_percent;
+        Holder {
+            weight: weights[rng.index(weights.len())],
+            reward: if is_large { LARGE_HOLDER } else { host },
+            has_ledger: host < founders || rng.one_in(6),
+            joins_at: 0,
+            collateral: host,
+        }
+    };
+    (0..nodes).map(holder).collect()
+}

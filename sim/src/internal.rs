@@ -1,0 +1,4 @@
+//! What only the packages of this repository use. It is not offered, and may change with any
+//! version.
+
+pub use crate::coin::{COIN_NODES_MIN, CoinReport, draw_coin_options, run_coin, shrink_coin};

@@ -1,0 +1,79 @@
+//! The oracle's reading of the PoW ledger: who holds how many coins, and who is registered
+//! (`docs/protocol.md` §5).
+
+use std::collections::BTreeMap;
+
+use hypernode_core::types::checkpoint::Registered;
+use hypernode_core::types::compact::CompactSort;
+
+use crate::ledger::{Account, Transaction, address_of};
+use crate::participants::{Participants, endpoint, ip};
+
+/// The balances and registrations after a block.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Book {
+    coins: BTreeMap<Account, i128>,
+    entries: BTreeMap<Account, Registered>,
+}
+
+impl Book {
+    /// Moves all coins of a block, drops the owners who hold too few, and then takes its requests.
+    pub(crate) fn apply(
+        &mut self,
+        height: u64,
+        transactions: &[Transaction],
+        participants: &Participants,
+    ) {
+        for transaction in transactions {
+            let Transaction::Transfer { from, to, coins } = *transaction else { continue };
+            for (account, change) in [(from, -i128::from(coins)), (to, i128::from(coins))] {
+                account.into_iter().for_each(|it| *self.coins.entry(it).or_default() += change);
+            }
+        }
+        let collateral = i128::from(participants.network.collateral());
+        let covers = |owner: &Account, weight: u8| {
+            self.coins.get(owner).is_some_and(|coins| *coins >= i128::from(weight) * collateral)
+        };
+        self.entries.retain(|owner, entry| covers(owner, entry.weight));
+        for transaction in transactions {
+            match *transaction {
+                Transaction::Transfer { .. } => {}
+                Transaction::Register { owner, reward, host } => {
+                    let address = participants.address(host);
+                    let is_taken = self.entries.contains_key(&owner)
+                        || self.entries.values().any(|it| it.address == address);
+                    let weight = [3, 2, 1].into_iter().find(|it| covers(&owner, *it));
+                    let Some(weight) = weight.filter(|_| !is_taken) else { continue };
+                    let entry = Registered {
+                        address,
+                        name: None,
+                        ip: ip(host),
+                        port: endpoint(host).port,
+                        weight,
+                        owner: address_of(owner),
+                        reward: address_of(reward),
+                        since: height,
+                    };
+                    self.entries.insert(owner, entry);
+                }
+                Transaction::Unregister { owner, host } => {
+                    self.entries.retain(|it, entry| {
+                        *it != owner || entry.address != participants.address(host)
+                    });
+                }
+            }
+        }
+    }
+
+    /// The registered members, sorted by address.
+    pub(crate) fn registry(&self) -> Vec<Registered> {
+        let mut entries: Vec<Registered> = self.entries.values().copied().collect();
+        entries.compact_sort_by_key(|it| it.address);
+        entries
+    }
+
+    /// Whether an account has a node registered.
+    pub(crate) fn has_node(&self, owner: Account) -> bool {
+        self.entries.contains_key(&owner)
+    }
+}
