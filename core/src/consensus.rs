@@ -42,6 +42,7 @@ mod rate_limit;
 mod tests;
 mod timing;
 mod verification_queue;
+mod vote_polling;
 pub mod voter_votes;
 pub mod votes;
 
@@ -242,7 +243,7 @@ impl Consensus {
         prepares: &[u8],
         commits: &[u8],
     ) {
-        let Some(open) = self.open.as_ref().filter(|open| open.index == index) else { return };
+        let Some(open) = self.open.as_mut().filter(|open| open.index == index) else { return };
         let mut votes = open.votes_peer_lacks(view, prepares, commits);
         // Too many for one message. Each answer contains other votes than the one before: if
         // everybody got the same ones, these might weigh less than a third of all, which is not
@@ -256,12 +257,7 @@ impl Consensus {
         if !votes.is_empty() {
             ctx.out.send(to, Message::Votes(votes));
         }
-        if let Some(proposal) = open.proposal().filter(|proposal| proposal.vote.view == view) {
-            ctx.out.send(to, Message::Proposal(Box::new(proposal.clone())));
-        }
-        if let Some(quorum) = open.highest_prepare_quorum().filter(|quorum| quorum.view != view) {
-            ctx.out.send(to, Message::Prepared(Box::new(quorum.clone())));
-        }
+        open.serve_proposal_and_quorum(ctx, to, view);
     }
 
     /// Sends our latest votes in the open instance to a member that has just connected.
@@ -295,6 +291,7 @@ impl Consensus {
     pub(crate) fn on_disconnected(&mut self, peer: PeerId) {
         self.verification_queue.remove_peer(peer);
         self.next_instance_queue.remove_peer(peer);
+        self.open.iter_mut().for_each(|open| open.on_disconnected(peer));
     }
 
     /// Does everything that has become possible in the open instance. Called after each event.
@@ -357,6 +354,9 @@ impl Consensus {
         }
         outcomes.extend(open.decided());
         open.resend_if_stalled(ctx, inputs);
+        if self.verification_queue.is_empty() {
+            open.poll_votes(ctx, inputs);
+        }
         self.due = if self.verification_queue.is_empty() {
             open.due(ctx.now, inputs, &self.timing)
         } else {

@@ -14,6 +14,11 @@ pub use crate::node::turns::TurnView;
 pub use crate::types::allowance::Allowance;
 pub use crate::types::pow::coin::Coin;
 
+/// How many signatures a node has checked in its last event, also those that it remembered.
+pub fn signatures_of_last_event(node: &crate::node::Node) -> u64 {
+    node.signatures_of_last_event as u64
+}
+
 pub mod homes {
     pub use crate::homes::*;
 }

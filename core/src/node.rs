@@ -125,6 +125,7 @@ pub struct Node {
     next_wake: Monotonic,
     /// No part has work before this time, unless an input arrives.
     quiet_until: Monotonic,
+    pub(crate) signatures_of_last_event: usize,
 }
 
 impl Node {
@@ -151,6 +152,7 @@ impl Node {
             last_greeting: (now.mono, 0),
             next_wake: now.mono,
             quiet_until: now.mono,
+            signatures_of_last_event: 0,
         })
     }
 
@@ -166,6 +168,7 @@ impl Node {
         debug_assert!(self.next_wake <= self.quiet_until);
         let (db, out, budget) = (Overlay::new(db), Outbox::default(), SignatureBudget::default());
         let mut ctx = EventContext { now, db, out, budget };
+        self.signatures_of_last_event = 0;
         self.turns.begin_event(now.wall, &self.replica);
         let is_clock_steady = self.signing.check_clock(&mut ctx, &self.replica);
         if !is_clock_steady {
@@ -202,6 +205,7 @@ impl Node {
         }
         self.turns.judge_sealed_rounds(&mut ctx, &self.replica);
         old_peers::filter_for_old_peers(&mut ctx, &self.replica.peers, self.replica.chain());
+        self.signatures_of_last_event = ctx.budget.spent();
         ctx.out.take_outputs(ctx.db.into_batch())
     }
 
@@ -261,7 +265,7 @@ impl Node {
             self.storage.due(replica, now.mono),
             self.reserve.due(replica, now.mono),
             Some(self.signing.due(now)),
-            self.connections.due(),
+            self.connections.due(&replica.peers),
             self.availability.due(replica, &self.signing, now),
             self.records.due(replica, &self.signing, now),
             self.members.due(replica, self.storage.record_index(), now.mono),
@@ -360,12 +364,13 @@ impl Node {
         self.joining.settle(ctx, replica, signing, availability, members);
         replica.blocks.exchange_with_peers(ctx, &mut replica.peers);
         connections.review_addresses(ctx, replica, signing, availability.presence());
+        connections.review_substitutes(replica, ctx.now.mono);
         members.inquire(ctx, replica, connections);
         availability.watch_members(ctx, replica);
         replica.peers.tick(ctx);
         for closed in replica.peers.take_closed() {
             let peer = closed.peer.id;
-            availability.on_disconnected(ctx.now, &closed);
+            availability.on_disconnected(ctx.now, &replica.peers, &closed);
             signing.on_disconnected(peer);
             self.work.on_disconnected(peer);
             storage.on_disconnected(peer);

@@ -32,6 +32,7 @@ use super::faults::{Fault, FaultKind, FaultScope, Mix, draw_fault_plan};
 use super::honest_network::WARM_UP_MS;
 use super::participants::{NetworkSpec, Participants};
 use super::report::{Options, Report, build_report, shrink_with};
+use super::router::Router;
 use super::world::{Task, World};
 use attendance::Attendance;
 use keepers::Keepers;
@@ -140,6 +141,7 @@ fn run_plan(options: &Options, plan: Vec<Fault>) -> CoinReport {
     let participants = Rc::new(draw_participants(&story, hosts, &mut rng.fork("cast")));
     let start = Timestamp(participants.network.clock.origin.0 - WARM_UP_MS);
     let mut world = World::new(participants, plan.clone(), start, rng.fork("world"));
+    draw_machines(&mut world, story.founders, &mut options.rng().fork("machines"));
     story.launch(&mut world, &mut rng.fork("starts"));
     world.start_mining(POW_BLOCK_INTERVAL_MS);
     world.schedule_task(WARM_UP_MS, Task::Inspect);
@@ -179,6 +181,17 @@ fn draw_participants(story: &Story, hosts: usize, rng: &mut Rng) -> Participants
     edits.extend(story.has_older_revision.then(|| ("revision = 1", "revision = 0".to_owned())));
     let founded = Participants::new(&spec, rng).with_edited_file(&edits);
     founded.into_public(story.weights().len(), &story.readers)
+}
+
+/// Gives the holders slow boards, and closes a drawn part of their ports. Founders run servers.
+fn draw_machines(world: &mut World, founders: usize, rng: &mut Rng) {
+    let closed_percent = [0, 50, 80, 100][rng.index(4)];
+    for host in &mut world.hosts[founders..world.participants.nodes] {
+        host.processor.slowdown = [6, 10, 100][rng.index(3)];
+        if rng.below(100) < closed_percent {
+            host.router = [Router::Ordinary, Router::Ordinary, Router::Random][rng.index(3)];
+        }
+    }
 }
 
 impl Run {

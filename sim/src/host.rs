@@ -25,6 +25,7 @@ use super::byzantine::Byzantine;
 use super::clock::HostClock;
 use super::disk::{Disk, DiskError};
 use super::ledger::LedgerView;
+use super::processor::Processor;
 use super::router::Router;
 use super::script::Script;
 
@@ -48,6 +49,7 @@ pub(crate) struct Host {
     /// The network with the restarts that the node follows. `None` without restart keys.
     restarted_network: Option<Rc<Network>>,
     pub clock: HostClock,
+    pub processor: Processor,
     /// Generates a seed for each start of the node.
     pub rng: Rng,
     /// The wrapper that tampers with the node's messages, if the fault plan makes the host
@@ -134,6 +136,7 @@ impl Host {
             network: None,
             restarted_network: None,
             clock,
+            processor: Processor::default(),
             rng,
             byzantine: None,
             script: None,

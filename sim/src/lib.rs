@@ -34,6 +34,7 @@ mod load;
 mod network;
 mod oracle;
 mod participants;
+mod processor;
 mod pruning;
 mod queue;
 mod recovery;

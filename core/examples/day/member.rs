@@ -39,6 +39,8 @@ pub struct Counters {
     pub frames_out: u64,
     pub bytes_in: u64,
     pub bytes_out: u64,
+    /// The frames that were received and their bytes, by kind.
+    pub kinds: BTreeMap<u8, (u64, u64)>,
     /// The writes to the sign state.
     pub signed: u64,
 }

@@ -77,7 +77,9 @@ impl Recording {
     fn replay(&self, member: &mut Member, from: u64, until: u64) {
         for (time, input) in self.inputs.iter().filter(|(time, _)| (from..until).contains(time)) {
             wake_before(member, time + 1);
-            if let Recorded::Frame { frame, .. } = input {
+            if let Recorded::Frame { kind, frame, .. } = input {
+                let (frames, bytes) = member.counters.kinds.entry(*kind).or_default();
+                (*frames, *bytes) = (*frames + 1, *bytes + frame.len() as u64);
                 member.counters.frames_in += 1;
                 member.counters.bytes_in += frame.len() as u64;
             }

@@ -13,6 +13,10 @@
 //! A new block travels as its header and the ids of its messages. Most of them are in the mempool
 //! of the receiver already, and it asks for the rest. If they do not come in time, `sync` fetches
 //! the whole body.
+//!
+//! On a coin's network a block has the heartbeats of all members, and its ids would come from a
+//! dozen peers. So only its forger sends a long list unasked. The others show their new tip, and a
+//! peer that lacks the block asks one of them.
 
 mod inbound;
 #[cfg(test)]
@@ -24,7 +28,7 @@ use std::rc::Rc;
 use super::mempool::Mempool;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
-use crate::p2p::peers::Peers;
+use crate::p2p::peers::{Peer, Peers};
 use crate::rules::refusal::Refusal;
 use crate::types::allowance::Allowance;
 use crate::types::block::BODY_BYTES_MAX;
@@ -46,6 +50,10 @@ pub(crate) const OPEN_REQUESTS_PER_PEER_MAX: usize = 10;
 /// reserved for blocks and votes. That is enough for 32 messages with one signature each. Evidence
 /// has three, so a part of an answer may have to be requested again (`request_again`).
 pub(crate) const TX_IDS_PER_REQUEST_MAX: usize = 32;
+/// A `find` with this number asks for the announcement of a block. Other requests count from 1.
+pub(crate) const ANNOUNCEMENT_REQUEST: u32 = 0;
+/// A block with more messages than this is passed on only to those who ask, where they can.
+const PUSHED_IDS_MAX: usize = 4;
 /// How many announcements of missing messages are remembered, from all peers together. That is
 /// enough for a hundred peers with as many messages as each may be asked for at once. An
 /// announcement takes up to 200 bytes.
@@ -81,6 +89,8 @@ pub(crate) struct PendingBlock {
 pub(crate) struct Relay {
     /// How long the id of a new message waits for others, so that they go out together.
     announce_delay_ms: u64,
+    /// By how much that delay is multiplied, since an overloaded peer needs fewer frames.
+    patience: u64,
     /// How long a peer may take to answer before another one is asked.
     answer_timeout_ms: u64,
     /// For each message of the mempool, the peers known to have it: they need no announcement.
@@ -92,6 +102,8 @@ pub(crate) struct Relay {
     tx_fetcher: TxFetcher,
     pending: BTreeMap<BlockHash, PendingBlock>,
     refused: VecDeque<TxId>,
+    last_asked_block: Option<BlockHash>,
+    last_announcement: Option<(BlockHash, Message)>,
     /// The budget for pushing records over relayed connections.
     relayed_pushes: Allowance,
 }
@@ -104,6 +116,7 @@ impl Relay {
         let announce_delay_ms = (slot_ms / 100).clamp(20, 1_000);
         Relay {
             announce_delay_ms,
+            patience: 1,
             answer_timeout_ms,
             tx_fetcher: TxFetcher::new(answer_timeout_ms),
             ..Relay::default()
@@ -114,7 +127,7 @@ impl Relay {
     pub(crate) fn on_accepted(&mut self, now: Monotonic, id: TxId) {
         self.tx_fetcher.forget(&id);
         self.unannounced.push(id);
-        self.flush_at.get_or_insert(now.plus(self.announce_delay_ms));
+        self.flush_at.get_or_insert(now.plus(self.announce_delay_ms * self.patience));
     }
 
     /// Announces new messages at the end of this event, without waiting for a batch.
@@ -232,6 +245,7 @@ impl Relay {
 
     /// Sends announcements that are due, and asks other peers where answers are late.
     pub(crate) fn tick(&mut self, ctx: &mut EventContext, mempool: &Mempool, peers: &mut Peers) {
+        self.patience = peers.patience(ctx.now.mono);
         if self.flush_at.is_some_and(|at| ctx.now.mono >= at) {
             self.flush_announcements(ctx, mempool, peers);
         }
@@ -254,8 +268,21 @@ impl Relay {
         self.pending.contains_key(hash)
     }
 
-    /// Announces our new tip, which is one block further, to the peers that do not have this block.
-    /// Returns these peers.
+    /// Asks a peer to announce the block that it has shown as its tip, unless we have just asked
+    /// another one. If it does not, `sync` fetches the block.
+    pub(crate) fn ask_for_announcement(
+        &mut self,
+        ctx: &mut EventContext,
+        peer: PeerId,
+        tip: Point,
+    ) {
+        if self.last_asked_block.replace(tip.hash) != Some(tip.hash) {
+            ctx.out.send(peer, Message::Find { request: ANNOUNCEMENT_REQUEST, locator: vec![tip] });
+        }
+    }
+
+    /// Announces our new tip, which is one block further, to the peers that do not have this block
+    /// and will not ask for it. Returns these peers.
     pub(crate) fn announce_block(
         &mut self,
         ctx: &mut EventContext,
@@ -264,15 +291,27 @@ impl Relay {
         ids: Vec<TxId>,
         peers: &mut Peers,
     ) -> Vec<PeerId> {
-        let to: Vec<PeerId> =
-            peers.ready().filter(|peer| !peer.has_block(&hash)).map(|peer| peer.id).collect();
+        let is_long = ids.len() > PUSHED_IDS_MAX && header.header.forger != peers.own_key();
+        let will_ask = |peer: &Peer| is_long && peers.asks_for_announcements(peer);
+        let lacking = peers.ready().filter(|peer| !peer.has_block(&hash) && !will_ask(peer));
+        let to: Vec<PeerId> = lacking.map(|peer| peer.id).collect();
         for id in &to {
             if let Some(peer) = peers.notes_mut(*id) {
                 peer.holds_block(hash);
             }
         }
-        ctx.out.broadcast(to.clone(), Message::NewBlock { header: header.clone(), ids });
+        let announcement = Message::NewBlock { header: header.clone(), ids };
+        self.last_announcement = Some((hash, announcement.clone()));
+        ctx.out.broadcast(to.clone(), announcement);
         to
+    }
+
+    /// Sends a peer our last announcement, if that is of this block.
+    pub(crate) fn serve_announcement(&self, ctx: &mut EventContext, to: PeerId, hash: &BlockHash) {
+        if let Some((_, announcement)) = self.last_announcement.as_ref().filter(|it| it.0 == *hash)
+        {
+            ctx.out.send(to, announcement.clone());
+        }
     }
 
     /// A peer announces a block. Returns its messages when the mempool has them all; otherwise asks

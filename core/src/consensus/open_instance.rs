@@ -9,7 +9,7 @@
 //!    and notices time-outs;
 //! 3. `sign_and_send_next_vote`, which signs and sends one of our own votes
 //!    (`open_instance/broadcast.rs`);
-//! 4. `decided` and `resend_if_stalled`.
+//! 4. `decided`, `resend_if_stalled` and `poll_votes` (`open_instance/repetition.rs`).
 //!
 //! All of them tell the algorithm through `feed_input` what has happened, and `perform_outputs`
 //! does what it answers. Which votes are worth verifying at all is in `open_instance/admission.rs`,
@@ -19,6 +19,7 @@
 mod admission;
 mod broadcast;
 mod own_block;
+mod repetition;
 #[cfg(test)]
 mod tests;
 mod timeouts;
@@ -35,9 +36,10 @@ use super::proposals::Verdict;
 use super::rate_limit::FutureVoteLimiter;
 use super::timing::SealTiming;
 use super::verification_queue::{CheckedItem, ConsensusItem, SignatureCheck};
+use super::vote_polling::VotePolling;
 use super::voter_votes::IndexedVote;
 use super::votes::Agreement;
-use super::{ConsensusOutcome, VoterInputs};
+use super::{ConsensusOutcome, VOTERS_FOR_BATCHES_MIN, VoterInputs};
 use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
@@ -59,6 +61,7 @@ use crate::types::sign::VoteRecord;
 
 use admission::STORED_PROPOSALS_MAX;
 use broadcast::connected_members;
+use repetition::Served;
 
 /// The most checkpoints that an instance keeps: enough for recent views and some Byzantine ones.
 const CACHED_CHECKPOINTS_MAX: usize = 256;
@@ -121,6 +124,10 @@ pub(crate) struct OpenInstance {
     equivocators: BTreeSet<u16>,
     outgoing: OutgoingVotes,
     gossip: VoteGossip,
+    /// Set if there are so many voters that votes are asked for, and not passed on.
+    polling: Option<VotePolling>,
+    /// Stays empty among few voters, where everything is sent again.
+    served: BTreeMap<PeerId, Served>,
 }
 
 impl OpenInstance {
@@ -137,11 +144,14 @@ impl OpenInstance {
         let index = chain.seals().adopted().index + 1;
         let (may_vote, gossip) = (own.is_some(), VoteGossip::new(index, own));
         let own = own.and_then(|own| electorate.position(&own));
+        let slot_ms = chain.network().clock.slot_ms;
+        let polls = electorate.voters().len() >= VOTERS_FOR_BATCHES_MIN
+            && !chain.seals().uses_quick_seals();
         let mut open = OpenInstance {
             index,
             signed,
             beacon: chain.sealed().state.beacon,
-            slot_ms: chain.network().clock.slot_ms,
+            slot_ms,
             may_vote,
             own_voter_index: own,
             cached_proposer: Cell::new(None),
@@ -165,6 +175,8 @@ impl OpenInstance {
             equivocators: BTreeSet::new(),
             outgoing: OutgoingVotes::default(),
             gossip,
+            served: BTreeMap::new(),
+            polling: polls.then(|| VotePolling::new(timeout_ms(slot_ms, 0).max(1), slot_ms)),
             electorate,
         };
         let stored = db.get(Table::Prepared, &tables::index_key(index));
@@ -229,10 +241,7 @@ impl OpenInstance {
                 }
                 self.feed_input(ctx.now, Input::Vote(indexed), outcomes);
                 if self.instance.holds(&indexed) {
-                    let others =
-                        self.members_out_of_reach(inputs, Some((checked.from, vote.voter)));
-                    let drawn = self.gossip.pick_recipients(others);
-                    ctx.out.broadcast(drawn, Message::Vote(vote));
+                    self.pass_on_vote(ctx, inputs, checked.from, vote);
                 }
             }
             ConsensusItem::Proposal(proposal) => {
@@ -448,8 +457,11 @@ impl OpenInstance {
             return now.mono;
         }
         let timers = self.deadlines(inputs, timing).map(|(_, at)| at);
-        let timers =
-            timers.chain(self.gossip.due()).chain(self.start_for_record_at(inputs, timing));
+        let polling = self.polling.as_ref().and_then(VotePolling::due);
+        let timers = timers
+            .chain(self.gossip.due())
+            .chain(polling)
+            .chain(self.start_for_record_at(inputs, timing));
         let due = timers.chain(self.outgoing.resend_at().filter(|_| self.started.is_some())).min();
         due.unwrap_or(Monotonic(u64::MAX))
     }
@@ -497,14 +509,14 @@ impl OpenInstance {
                     self.timers.clear();
                     self.proposals = self.proposals.split_off(&view);
                     // This delays only the resending of old votes. A new vote is sent at once.
-                    self.outgoing.schedule_resend(now.mono.plus(self.base_timeout_ms()));
+                    self.on_own_step(now.mono);
                     outcomes.push(ConsensusOutcome::Entered { index: self.index, view });
                 }
                 Output::Schedule { view, step } => {
                     self.timers.insert((view, step), now.mono);
                 }
                 Output::Sign { record, prepared } => {
-                    self.outgoing.schedule_resend(now.mono.plus(self.base_timeout_ms()));
+                    self.on_own_step(now.mono);
                     self.outgoing.add(UnsignedVote { record, prepared });
                 }
                 Output::Equivocation { first, second } => {

@@ -32,6 +32,7 @@ pub(crate) struct OutgoingVotes {
     /// Our signed votes of the last view in which we voted, at most one for each step.
     votes: Vec<Vote>,
     resend_at: Option<Monotonic>,
+    resend_wait_ms: u64,
 }
 
 impl OutgoingVotes {
@@ -75,8 +76,13 @@ impl OutgoingVotes {
         (self.proposal.as_ref(), &self.votes)
     }
 
-    pub(crate) fn schedule_resend(&mut self, at: Monotonic) {
-        self.resend_at = Some(at);
+    pub(crate) fn schedule_resend(&mut self, now: Monotonic, wait_ms: u64) {
+        (self.resend_at, self.resend_wait_ms) = (Some(now.plus(wait_ms)), wait_ms);
+    }
+
+    /// The length of the wait that ends at `resend_at`.
+    pub(crate) fn resend_wait_ms(&self) -> u64 {
+        self.resend_wait_ms
     }
 
     /// When our votes are to be sent again, or `None` before the first step.

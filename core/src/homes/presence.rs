@@ -15,6 +15,10 @@
 //!    nobody can fake that.
 //! 3. If there is no life sign within [`SEARCH_TIMEOUT_MS`], the member is *away*.
 //!
+//! In a small network a member is missing whenever it is not connected. In a large public one most
+//! ports are closed, and a failed dial means nothing. There only a broken connection starts a search,
+//! and one life sign ends it. Heartbeats show who else is down (`presence/roll_call.rs`).
+//!
 //! A node that is shut down in order says goodbye with a signed message. It may only be restarting,
 //! so it has more time to come back.
 //!
@@ -30,6 +34,7 @@
 //!   would be silent also if it ran, so it is *stranded*, and nothing is known about it.
 
 mod minute_counter;
+mod roll_call;
 
 use std::collections::BTreeMap;
 
@@ -41,11 +46,12 @@ use crate::p2p::peers::{ClosedPeer, Peers};
 use crate::rules::sealed::SealedState;
 use crate::types::clock::{Monotonic, Now, Round, Slot, Timestamp};
 use crate::types::key::PublicKey;
-use crate::types::message::Message;
+use crate::types::message::{ByeReason, Message};
 use crate::types::network::Network;
 pub use crate::types::watch::AHEAD_MS;
 use crate::types::watch::{LifeSign, WatchMessage};
 use minute_counter::MinuteCounter;
+use roll_call::RollCall;
 
 /// How long a member may be without a connection until it is searched for.
 const GRACE_BEFORE_SEARCH_MS: u64 = 15_000;
@@ -59,6 +65,9 @@ const SEARCH_UNANSWERED_AFTER_MS: u64 = 15_000;
 const RECENTLY_HEARD_MS: u64 = 3 * 60_000;
 /// A search is repeated after this time.
 const SEARCH_AGAIN_MS: u64 = 20_000;
+/// In a large network, the pause before we pass on a search for the same member doubles up to this.
+/// Otherwise searches that wait in long queues would go round for ever.
+const SEARCH_PAUSE_MAX_MS: u64 = 10 * 60_000;
 /// How long a member that has said goodbye has to come back. A board restarts in less.
 const RESTART_GRACE_MS: u64 = 5 * 60_000;
 /// For this long after its connection has ended, a member may be down without being away yet.
@@ -74,7 +83,7 @@ const ASSUME_CUT_OFF_MAX_MS: u64 = 2 * 60_000;
 /// If `tick` was not called for this long, the machine was suspended, or our process was stopped:
 /// normally events are much more frequent.
 const SUSPEND_DETECTION_GAP_MS: u64 = 40_000;
-/// How many searches we take from one member in a minute, counting those that it passes on.
+/// How many searches of one member we pass on in a minute, counting those that it has passed on.
 /// Otherwise a hostile member could keep all others busy with life signs.
 const SEARCHES_PER_MINUTE_MAX: u32 = 256;
 /// How many life signs of one member we pass on in a minute, apart from answers to searches and
@@ -86,6 +95,7 @@ const MINUTE_MS: u64 = 60_000;
 #[derive(Debug, Default)]
 pub struct Presence {
     members: BTreeMap<PublicKey, MemberPresence>,
+    roll_call: RollCall,
     /// Since when our own internet connection seems to be down, if it does.
     own_uplink_down_since: Option<Timestamp>,
     /// Whether no member was connected at the last check.
@@ -124,6 +134,8 @@ struct MemberPresence {
     lost_at: Option<Monotonic>,
     /// When we last sent or forwarded a search for the member. We then forward its next life sign.
     searched_at: Option<Monotonic>,
+    /// How many searches for it we have passed on since it was last online.
+    searches_passed_on: u32,
     /// How many of the member's life signs we have forwarded in the current minute.
     forwarded_life_signs: MinuteCounter,
 }
@@ -199,12 +211,18 @@ impl Presence {
         Some(Away { since: absence.last_online_at, is_leaving: absence.has_said_goodbye })
     }
 
-    /// Since when a member has not been up, as far as we can tell: it is away, has said goodbye, or
-    /// does not answer.
+    /// Since when a member has not been up, as far as we can tell: it is away, has said goodbye, does
+    /// not answer, or has sent no heartbeat.
     pub fn not_up_since(&self, member: &PublicKey) -> Option<Timestamp> {
-        let absence = self.members.get(member)?.absence?;
-        (absence.is_reported || absence.has_said_goodbye || absence.is_unanswered)
-            .then_some(absence.last_online_at)
+        let absence = self.members.get(member).and_then(|it| it.absence);
+        let absence =
+            absence.filter(|it| it.is_reported || it.has_said_goodbye || it.is_unanswered);
+        absence.map(|it| it.last_online_at).or(self.roll_call.unheard_since(member))
+    }
+
+    /// Whether a member is away, or has sent no heartbeat in a network too large to search for it.
+    pub(crate) fn is_down(&self, member: &PublicKey) -> bool {
+        self.away(member).is_some() || self.roll_call.unheard_since(member).is_some()
     }
 
     /// Whether a member does not answer, and we cannot say that it is away: it may still answer, or
@@ -294,7 +312,7 @@ impl Presence {
     /// Whether this node is cut off, or so many active members are away that the others cannot
     /// seal: a third of them, ignoring weights.
     pub fn is_split(&self, peers: &Peers, state: &SealedState) -> bool {
-        let is_away = |key: PublicKey| self.away(&key).is_some();
+        let is_away = |key: PublicKey| self.is_down(&key);
         let away = || state.active().filter(|it| is_away(it.public_key)).count();
         // A look at the dial list usually saves going through hundreds of members.
         self.own_uplink_down_since.is_some()
@@ -370,12 +388,17 @@ impl Presence {
                 at = at.max(absence.noticed_at);
             }
             self.mark_online(ctx, &key, at);
+            self.roll_call.excuse(&key);
         }
         self.connected_since = self.connected_since.or(Some(ctx.now.mono)).filter(|_| !is_alone);
         if std::mem::replace(&mut self.is_alone, is_alone) && !is_alone {
             // Our searches have reached nobody so far, and who was away may have come back
             // unnoticed.
             for member in self.members.values_mut() {
+                let is_unfounded = member.lost_at.is_none() && peers.is_large_network();
+                member
+                    .absence
+                    .take_if(|it| is_unfounded && !it.is_reported && !it.has_said_goodbye);
                 let Some(absence) = &mut member.absence else { continue };
                 absence.is_away = false;
                 member.last_heard_before_own_outage.get_or_insert(absence.last_online_at);
@@ -385,7 +408,8 @@ impl Presence {
         // Missing are members that should be connected and are not, and those that have said
         // goodbye and are gone.
         let leaving = self.members.iter().filter(|(_, member)| member.has_said_goodbye());
-        let wanted = peers.wanted_members().filter(|key| !peers.is_full(key)).filter(|key| {
+        let wanted = peers.wanted_members().filter(|_| is_alone || !peers.is_large_network());
+        let wanted = wanted.filter(|key| !peers.is_full(key)).filter(|key| {
             peers.dial_list().any(|it| it == *key) || state.active().any(|it| it.public_key == *key)
         });
         let mut expected: Vec<PublicKey> = leaving.map(|(key, _)| *key).chain(wanted).collect();
@@ -400,12 +424,7 @@ impl Presence {
             if member.seen_at.is_none() {
                 member.last_heard_before_own_outage = Some(Timestamp(0));
             }
-            let last_online_at = member.last_seen(ctx.now);
-            let absence = match member.sign.is_some_and(|sign| sign.is_leaving) {
-                true => Absence::after_goodbye(ctx.now),
-                false => Absence::new(ctx.now, GRACE_BEFORE_SEARCH_MS),
-            };
-            member.absence.get_or_insert(Absence { last_online_at, ..absence });
+            member.begin_absence(ctx.now);
         }
         self.has_open_port = peers.reaches_open_port();
         self.check_own_uplink(ctx.now, state);
@@ -414,15 +433,46 @@ impl Presence {
 
     /// Notes when a member was last heard on a connection that has ended. That can be some seconds
     /// before we noticed the end.
-    pub(crate) fn on_disconnected(&mut self, now: Now, closed: &ClosedPeer) {
+    pub(crate) fn on_disconnected(&mut self, now: Now, peers: &Peers, closed: &ClosedPeer) {
         let peer = &closed.peer;
-        let Some(member) = peer.key.and_then(|key| self.members.get_mut(&key)) else { return };
+        let Some(key) = peer.key else { return };
+        let Some(member) = self.members.get_mut(&key) else { return };
         member.lost_at = (!closed.is_routine()).then_some(now.mono);
         let heard_at = peer.heard_at(now);
         member.seen_at = Some(heard_at);
+        // A peer that closes for these reasons runs. And searches would only add to an overload.
+        let is_lost = !closed.is_routine()
+            && !matches!(peer.bye, Some(ByeReason::Timeout | ByeReason::Duplicate))
+            && !peers.is_overloaded(now.mono);
+        if peers.is_large_network() && is_lost && peers.member(&key).is_none() {
+            member.begin_absence(now);
+            self.due = Monotonic(0);
+        }
         // `tick` may have missed the member already, earlier in this event.
         if let Some(absence) = member.absence.as_mut().filter(|it| heard_at <= it.noticed_at) {
             absence.last_online_at = heard_at;
+        }
+    }
+
+    /// Notes whose heartbeat is missing in a large network. Once in a round, searches for those of
+    /// them whose owners we must tell: nobody may have been connected with them when they failed.
+    pub(crate) fn call_roll<'a>(
+        &mut self,
+        now: Now,
+        (peers, state, network): (&Peers, &SealedState, &Network),
+        has_heartbeat: impl Fn(&PublicKey, Round) -> bool,
+        watched: impl Iterator<Item = &'a PublicKey>,
+    ) {
+        // Heartbeats that we have missed take a while to come from new peers.
+        if !peers.is_large_network() || self.connected_ms(now.mono) < network.clock.slot_ms {
+            self.roll_call = RollCall::default();
+        } else if self.roll_call.update(now, (state, network), has_heartbeat) {
+            let present = peers.masternodes().filter_map(|it| it.key).chain([peers.own_key()]);
+            present.for_each(|key| self.roll_call.excuse(&key));
+            for key in watched.filter(|key| self.roll_call.unheard_since(key).is_some()) {
+                self.members.entry(*key).or_default().begin_absence(now);
+                self.due = Monotonic(0);
+            }
         }
     }
 
@@ -479,6 +529,10 @@ impl Presence {
                     now.plus(SEARCH_AGAIN_MS + GRACE_BEFORE_SEARCH_MS + SEARCH_TIMEOUT_MS),
                 );
             }
+            if peers.is_overloaded(now) {
+                // The answer may be stuck in a queue.
+                absence.postpone_deadlines(now.plus(SEARCH_TIMEOUT_MS));
+            }
             if self.own_uplink_down_since.is_some() {
                 // We go on searching. The members that we still reach learn from it who is missing
                 // here, and so find out that they are cut off, too.
@@ -498,7 +552,7 @@ impl Presence {
                 continue;
             }
             if absence.next_search_at <= now {
-                absence.next_search_at = now.plus(SEARCH_AGAIN_MS);
+                absence.next_search_at = now.plus(SEARCH_AGAIN_MS * peers.patience(now).pow(2));
                 member.searched_at = Some(now);
                 let search = WatchMessage::Search { member: *key, lost_at: absence.noticed_at };
                 send_to_all(ctx, peers, None, search);
@@ -526,7 +580,7 @@ impl Presence {
         let (key, network, _) = identity;
         let is_member = state.member(&network.address_of(&sought)).is_some();
         let Some(searcher) = peers.get(from).and_then(|peer| peer.key) else { return };
-        if !self.admit_search(ctx.now.mono, searcher) || lost_at > ctx.now.wall.plus(AHEAD_MS) {
+        if lost_at > ctx.now.wall.plus(AHEAD_MS) {
             return;
         }
         // An honest search begins `GRACE_BEFORE_SEARCH_MS` after the loss. A hostile one may name a
@@ -543,9 +597,13 @@ impl Presence {
         if let Some(sign) = member.sign.filter(|sign| sign.at >= lost_at) {
             return send(ctx, from, WatchMessage::LifeSign(sign));
         }
-        let is_again =
-            member.searched_at.is_some_and(|at| ctx.now.mono < at.plus(SEARCH_AGAIN_MS / 2));
-        if is_again {
+        let is_large = peers.is_large_network();
+        let doublings =
+            if is_large { member.searches_passed_on.saturating_sub(1).min(8) } else { 0 };
+        let pause_ms = ((SEARCH_AGAIN_MS / 2) << doublings).min(SEARCH_PAUSE_MAX_MS);
+        let is_again = member.searched_at.is_some_and(|at| ctx.now.mono < at.plus(pause_ms));
+        let counts = &mut self.search_counts_by_sender;
+        if is_again || !admit_search(counts, ctx.now.mono, searcher) {
             return;
         }
         member.searched_at = Some(ctx.now.mono);
@@ -553,14 +611,20 @@ impl Presence {
         if let Some(peer) = peers.member(&sought) {
             return send(ctx, peer, search);
         }
+        member.searches_passed_on += 1;
         // A hostile member may send any time.
         let lost_at = lost_at.max(member.seen_at.unwrap_or_default());
         member.absence.get_or_insert(Absence {
             last_online_at: lost_at,
             noticed_at: lost_at,
             // We repeat the search ourselves, because a hostile member would not. If the missing
-            // member's clock is behind ours, only a later life sign will count.
-            next_search_at: ctx.now.mono.plus(SEARCH_AGAIN_MS),
+            // member's clock is behind ours, only a later life sign will count. Among many members,
+            // the first search has enough ways to get through.
+            next_search_at: ctx.now.mono.plus(if is_large {
+                SEARCH_PAUSE_MAX_MS
+            } else {
+                SEARCH_AGAIN_MS
+            }),
             ..Absence::new(ctx.now, 0)
         });
         self.due = Monotonic(0);
@@ -637,6 +701,9 @@ impl Presence {
                 (member.route, member.last_heard_before_own_outage) = (Some(Route::Gossip), None);
             }
             self.mark_online(ctx, &sign.member, sign.at);
+            if is_back {
+                self.roll_call.excuse(&sign.member);
+            }
         } else if peers.member(&sign.member).is_none()
             && !member.absence.is_some_and(|it| it.is_away)
         {
@@ -668,7 +735,7 @@ impl Presence {
         let Some(absence) = member.absence.filter(|absence| at >= absence.noticed_at) else {
             return;
         };
-        member.absence = None;
+        (member.absence, member.searches_passed_on) = (None, 0);
         if absence.is_reported {
             ctx.out.note(Note::MemberBack { member: *key, since: absence.last_online_at });
         }
@@ -698,12 +765,6 @@ impl Presence {
         // A sign from when our clock was far ahead was ignored by all.
         if last > now.wall.plus(AHEAD_MS) { now.wall } else { last.max(now.wall) }
     }
-
-    fn admit_search(&mut self, now: Monotonic, from: PublicKey) -> bool {
-        self.search_counts_by_sender.retain(|_, searches| now < searches.window_end);
-        self.search_counts_by_sender.entry(from).or_default().increment(now)
-            <= SEARCHES_PER_MINUTE_MAX
-    }
 }
 
 impl MemberPresence {
@@ -721,6 +782,16 @@ impl MemberPresence {
     /// Whether the member has no way to reach us, even if it is running.
     fn has_no_way_to_reach_us(&self, has_open_port: bool) -> bool {
         !has_open_port && self.route != Some(Route::Direct)
+    }
+
+    /// Begins to miss the member, unless we do already.
+    fn begin_absence(&mut self, now: Now) {
+        let last_online_at = self.last_seen(now);
+        let absence = match self.sign.is_some_and(|sign| sign.is_leaving) {
+            true => Absence::after_goodbye(now),
+            false => Absence::new(now, GRACE_BEFORE_SEARCH_MS),
+        };
+        self.absence.get_or_insert(Absence { last_online_at, ..absence });
     }
 
     /// When an absence that we notice now has begun.
@@ -776,6 +847,15 @@ impl Absence {
         self.answer_deadline = self.answer_deadline.max(until);
         self.counts_as_away_at = self.counts_as_away_at.max(until);
     }
+}
+
+fn admit_search(
+    counts: &mut BTreeMap<PublicKey, MinuteCounter>,
+    now: Monotonic,
+    from: PublicKey,
+) -> bool {
+    counts.retain(|_, searches| now < searches.window_end);
+    counts.entry(from).or_default().increment(now) <= SEARCHES_PER_MINUTE_MAX
 }
 
 pub(super) fn send(ctx: &mut EventContext, to: PeerId, message: WatchMessage) {

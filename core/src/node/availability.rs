@@ -20,7 +20,7 @@ use crate::homes::outages::{History, LostConnection, Outages};
 use crate::homes::presence::Presence;
 use crate::homes::watchers::Watchers;
 use crate::p2p::address_book::AddressBook;
-use crate::p2p::peers::{ClosedPeer, Peer};
+use crate::p2p::peers::{ClosedPeer, Peer, Peers};
 use crate::registry::ledger::LedgerFollower;
 use crate::rules::quorum::is_two_thirds;
 use crate::types::address::Address;
@@ -119,9 +119,9 @@ impl Availability {
         self.outages.move_member(now.wall, former, present);
     }
 
-    pub(super) fn on_disconnected(&mut self, now: Now, closed: &ClosedPeer) {
+    pub(super) fn on_disconnected(&mut self, now: Now, peers: &Peers, closed: &ClosedPeer) {
         let ClosedPeer { peer, is_rotated } = closed;
-        self.presence.on_disconnected(now, closed);
+        self.presence.on_disconnected(now, peers, closed);
         let loss = member_address_of(peer).map(|member| LostConnection {
             member,
             heard_at: peer.heard_at(now),
@@ -227,6 +227,12 @@ impl Availability {
             return;
         }
         let sealed = replica.chain().sealed().clone();
+        self.presence.call_roll(
+            ctx.now,
+            (&replica.peers, &sealed.state, &replica.network),
+            |member, round| replica.has_heartbeat(member, round),
+            self.watchers.watched_members(),
+        );
         self.presence.tick(ctx, &replica.peers, &sealed.state);
         let can_tell = self.watchers.tick(ctx, &self.presence, &replica.peers);
         let known = (&replica.peers, replica.identity());
@@ -235,7 +241,7 @@ impl Availability {
 
     /// Whether enough voters answer right now for a seal. Unlike `lacks_online_quorum`, this gives
     /// a missing voter no time to come back. In a large network we have no connection with most
-    /// voters, so there they count until we miss them.
+    /// voters, so there they count until we miss them or their heartbeat.
     pub(super) fn reaches_quorum(&self, replica: &Replica, now: Monotonic) -> bool {
         let answers = |key: &&PublicKey| self.is_answering(replica, key, now);
         let voters = replica.blocks.certificates().electorate();
@@ -248,7 +254,8 @@ impl Availability {
         let (peers, presence) = (&replica.peers, &self.presence);
         match peers.with_key(key) {
             Some(peer) => !peer.is_silent(now),
-            None if *key == peers.own_key() || presence.is_heard_through_others(key) => true,
+            None if *key == peers.own_key() => true,
+            None if presence.is_heard_through_others(key) && !presence.is_down(key) => true,
             None => !peers.is_small_network() && presence.not_up_since(key).is_none(),
         }
     }
@@ -258,7 +265,7 @@ impl Availability {
         let is_connected = |key| replica.peers.ready().any(|peer| peer.key == Some(key));
         let (mut here, mut all) = (0, 0);
         for &Voter { public_key: key, weight } in &replica.sealed_state().voters {
-            let is_missing = self.presence.away(&key).is_some()
+            let is_missing = self.presence.is_down(&key)
                 || self.presence.has_no_way_to_reach_us(&key)
                 || self.presence.cut_off().is_some()
                     && key != replica.key.public()

@@ -42,7 +42,7 @@ use crate::types::extension::reserve::Refused;
 use crate::types::hash::TxId;
 use crate::types::header::SignedHeader;
 use crate::types::key::{PublicKey, Verifier};
-use crate::types::message::{ByeReason, Message, Tip};
+use crate::types::message::{ByeReason, Message};
 use crate::types::network::Network;
 use crate::types::point::Point;
 use crate::types::tx::Tx;
@@ -270,13 +270,6 @@ impl Blocks {
     pub(super) fn on_disconnected(&mut self, now: Monotonic, peer: PeerId) -> bool {
         self.relay.on_disconnected(now, peer);
         self.sync.on_disconnected(peer) | self.certificates.on_disconnected(peer)
-    }
-
-    /// Notes a peer's new tip, which may show blocks or seals that we lack.
-    pub(super) fn on_tip(&mut self, peers: &mut Peers, from: PeerId, tip: Tip) {
-        peers.set_tip(from, tip);
-        self.sync.on_tip_moved(from);
-        self.certificates.on_tip_moved();
     }
 
     /// Passes a peer's `Intersect`, `Headers` or `Bodies` to sync. An error is the peer's fault.

@@ -3,6 +3,7 @@
 //! (`docs/protocol.md` §18).
 
 mod ipv6;
+mod substitutes;
 
 use std::net::Ipv4Addr;
 use std::ops::Bound::{Excluded, Unbounded};
@@ -16,10 +17,10 @@ use crate::contract::event_context::EventContext;
 use crate::contract::tables::Reader;
 use crate::homes::presence::Presence;
 use crate::p2p::address_book::AddressBook;
-use crate::p2p::peers::Target;
+use crate::p2p::peers::{Peers, Target};
 use crate::p2p::reachability::Reachability;
 use crate::registry::inquiry::ipv4_of;
-use crate::rules::plan::dial_list;
+use crate::rules::plan::{dial_list, rank_for_dialling};
 use crate::rules::registration::IpRule;
 use crate::rules::sealed::SealedState;
 use crate::types::address::Address;
@@ -31,6 +32,7 @@ use crate::types::key::PublicKey;
 use crate::types::message::ByeReason;
 use crate::types::peer_record::AddressMessage;
 use crate::types::point::SealRef;
+use substitutes::Substitutes;
 
 /// Addresses are reviewed at most this often. Address records that arrive in between are forwarded
 /// together.
@@ -57,6 +59,9 @@ pub(super) struct Connections {
     ipv6_member_count: Option<usize>,
     /// When we may next ask for the records of the readers.
     ask_for_records_at: Monotonic,
+    substitutes: Substitutes,
+    /// `Peers::dial_changes` when the substitutes were last reviewed.
+    substitutes_reviewed_for: Option<u64>,
 }
 
 impl Connections {
@@ -70,6 +75,8 @@ impl Connections {
             entry_points_drawn_at: None,
             ipv6_member_count: None,
             ask_for_records_at: Monotonic(0),
+            substitutes: Substitutes::default(),
+            substitutes_reviewed_for: None,
         }
     }
 
@@ -81,9 +88,52 @@ impl Connections {
         &self.reachability
     }
 
-    /// When to wake for `review_addresses`. Without news it can wait for the next event.
-    pub(super) fn due(&self) -> Option<Monotonic> {
-        self.has_address_news.then(|| self.addresses_reviewed_at.plus(ADDRESS_REVIEW_INTERVAL_MS))
+    /// Whether we have tried all members, and too few have an open port with room for us.
+    pub(super) fn lacks_open_ports(&self) -> bool {
+        self.substitutes.is_exhausted
+    }
+
+    /// When addresses or substitutes are to be reviewed. Without news, addresses can wait for the
+    /// next event.
+    pub(super) fn due(&self, peers: &Peers) -> Option<Monotonic> {
+        let addresses = self.addresses_reviewed_at.plus(ADDRESS_REVIEW_INTERVAL_MS);
+        self.has_address_news
+            .then_some(addresses)
+            .into_iter()
+            .chain(self.substitutes_due(peers))
+            .min()
+    }
+
+    fn substitutes_due(&self, peers: &Peers) -> Option<Monotonic> {
+        match self.substitutes_reviewed_for == Some(peers.dial_changes()) {
+            true => self.substitutes.due(),
+            false => peers.is_large_network().then_some(Monotonic(0)),
+        }
+    }
+
+    /// Replaces the members of the dial list that do not answer (`connections/substitutes.rs`).
+    pub(super) fn review_substitutes(&mut self, replica: &mut Replica, now: Monotonic) {
+        let is_due = self.substitutes_due(&replica.peers).is_some_and(|at| at <= now);
+        let Some(round) = replica.blocks.round().filter(|_| is_due) else { return };
+        let (anchor, book) = (replica.chain().anchor_of(round), &self.address_book);
+        let state = &anchor.state;
+        let target = |key: &PublicKey| {
+            Some(book.dial_target(state.member(&replica.network.address_of(key))?, *key))
+        };
+        let rank = || {
+            let plan = replica.chain().plan(round);
+            let active = rank_for_dialling(state, &plan, &replica.own_address);
+            let active = active.filter_map(|it| Some(state.active_at(&it)?.public_key));
+            active.chain(inactive_members(book, replica, state).map(|it| it.key)).collect()
+        };
+        let needed = replica.network.constants.forge_peers_min as usize;
+        let substitutes = &mut self.substitutes;
+        substitutes.kept.retain(|key| state.member(&replica.network.address_of(key)).is_some());
+        substitutes.tick(now, &replica.peers, needed, rank);
+        let kept = substitutes.kept.iter().filter_map(target).collect();
+        let trials = substitutes.trials.iter().filter_map(|(key, _)| target(key)).collect();
+        replica.peers.set_substitutes(kept, trials);
+        self.substitutes_reviewed_for = Some(replica.peers.dial_changes());
     }
 
     /// Lets the next review of addresses skip its usual pause.
@@ -135,18 +185,25 @@ impl Connections {
             let unlisted = state.active().filter(|it| it.address != replica.own_address);
             let unlisted = unlisted.filter(|it| list.iter().all(|on| on.key != it.public_key));
             let unlisted = unlisted.filter_map(|it| self.dial_target(state, &it.address));
-            unlisted.chain(self.inactive_members(replica, state)).collect()
+            unlisted.chain(inactive_members(&self.address_book, replica, state)).collect()
         } else {
             // Inactive members only fill up a short dial list. With a full one there are enough
             // active members that one who returns finds somebody at a known address.
             let room = (state.parameters.dial_count as usize).saturating_sub(list.len());
-            self.inactive_members(replica, state).take(room).collect()
+            inactive_members(&self.address_book, replica, state).take(room).collect()
         };
+        if replica.peers.is_large_network() {
+            self.substitutes.begin_round(&replica.peers);
+        } else {
+            self.substitutes = Substitutes::default();
+            replica.peers.set_substitutes(Vec::new(), Vec::new());
+        }
         // Connections of the round before stay open for one more slot, so that nobody is without
         // peers in between.
         replica.peers.set_targets(list, absentees, now.mono.plus(replica.network.clock.slot_ms));
         replica.peers.set_member_ips(state.members().flat_map(|it| self.address_book.ips_of(it)));
         replica.peers.set_round(anchor, plan);
+        self.review_substitutes(replica, now.mono);
     }
 
     /// Dials members that the PoW ledger names, as long as none that our seals name is connected.
@@ -180,21 +237,6 @@ impl Connections {
             self.address_book
                 .dial_target(state.member(address)?, state.active_at(address)?.public_key),
         )
-    }
-
-    /// The members that are not active, and of which we know an address. They begin after our own
-    /// address: if all nodes began with the same ones, these would have to serve a whole launch.
-    fn inactive_members(
-        &self,
-        replica: &Replica,
-        state: &SealedState,
-    ) -> impl Iterator<Item = Target> {
-        let (keys, own) = (self.address_book.keys(), replica.own_address);
-        let others = keys.range((Excluded(own), Unbounded)).chain(keys.range(..own));
-        let absent = others.filter(|(address, _)| state.active_at(address).is_none());
-        absent.filter_map(|(address, key)| {
-            Some(self.address_book.dial_target(state.member(address)?, *key))
-        })
     }
 
     /// Signs and checks our own addresses, passes new records on, and tells the dialler of them.
@@ -344,4 +386,17 @@ impl Connections {
             }
         }
     }
+}
+
+/// The members that are not active, and of which we know an address. They begin after our own
+/// address: if all nodes began with the same ones, these would have to serve a whole launch.
+fn inactive_members(
+    book: &AddressBook,
+    replica: &Replica,
+    state: &SealedState,
+) -> impl Iterator<Item = Target> {
+    let (keys, own) = (book.keys(), replica.own_address);
+    let others = keys.range((Excluded(own), Unbounded)).chain(keys.range(..own));
+    let absent = others.filter(|(address, _)| state.active_at(address).is_none());
+    absent.filter_map(|(address, key)| Some(book.dial_target(state.member(address)?, *key)))
 }

@@ -141,11 +141,14 @@ impl Node {
         let is_cut_off = presence.cut_off().is_some();
         // Among strangers, nobody can ask another member to open a port.
         if self.replica.network.source == Source::Ledger {
-            return PortFacts { is_cut_off, ..PortFacts::default() };
+            let is_answered = peers.masternodes().next().is_some() || peers.has_met_full_member();
+            let are_scarce = is_answered && self.connections.lacks_open_ports();
+            return PortFacts { is_cut_off, are_scarce, ..PortFacts::default() };
         }
         let is_coming = |peer: &Peer| peer.knows_extensions() && peer.has_open_port().is_none();
         PortFacts {
             is_cut_off,
+            are_scarce: false,
             stranded: self.member_names_where(|key| presence.has_no_way_to_reach_us(key)),
             silent: self.member_names_where(|key| {
                 presence.not_up_since(key).is_some() && !presence.has_no_way_to_reach_us(key)

@@ -103,6 +103,13 @@ impl Replica {
         held.is_some_and(|(heartbeat, _)| earlier.is_heard_by(heartbeat, newest, &self.network))
     }
 
+    /// Whether we hold any heartbeat of a member for the present round or the one before.
+    pub(super) fn has_heartbeat(&self, member: &PublicKey, round: Round) -> bool {
+        let statement = Statement { round, sender: *member, subject: Subject::Heartbeat };
+        let key = TxKey::Statement(statement);
+        self.blocks.mempool().contains_key(&key) || self.chain().state().holds(&key)
+    }
+
     /// Whether the members decide who joins, rather than a PoW ledger.
     pub(super) fn is_membership_by_vote(&self) -> bool {
         self.network.source == Source::Members

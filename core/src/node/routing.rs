@@ -5,6 +5,7 @@
 use super::Node;
 use super::metering::{Frame, is_public_request};
 use super::trust::OPERATOR;
+use crate::blocks::relay::ANNOUNCEMENT_REQUEST;
 use crate::contract::event::step::Input;
 use crate::contract::event::{Acknowledged, Answer, Event, PeerId, Request, RequestId};
 use crate::contract::event_context::EventContext;
@@ -182,7 +183,7 @@ impl Node {
             Message::Ping { nonce } => replica.peers.ping(ctx, from, *nonce),
             Message::Pong { nonce, clock } => replica.peers.pong(ctx.now, from, *nonce, clock.0),
             Message::Tip(tip) => {
-                replica.blocks.on_tip(&mut replica.peers, from, *tip);
+                replica.blocks.on_tip(ctx, &mut replica.peers, from, *tip);
                 storage.on_peer_tip();
             }
             Message::Floor(height) => {
@@ -298,6 +299,14 @@ impl Node {
             return ctx.out.send(to, refusal);
         }
         match request {
+            Message::Find { request: ANNOUNCEMENT_REQUEST, locator }
+                if replica
+                    .peers
+                    .get(to)
+                    .is_some_and(|it| replica.peers.asks_for_announcements(it)) =>
+            {
+                replica.blocks.serve_announcement(ctx, to, locator)
+            }
             Message::Find { request, locator } => {
                 ctx.out.send(to, serve::common_point(&ctx.db, *request, locator, replica.chain()));
             }

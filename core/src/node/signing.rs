@@ -541,7 +541,18 @@ impl Signing {
         let is_behind = replica.chain().is_behind();
         let (built, distrust) = (self.build_time, self.timekeeper.distrust());
         let newcomer = self.newcomer_seal(replica, ctx.now, confirmed_index);
-        let mut inputs = ListeningInputs { built, distrust, can_hear_peers, is_behind, newcomer };
+        let has_substitute = replica.peers.has_substitute();
+        let checkpoint = &replica.chain().sealed().checkpoint;
+        let sealed_round = (checkpoint.index > 0).then_some(checkpoint.round);
+        let mut inputs = ListeningInputs {
+            built,
+            distrust,
+            can_hear_peers,
+            has_substitute,
+            sealed_round,
+            is_behind,
+            newcomer,
+        };
         let hears_all = self
             .restore
             .as_mut()

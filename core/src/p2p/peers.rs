@@ -13,7 +13,9 @@ mod dialler;
 mod disconnect_history;
 mod eviction;
 mod mesh;
+mod patience;
 mod peer;
+mod pings;
 mod probes;
 mod reliability;
 #[cfg(test)]
@@ -38,15 +40,17 @@ use crate::types::endpoint::{Endpoint, Family};
 use crate::types::hash::Hash;
 use crate::types::key::{PublicKey, SecretKey, Verifier};
 use crate::types::message::{ByeReason, Hello, Message, Tip};
-use crate::types::network::Network;
+use crate::types::network::{Network, Source};
 use crate::types::rng::Rng;
-use crate::types::version::FIRST_WITH_UNSET_CLOCKS;
+use crate::types::version::{FIRST_THAT_PULLS, FIRST_WITH_UNSET_CLOCKS};
 
 use bans::{BAN_MS, Bans};
 use budget::DisconnectedPeerBudgets;
 use dialler::Dialler;
 use eviction::choose_evicted;
 use mesh::Mesh;
+use patience::{PATIENCE_MAX, Patience};
+use pings::PingTime;
 use probes::PortProbes;
 use reliability::Reliability;
 
@@ -60,12 +64,6 @@ pub use reliability::{ClosedPeer, Lottery, answer_ms};
 const VOTE_REQUEST_MEMORY_SEALS: u64 = 64;
 /// A new connection must send its hello within this time.
 const HELLO_TIMEOUT_MS: u64 = 10_000;
-/// A peer is pinged every half slot, within these bounds. A member that loses power sends no
-/// goodbye, and the others must notice soon.
-const PING_INTERVAL_MIN_MS: u64 = 5_000;
-const PING_INTERVAL_MAX_MS: u64 = 20_000;
-/// Our two clocks drift apart, so the time for pings can come twice within a moment.
-const PING_GAP_MIN_MS: u64 = 250;
 /// A peer must answer a ping within this time.
 const PONG_TIMEOUT_MS: u64 = 15_000;
 
@@ -85,6 +83,7 @@ pub struct Peers {
     disconnects: DisconnectHistory,
     reliability: Reliability,
     dialler: Dialler,
+    patience: Patience,
     /// Whether a third of the members cannot be reached, not even through others.
     is_partitioned: bool,
     probes: PortProbes,
@@ -102,6 +101,8 @@ pub struct Peers {
     last_inbound_at: BTreeMap<Family, Monotonic>,
     /// Counts changes of connections and of the dial list.
     change_count: u64,
+    /// Counts the dials that have failed.
+    failed_dial_count: u64,
     /// Counts the tips that peers have announced.
     tip_count: u64,
     /// The lowest version that any peer has had since the start.
@@ -136,6 +137,7 @@ impl Peers {
             disconnects: DisconnectHistory::default(),
             reliability: Reliability::default(),
             dialler: Dialler::default(),
+            patience: Patience::default(),
             is_partitioned: false,
             probes: PortProbes::default(),
             mesh: Mesh::default(),
@@ -144,6 +146,7 @@ impl Peers {
             member_count_by_ip: MemberAddresses::default(),
             last_inbound_at: BTreeMap::new(),
             change_count: 0,
+            failed_dial_count: 0,
             tip_count: 0,
             oldest_version_seen: u32::MAX,
             closed: Vec::new(),
@@ -196,6 +199,13 @@ impl Peers {
             .filter(move |it| !reaches_all || it.asked_for_votes_on_seal.is_some_and(is_recent))
     }
 
+    /// Whether we and this peer ask each other for the announcements of long blocks (§11).
+    pub(crate) fn asks_for_announcements(&self, peer: &Peer) -> bool {
+        self.network.source == Source::Ledger
+            && peer.masternode
+            && peer.version >= Some(FIRST_THAT_PULLS)
+    }
+
     pub(crate) fn ban_count(&self) -> usize {
         self.bans.count()
     }
@@ -218,6 +228,21 @@ impl Peers {
     /// Like [`Peers::changes`], but without the tips, which move with each block.
     pub(crate) fn connection_changes(&self) -> u64 {
         self.change_count
+    }
+
+    /// Like [`Peers::connection_changes`], with the dials that have failed.
+    pub(crate) fn dial_changes(&self) -> u64 {
+        self.change_count + self.failed_dial_count
+    }
+
+    /// By how much time limits and pauses are multiplied at present (`peers/patience.rs`).
+    pub(crate) fn patience(&self, now: Monotonic) -> u64 {
+        self.patience.factor(now)
+    }
+
+    /// Whether several connections have timed out lately, in a large network.
+    pub(crate) fn is_overloaded(&self, now: Monotonic) -> bool {
+        self.patience(now) == PATIENCE_MAX
     }
 
     pub(crate) fn tip_count(&self) -> u64 {
@@ -402,6 +427,9 @@ impl Peers {
             self.close(ctx, id, ByeReason::Protocol);
             return false;
         }
+        if matches!(message, Message::Ping { .. }) {
+            peer.record_their_ping(ctx.now.mono);
+        }
         if matches!(message, Message::Space(it) if it.is_fresh_read()) {
             peer.budget.discount_read_frame();
         }
@@ -494,23 +522,23 @@ impl Peers {
         if ctx.now.mono < self.next_tick_at {
             return;
         }
-        let ping_interval_ms =
-            (self.network.clock.slot_ms / 2).clamp(PING_INTERVAL_MIN_MS, PING_INTERVAL_MAX_MS);
-        // All nodes ping at the same times of day, so that each wakes once for its own pings and for
-        // those of its peers.
-        let is_ping_due = ctx.now.mono >= self.next_pings_at;
-        if is_ping_due {
-            let left_ms = ping_interval_ms - ctx.now.wall.0 % ping_interval_ms;
-            self.next_pings_at = ctx.now.mono.plus(left_ms);
-        }
+        let pings =
+            (ctx.now.mono >= self.next_pings_at).then(|| PingTime::new(ctx.now, &self.network));
+        self.next_pings_at = pings.as_ref().map_or(self.next_pings_at, PingTime::next);
         let (mut due, mut late) = (self.next_pings_at, Vec::new());
+        let (is_large_network, patience) = (self.is_large_network(), self.patience(ctx.now.mono));
         for peer in self.peers.values_mut() {
-            if is_ping_due && !peer.waits() && peer.deadline(PING_GAP_MIN_MS) <= ctx.now.mono {
+            let may_be_slow = is_large_network && (peer.masternode || peer.dialled);
+            if pings.as_ref().is_some_and(|it| it.is_due_for(peer, &self.own_key)) {
                 let nonce = self.rng.next_u64();
                 peer.pinged(ctx.now.mono, nonce);
                 ctx.out.send(peer.id, Message::Ping { nonce });
             }
-            match peer.waits().then(|| peer.deadline(ping_interval_ms)) {
+            let deadline = || match may_be_slow {
+                true => peer.stretched_deadline(patience),
+                false => peer.deadline(0),
+            };
+            match peer.waits().then(deadline) {
                 Some(deadline) if deadline <= ctx.now.mono => late.push(peer.id),
                 Some(deadline) => due = due.min(deadline),
                 None => {}
@@ -520,7 +548,8 @@ impl Peers {
             self.close(ctx, id, ByeReason::Timeout);
         }
         self.bans.expire(ctx.now.mono);
-        for id in self.dialler.obsolete_connections(ctx.now.mono, &self.peers, &self.ids_by_key) {
+        let (keys, is_content) = (&self.ids_by_key, self.expects_closed_ports());
+        for id in self.dialler.obsolete_connections(ctx.now.mono, &self.peers, keys, is_content) {
             self.close(ctx, id, ByeReason::Rotation);
         }
         due = self.tick_mesh(ctx).map_or(due, |at| due.min(at));

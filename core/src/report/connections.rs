@@ -25,7 +25,7 @@ pub(super) fn cause_of_silence(facts: &Facts) -> Option<Reason> {
             "line_down",
             "the internet connection is down: no server answers; check the router and the cable",
         )),
-        LineState::Works if is_alone && !status.has_just_started() => {
+        LineState::Works if is_alone && !status.has_just_started() && !facts.ports.are_scarce => {
             let names = &board.unreachable;
             let who = if (1..=3).contains(&names.len()) { &names.join(", ") } else { "any member" };
             let text = format!(
@@ -53,10 +53,20 @@ fn check_ipv6(Facts { status, holder, has_only_ipv6, .. }: &Facts) -> Option<Rea
 
 pub(super) fn check_peers(facts: &Facts) -> Option<Reason> {
     let (status, peers) = (&facts.status, facts.status.peers);
+    let needed = peers.needed.min(peers.to_dial);
+    if facts.ports.are_scarce {
+        let text = format!(
+            "too few members have an open port with room: this node has tried all, and reaches {}. \
+             Nothing is wrong with its line. The network needs more nodes with an open port, so \
+             tell its maintainers",
+            peers.dial_list
+        );
+        let is_enough = peers.dial_list >= needed.max(1);
+        return Some(Reason::new(if is_enough { "few_open_ports" } else { "network_full" }, text));
+    }
     if has_no_peers(status) {
         return Some(Reason::new("no_peers", describe_no_peers(facts)));
     }
-    let needed = peers.needed.min(peers.to_dial);
     (status.masternode && peers.dial_list < needed).then(|| {
         let text = format!(
             "{} of the members to dial are connected, and {needed} are needed to forge: slots will be missed; look at \

@@ -46,10 +46,12 @@ pub struct BoardFacts {
     pub problems: Vec<Reason>,
 }
 
-/// Which open ports the members depend on. Among strangers, only `is_cut_off` is set.
+/// Which open ports the members depend on. Among strangers, only the first two are set.
 #[derive(Default)]
 pub(crate) struct PortFacts {
     pub is_cut_off: bool,
+    /// Whether our line works, and too few members of a large network have let us in.
+    pub are_scarce: bool,
     /// The members that could reach us only through an open port that is gone.
     pub stranded: Vec<String>,
     /// The other members that do not answer.

@@ -165,6 +165,12 @@ const REASONS: &[ReasonKind] = &[
             "This board reaches too few nodes",
             "Check its cable, and whether your internet works.",
         ),
+    degraded("network_full", "The network has too few open ports")
+        .when(
+            "the node cannot forge, because too few members of a large network have [an open \
+             port](../operate/connectivity.md#the-port) with room for it",
+        )
+        .advice("Nothing is wrong with this board. Tell the network's maintainers."),
     degraded("tips_differ", "This board disagrees with the others")
         .when("for more than two slots, at most half of the connected members have had our tip")
         .advice(
@@ -454,6 +460,9 @@ const REASONS: &[ReasonKind] = &[
         .link("Show the router's steps", "#/settings/invite")
         .alerts()
         .unsteady(),
+    suggestion("few_open_ports", "The network has few open ports")
+        .when("like `network_full`, but the node reaches enough members to forge")
+        .advice("This board works. If you open its port, you help the others."),
     task("port_lost", "The only open port is gone")
         .when(
             "the friend with the only open port is gone, so the node cannot reach those that it \

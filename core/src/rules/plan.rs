@@ -197,17 +197,26 @@ fn draw_tests(
 /// active ones with the lowest hashes, and for a juror the other jurors too. Observers have such a
 /// list as well, by the address of their key.
 pub fn dial_list(state: &SealedState, plan: &Plan, own: &Address) -> Vec<Address> {
-    let rank = dial_ranking(state, plan, own);
-    let others = state.active().filter(|entry| entry.address != *own);
-    let mut others: Vec<(Hash, Address)> = others.map(|entry| rank(&entry.address)).collect();
-    others.sort_unstable();
     let count = state.parameters.dial_count as usize;
     let mut list: BTreeSet<Address> =
-        others.into_iter().take(count).map(|(_, address)| address).collect_tree();
+        rank_for_dialling(state, plan, own).take(count).collect_tree();
     if plan.jurors.contains(own) {
         list.extend(plan.jurors.iter().filter(|juror| *juror != own));
     }
     list.into_iter().collect()
+}
+
+/// All other active members, in the order in which they come onto the dial list of `own`.
+pub(crate) fn rank_for_dialling(
+    state: &SealedState,
+    plan: &Plan,
+    own: &Address,
+) -> impl Iterator<Item = Address> + use<> {
+    let rank = dial_ranking(state, plan, own);
+    let others = state.active().filter(|entry| entry.address != *own);
+    let mut others: Vec<(Hash, Address)> = others.map(|entry| rank(&entry.address)).collect();
+    others.sort_unstable();
+    others.into_iter().map(|(_, address)| address)
 }
 
 /// Whether `listed` is on the dial list of `dialler`. A node asks this about each masternode that

@@ -33,7 +33,8 @@
 //! sign state also holds the latest heartbeat's round, or a heartbeat signed with a fast clock
 //! could later stop the node.
 //!
-//! Listening needs a trusted clock and a connected member of the dial list. Once there is a seal,
+//! Listening needs a trusted clock and a connected member of the dial list. Substitutes will do if
+//! a round is sealed meanwhile. Once there is a seal,
 //! its first round must be a beat, in which a live twin sends a heartbeat. The node must have
 //! caught up with all known seals, but not with unsealed bodies, which a juror could withhold.
 //!
@@ -91,6 +92,9 @@ pub(crate) struct DoubleSignProtection {
     /// The round in which we began to listen; a break starts it over. We heard only a part of this
     /// round, so it does not count.
     listening_since: Option<Round>,
+    /// The last round of the listening in which we had only substitutes. It is forgotten while
+    /// fresh seals show that they are no island.
+    doubtful_round: Option<Round>,
     /// Whether the key comes from a backup file, and its sign state has not been proven since.
     is_key_restored: bool,
     beats: Beats,
@@ -131,6 +135,10 @@ pub(crate) struct ListeningInputs {
     pub distrust: Option<ClockDistrust>,
     /// Whether a masternode of our dial list is connected, or the list is empty.
     pub can_hear_peers: bool,
+    /// Whether a substitute is connected (§18).
+    pub has_substitute: bool,
+    /// The round of our newest round seal, if there is one.
+    pub sealed_round: Option<Round>,
     /// Whether we are still catching up (`Chain::is_behind`): blocks and votes of ours may be among
     /// what is to come.
     ///
@@ -160,6 +168,7 @@ impl DoubleSignProtection {
             needs_stored_vote_scan: true,
             watching_since: None,
             listening_since: None,
+            doubtful_round: None,
             is_key_restored: false,
             beats: Beats::ALWAYS,
             seal_slots_have_jurors: false,
@@ -522,17 +531,22 @@ impl DoubleSignProtection {
     /// Whether we have listened for two full rounds without a break.
     fn has_listened_long_enough(&self, now: Round) -> bool {
         self.listening_end_round().is_some_and(|ready| now >= ready)
+            && self.doubtful_round.is_none_or(|it| now.0 > it.0 + LISTEN_ROUNDS_BEFORE_SIGNING)
     }
 
     /// Takes note of whether we can listen now, and trusts a new or waiting sign state when we have
     /// listened long enough.
     fn update_listening(&mut self, round: Round, inputs: &ListeningInputs, signed: &mut SignState) {
-        if inputs.distrust.is_some() || !inputs.can_hear_peers {
-            self.listening_since = None;
+        if inputs.distrust.is_some() || !inputs.can_hear_peers && !inputs.has_substitute {
+            (self.listening_since, self.doubtful_round) = (None, None);
             return;
         }
         // `watching_since` may be earlier than this round, because a break does not reset it.
         let since = *self.listening_since.get_or_insert(round);
+        // Any island has substitutes. But only the part that holds the quorum seals new rounds.
+        let has_fresh_seal = inputs.sealed_round.is_some_and(|it| since < it && round <= it.next());
+        let doubtful = if inputs.can_hear_peers { self.doubtful_round } else { Some(round) };
+        self.doubtful_round = doubtful.filter(|_| !has_fresh_seal);
         let waits = matches!(signed.protection, ProtectionState::New | ProtectionState::Waiting)
             || self.is_key_restored
                 && signed.protection == ProtectionState::Unproven(UnprovenReason::Missing);

@@ -6,6 +6,7 @@
 //!
 //! May import: no other scenario.
 
+mod closed_crowd;
 mod crowd;
 mod shares;
 mod stage;

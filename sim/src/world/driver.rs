@@ -4,6 +4,7 @@
 use hypernode_core::contract::event::step::{Input, Output};
 use hypernode_core::contract::event::{Answer, Effect, Event, Fault as PeerFault};
 use hypernode_core::contract::note::Note;
+use hypernode_core::internal::signatures_of_last_event;
 use hypernode_core::node::supervisor::Supervisor;
 use hypernode_core::node::{Node, Setup};
 use hypernode_core::types::clock::Timestamp;
@@ -89,13 +90,21 @@ impl World {
 
     /// Passes one input to a host's node, carries out the outputs, and sets the node's timer.
     pub(crate) fn deliver(&mut self, index: usize, input: impl Into<Input>, frame: u64) {
-        let (time, input) = (self.now, input.into());
+        let input = input.into();
         if let Some(waiting) = &mut self.hosts[index].frozen_inputs {
             return waiting.push((input, frame));
         }
+        match self.hosts[index].processor.admit(self.now, input, frame) {
+            Some((input, frame)) => self.handle_input(index, input, frame),
+            None => self.set_timer(index),
+        }
+    }
+
+    fn handle_input(&mut self, index: usize, input: Input, frame: u64) {
         if self.kill_if_spinning(index) {
             return;
         }
+        let time = self.now;
         // Scripts and wrappers know only events.
         let event = if let Input::Event(event) = &input { event } else { &Event::Wake };
         let mut script = self.hosts[index].script.take();
@@ -123,6 +132,7 @@ impl World {
             None if hidden => Vec::new(),
             None => node.step(host.clock.now(time), input, Vec::new(), &host.disk),
         };
+        host.processor.spend_event(time, signatures_of_last_event(node));
         host.note_restarts();
         if let Some(event) = &heard {
             if is_tampered {
@@ -164,7 +174,10 @@ impl World {
     pub(super) fn set_timer(&mut self, index: usize) {
         let host = &self.hosts[index];
         let wake = match &host.supervisor {
-            Some(supervisor) => host.clock.virtual_time_at(supervisor.next_wake()).max(self.now),
+            Some(supervisor) => {
+                let wake = host.clock.virtual_time_at(supervisor.next_wake());
+                host.processor.next_turn(wake).max(self.now)
+            }
             None => NEVER,
         };
         self.queue.set_timer(index, wake);

@@ -186,6 +186,7 @@ impl World {
     fn end_incarnation(&mut self, index: usize, power: bool) {
         let now = self.now;
         self.hosts[index].incarnation += 1;
+        self.hosts[index].processor.reset();
         for peer in self.net.connections(index) {
             // If only the process dies, the kernel may still send what it has buffered.
             let lose = power || self.rng.one_in(2);

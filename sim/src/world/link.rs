@@ -18,6 +18,8 @@ use crate::router::Router;
 
 /// One in this many frames is decoded again, to check that a peer could read it.
 const DECODE_CHECK_ONE_IN: u64 = 61;
+/// A handshake fails if the two hosts together lag by more than this.
+const HANDSHAKE_TIMEOUT_MS: u64 = 5_000;
 
 /// How a connection was established.
 #[derive(Debug, Clone, Copy)]
@@ -112,7 +114,16 @@ impl World {
         if !self.is_end_alive(peer) {
             return;
         }
-        if self.net.is_cut_either_way(peer) || !self.is_end_alive(other_end(peer)) {
+        let mut lag_ms = 0;
+        for end in [peer, other_end(peer)] {
+            let processor = &mut self.hosts[self.net.end(end).host].processor;
+            lag_ms += processor.lag_ms(self.now);
+            if lag_ms <= HANDSHAKE_TIMEOUT_MS {
+                processor.spend_handshake(self.now);
+            }
+        }
+        let is_late = lag_ms > HANDSHAKE_TIMEOUT_MS;
+        if is_late || self.net.is_cut_either_way(peer) || !self.is_end_alive(other_end(peer)) {
             if let ConnectionOrigin::Dialled(endpoint) | ConnectionOrigin::Punched(endpoint) =
                 origin
             {
@@ -301,7 +312,8 @@ impl World {
     }
 
     pub(super) fn transmit(&mut self, peer: PeerId, frame: &Frame) {
-        let now = self.now.max(self.hosts[self.net.end(peer).host].flushed_at);
+        let host = &self.hosts[self.net.end(peer).host];
+        let now = self.now.max(host.flushed_at).max(host.processor.busy_until());
         let arrive = || Task::Arrive { peer: other_end(peer), frame: frame.clone() };
         match self.net.send(peer, frame, now) {
             Delivery::Arrives(at) => self.queue.add(at, arrive()),

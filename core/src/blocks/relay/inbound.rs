@@ -309,7 +309,7 @@ impl TxFetcher {
             missing.asked = Some(peer);
             requests.entry(peer).or_default().push(*id);
         }
-        let late_at = ctx.now.mono.plus(self.answer_timeout_ms);
+        let late_at = ctx.now.mono.plus(self.answer_timeout_ms * peers.patience(ctx.now.mono));
         for (peer, ids) in requests {
             let Some(source) = self.announcing_peers.get_mut(&peer) else { continue };
             for ids in ids.chunks(TX_IDS_PER_REQUEST_MAX).map(<[TxId]>::to_vec) {

@@ -1,4 +1,4 @@
-//! Signs our votes, writes them to disk, sends them, and resends them while the voting is stalled.
+//! Signs our votes, writes them to disk and sends them, and passes on those of others.
 
 use super::{ConsensusOutcome, OpenInstance, VoterInputs};
 use crate::consensus::instance::Input;
@@ -9,11 +9,11 @@ use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Note;
 use crate::contract::tables::{self, Reader, Table};
-use crate::types::clock::Monotonic;
 use crate::types::key::{SecretKey, Verifier};
 use crate::types::message::Message;
 use crate::types::seal::{Proposal, Quorum, Step, Vote};
 use crate::types::sign::{SignRecord, SignState, VoteRecord};
+use crate::types::version::FIRST_THAT_PULLS;
 
 impl OpenInstance {
     /// Signs the next of our votes. It is written to disk first, then sent, and then counted like
@@ -86,7 +86,7 @@ impl OpenInstance {
             self.gossip.schedule_vote_requests(
                 ctx.now.mono,
                 self.base_timeout_ms(),
-                peers.len() + 1 < self.electorate.voters().len(),
+                peers.len() + 1 < self.electorate.voters().len() && self.polling.is_none(),
             );
             ctx.out.broadcast(peers, Message::Vote(vote));
             if let Some(indexed) = indexed {
@@ -140,42 +140,27 @@ impl OpenInstance {
         tables::parse::<Quorum>(&kept).map(|kept| kept.view)
     }
 
-    /// Sends our last proposal and votes to these peers, and the highest prepare quorum that we
-    /// know.
-    pub(crate) fn resend(&self, ctx: &mut EventContext, peers: Vec<PeerId>) {
-        let (proposal, votes) = self.outgoing.sent();
-        if let Some(proposal) = proposal {
-            ctx.out.broadcast(peers.clone(), Message::Proposal(Box::new(proposal.clone())));
-        }
-        for vote in votes {
-            ctx.out.broadcast(peers.clone(), Message::Vote(*vote));
-        }
-        if let Some(quorum) = &self.highest_prepare_quorum {
-            ctx.out.broadcast(peers, Message::Prepared(Box::new(quorum.clone())));
-        }
-    }
-
-    /// Resends our votes when the voting has stalled, since messages may have been lost. Also asks
-    /// one peer for the votes that we lack, then or earlier (`gossip.rs`).
-    pub(crate) fn resend_if_stalled(&mut self, ctx: &mut EventContext, inputs: &VoterInputs) {
-        let is_due = |at: Option<Monotonic>| at.is_some_and(|at| ctx.now.mono >= at);
-        let (repeats, asks) = (is_due(self.outgoing.resend_at()), is_due(self.gossip.due()));
-        if self.is_decided() || self.started.is_none() || !repeats && !asks {
+    /// Passes a new vote on to a few members. Among many voters, those who will ask for it get it
+    /// only if it comes straight from its voter. That spreads it, and shows a voter that signs twice.
+    pub(super) fn pass_on_vote(
+        &mut self,
+        ctx: &mut EventContext,
+        inputs: &VoterInputs,
+        from: PeerId,
+        vote: Vote,
+    ) {
+        let peers = inputs.peers;
+        self.polling.iter_mut().for_each(|it| it.on_news(ctx.now.mono, Some(from)));
+        let is_polled = self.polling.is_some() && peers.member(&vote.voter) != Some(from);
+        if is_polled && peers.oldest_version_seen() >= FIRST_THAT_PULLS {
             return;
         }
-        let peers = connected_members(inputs, None);
-        if repeats {
-            self.outgoing.schedule_resend(ctx.now.mono.plus(self.base_timeout_ms()));
-            self.resend(ctx, peers.clone());
-        }
-        if let (Some(peer), Some(at)) =
-            (self.gossip.next_peer_to_ask(&peers, self.base_timeout_ms()), self.instance.view())
-        {
-            let votes = self.instance.votes();
-            let (prepares, commits) = (votes.bitmap(Step::Prepare), votes.bitmap(Step::Commit));
-            let message = Message::WantVotes { index: self.index, view: at, prepares, commits };
-            ctx.out.send(peer, message);
-        }
+        let others = self.members_out_of_reach(inputs, Some((from, vote.voter)));
+        let mut drawn = self.gossip.pick_recipients(others);
+        let polls =
+            |id: &PeerId| peers.get(*id).is_some_and(|it| it.version >= Some(FIRST_THAT_PULLS));
+        drawn.retain(|id| !is_polled || !polls(id));
+        ctx.out.broadcast(drawn, Message::Vote(vote));
     }
 }
 

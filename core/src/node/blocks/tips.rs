@@ -63,6 +63,36 @@ impl Blocks {
         ctx.out.broadcast(to, Message::Tip(tip));
     }
 
+    /// Notes a peer's new tip, which may show blocks or seals that we lack.
+    pub(in crate::node) fn on_tip(
+        &mut self,
+        ctx: &mut EventContext,
+        peers: &mut Peers,
+        from: PeerId,
+        tip: Tip,
+    ) {
+        peers.set_tip(from, tip);
+        self.sync.on_tip_moved(from);
+        self.certificates.on_tip_moved();
+        let is_next = tip.point.height == self.chain.tip().point.height.next()
+            && self.chain.entry(&tip.point.hash).is_none();
+        if is_next && peers.get(from).is_some_and(|it| peers.asks_for_announcements(it)) {
+            self.relay.ask_for_announcement(ctx, from, tip.point);
+        }
+    }
+
+    /// Announces a block to a member that asks for that, if it is still our tip.
+    pub(in crate::node) fn serve_announcement(
+        &self,
+        ctx: &mut EventContext,
+        to: PeerId,
+        of: &[Point],
+    ) {
+        if of == [self.chain.tip().point] {
+            self.relay.serve_announcement(ctx, to, &self.chain.tip().point.hash);
+        }
+    }
+
     /// Answers a peer's request for headers. Releases up to 0.3.0 ban us if the answer falls short
     /// of the tip or the seal that they last heard from us. So they hear our tip first, and get no
     /// headers while we lack a sealed block.

@@ -37,6 +37,7 @@ impl RestoreWait {
         let is_steady = before.is_some_and(|it| it.answered == *answered);
         let hears_all = is_steady && !answered.is_empty() && missing.is_empty();
         inputs.can_hear_peers = hears_all || inputs.can_hear_peers && facts.has_seal_since_start;
+        inputs.has_substitute &= facts.has_seal_since_start;
         inputs.is_behind |= *stage != RestoreStage::Listening;
         inputs.newcomer = None;
         let round = replica.voting_round(ctx.now);

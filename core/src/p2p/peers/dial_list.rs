@@ -23,6 +23,8 @@ use crate::types::point::Point;
 
 /// How many registered members a node that has found none tries at a time.
 const REGISTERED_ENTRY_POINTS: usize = 8;
+/// The first wait before we dial an endpoint again at which something has timed out.
+const OVERLOAD_WAIT_MS: u64 = 5_000;
 
 impl Peers {
     /// The masternodes on our dial list.
@@ -49,6 +51,22 @@ impl Peers {
         self.update_majority_clocks();
         self.change_count += 1;
         self.next_tick_at = Monotonic(0);
+    }
+
+    /// Sets the substitutes, and the candidates that are dialled once.
+    pub(crate) fn set_substitutes(&mut self, substitutes: Vec<Target>, candidates: Vec<Target>) {
+        for peer in self.peers.values_mut() {
+            let is_substitute = substitutes.iter().any(|it| peer.key == Some(it.key));
+            self.change_count += u64::from(peer.is_substitute != is_substitute);
+            peer.is_substitute = is_substitute;
+        }
+        self.dialler.set_substitutes(substitutes, candidates);
+        self.next_tick_at = Monotonic(0);
+    }
+
+    /// Whether each known endpoint of a member has been dialled, and no dial is under way.
+    pub(crate) fn has_tried(&self, member: &PublicKey) -> bool {
+        self.dialler.has_tried(member)
     }
 
     /// Sets the members that we connect to beside the dial list, because we have tests with them in
@@ -118,8 +136,14 @@ impl Peers {
         }
     }
 
+    /// Whether failed dials are no sign of trouble: the network is large, and a member of the dial
+    /// list or a substitute is connected.
+    pub(super) fn expects_closed_ports(&self) -> bool {
+        self.is_large_network() && self.peers.values().any(|it| it.on_dial_list || it.is_substitute)
+    }
+
     /// Begins the dials that are due. Returns when to call again.
-    pub(super) fn dial(&mut self, ctx: &mut EventContext) -> Monotonic {
+    pub(crate) fn dial(&mut self, ctx: &mut EventContext) -> Monotonic {
         let is_dialled =
             |to: &Endpoint| self.peers.values().any(|it| it.is_direct_dial() && it.endpoint == *to);
         let connections = Connections {
@@ -127,6 +151,7 @@ impl Peers {
             // A member with the only open port cannot dial us when it returns, so we keep trying.
             is_split: self.is_partitioned || self.is_small_network() && !self.reaches_open_port(),
             is_small_network: self.is_small_network(),
+            expects_closed_ports: self.expects_closed_ports(),
             is_unwanted: &|key| {
                 let peer = self.ids_by_key.get(key).and_then(|id| self.peers.get(id));
                 peer.is_some_and(|it| !it.is_detour && it.relayed.is_none())
@@ -149,13 +174,25 @@ impl Peers {
         if self.probes.is_probing(&endpoint) {
             self.on_probe_failed(ctx, endpoint, why);
         } else {
-            self.dialler.on_dial_ended(
-                endpoint,
-                DialOutcome::Failed(why),
-                ctx.now.mono,
-                None,
-                &mut self.rng,
-            );
+            let (outcome, now) = (DialOutcome::Failed(why), ctx.now.mono);
+            self.failed_dial_count += 1;
+            self.dialler.on_dial_ended(endpoint, outcome, now, None, &mut self.rng);
+            if why == DialFailure::Handshake {
+                self.on_too_slow(now, Some(endpoint));
+            }
+        }
+    }
+
+    /// A connection or a handshake has timed out. We or the other side may be overloaded, so we wait
+    /// longer for answers, and before we dial this endpoint again.
+    fn on_too_slow(&mut self, now: Monotonic, dialled: Option<Endpoint>) {
+        if !self.is_large_network() {
+            return;
+        }
+        self.patience.record_timeout(now);
+        if let Some(endpoint) = dialled {
+            let waits_ms = (OVERLOAD_WAIT_MS, self.network.clock.slot_ms);
+            self.dialler.hold_back(endpoint, now, waits_ms, &mut self.rng);
         }
     }
 
@@ -174,14 +211,34 @@ impl Peers {
             // A full node evicts somebody for each newcomer. If all of them came back at once, it
             // would do nothing but shake hands.
             if reason == Some(ByeReason::Full) && ready.is_some() {
-                self.dialler.back_off(peer.endpoint, 2 * self.network.clock.slot_ms, &mut self.rng);
+                let wait_ms = 2 * self.network.clock.slot_ms;
+                self.dialler.back_off(peer.endpoint, wait_ms, &mut self.rng);
+                if self.is_large_network() {
+                    let most_ms =
+                        if self.masternodes().next().is_some() { 4 * wait_ms } else { wait_ms };
+                    self.dialler.hold_back(
+                        peer.endpoint,
+                        ctx.now.mono,
+                        (wait_ms, most_ms),
+                        &mut self.rng,
+                    );
+                }
             }
+        }
+        if reason == Some(ByeReason::Timeout) && !peer.is_probe && (peer.masternode || peer.dialled)
+        {
+            self.on_too_slow(ctx.now.mono, peer.is_direct_dial().then_some(peer.endpoint));
         }
     }
 
     /// Whether our last dial found that this member runs, but has no room for us.
     pub(crate) fn is_full(&self, member: &PublicKey) -> bool {
         self.with_key(member).is_none() && self.dialler.was_full(member)
+    }
+
+    /// Whether a member of the dial list has turned us out for lack of room.
+    pub(crate) fn has_met_full_member(&self) -> bool {
+        self.dial_list().any(|key| self.is_full(&key))
     }
 
     /// The members that we dial in this round and are not connected with, and why not.
@@ -232,11 +289,15 @@ impl Peers {
         }
     }
 
-    /// How many masternodes of our dial list are connected, whoever dialled, and how many of them
-    /// share this tip.
+    pub(crate) fn has_substitute(&self) -> bool {
+        self.peers.values().any(|peer| peer.is_substitute)
+    }
+
+    /// How many masternodes of our dial list and substitutes are connected, whoever dialled, and how
+    /// many of them share this tip.
     pub(crate) fn count_sharing_tip(&self, tip: &Point) -> (u32, u32) {
         let mut counts = (0, 0);
-        for peer in self.peers.values().filter(|peer| peer.on_dial_list) {
+        for peer in self.peers.values().filter(|peer| peer.on_dial_list || peer.is_substitute) {
             counts.0 += 1;
             counts.1 += u32::from(peer.tip.is_some_and(|theirs| theirs.point == *tip));
         }

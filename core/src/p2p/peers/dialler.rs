@@ -29,6 +29,10 @@
 //! Most outages are over within seconds. So in a small network, where each member may be needed, a
 //! trusted endpoint is dialled every second during the first minute in which it fails.
 //!
+//! In a large public network most ports are closed, so a failed dial is no sign of trouble. Once a
+//! member of the dial list or a substitute is connected, trusted endpoints are dialled *slowly*: the
+//! wait doubles up to three minutes. A candidate for a substitute is dialled only once.
+//!
 //! The network is *split* if nobody whom we can ask reaches a third of the members. Having few
 //! connections does not show that: behind a closed port it is normal.
 //!
@@ -99,6 +103,8 @@ pub(crate) struct Connections<'a> {
     pub is_split: bool,
     /// Whether we are a member of a network in which every two members connect.
     pub is_small_network: bool,
+    /// Whether the network is large and public, and somebody whom we chose is connected.
+    pub expects_closed_ports: bool,
     /// Whether we want no new connection with a key: it is connected without a detour or relay,
     /// banned, or our own.
     pub is_unwanted: &'a dyn Fn(&PublicKey) -> bool,
@@ -111,6 +117,10 @@ pub(crate) struct Connections<'a> {
 pub(crate) struct Dialler {
     /// The dial list of the round.
     pub list: Vec<Target>,
+    /// The members that count in place of those on the list that do not answer.
+    substitutes: Vec<Target>,
+    /// The members that are dialled once, to find substitutes.
+    candidates: Vec<Target>,
     /// Members with which we have a test in this slot.
     test_partners: Vec<Target>,
     /// The readers that we visit now (§5). They need not be members.
@@ -172,6 +182,22 @@ impl Dialler {
         (self.list, self.extra_targets, self.close_old_targets_at) =
             (list, extra_targets, Some(rotate_at));
         self.forget_unused();
+    }
+
+    pub(crate) fn set_substitutes(&mut self, substitutes: Vec<Target>, candidates: Vec<Target>) {
+        if (&substitutes, &candidates) != (&self.substitutes, &self.candidates) {
+            (self.substitutes, self.candidates) = (substitutes, candidates);
+            self.forget_unused();
+        }
+    }
+
+    /// Whether a dial has ended at each known endpoint of a target, and no name is still unknown.
+    pub(crate) fn has_tried(&self, key: &PublicKey) -> bool {
+        let has_ended = |it: &DialHistory| it.outcome.is_some() && it.dialled_at.is_none();
+        let mut names =
+            self.target(key).into_iter().flat_map(|it| &it.hosts).filter_map(HostPort::name);
+        names.all(|name| self.dns_cache.has_answer(name))
+            && self.endpoints_of(key).all(|it| self.attempts.get(&it).is_some_and(has_ended))
     }
 
     pub(crate) fn set_test_partners(&mut self, partners: Vec<Target>) {
@@ -293,6 +319,18 @@ impl Dialler {
             .and_modify(|it| it.set_backoff(wait_ms.max(it.backoff_ms), rng));
     }
 
+    /// Leaves an overloaded node alone, whatever the pace. The wait doubles with each time in a row,
+    /// from the first to the second of `waits_ms`.
+    pub(crate) fn hold_back(
+        &mut self,
+        endpoint: Endpoint,
+        now: Monotonic,
+        waits_ms: (u64, u64),
+        rng: &mut Rng,
+    ) {
+        self.attempts.entry(endpoint).and_modify(|it| it.hold_back(now, waits_ms, rng));
+    }
+
     /// Whether a target has closed our last connection for lack of room.
     pub(crate) fn was_full(&self, key: &PublicKey) -> bool {
         let mut attempts = self.endpoints_of(key).filter_map(|it| self.attempts.get(&it));
@@ -313,19 +351,22 @@ impl Dialler {
     }
 
     /// The connections of earlier dial lists that should be closed now. One stays for each member
-    /// of the new list that we have not reached. Otherwise a node that nobody accepts would close
-    /// its last connections.
+    /// of the new list that we have not reached, unless we have substitutes. Otherwise a node that
+    /// nobody accepts would close its last connections.
     pub(crate) fn obsolete_connections(
         &self,
         now: Monotonic,
         peers: &BTreeMap<PeerId, Peer>,
         keys: &BTreeMap<PublicKey, PeerId>,
+        expects_closed_ports: bool,
     ) -> Vec<PeerId> {
         if self.close_old_targets_at.is_none_or(|at| now < at) {
             return Vec::new();
         }
         let missing = self.list.iter().filter(|it| !keys.contains_key(&it.key)).count();
-        let needs_entry_points = self.needs_entry_points(|key| keys.contains_key(key));
+        let missing = if expects_closed_ports { 0 } else { missing };
+        let needs_entry_points =
+            !expects_closed_ports && self.needs_entry_points(|key| keys.contains_key(key));
         let is_needed = |peer: &Peer| {
             self.targets().any(|target| peer.key == Some(target.key))
                 || needs_entry_points && self.entry_points().any(|entry| entry == peer.endpoint)
@@ -368,7 +409,8 @@ impl Dialler {
             }
         }
         self.lan_neighbours.retain(|_, (_, heard_at)| now < heard_at.plus(NEIGHBOUR_TTL_MS));
-        if self.needs_entry_points(connections.is_unwanted) {
+        let is_content = connections.expects_closed_ports && !connections.is_split;
+        if !is_content && self.needs_entry_points(connections.is_unwanted) {
             next = self
                 .start_dns_lookups(
                     &self.configured_entry_points.clone(),
@@ -517,7 +559,12 @@ impl Dialler {
         let is_trusted =
             has_answered || target.trusted.contains(endpoint) || self.readers.contains(target);
         let has_just_failed = self.attempts.get(endpoint).is_some_and(DialHistory::has_just_failed);
+        let is_among = |targets: &[Target]| targets.iter().any(|it| it.key == target.key);
+        let is_awaited = is_among(&self.test_partners) || is_among(&self.readers);
+        let is_slow = connections.expects_closed_ports && !connections.is_split && !is_awaited;
         match is_trusted {
+            true if is_among(&self.candidates) && !is_awaited => DialPace::Once,
+            true if is_slow => DialPace::Slow,
             true if connections.is_small_network && has_just_failed => DialPace::Prompt,
             true if connections.members == 0 => DialPace::Eager,
             true if self.is_in_minority_partition(connections) => DialPace::Urgent,
@@ -560,7 +607,8 @@ impl Dialler {
     }
 
     fn targets(&self) -> impl Iterator<Item = &Target> {
-        self.list.iter().chain(&self.test_partners).chain(&self.extra_targets).chain(&self.readers)
+        let members = self.list.iter().chain(&self.test_partners).chain(&self.extra_targets);
+        members.chain(&self.readers).chain(&self.substitutes).chain(&self.candidates)
     }
 
     fn entry_points(&self) -> impl Iterator<Item = Endpoint> {

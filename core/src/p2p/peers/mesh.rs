@@ -44,6 +44,7 @@ use crate::types::extension::relay::{FULL_MESH_MEMBERS_MAX, RelayMessage, Ticket
 use crate::types::hash::{Hash, hash};
 use crate::types::key::PublicKey;
 use crate::types::message::ByeReason;
+use crate::types::network::Source;
 
 /// How long a member may be missing until the one with the lower key asks a relay. The other one
 /// waits twice as long, so that they seldom ask at once.
@@ -79,6 +80,8 @@ pub(crate) struct Mesh {
     /// Whether we are a member, and there are at most [`FULL_MESH_MEMBERS_MAX`]. Then all others
     /// are targets of the dialler.
     is_small_network: bool,
+    /// Whether we are one of more members than that, on a network with a PoW ledger.
+    is_large_network: bool,
     is_port_open: Option<bool>,
     /// Whether our owner pays for traffic. Then we relay for nobody.
     is_metered: bool,
@@ -130,7 +133,15 @@ impl Peers {
     /// small enough for every pair to be connected.
     pub(crate) fn set_member_count(&mut self, count: Option<usize>) -> bool {
         self.mesh.is_small_network = count.is_some_and(|count| count <= FULL_MESH_MEMBERS_MAX);
+        self.mesh.is_large_network =
+            count > Some(FULL_MESH_MEMBERS_MAX) && self.network.source == Source::Ledger;
         self.mesh.is_small_network
+    }
+
+    /// Whether we are a member of a public network in which most members never connect. There it is
+    /// normal that a dial fails.
+    pub(crate) fn is_large_network(&self) -> bool {
+        self.mesh.is_large_network
     }
 
     /// Whether we are a member of a network in which every two members connect.

@@ -18,6 +18,7 @@ use crate::types::version;
 
 use super::budget::Budget;
 use super::mesh::Relayed;
+use super::patience::PATIENCE_MAX;
 use super::{HELLO_TIMEOUT_MS, PONG_TIMEOUT_MS};
 
 /// How many of the blocks that a peer is known to hold we remember.
@@ -55,6 +56,8 @@ pub struct Peer {
     pub dials_us: bool,
     /// Whether the peer is on our dial list in this round, whichever side dialled.
     pub on_dial_list: bool,
+    /// Whether the peer counts in place of a member of the dial list that does not answer.
+    pub(crate) is_substitute: bool,
     /// Our IP address, as the peer reports it.
     pub sees_us_at: Option<IpAddr>,
     /// Whom the peer says that it trusts.
@@ -100,6 +103,7 @@ struct Activity {
     heard_at: Monotonic,
     bytes_received: u64,
     pinged_at: Monotonic,
+    their_ping_at: Monotonic,
     /// The nonce of our last ping, until the peer has answered it.
     ping_nonce: Option<u64>,
     round_trip_ms: Option<u64>,
@@ -135,6 +139,7 @@ impl Peer {
             masternode: false,
             dials_us: false,
             on_dial_list: false,
+            is_substitute: false,
             sees_us_at: None,
             trust: None,
             void_restart: None,
@@ -260,10 +265,29 @@ impl Peer {
         }
     }
 
+    /// When a peer that may only be slow times out. It gets `patience` times as long, and the wait
+    /// for its pong begins again with each other frame, up to a limit.
+    pub(super) fn stretched_deadline(&self, patience: u64) -> Monotonic {
+        let Activity { connected_since, pinged_at, heard_at, .. } = self.activity;
+        if !self.is_ready() {
+            return connected_since.plus(patience * HELLO_TIMEOUT_MS);
+        }
+        let latest = pinged_at.plus(2 * PATIENCE_MAX * PONG_TIMEOUT_MS);
+        pinged_at.max(heard_at).plus(patience * PONG_TIMEOUT_MS).min(latest)
+    }
+
     /// Records that we have sent a ping.
     pub fn pinged(&mut self, now: Monotonic, nonce: u64) {
         self.activity.ping_nonce = Some(nonce);
         self.activity.pinged_at = now;
+    }
+
+    pub(super) fn record_their_ping(&mut self, now: Monotonic) {
+        self.activity.their_ping_at = now;
+    }
+
+    pub(super) fn last_ping_either_way(&self) -> Monotonic {
+        self.activity.pinged_at.max(self.activity.their_ping_at)
     }
 
     /// Measures the round-trip time and the peer's clock from a pong. The inverted nonce says that
@@ -284,13 +308,18 @@ impl Peer {
         let possible = least - margin..=least + i128::from(round_trip) + margin;
         let is_better = |old: &i128| round_trip > USUAL_ROUND_TRIP_MS_MAX && possible.contains(old);
         let middle = least + i128::from(round_trip / 2);
-        self.activity.clock_offset = self.activity.clock_offset.filter(is_better).or(Some(middle));
+        let mut known = self.activity.clock_offset.into_iter().chain([now.wall_offset_ms()]);
+        self.activity.clock_offset = known.find(is_better).or(Some(middle));
     }
 
     /// The peer's wall clock minus our monotonic clock, in milliseconds. `None` until the first
     /// pong.
     pub fn clock(&self) -> Option<i128> {
         self.activity.clock_offset
+    }
+
+    pub(crate) fn round_trip_ms(&self) -> Option<u64> {
+        self.activity.round_trip_ms
     }
 
     /// Whether the peer's clock has a say about ours.

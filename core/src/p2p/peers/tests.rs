@@ -1,5 +1,7 @@
 //! Who may stay connected, for how long, and whom we dial when.
 
+use std::rc::Rc;
+
 use crate::contract::discovery::DialFailure;
 use crate::contract::event::{Effect, Fault, PeerId};
 use crate::contract::event_context::EventContext;
@@ -14,9 +16,10 @@ use crate::types::hash::Hash;
 use crate::types::host_port::HostPort;
 use crate::types::key::SecretKey;
 use crate::types::message::{ByeReason, Hello, Message};
+use crate::types::network::Source;
 use crate::types::rng::Rng;
 
-use super::{BAN_MS, Peer, Peers, Target};
+use super::{BAN_MS, Peer, Peers, PingTime, Target};
 
 const HELLO_TIMEOUT_MS: u64 = 10_000;
 
@@ -586,4 +589,70 @@ fn member_without_room_is_left_alone_for_a_while_and_is_missed_only_when_a_dial_
         peers.on_dial_failed(ctx, fixture::endpoint(2), DialFailure::Silent)
     });
     assert!(!test.peers.is_full(&key));
+}
+
+/// The peers of member 1 on a large public network, with member 2 connected.
+fn large_network() -> Fixture {
+    let mut test = Fixture::new(&[]);
+    let mut network = (*test.peers.network).clone();
+    network.source = Source::Ledger;
+    test.peers.network = Rc::new(network);
+    test.peers.set_member_count(Some(13));
+    test.connect(0, 2, 2, false);
+    test
+}
+
+#[test]
+fn slow_member_of_a_large_network_gets_more_time_after_each_timeout() {
+    let (mut test, mut now) = (large_network(), 0);
+    for (id, limit_ms) in [(2, 15_000), (3, 30_000), (4, 45_000)] {
+        assert_eq!(test.closed(now + limit_ms - 1, |_, peers, ctx| peers.tick(ctx)), []);
+        now += limit_ms;
+        let closed = test.closed(now, |_, peers, ctx| peers.tick(ctx));
+        assert_eq!(closed, [(id, ByeReason::Timeout)]);
+        test.connect(now, id + 1, 2, false);
+    }
+    assert_eq!(test.peers.patience(Monotonic(now + 6 * 60_000)), 1);
+}
+
+#[test]
+fn first_pong_that_was_held_up_does_not_make_our_clock_seem_wrong() {
+    let (network, disk) = (fixture::network(2, &[]), Disk::default());
+    let at = |ms| fixture::event_context(&network, ms, &disk).now;
+    for (ahead_ms, expected_ms) in [(0, 0), (60_000, 64_000)] {
+        let mut peer = Peer::new(PeerId(1), fixture::endpoint(2), true, Hash([0; 32]), at(0).mono);
+        peer.pinged(at(0).mono, 7);
+        peer.ponged(at(8_000), 7, at(8_000 + ahead_ms).wall.0);
+        assert_eq!(peer.clock_offset_ms(at(8_000)), Some(expected_ms));
+    }
+}
+
+#[test]
+fn members_of_a_coin_take_turns_and_ping_a_silent_one_as_soon_as_ever() {
+    let (test, disk) = (large_network(), Disk::default());
+    let (network, keys) = (&test.peers.network, [1, 2].map(|it| fixture::key(it).public()));
+    for running in [2, 1] {
+        let mut ends = [keys[1], keys[0]].map(|key| {
+            let mut peer = test.peers.get(PeerId(2)).unwrap().clone();
+            peer.key = Some(key);
+            peer
+        });
+        let (mut ms, mut pingers) = (0, Vec::new());
+        while ms < 120_000 {
+            let now = fixture::event_context(network, ms, &disk).now;
+            let time = PingTime::new(now, network);
+            for side in 0..running {
+                if ms == 0 || time.is_due_for(&ends[side], &keys[side]) {
+                    ends[side].pinged(now.mono, 0);
+                    ends[side].ponged(now, 0, now.wall.0);
+                    ends[1 - side].record_their_ping(now.mono);
+                    pingers.extend((ms > 0).then_some(side));
+                }
+            }
+            ms += time.next().since(now.mono);
+        }
+        let intervals = 120_000 / (network.clock.slot_ms / 2).clamp(5_000, 20_000);
+        assert!((intervals - 1..=intervals).contains(&(pingers.len() as u64)), "{pingers:?}");
+        assert!(running == 1 || pingers.windows(2).all(|it| it[0] != it[1]), "{pingers:?}");
+    }
 }

@@ -292,6 +292,6 @@ impl HolderInputs<'_> {
             true => it.address == self.address || presence.is_there(&it.public_key),
             false => it.last_round >= since && has_run(&it.address),
         });
-        heard.map(|it| it.public_key).filter(|key| presence.away(key).is_none()).collect_tree()
+        heard.map(|it| it.public_key).filter(|key| !presence.is_down(key)).collect_tree()
     }
 }

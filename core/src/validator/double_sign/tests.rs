@@ -67,8 +67,15 @@ impl Fixture {
             &SignState::default(),
             disk,
         );
-        let (built, distrust, can_hear_peers, is_behind) = (Timestamp(0), None, true, false);
-        let inputs = ListeningInputs { built, distrust, can_hear_peers, is_behind, newcomer: None };
+        let inputs = ListeningInputs {
+            built: Timestamp(0),
+            distrust: None,
+            can_hear_peers: true,
+            has_substitute: false,
+            sealed_round: None,
+            is_behind: false,
+            newcomer: None,
+        };
         Fixture { network, verifier, double_sign, signed, inputs }
     }
 
@@ -569,5 +576,20 @@ fn new_sign_state_is_proven_at_once_before_the_first_round() {
         test.inputs.built = built;
         test.look(at);
         assert_eq!(test.signed.protection == ProtectionState::Proven, proven, "{before:?} {at:?}");
+    }
+}
+
+#[test]
+fn substitutes_prove_a_sign_state_only_with_a_fresh_seal() {
+    for (sealed_round, is_proven) in [(START - 1, false), (START + 1, false), (START + 4, true)] {
+        let waiting = SignState { protection: ProtectionState::Waiting, ..SignState::default() };
+        let mut test = Fixture::new(waiting);
+        (test.inputs.can_hear_peers, test.inputs.has_substitute) = (false, true);
+        for round in START..START + 5 {
+            test.look((round, 0));
+        }
+        test.inputs.sealed_round = Some(Round(sealed_round));
+        test.look((START + 5, 0));
+        assert_eq!(test.signed.protection == ProtectionState::Proven, is_proven, "{sealed_round}");
     }
 }

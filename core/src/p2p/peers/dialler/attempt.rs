@@ -15,6 +15,8 @@ const ISOLATED_BACKOFF_MAX_MS: u64 = 10_000;
 /// The longest wait between prompt dials, and for how long after the first failure they go on.
 const PROMPT_BACKOFF_MAX_MS: u64 = 1_000;
 const PROMPT_DIALS_MS: u64 = 60_000;
+/// The longest wait between slow dials in the first hours.
+const SLOW_BACKOFF_MAX_MS: u64 = 3 * 60_000;
 /// A node that closes a connection within this time has turned us away.
 const REJECTION_MS: u64 = 2_000;
 /// After so many rejections in a row, a node is no longer dialled promptly.
@@ -43,6 +45,10 @@ pub(crate) enum DialPace {
     Urgent,
     /// The endpoint is dialled every 30 s at first, and less often the longer it fails.
     Backoff,
+    /// Each wait is as long as the endpoint has been failing, up to a few minutes.
+    Slow,
+    /// The endpoint is not dialled again after a failure.
+    Once,
     /// The endpoint is dialled only as often as its member's quota allows.
     Limited,
 }
@@ -76,6 +82,10 @@ pub(crate) struct DialHistory {
     /// The backoff before jitter, at most [`BACKOFF_MAX_MS`]. The next failure doubles it.
     pub backoff_ms: u64,
     jittered_backoff_ms: u64,
+    /// How often the node here was overloaded since the last stable connection.
+    overloads: u32,
+    /// No dial begins before this time, whatever the pace.
+    held_until: Monotonic,
 }
 
 impl DialHistory {
@@ -104,7 +114,7 @@ impl DialHistory {
         rng: &mut Rng,
     ) {
         if ready.is_some_and(|since| now.since(since) >= STABLE_CONNECTION_MS) {
-            self.backoff_ms = 0;
+            (self.backoff_ms, self.overloads) = (0, 0);
         }
         if let DialOutcome::Closed(reason) = outcome {
             let is_rejected = ready.is_none_or(|since| now.since(since) < REJECTION_MS)
@@ -122,6 +132,18 @@ impl DialHistory {
         self.jittered_backoff_ms = self.backoff_ms * 3 / 4 + rng.below(self.backoff_ms / 2);
     }
 
+    /// Records that the node here is overloaded. The wait doubles from `first_ms` to `most_ms`.
+    pub(crate) fn hold_back(
+        &mut self,
+        now: Monotonic,
+        (first_ms, most_ms): (u64, u64),
+        rng: &mut Rng,
+    ) {
+        let wait_ms = (first_ms << self.overloads.min(8)).min(most_ms);
+        self.held_until = now.plus(wait_ms - rng.below(1 + wait_ms / 4));
+        self.overloads = self.overloads.saturating_add(1);
+    }
+
     /// Whether the endpoint began to fail so recently that it may well be back in a moment.
     pub(crate) fn has_just_failed(&self) -> bool {
         self.rejections < REJECTIONS_MAX
@@ -136,6 +158,7 @@ impl DialHistory {
     /// Lets the next dial come at once.
     pub(crate) fn reset_backoff(&mut self) {
         (self.ended_at, self.backoff_ms, self.jittered_backoff_ms) = (Monotonic(0), 0, 0);
+        self.held_until = Monotonic(0);
         // Forget who answered: it may have been this node itself, at its old address.
         self.answered_by = None;
     }
@@ -180,16 +203,20 @@ impl DialHistory {
             let doubled_ms = first_ms.saturating_mul(2_u64.saturating_pow(self.same_key_streak));
             return self.ended_at.plus(doubled_ms.min(WRONG_NODE_BACKOFF_MS));
         }
-        let backoff_ms =
-            self.failing_since.map_or(0, |since| long_backoff_ms(self.ended_at.since(since)));
+        let failing_ms = self.failing_since.map_or(0, |since| self.ended_at.since(since));
+        let backoff_ms = long_backoff_ms(failing_ms);
         let capped =
             |most_ms: u64| self.jittered_backoff_ms * most_ms / self.backoff_ms.max(most_ms);
-        self.ended_at.plus(match pace {
+        self.held_until.max(self.ended_at.plus(match pace {
             DialPace::Prompt => capped(PROMPT_BACKOFF_MAX_MS),
             // After an answer we know that our own line works.
             DialPace::Eager if !self.was_full() => capped(ISOLATED_BACKOFF_MAX_MS),
             DialPace::Eager | DialPace::Urgent => self.jittered_backoff_ms,
             DialPace::Backoff => backoff_ms.max(self.jittered_backoff_ms),
+            DialPace::Slow => {
+                failing_ms.min(SLOW_BACKOFF_MAX_MS).max(backoff_ms).max(self.jittered_backoff_ms)
+            }
+            DialPace::Once => self.outcome.map_or(0, |_| DIAL_TIMEOUT_MS),
             // Spread the few dials of a quota, so that they are not all gone after four seconds.
             DialPace::Limited => match self.dial_count {
                 0 => 0,
@@ -197,7 +224,7 @@ impl DialHistory {
                 2 => 60_000,
                 3.. => backoff_ms.max(5 * 60_000),
             },
-        })
+        }))
     }
 }
 

@@ -16,6 +16,7 @@ struct Fixture {
     now: Monotonic,
     lookups: usize,
     is_small_network: bool,
+    expects_closed_ports: bool,
     rng: Rng,
 }
 
@@ -31,6 +32,7 @@ impl Fixture {
             now: Monotonic(1),
             lookups: 0,
             is_small_network: false,
+            expects_closed_ports: false,
             rng: Rng::from_text("dial"),
         }
     }
@@ -49,6 +51,7 @@ impl Fixture {
             members: self.connected.len(),
             is_split: false,
             is_small_network: self.is_small_network,
+            expects_closed_ports: self.expects_closed_ports,
             is_unwanted,
             is_in_use: &|_| false,
         };
@@ -246,4 +249,25 @@ fn member_that_keeps_hanging_up_is_not_dialled_every_second() {
         test.dialler.on_dial_ended(endpoint(2), closed, test.now, Some(test.now), &mut test.rng);
     }
     assert_eq!(test.pass(10_000), []);
+}
+
+#[test]
+fn closed_ports_of_a_large_network_are_dialled_slowly() {
+    let mut test = Fixture::new(&[3]);
+    test.expects_closed_ports = true;
+    test.dialler.configured_entry_points = vec![HostPort::Ip(endpoint(8))];
+    let dials = test.pass(60 * MINUTE);
+    let count = |number| dials.iter().filter(|it| **it == endpoint(number)).count();
+    assert!((20..=32).contains(&count(2)) && count(8) == 0, "{}", count(2));
+}
+
+#[test]
+fn overloaded_member_is_left_alone_longer_each_time_even_by_a_lonely_node() {
+    let mut test = Fixture::new(&[]);
+    test.pass(1);
+    for wait_ms in [MINUTE, 2 * MINUTE, 4 * MINUTE, 4 * MINUTE] {
+        test.dialler.hold_back(endpoint(2), test.now, (MINUTE, 4 * MINUTE), &mut test.rng);
+        assert!(!test.pass(wait_ms * 3 / 4).contains(&endpoint(2)));
+        assert!(test.pass(wait_ms / 4 + 1).contains(&endpoint(2)));
+    }
 }

@@ -1,0 +1,65 @@
+//! Finds the members of a large network that have sent no heartbeat in this round.
+//!
+//! There we search only for members whose connection has broken. So a node that has just started
+//! misses nobody, and would take all for running. Heartbeats show who is not, and cost no frame.
+
+use std::collections::BTreeMap;
+
+use crate::rules::sealed::SealedState;
+use crate::types::clock::{Monotonic, Now, Round, Slot, Timestamp};
+use crate::types::compact::CollectTree;
+use crate::types::key::PublicKey;
+use crate::types::network::Network;
+
+/// Heartbeats are sent in the first slot, and have until this one to arrive.
+const ROLL_CALL_SLOT: Slot = Slot(2);
+/// How often in a slot we look whether late heartbeats have come.
+const CHECKS_PER_SLOT: u64 = 3;
+
+/// The members whose heartbeat is missing.
+#[derive(Debug, Default)]
+pub(super) struct RollCall {
+    round: Option<Round>,
+    /// Each of them with the time until which the chain has heard it.
+    unheard: BTreeMap<PublicKey, Timestamp>,
+    next_check_at: Monotonic,
+}
+
+impl RollCall {
+    /// Since when a member has been silent, if its heartbeat is missing.
+    pub(super) fn unheard_since(&self, member: &PublicKey) -> Option<Timestamp> {
+        self.unheard.get(member).copied()
+    }
+
+    /// Takes a member off the list, since it has shown in another way that it runs.
+    pub(super) fn excuse(&mut self, member: &PublicKey) {
+        self.unheard.remove(member);
+    }
+
+    /// Brings the list up to date. Returns true once in a round, when it is made anew.
+    pub(super) fn update(
+        &mut self,
+        now: Now,
+        (state, network): (&SealedState, &Network),
+        has_heartbeat: impl Fn(&PublicKey, Round) -> bool,
+    ) -> bool {
+        let clock = &network.clock;
+        let at = clock.at(now.wall).filter(|_| now.mono >= self.next_check_at);
+        let Some((present, slot)) = at else { return false };
+        self.next_check_at = now.mono.plus(clock.slot_ms / CHECKS_PER_SLOT);
+        let round = if slot >= ROLL_CALL_SLOT { present } else { present.previous() };
+        let is_new = self.round.replace(round) != Some(round);
+        let is_silent =
+            |key: &PublicKey| !has_heartbeat(key, round) && !has_heartbeat(key, present);
+        if is_new {
+            let expected = state.heard.iter().filter(|it| state.may_send(&it.address, network));
+            let silent = expected.filter(|it| is_silent(&it.public_key));
+            self.unheard = silent
+                .map(|it| (it.public_key, clock.end_of_forging(it.last_round)))
+                .collect_tree();
+        } else {
+            self.unheard.retain(|key, _| is_silent(key));
+        }
+        is_new
+    }
+}

@@ -1,0 +1,152 @@
+//! Finds members that answer when those of the dial list do not (`docs/protocol.md` §18).
+//!
+//! Most ports of a coin's network are closed, so a dial list of eight may have no open one. The node
+//! then goes on down the ranking from which the list was drawn, which nobody can steer, until enough
+//! members answer. These *substitutes* count like the list for forging and health.
+//!
+//! Those who counted in one round are the substitutes of the next, and the oldest goes whenever a
+//! drawn member answers. So a node seldom searches, and the lottery still renews its peers.
+
+#[cfg(test)]
+mod tests;
+
+use crate::p2p::peers::{Peer, Peers};
+use crate::types::clock::Monotonic;
+use crate::types::endpoint::subnet;
+use crate::types::key::PublicKey;
+
+/// How many members should answer, unless forging needs more.
+const WANTED: usize = 4;
+/// After a full member has turned us out, we are content with this many for the rest of the round.
+/// Otherwise boards would evict each other without end where open ports are scarce.
+const WANTED_WHEN_CROWDED: usize = 2;
+/// How long the drawn members have to answer before a search begins.
+const SEARCH_DELAY_MS: u64 = 2_000;
+/// The time between two candidates. It grows fourfold each time that all have been tried.
+const CANDIDATE_GAP_MIN_MS: u64 = 250;
+const CANDIDATE_GAP_MAX_MS: u64 = 60_000;
+/// The most candidates that are dialled at once.
+const TRIALS_MAX: usize = 8;
+/// A candidate is given up after this time, even if some of its hosts are untried.
+const TRIAL_MS_MAX: u64 = 60_000;
+
+/// The substitutes of a node, and its search for more.
+#[derive(Default)]
+pub(super) struct Substitutes {
+    /// The members that have answered, oldest first. A lost one stays until it is replaced, since the
+    /// fault may be in our own line.
+    pub kept: Vec<PublicKey>,
+    /// The candidates that are being dialled, and when each is given up.
+    pub trials: Vec<(PublicKey, Monotonic)>,
+    search: Option<Search>,
+    is_crowded: bool,
+    /// Whether all candidates have been tried, and too few have answered.
+    pub is_exhausted: bool,
+}
+
+struct Search {
+    /// The candidates that are left, the next one last.
+    untried: Vec<PublicKey>,
+    /// How often we have begun to go through all candidates.
+    passes: u32,
+    next_trial_at: Monotonic,
+    was_alone: bool,
+}
+
+impl Substitutes {
+    /// Keeps those who have counted so far. Call it before the peers get a new dial list.
+    pub(super) fn begin_round(&mut self, peers: &Peers) {
+        self.kept.extend(peers.ready().filter(|it| it.on_dial_list).filter_map(|it| it.key));
+        (self.search, self.is_crowded) = (None, false);
+    }
+
+    /// When `tick` has work even if no connection changes.
+    pub(super) fn due(&self) -> Option<Monotonic> {
+        let search = self.search.as_ref()?;
+        let waits =
+            self.trials.len() >= TRIALS_MAX || search.untried.is_empty() && !self.trials.is_empty();
+        let ends = self.trials.iter().map(|(_, until)| *until);
+        ends.chain((!waits).then_some(search.next_trial_at)).min()
+    }
+
+    /// Keeps the candidates that have answered, lets surplus substitutes go, and picks the next
+    /// candidate. `needed` members must be connected for forging. `rank` lists the candidates.
+    pub(super) fn tick(
+        &mut self,
+        now: Monotonic,
+        peers: &Peers,
+        needed: usize,
+        rank: impl FnOnce() -> Vec<PublicKey>,
+    ) {
+        let wanted = WANTED.max(needed + 1).min(peers.dial_list().count());
+        let drawn = peers.ready().filter(|it| it.on_dial_list).count();
+        self.is_crowded |= self.kept.iter().any(|key| peers.is_full(key));
+        self.kept.retain(|key| !peers.is_full(key));
+        self.trials.retain(|(key, until)| {
+            let has_answered = peers.member(key).is_some();
+            self.kept.extend(has_answered.then_some(*key));
+            !has_answered && now < *until && !peers.has_tried(key)
+        });
+        let connected = drawn + self.keep_newest(peers, wanted.saturating_sub(drawn));
+        let enough = if self.is_crowded { WANTED_WHEN_CROWDED.max(needed) } else { wanted };
+        if connected >= enough.min(wanted) {
+            (self.trials, self.search, self.is_exhausted) = (Vec::new(), None, false);
+        } else {
+            self.search(now, peers, rank);
+        }
+    }
+
+    /// Keeps the `most` newest connected substitutes, one for each subnet, and fills up with lost
+    /// ones. Returns how many are connected.
+    fn keep_newest(&mut self, peers: &Peers, most: usize) -> usize {
+        let (mut stay, mut lost, mut subnets) = (Vec::new(), Vec::new(), Vec::new());
+        for key in self.kept.iter().rev().filter(|key| peers.dial_list().all(|it| it != **key)) {
+            match peers.with_key(key).map(|peer: &Peer| subnet(peer.endpoint.ip)) {
+                Some(subnet) if subnets.contains(&subnet) => {}
+                Some(subnet) => {
+                    subnets.push(subnet);
+                    stay.push(*key);
+                }
+                None if lost.contains(key) => {}
+                None => lost.push(*key),
+            }
+        }
+        let connected = stay.len().min(most);
+        self.kept = stay.into_iter().chain(lost).take(most).collect();
+        self.kept.reverse();
+        connected
+    }
+
+    fn search(&mut self, now: Monotonic, peers: &Peers, rank: impl FnOnce() -> Vec<PublicKey>) {
+        let is_alone = peers.masternodes().next().is_none();
+        // What has failed while we reached nobody says nothing about the others' ports.
+        if self.search.take_if(|it| it.was_alone && !is_alone).is_some() {
+            self.is_exhausted = false;
+        }
+        let search = self.search.get_or_insert(Search {
+            untried: Vec::new(),
+            passes: 0,
+            next_trial_at: now.plus(SEARCH_DELAY_MS),
+            was_alone: is_alone,
+        });
+        search.was_alone = is_alone;
+        if now < search.next_trial_at || self.trials.len() >= TRIALS_MAX {
+            return;
+        }
+        if search.untried.is_empty() {
+            if !self.trials.is_empty() {
+                return;
+            }
+            self.is_exhausted |= search.passes > 0;
+            search.passes += 1;
+            search.untried = rank();
+            search.untried.retain(|key| peers.dial_list().all(|it| it != *key));
+            search.untried.reverse();
+        }
+        let gap_ms =
+            (CANDIDATE_GAP_MIN_MS * peers.patience(now)) << (2 * (search.passes - 1).min(8));
+        search.next_trial_at = now.plus(gap_ms.min(CANDIDATE_GAP_MAX_MS));
+        let next = search.untried.pop().filter(|key| !self.kept.contains(key));
+        self.trials.extend(next.map(|key| (key, now.plus(TRIAL_MS_MAX))));
+    }
+}

@@ -1,0 +1,195 @@
+//! Crowds of slow boards, most of them behind closed ports.
+
+use hypernode_core::contract::event::{Answer, Request};
+use hypernode_core::internal::report::health::Health;
+use hypernode_core::types::network::Profile;
+use hypernode_core::types::rng::Rng;
+use hypernode_core::types::sign::{ProtectionState, SignState};
+use hypernode_core::types::watch::{Occasion, WatchCall};
+
+use super::stage::{READERS, SERVERS, Stage};
+use crate::honest_network::all_sealed_round;
+use crate::participants::{NetworkSpec, Participants};
+use crate::router::Router;
+use crate::traffic::Traffic;
+
+const SLOT_MS: u64 = 60_000;
+/// How many times slower than a PC a board is, and one that is starved of CPU time.
+const BOARD_SLOWDOWN: u64 = 8;
+const STARVED_SLOWDOWN: u64 = 7_000;
+
+/// A network in which all vote. The first `open` hosts have an open port.
+fn launch(seed: &str, members: usize, open: usize, forge_peers_min: u32) -> Stage {
+    let mut rng = Rng::from_text(seed);
+    let spec = NetworkSpec {
+        strangers: members - SERVERS,
+        slots: 3,
+        slot_seconds: SLOT_MS / 1_000,
+        tests_per_slot: 1,
+        forge_peers_min,
+        ledger: true,
+        profile: Some(Profile::Ledger),
+        ..NetworkSpec::new(SERVERS)
+    };
+    let participants = Participants::new(&spec, &mut rng).into_public(members, &READERS);
+    let mut stage = Stage::new(seed, participants, members, &mut rng);
+    for (index, host) in stage.world.hosts.iter_mut().enumerate() {
+        host.processor.slowdown = if index < SERVERS { 1 } else { BOARD_SLOWDOWN };
+        if index >= open {
+            host.router = [Router::Ordinary, Router::Random][rng.index(2)];
+        }
+    }
+    stage.run_rounds(4);
+    assert!((0..members).all(|host| stage.votes(host)), "{seed}");
+    stage
+}
+
+impl Stage {
+    fn reason_codes(&self, host: usize) -> Vec<String> {
+        let reasons = self.world.verdict(host).expect("it runs").reasons;
+        reasons.into_iter().map(|it| it.code).collect()
+    }
+
+    fn assert_all_are_well(&self) {
+        for host in 0..self.world.hosts.len() {
+            let verdict = self.world.verdict(host).expect("it runs");
+            assert_eq!(verdict.health, Health::Healthy, "host {host}: {:?}", verdict.reasons);
+        }
+    }
+
+    /// Runs for a while, and returns what all hosts have sent meanwhile.
+    fn measure(&mut self, ms: u64) -> Traffic {
+        self.world.traffic.fill(Traffic::default());
+        self.run_for(ms);
+        Traffic::sum(&self.world.traffic)
+    }
+
+    fn set_slowdown(&mut self, slowdown: u64) {
+        self.world.hosts.iter_mut().for_each(|host| host.processor.slowdown = slowdown);
+    }
+
+    /// Runs `hypernode watch` on these hosts, and returns when and of whom owners were told.
+    fn watch(&mut self, hosts: &[usize], ms: u64) -> Vec<(u64, usize)> {
+        let (start, mut told) = (self.world.now, Vec::new());
+        while self.world.now < start + ms {
+            for host in hosts {
+                let call = WatchCall { can_tell: true, ..WatchCall::default() };
+                let request = |call| Request::Watch(Box::new(call));
+                let answer = self.world.request_blocking(*host, request(call.clone()));
+                let Some(Answer::Watched(notices)) = answer else { continue };
+                let sent = notices.iter().map(|it| (it.member, it.occasion)).collect();
+                self.world.request_blocking(*host, request(WatchCall { sent, ..call }));
+                let alarms = notices.iter().filter(|it| it.occasion == Occasion::Away);
+                let members = alarms.filter_map(|it| self.world.participants.host_of(&it.member));
+                told.extend(members.map(|member| (self.world.now - start, member)));
+            }
+            self.run_for(5_000);
+        }
+        told
+    }
+}
+
+#[test]
+fn starved_crowd_sends_little_more_than_usual_and_seals_soon_afterwards() {
+    let mut stage = launch("starved", 100, 10, 1);
+    let round_ms = stage.round_ms();
+    let usual = stage.measure(round_ms);
+    stage.assert_all_are_well();
+    let last_sealed = stage.round();
+
+    stage.set_slowdown(STARVED_SLOWDOWN);
+    for traffic in [(); 3].map(|()| stage.measure(round_ms)) {
+        println!("{} bytes in a round, and usually {}", traffic.bytes_sent(), usual.bytes_sent());
+        assert!(traffic.bytes_sent() <= 2 * usual.bytes_sent(), "{:?}", traffic.sent);
+    }
+    assert_eq!(stage.state().round.0, last_sealed, "seals have not stopped");
+
+    stage.set_slowdown(BOARD_SLOWDOWN);
+    let fed_at = stage.world.now;
+    while (0..100).any(|host| stage.node(host).sealed_state().round.0 == last_sealed) {
+        assert!(stage.world.now < fed_at + 2 * SLOT_MS);
+        stage.run_for(1_000);
+    }
+    println!("all have a new seal after {} ms", stage.world.now - fed_at);
+    stage.run_rounds(2);
+    assert!(all_sealed_round(&stage.world, 0..100, stage.round()));
+    stage.assert_all_are_well();
+    stage.check();
+}
+
+#[test]
+fn closed_boards_stay_well_and_only_the_owner_of_a_dead_one_is_told() {
+    let mut stage = launch("alerts", 30, 6, 4);
+    let (round_ms, watchers, dead) = (stage.round_ms(), [0, 1, 2, 3], 20);
+    assert_eq!(stage.watch(&watchers, round_ms), []);
+    for _ in 0..round_ms / 10_000 {
+        assert_eq!(stage.watch(&watchers, 10_000), []);
+        stage.assert_all_are_well();
+    }
+
+    stage.world.switch_off(dead);
+    let told = stage.watch(&watchers, 2 * round_ms);
+    assert!(matches!(told[..], [(0..=90_000, host)] if host == dead), "{told:?}");
+
+    // A node that starts now has never been connected with the dead board.
+    let (late, key) = (21, stage.world.hosts[dead].public_key());
+    stage.world.restart(late, 1_000);
+    assert_eq!(stage.watch(&watchers, 3 * SLOT_MS), []);
+    let presence = stage.node(late).presence();
+    let is_down =
+        |host: &usize| presence.not_up_since(&stage.world.hosts[*host].public_key()).is_some();
+    assert_eq!(Vec::from_iter((0..30).filter(is_down)), [dead]);
+    assert_eq!(presence.away(&key), None);
+}
+
+#[test]
+fn watcher_that_has_missed_the_search_finds_the_dead_board_by_its_heartbeat() {
+    let mut stage = launch("roll call", 20, 5, 1);
+    let (round_ms, watcher, dead) = (stage.round_ms(), 3, 15);
+    assert_eq!(stage.watch(&[watcher], 2 * round_ms), []);
+    [watcher, dead].into_iter().for_each(|host| stage.world.switch_off(host));
+    stage.run_for(3 * SLOT_MS);
+    stage.world.start_at(watcher, stage.world.now);
+    let told = stage.watch(&[watcher], round_ms);
+    assert!(matches!(told[..], [(_, host)] if host == dead), "{told:?}");
+}
+
+#[test]
+fn boards_say_that_the_network_has_too_few_open_ports() {
+    for (needed, code) in [(1, "few_open_ports"), (4, "network_full")] {
+        let mut stage = launch("few ports", 16, 6, needed);
+        for host in SERVERS..16 {
+            stage.world.hosts[host].router = Router::Random;
+            stage.world.restart(host, 1_000);
+        }
+        stage.run_for(2 * SLOT_MS);
+        for codes in (SERVERS..16).map(|host| stage.reason_codes(host)) {
+            let has = |code: &str| codes.iter().any(|it| it == code);
+            assert!(has(code) && !has("few_peers"), "{codes:?}");
+        }
+    }
+}
+
+#[test]
+fn cloned_card_signs_only_with_substitutes_that_bring_seals() {
+    let mut stage = launch("island", 40, 4, 1);
+    let (hub, clones) = (3, [30, 31, 32, 33, 34]);
+    let island = Vec::from_iter((0..40).map(|it| usize::from(it == hub || clones.contains(&it))));
+    stage.world.partition(&island, true);
+    for host in clones {
+        stage.world.restart(host, 1_000);
+        stage.world.hosts[host].router = Router::Random;
+        let disk = &mut stage.world.hosts[host].disk;
+        disk.signed = SignState { protection: ProtectionState::Waiting, ..disk.signed };
+    }
+    let is_proven = |stage: &Stage, host: usize| {
+        stage.world.hosts[host].disk.signed.protection == ProtectionState::Proven
+    };
+    stage.run_rounds(5);
+    for host in clones {
+        assert!(stage.node(host).connected_members().count() > 0 && !is_proven(&stage, host));
+    }
+    stage.world.heal_partition(&island);
+    stage.run_rounds(4);
+    assert!(clones.iter().all(|host| is_proven(&stage, *host)));
+}
