@@ -1,18 +1,19 @@
 //! Statistics of each member over a period of rounds: presence, blocks and test results.
 
 use super::wallet::AddressBook;
-use std::cell::LazyCell;
+use std::cell::{LazyCell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 
 use hypernode_core::contract::pruned;
-use hypernode_core::contract::tables::{self, Reader};
-use hypernode_core::internal::registry::leavers::{self, Leaver};
+use hypernode_core::contract::tables::{self, Reader, Table};
+use hypernode_core::internal::registry::leavers::{self, Departures, Leaver};
 use hypernode_core::rules::figures::{Figures, MemberFigures};
 use hypernode_core::rules::registry::Registry;
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::Round;
+use hypernode_core::types::codec;
 use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::name::Name;
@@ -87,7 +88,7 @@ impl FiguresDocument {
     ) -> Option<FiguresDocument> {
         let (from, last, before, after) = read_counters(db, network, from, to)?;
         let Figures { rounds, members } = after.since(&before);
-        let founders = founders(network);
+        let counted = CountedRounds::new(db, network, (from, last), rounds);
         let members = members.iter().map(|member| {
             let entry = state.registered(&member.address);
             let reward =
@@ -95,7 +96,7 @@ impl FiguresDocument {
             FigureDocument {
                 name: state.name_of(&member.address),
                 reward,
-                ..FigureDocument::new(db, &founders, member, rounds, (from, last))
+                ..FigureDocument::new(member, counted.of_member(member, last))
             }
         });
         Some(FiguresDocument { from, to: last, rounds, members: members.collect() })
@@ -110,13 +111,13 @@ impl PeriodDocument {
         db: &dyn Reader,
         (network, ledger): (&Network, &Registry),
         (asked_from, to): (Round, Round),
+        departures: &mut Departures,
     ) -> Option<PeriodDocument> {
         let (from, last, before, _) = read_counters(db, network, asked_from, to)?;
         let has_both_ends = leavers::is_sealed_with(db, to, last)
             && (asked_from <= network.first_round
                 || leavers::is_sealed_with(db, asked_from.previous(), from.previous()));
-        let founders = founders(network);
-        let exact = leavers::of_period(db, network, (from, last), &before);
+        let exact = departures.read_period(db, network, (from, last), &before);
         let by_days = exact.is_none() || !has_both_ends || pruned::is_round_below(db, from);
         let period =
             exact.or_else(|| leavers::of_pruned_period(db, network, (from, last), &before))?;
@@ -129,15 +130,15 @@ impl PeriodDocument {
             if network.source != Source::Ledger || entry.since > 0 {
                 return reward_address(network, entry);
             }
-            reward_address(network, first_registry.iter().find(|it| it.address == entry.address)?)
+            reward_address(network, leavers::find_entry(&first_registry, &entry.address)?)
         };
+        let counted = CountedRounds::new(db, network, (from, last), rounds);
         let document = |figures: &MemberFigures, entry: Option<&Registered>, until: Round| {
             let reward = entry.and_then(find_reward);
-            let rounds = rounds.min(counted_rounds(db, from.previous(), from, until));
             FigureDocument {
                 name: entry.and_then(|entry| entry.name),
                 reward: reward.map(|reward| ledger.text_of(&reward)),
-                ..FigureDocument::new(db, &founders, figures, rounds, (from, until))
+                ..FigureDocument::new(figures, counted.of_member(figures, until))
             }
         };
         let members = members.iter().map(|it| document(it, period.entries.get(&it.address), last));
@@ -185,31 +186,59 @@ impl PeriodDocument {
     }
 }
 
-/// How many rounds from the first to the last count in the figures: on a quiet network only the
-/// beats do. `sealed` is a sealed round just before them.
-fn counted_rounds(db: &dyn Reader, sealed: Round, first: Round, last: Round) -> u64 {
-    let all = last.next().0.saturating_sub(first.0);
-    let before = tables::counted_rounds_from(db, sealed).filter(|(round, _)| *round < first);
-    let readings = before.zip(tables::counted_rounds_from(db, last));
-    readings.map_or(all, |((_, before), (_, after))| after.saturating_sub(before)).min(all)
+/// Finds how many rounds of a period count for each member. Only rounds with a block do, and on a
+/// quiet network only the beats.
+struct CountedRounds<'a> {
+    db: &'a dyn Reader,
+    network: &'a Network,
+    period: (Round, Round),
+    /// How many rounds of the whole period count.
+    rounds: u64,
+    founders: OnceCell<BTreeSet<Address>>,
+    /// The answers of [`tables::counted_rounds_from`]. Each takes a row that has all members.
+    readings: RefCell<BTreeMap<Round, Option<(Round, u64)>>>,
+}
+
+impl<'a> CountedRounds<'a> {
+    fn new(db: &'a dyn Reader, network: &'a Network, period: (Round, Round), rounds: u64) -> Self {
+        let (founders, readings) = Default::default();
+        CountedRounds { db, network, period, rounds, founders, readings }
+    }
+
+    /// The rounds of the period in which this was a member, up to `until`.
+    fn of_member(&self, member: &MemberFigures, until: Round) -> u64 {
+        let (from, last) = self.period;
+        let up_to_end =
+            if until == last { self.rounds } else { self.between(from.previous(), from, until) };
+        // An admission takes effect after its round, and the next round is already planned by then.
+        let admitted = member.since.next().next();
+        let is_founder =
+            || self.founders.get_or_init(|| founders(self.network)).contains(&member.address);
+        let first = if admitted > from && is_founder() { member.since } else { admitted };
+        let since_start =
+            if first <= from { self.rounds } else { self.between(member.since, first, until) };
+        self.rounds.min(up_to_end).min(since_start)
+    }
+
+    /// How many rounds from the first to the last count. `sealed` is a sealed round before them.
+    fn between(&self, sealed: Round, first: Round, last: Round) -> u64 {
+        let length = |(first, last): (Round, Round)| last.next().0.saturating_sub(first.0);
+        let all = length((first, last));
+        if self.rounds == length(self.period) {
+            return all;
+        }
+        let mut readings = self.readings.borrow_mut();
+        let mut read = |round| {
+            *readings.entry(round).or_insert_with(|| tables::counted_rounds_from(self.db, round))
+        };
+        let ends = read(sealed).filter(|(round, _)| *round < first).zip(read(last));
+        ends.map_or(all, |((_, before), (_, after))| after.saturating_sub(before)).min(all)
+    }
 }
 
 impl FigureDocument {
-    /// A member's figures, without name and reward address, for `rounds` rounds of a period.
-    fn new(
-        db: &dyn Reader,
-        founders: &BTreeSet<Address>,
-        member: &MemberFigures,
-        rounds: u64,
-        (from, last): (Round, Round),
-    ) -> FigureDocument {
-        // An admission takes effect after its round, and the next round is already planned by then.
-        let first = member.since.0 + 2 * u64::from(!founders.contains(&member.address));
-        // Most members have joined before the period, and need no look-up.
-        let of_rounds = match Round(first) <= from {
-            true => rounds,
-            false => rounds.min(counted_rounds(db, member.since, Round(first), last)),
-        };
+    /// A member's figures, without name and reward address, for `of_rounds` rounds of a period.
+    fn new(member: &MemberFigures, of_rounds: u64) -> FigureDocument {
         FigureDocument {
             name: None,
             address: member.address.to_string(),
@@ -260,4 +289,97 @@ fn founders(network: &Network) -> BTreeSet<Address> {
 /// lost.
 fn reward_address(network: &Network, entry: &Registered) -> Option<PowAddress> {
     Some(entry.reward).filter(|it| network.source == Source::Ledger && *it != PowAddress([0; 28]))
+}
+
+/// A database whose figures have only some of the members. Each row is read and decoded once, so
+/// many questions about a few members cost little more in a large network than in a small one.
+pub(super) struct FiguresOfFew<'a> {
+    db: &'a dyn Reader,
+    members: BTreeSet<Address>,
+    /// The rows of figures, by the key from which they were looked for.
+    rows: RefCell<BTreeMap<Vec<u8>, Option<Row>>>,
+}
+
+/// The key and the value of a row.
+type Row = (Vec<u8>, Vec<u8>);
+
+impl<'a> FiguresOfFew<'a> {
+    pub(super) fn new(db: &'a dyn Reader, members: BTreeSet<Address>) -> Self {
+        FiguresOfFew { db, members, rows: RefCell::default() }
+    }
+}
+
+impl Reader for FiguresOfFew<'_> {
+    fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
+        self.db.get(table, key)
+    }
+
+    fn next(&self, table: Table, from: &[u8]) -> Option<Row> {
+        if table != Table::Figures {
+            return self.db.next(table, from);
+        }
+        let read = || {
+            let (key, value) = self.db.next(table, from)?;
+            let mut figures: Figures = codec::decode_start(&value).ok()?;
+            figures.members.retain(|it| self.members.contains(&it.address));
+            Some((key, codec::encode(&figures)))
+        };
+        self.rows.borrow_mut().entry(from.to_vec()).or_insert_with(read).clone()
+    }
+
+    fn last(&self, table: Table) -> Option<Row> {
+        self.db.last(table)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    /// A reading in each round, with a block in every second one. It counts how often it is read.
+    #[derive(Default)]
+    struct Readings(Cell<u32>);
+
+    impl Reader for Readings {
+        fn get(&self, _: Table, _: &[u8]) -> Option<Vec<u8>> {
+            None
+        }
+
+        fn next(&self, _: Table, from: &[u8]) -> Option<Row> {
+            self.0.set(self.0.get() + 1);
+            let rounds = u64::from_be_bytes(from.try_into().ok()?) / 2;
+            Some((from.to_vec(), codec::encode(&Figures { rounds, members: members() })))
+        }
+
+        fn last(&self, _: Table) -> Option<Row> {
+            None
+        }
+    }
+
+    fn members() -> Vec<MemberFigures> {
+        (0..50).map(|it| MemberFigures::new(Address([it; 25]), Round(20))).collect()
+    }
+
+    #[test]
+    fn members_that_joined_together_share_their_reads() {
+        let (network, period) = (Network::main(), (Round(11), Round(30)));
+        for (rounds, of_member, reads) in [(10, 5, 2), (20, 9, 0)] {
+            let db = Readings::default();
+            let counted = CountedRounds::new(&db, &network, period, rounds);
+            assert!(members().iter().all(|it| counted.of_member(it, Round(30)) == of_member));
+            assert_eq!(db.0.get(), reads);
+        }
+    }
+
+    #[test]
+    fn figures_of_few_members_are_read_once() {
+        let (db, member) = (Readings::default(), members()[7]);
+        let few = FiguresOfFew::new(&db, BTreeSet::from([member.address]));
+        for _ in 0..3 {
+            assert_eq!(tables::figures_from(&few, Round(8)).unwrap().1.members, [member]);
+        }
+        assert_eq!(db.0.get(), 1);
+    }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use hypernode_core::contract::event::step::IntendedRegistration;
 use hypernode_core::contract::tables::Reader;
+use hypernode_core::internal::registry::leavers::Departures;
 use hypernode_core::internal::registry::ledger::LedgerExtract;
 use hypernode_core::internal::report::holder::HolderStatus;
 use hypernode_core::internal::report::turns::TurnOutcome;
@@ -113,19 +114,24 @@ impl MasternodeDocument {
 
 impl SharesDocument {
     /// Reads the shares. `day` counts days since 1970.
-    pub(crate) fn read(db: &dyn Reader, node: &Node, network: &Network, day: u64) -> Self {
+    pub(crate) fn read(
+        db: &dyn Reader,
+        (node, network): (&Node, &Network),
+        day: u64,
+        departures: &mut Departures,
+    ) -> Self {
         let start_of = |day: u64| {
             network.clock.first_round_from(Timestamp(day * DAY_MS)).max(network.first_round)
         };
-        let read = |from| PeriodShare::read(db, node, network, from);
+        let mut read = |from| PeriodShare::read(db, (node, network), from, departures);
         let joined = node.sealed_state().figures.of(&node.address()).map(|it| it.since.next());
-        let since = |first_day: u64| {
+        let mut since = |first_day: u64| {
             read(start_of(first_day)).or_else(|| {
                 // A node that has jumped to a recent seal has no figures from before that.
                 let later: BTreeSet<Round> =
                     (first_day..=day).map(start_of).chain(joined).collect_tree();
                 let mut share =
-                    later.range(start_of(first_day).next()..).copied().find_map(read)?;
+                    later.range(start_of(first_day).next()..).copied().find_map(&mut read)?;
                 share.message += &format!(" This counts only from round {}.", share.from);
                 Some(share)
             })
@@ -141,9 +147,15 @@ impl SharesDocument {
 }
 
 impl PeriodShare {
-    fn read(db: &dyn Reader, node: &Node, network: &Network, from: Round) -> Option<PeriodShare> {
+    fn read(
+        db: &dyn Reader,
+        (node, network): (&Node, &Network),
+        from: Round,
+        departures: &mut Departures,
+    ) -> Option<PeriodShare> {
         let to = Some(node.sealed_state().round).filter(|to| from <= *to)?;
-        let period = PeriodDocument::read(db, (network, node.ledger().registry()), (from, to))?;
+        let ledger = node.ledger().registry();
+        let period = PeriodDocument::read(db, (network, ledger), (from, to), departures)?;
         let from = Some(period.figures.from).filter(|from| *from <= to)?;
         let (payees, address) = (period.into_payees(), node.address().to_string());
         let own = |count: fn(&FigureDocument) -> u64| -> u64 {

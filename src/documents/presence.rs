@@ -12,10 +12,11 @@ use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::{DAY_MS, Now, Round, Slot, Timestamp};
+use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::network::Network;
 use serde::Serialize;
 
-use super::figures::FiguresDocument;
+use super::figures::{FiguresDocument, FiguresOfFew};
 use super::outages::fraction;
 use super::overview::{SHOWN_MEMBERS_MAX, name_or_short_address};
 
@@ -81,6 +82,11 @@ impl DaysDocument {
         now: Now,
     ) -> DaysDocument {
         let state = node.sealed_state();
+        let own = node.address();
+        let is_shown =
+            |(at, it): &(usize, &Registered)| *at < SHOWN_MEMBERS_MAX || it.address == own;
+        let listed = || state.members().enumerate().filter(is_shown).map(|it| it.1);
+        let db = &FiguresOfFew::new(db, listed().map(|it| it.address).collect_tree());
         let first_day = (now.wall.0 / DAY_MS + 1).saturating_sub(SHOWN_DAYS);
         let days: Vec<Timestamp> =
             (first_day..first_day + SHOWN_DAYS).map(|day| Timestamp(day * DAY_MS)).collect();
@@ -94,13 +100,8 @@ impl DaysDocument {
         let month = figures(days[0], now.wall);
         let shown = state.figures.members.len().clamp(1, SHOWN_MEMBERS_MAX);
         let lookups = COUNTER_READS_PER_SEARCH_MAX / shown / state.figures.members.len().max(1);
-        let own = node.address();
-        let is_shown =
-            |(at, it): &(usize, &Registered)| *at < SHOWN_MEMBERS_MAX || it.address == own;
         let view = OutageView::new(node, line);
-        let histories =
-            view.histories(now, state.members().enumerate().filter(is_shown).map(|it| it.1));
-        let members = histories.map(|(member, history)| {
+        let members = view.histories(now, listed()).map(|(member, history)| {
             let address = member.address.to_string();
             let of = |figures: &Option<FiguresDocument>| {
                 figures.as_ref()?.members.iter().find(|it| it.address == address).cloned()

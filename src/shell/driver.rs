@@ -145,7 +145,9 @@ pub(crate) async fn drive_node(
     control: Receiver<Control>,
 ) -> Result<AfterStop, RunError> {
     let mut driver = Driver::start(&mut launch, reload, &executor, control)?;
-    log::info!("uses at most {} MiB of memory", launch.bounds.bytes() >> 20);
+    let unless =
+        launch.settings.ledger.as_ref().map_or("", |_| ", unless its health says ledger_large");
+    log::info!("uses at most {} MiB of memory{unless}", launch.bounds.bytes() >> 20);
     launch.settings.http_port().map_or(Ok(()), |port| driver.open_http_port(port))?;
     driver.service_manager.ready();
     driver.apps.start(&executor, &driver.api.service.handle, launch.store, launch.fallback_worker);

@@ -365,7 +365,8 @@ pub fn conflict_key(index: u64) -> Vec<u8> {
 pub fn figures_from(db: &dyn Reader, round: Round) -> Option<(Round, Figures)> {
     let (key, value) = db.next(Table::Figures, &round.0.to_be_bytes())?;
     let sealed = Round(u64::from_be_bytes(key.try_into().ok()?));
-    Some((sealed, parse(&value)?))
+    // `parse` would encode all counters again. We wrote them ourselves, so they are canonical.
+    Some((sealed, codec::decode_start(&value).ok()?))
 }
 
 /// Like [`figures_from`], but reads only [`Figures::rounds`], and not the counters of each member.
@@ -419,9 +420,14 @@ pub fn seal(db: &dyn Reader, index: u64) -> Option<StoredSeal> {
     parse(&db.get(Table::Seals, &index_key(index))?)
 }
 
-/// The first seal from an index on. Pruning leaves gaps.
-pub(crate) fn first_seal_from(db: &dyn Reader, index: u64) -> Option<StoredSeal> {
-    parse(&db.next(Table::Seals, &index_key(index))?.1)
+/// The checkpoint of a seal, without decoding its signatures and lists.
+pub(crate) fn checkpoint(db: &dyn Reader, index: u64) -> Option<Checkpoint> {
+    codec::decode_start(&db.get(Table::Seals, &index_key(index))?).ok()
+}
+
+/// The checkpoint of the first seal from an index on. Pruning leaves gaps.
+pub(crate) fn first_checkpoint_from(db: &dyn Reader, index: u64) -> Option<Checkpoint> {
+    codec::decode_start(&db.next(Table::Seals, &index_key(index))?.1).ok()
 }
 
 /// The registry as a seal had it, and the index of the seal that brought it. `None` while it was
@@ -586,7 +592,7 @@ impl Reader for Overlay<'_> {
 pub(crate) fn round_seals(db: &dyn Reader, mut from: u64) -> impl Iterator<Item = StoredSeal> {
     std::iter::from_fn(move || {
         loop {
-            let stored = first_seal_from(db, from)?;
+            let stored: StoredSeal = parse(&db.next(Table::Seals, &index_key(from))?.1)?;
             let found = stored.checkpoint();
             if !found.is_quick() {
                 from = found.index.max(from).checked_add(1)?;
@@ -599,18 +605,15 @@ pub(crate) fn round_seals(db: &dyn Reader, mut from: u64) -> impl Iterator<Item 
 
 /// The index of the last round seal at or before `index`. After pruning it may be any missing seal.
 pub fn round_seal_up_to(db: &dyn Reader, index: u64) -> u64 {
-    let quick = seal(db, index).filter(|it| it.checkpoint().is_quick());
-    quick.map_or(index, |it| {
-        end_of_quick_seals(db, it.checkpoint(), u64::checked_sub).saturating_sub(1)
-    })
+    let quick = checkpoint(db, index).filter(Checkpoint::is_quick);
+    quick.map_or(index, |it| end_of_quick_seals(db, &it, u64::checked_sub).saturating_sub(1))
 }
 
 /// Finds the first or last index of the quick seals of one round. `go` gives the direction. There
 /// can be thousands of them, all consecutive, so this is an exponential search (§19).
 fn end_of_quick_seals(db: &dyn Reader, quick: &Checkpoint, go: fn(u64, u64) -> Option<u64>) -> u64 {
     let is_in_run = |index: &u64| {
-        let found = seal(db, *index).map(|it| *it.checkpoint());
-        found.is_some_and(|it| it.is_quick() && it.round == quick.round)
+        checkpoint(db, *index).is_some_and(|it| it.is_quick() && it.round == quick.round)
     };
     let (mut end, mut step) = (quick.index, 1);
     while step > 0 {

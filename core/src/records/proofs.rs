@@ -56,13 +56,12 @@ pub(crate) fn first_seal_covering(
     let (mut low, mut high) = (1, last);
     while low < high {
         let middle = low.midpoint(high);
-        match tables::first_seal_from(db, middle)?.checkpoint().height >= height {
+        match tables::first_checkpoint_from(db, middle)?.height >= height {
             true => high = middle,
             false => low = middle + 1,
         }
     }
-    Some(*tables::first_seal_from(db, low)?.checkpoint())
-        .filter(|it| it.height >= height && it.index <= last)
+    tables::first_checkpoint_from(db, low).filter(|it| it.height >= height && it.index <= last)
 }
 
 /// The entry of a member in the registry of a seal, if it has a name there.

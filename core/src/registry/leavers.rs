@@ -2,21 +2,34 @@
 //!
 //! The seal at which a member leaves has no figures of it. The reading before that seal has all but
 //! its last rounds, and those are counted from the blocks.
+//!
+//! A reading, a registry and a round's blocks each grow with the network. So all members that leave
+//! with one seal are counted in one pass. A large network also changes with almost every seal, so
+//! [`Departures`] remembers what was found, and the next question reads only the newer seals.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 use crate::contract::pruned::{self, Floor};
-use crate::contract::tables::{self, Reader};
+use crate::contract::tables::{self, Reader, StoredSeal, Table};
 use crate::rules::figures::{Figures, MemberFigures};
 use crate::rules::heard::{EarlierSeals, has_strict_shares};
 use crate::rules::sealed::{Anchor, genesis_state};
 use crate::types::address::Address;
 use crate::types::checkpoint::{Checkpoint, Registered};
 use crate::types::clock::{Height, Round};
+use crate::types::codec;
 use crate::types::compact::{CollectTree, CompactSort};
 use crate::types::network::Network;
 use crate::types::point::Point;
-use crate::types::tx::Tx;
+
+/// The most spans and leavers together that are remembered.
+const REMEMBERED_MAX: usize = 4_096;
+/// The most memory of [`Departures`].
+pub const DEPARTURES_BYTES: usize = REMEMBERED_MAX * size_of::<Leaver>();
+/// How many decoded rows of each kind are kept. A span needs the seals at both ends of a change.
+const RECENT_ROWS: usize = 3;
 
 /// Who was a member in a period of rounds, and what each did in it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -42,6 +55,24 @@ pub struct Leaver {
     pub until: Round,
 }
 
+/// Who has left between one change of the registry and the next, as far as earlier questions have
+/// found that out.
+#[derive(Default)]
+pub struct Departures {
+    /// By the index of the seal that ends the span with a new registry.
+    spans: BTreeMap<u64, Span>,
+    /// The seal that ends the newest span. While it is stored, no earlier seal was replaced.
+    newest: Option<Checkpoint>,
+}
+
+/// The seals after `begin`, up to a later one. Only the last of them may change the registry.
+#[derive(Clone)]
+struct Span {
+    begin: u64,
+    /// Their figures count from the start of the membership, and so fit every period.
+    leavers: Vec<Leaver>,
+}
+
 /// The members of the rounds from `from` to the seal of `to`. `before` holds the counters at the
 /// start. `None` if a seal or a block is missing.
 pub fn of_period(
@@ -50,30 +81,67 @@ pub fn of_period(
     (from, to): (Round, Round),
     before: &Figures,
 ) -> Option<Period> {
-    let seals = StoredSeals { db, network };
-    let start = if from <= network.first_round { 0 } else { seal_index_of(db, from.previous())? };
-    let mut end = seal_index_of(db, to)?;
-    let mut after = seals.counters_at(end)?;
-    let members = after.members.iter().map(|member| member.address).collect_tree();
-    let (entries, figures) = (seals.newest_registry_entries(end, members)?, after.since(before));
-    let mut period = Period { entries, figures, leavers: Vec::new() };
-    // Members join only when the registry changes. So the counters at those seals and at the start
-    // name every member of the period.
-    while end > start {
-        let begin = seals.registry_seal_index(end - 1)?.max(start);
-        let earlier = seals.counters_at(begin)?;
-        for member in
-            earlier.members.iter().filter(|member| !continues_counters(&after, member, begin))
+    Departures::default().read_period(db, network, (from, to), before)
+}
+
+impl Departures {
+    /// Like [`of_period`], but reads no span of seals that it remembers.
+    pub fn read_period(
+        &mut self,
+        db: &dyn Reader,
+        network: &Network,
+        (from, to): (Round, Round),
+        before: &Figures,
+    ) -> Option<Period> {
+        let seals = StoredSeals::new(db, network);
+        let start =
+            if from <= network.first_round { 0 } else { seal_index_of(db, from.previous())? };
+        let mut end = seal_index_of(db, to)?;
+        // Payouts must be equal on all nodes, so what is pruned must not count from memory.
+        if pruned::is_round_below(db, from)
+            || self.newest.is_some_and(|it| tables::checkpoint(db, it.index) != Some(it))
         {
-            let gone = first_index(begin + 1, end, |index| {
-                Some(!continues_counters(&seals.counters_at(index)?, member, begin))
-            })?;
-            period.leavers.push(seals.final_figures_of_leaver(member.address, gone, before)?);
+            *self = Departures::default();
         }
-        period.leavers.extend(seals.reward_address_changes(end, &after, before)?);
-        (end, after) = (begin, earlier);
+        let after = seals.counters_at(end)?;
+        let members = after.members.iter().map(|member| member.address).collect_tree();
+        let (entries, figures) =
+            (seals.newest_registry_entries(end, members)?, after.since(before));
+        let mut period = Period { entries, figures, leavers: Vec::new() };
+        while end > start {
+            let span = self.span_up_to(&seals, start, end)?;
+            let in_period = |it: Leaver| Leaver { figures: done_since(it.figures, before), ..it };
+            period.leavers.extend(span.leavers.into_iter().map(in_period));
+            end = span.begin;
+        }
+        Some(period.split_repeated_members())
     }
-    Some(period.split_repeated_members())
+
+    /// The span that ends with the seal `end`, and begins at `start` or later.
+    fn span_up_to(&mut self, seals: &StoredSeals, start: u64, end: u64) -> Option<Span> {
+        if let Some(known) = self.spans.get(&end).filter(|it| it.begin >= start) {
+            return Some(known.clone());
+        }
+        let changed_at = seals.registry_seal_index(end - 1)?;
+        let begin = changed_at.max(start);
+        let mut span = Span { begin, leavers: seals.leavers_between(begin, end)? };
+        let last = seals.seal(end)?;
+        if last.registry_at == end {
+            span.leavers.extend(seals.reward_address_changes(end)?);
+            if begin == changed_at {
+                self.remember(*last.checkpoint(), span.clone());
+            }
+        }
+        Some(span)
+    }
+
+    fn remember(&mut self, end: Checkpoint, span: Span) {
+        self.newest = self.newest.filter(|it| it.index > end.index).or(Some(end));
+        self.spans.insert(end.index, span);
+        while self.spans.values().map(|it| 1 + it.leavers.len()).sum::<usize>() > REMEMBERED_MAX {
+            self.spans.pop_first();
+        }
+    }
 }
 
 /// Whether `sealed` is known to be the first round from `round` on that has a seal. If not, a
@@ -86,7 +154,7 @@ pub fn is_sealed_with(db: &dyn Reader, round: Round, sealed: Round) -> bool {
 /// The first registry that a seal has put in place of the founders', or the first daily one if that
 /// seal is pruned. `None` while the founders' is in force.
 pub fn first_sealed_registry(db: &dyn Reader) -> Option<Vec<Registered>> {
-    let last = tables::last_seal(db).ok()??.checkpoint().index;
+    let last = last_seal_index(db)?;
     let has_registry = |index| Some(tables::seal(db, index)?.registry_at > 0);
     let lowest = Some(Floor::of(db).seal).filter(|it| has_registry(*it) == Some(false));
     let first = first_index(lowest.unwrap_or(1), last, has_registry);
@@ -107,13 +175,21 @@ impl Period {
         let parts = self.leavers.iter_mut().map(|leaver| &mut leaver.figures);
         for part in parts.chain(&mut self.figures.members) {
             if let Some(earlier) = paid.insert((part.address, part.since), *part) {
-                let [now, earlier] =
-                    [*part, earlier].map(|it| Figures { rounds: 0, members: vec![it] });
-                *part = now.since(&earlier).members[0];
+                *part = done_since(*part, &Figures { rounds: 0, members: vec![earlier] });
             }
         }
         self
     }
+}
+
+/// What a member's counters have gained since an earlier reading.
+fn done_since(member: MemberFigures, earlier: &Figures) -> MemberFigures {
+    Figures { rounds: 0, members: vec![member] }.since(earlier).members[0]
+}
+
+/// A member's entry in a registry, which is sorted by address.
+pub fn find_entry<'a>(registry: &'a [Registered], address: &Address) -> Option<&'a Registered> {
+    registry.get(registry.binary_search_by(|it| it.address.cmp(address)).ok()?)
 }
 
 /// Whether `reading` continues the counters that a member had at the seal `earlier`. A member that
@@ -122,60 +198,130 @@ fn continues_counters(reading: &Figures, member: &MemberFigures, earlier: u64) -
     reading.of(&member.address).is_some_and(|it| earlier == 0 || it.since == member.since)
 }
 
+/// The rows of one kind that were used last, by the index of their seal.
+struct Recent<T>(RefCell<Vec<(u64, Rc<T>)>>);
+
+impl<T> Recent<T> {
+    fn new() -> Recent<T> {
+        Recent(RefCell::default())
+    }
+
+    fn get(&self, index: u64, read: impl FnOnce() -> Option<T>) -> Option<Rc<T>> {
+        let mut rows = self.0.borrow_mut();
+        let row = match rows.iter().position(|(it, _)| *it == index) {
+            Some(at) => rows.remove(at).1,
+            None => Rc::new(read()?),
+        };
+        rows.truncate(RECENT_ROWS - 1);
+        rows.insert(0, (index, Rc::clone(&row)));
+        Some(row)
+    }
+}
+
 /// The stored seals, with genesis as number 0.
 struct StoredSeals<'a> {
     db: &'a dyn Reader,
     network: &'a Network,
+    seals: Recent<StoredSeal>,
+    readings: Recent<Figures>,
+    registries: Recent<Vec<Registered>>,
 }
 
-impl StoredSeals<'_> {
-    /// Works out the final figures of a member that has left. `gone` is the first seal without it.
-    fn final_figures_of_leaver(
-        &self,
-        address: Address,
-        gone: u64,
-        before: &Figures,
-    ) -> Option<Leaver> {
-        let entry =
-            self.newest_registry_entries(gone - 1, BTreeSet::from([address]))?.remove(&address)?;
-        let mut figures = *self.counters_at(gone - 1)?.since(before).of(&address)?;
+impl<'a> StoredSeals<'a> {
+    fn new(db: &'a dyn Reader, network: &'a Network) -> StoredSeals<'a> {
+        let (seals, readings, registries) = (Recent::new(), Recent::new(), Recent::new());
+        StoredSeals { db, network, seals, readings, registries }
+    }
+
+    /// Those who have left with the seals after `begin`, up to `end`. Members join only when the
+    /// registry changes, so the counters at `begin` name all of them.
+    fn leavers_between(&self, begin: u64, end: u64) -> Option<Vec<Leaver>> {
+        let is_gone =
+            |reading: &Figures, it: &MemberFigures| !continues_counters(reading, it, begin);
+        let (after, earlier) = (self.counters_at(end)?, self.counters_at(begin)?);
+        let mut open = Vec::from_iter(earlier.members.iter().filter(|it| is_gone(&after, it)));
+        let (mut leavers, mut gone) = (Vec::new(), begin);
+        while !open.is_empty() {
+            gone = first_index(gone + 1, end, |index| {
+                let reading = self.counters_at(index)?;
+                Some(open.iter().any(|it| is_gone(&reading, it)))
+            })?;
+            let reading = self.counters_at(gone)?;
+            let (left, later): (Vec<&MemberFigures>, _) =
+                open.into_iter().partition(|it| is_gone(&reading, it));
+            leavers
+                .extend(self.final_figures(left.iter().map(|it| it.address).collect_tree(), gone)?);
+            open = later;
+        }
+        Some(leavers)
+    }
+
+    /// Works out the final figures of members that have left. `gone` is the first seal without them.
+    fn final_figures(&self, members: BTreeSet<Address>, gone: u64) -> Option<Vec<Leaver>> {
+        let entries = self.newest_registry_entries(gone - 1, members.clone())?;
+        let (reading, seal) = (self.counters_at(gone - 1)?, last_round_seal_up_to(self.db, gone)?);
         let above =
             if gone == 1 { Height(0) } else { last_round_seal_up_to(self.db, gone - 1)?.height };
-        let seal = last_round_seal_up_to(self.db, gone)?;
-        let is_strict = has_strict_shares(self.network);
-        let (mut rounds, mut earlier_seals) = (BTreeSet::new(), None);
         // Only beats, the rounds in which every member must be heard, count for the figures.
-        let beats =
-            self.counters_at(gone)?.rounds.saturating_sub(self.counters_at(gone - 1)?.rounds);
-        for height in (above.0 + 1..=seal.height.0).map(Height).take_while(|_| beats > 0) {
+        let beats = self.counters_at(gone)?.rounds.saturating_sub(reading.rounds);
+        let work = self.count_work(&members, above, if beats > 0 { seal.height } else { above })?;
+        let registry = self.registry_in_force(gone - 1)?;
+        let leaver = |address: &Address| {
+            let (entry, mut figures) = (*entries.get(address)?, *reading.of(address)?);
+            let (rounds, blocks) = work.get(address).map_or((0, 0), |it| (it.rounds, it.blocks));
+            let rounds = beats.min(rounds);
+            figures.rounds += rounds;
+            figures.blocks += blocks;
+            figures.slots += blocks;
+            if !has_strict_shares(self.network) || find_entry(&registry, address) == Some(&entry) {
+                figures.shares += rounds * u64::from(entry.weight);
+            }
+            Some(Leaver { entry, figures, until: seal.round })
+        };
+        members.iter().map(leaver).collect()
+    }
+
+    /// In how many rounds these members were heard in the blocks from above one height up to
+    /// another, and how many of the blocks they forged. Those who did neither are left out.
+    fn count_work(
+        &self,
+        members: &BTreeSet<Address>,
+        above: Height,
+        last: Height,
+    ) -> Option<BTreeMap<Address, Work>> {
+        let mut work: BTreeMap<Address, Work> = BTreeMap::new();
+        let mut earlier_seals = None;
+        for height in (above.0 + 1..=last.0).map(Height) {
             let point = Point { height, hash: tables::main_hash(self.db, height)? };
             let header = tables::header(self.db, &point)?.header.header;
-            let has_forged =
-                !header.is_further() && self.network.address_of(&header.forger) == address;
             let earlier = match earlier_seals {
                 Some((round, seals)) if round == header.round => seals,
-                _ if is_strict => self.seals_of_block(Height(height.0 - 1))?,
+                _ if has_strict_shares(self.network) => {
+                    self.seals_of_block(Height(height.0 - 1))?
+                }
                 _ => EarlierSeals::only(header.seal),
             };
             earlier_seals = Some((header.round, earlier));
-            let is_own = |message: &Tx| {
-                message.sender_address(self.network) == address
-                    && earlier.is_heard_by(message, header.seal, self.network)
-            };
-            let is_new = !rounds.contains(&header.round);
-            if has_forged || is_new && tables::body(self.db, &point)?.iter().any(is_own) {
-                rounds.insert(header.round);
+            let forger = self.network.address_of(&header.forger);
+            if !header.is_further() && members.contains(&forger) {
+                let work = work.entry(forger).or_default();
+                work.mark_heard(header.round);
+                work.blocks += u64::from(self.network.clock.is_forging(header.slot));
             }
-            let counts = self.network.clock.is_forging(header.slot);
-            figures.blocks += u64::from(has_forged && counts);
-            figures.slots += u64::from(has_forged && counts);
+            let is_heard = |it| work.get(it).is_some_and(|it| it.heard_in == Some(header.round));
+            if members.iter().all(is_heard) {
+                continue;
+            }
+            for message in tables::body(self.db, &point)? {
+                let sender = message.sender_address(self.network);
+                if members.contains(&sender)
+                    && earlier.is_heard_by(&message, header.seal, self.network)
+                {
+                    work.entry(sender).or_default().mark_heard(header.round);
+                }
+            }
         }
-        let rounds = beats.min(rounds.len() as u64);
-        figures.rounds += rounds;
-        if !is_strict || self.registry_of(self.registry_seal_index(gone - 1)?)?.contains(&entry) {
-            figures.shares += rounds * u64::from(entry.weight);
-        }
-        Some(Leaver { entry, figures, until: seal.round })
+        Some(work)
     }
 
     /// The seals whose tags count in the round after the block at this height.
@@ -196,29 +342,32 @@ impl StoredSeals<'_> {
         Some(EarlierSeals { named: block.header.header.seal, anchor })
     }
 
-    /// The registry that the seal of this index has brought.
-    fn registry_of(&self, index: u64) -> Option<Vec<Registered>> {
-        match index {
+    fn seal(&self, index: u64) -> Option<Rc<StoredSeal>> {
+        // `tables::seal` would encode it again, to check a form that we wrote ourselves.
+        let read =
+            || codec::decode_start(&self.db.get(Table::Seals, &tables::index_key(index))?).ok();
+        self.seals.get(index, read)
+    }
+
+    fn registry_in_force(&self, index: u64) -> Option<Rc<Vec<Registered>>> {
+        let at = self.registry_seal_index(index)?;
+        self.registries.get(at, || match at {
             0 => Some(genesis_state(self.network).registry),
-            _ => Some(tables::registry_at(self.db, index)?.1),
-        }
+            _ => self.seal(at)?.seal.registry.clone(),
+        })
     }
 
     /// The members to whom a seal has given another reward address, with their old entries. Anybody
     /// can register a node that was unregistered, and must not get what it has earned before.
-    fn reward_address_changes(
-        &self,
-        index: u64,
-        reading: &Figures,
-        before: &Figures,
-    ) -> Option<Vec<Leaver>> {
-        if self.registry_seal_index(index)? != index {
-            return Some(Vec::new());
-        }
-        let earlier = self.counters_at(index - 1)?;
-        let staying =
-            earlier.members.iter().filter(|it| continues_counters(reading, it, index - 1));
-        let staying: BTreeSet<Address> = staying.map(|it| it.address).collect_tree();
+    fn reward_address_changes(&self, index: u64) -> Option<Vec<Leaver>> {
+        let (reading, earlier) = (self.counters_at(index)?, self.counters_at(index - 1)?);
+        let registries = [self.registry_in_force(index - 1)?, self.registry_in_force(index)?];
+        let may_have_changed = |member: &&MemberFigures| {
+            let [old, new] = registries.each_ref().map(|it| find_entry(it, &member.address));
+            (old.is_none() || old != new) && continues_counters(&reading, member, index - 1)
+        };
+        let staying: BTreeSet<Address> =
+            earlier.members.iter().filter(may_have_changed).map(|it| it.address).collect_tree();
         let (old, new) = (
             self.newest_registry_entries(index - 1, staying.clone())?,
             self.newest_registry_entries(index, staying)?,
@@ -226,28 +375,27 @@ impl StoredSeals<'_> {
         let changed = old
             .into_values()
             .filter(|it| new.get(&it.address).is_some_and(|new| new.reward != it.reward));
-        let (done, until) = (reading.since(before), last_round_seal_up_to(self.db, index)?.round);
+        let until = last_round_seal_up_to(self.db, index)?.round;
         changed
-            .map(|entry| Some(Leaver { entry, figures: *done.of(&entry.address)?, until }))
+            .map(|entry| Some(Leaver { entry, figures: *reading.of(&entry.address)?, until }))
             .collect()
     }
 
     /// The counters of all members at a seal.
-    fn counters_at(&self, index: u64) -> Option<Figures> {
-        if tables::round_seal_up_to(self.db, index) > 0 {
+    fn counters_at(&self, index: u64) -> Option<Rc<Figures>> {
+        self.readings.get(index, || match last_round_seal_up_to(self.db, index) {
             // A node that has jumped may fetch the seals that it skipped, but never their readings.
-            let round = last_round_seal_up_to(self.db, index)?.round;
-            let (found, figures) = tables::figures_from(self.db, round)?;
-            return (found == round).then_some(figures);
-        }
-        let founders = genesis_state(self.network).registry.into_iter();
-        let zero = |hn: Registered| MemberFigures::new(hn.address, self.network.first_round);
-        Some(Figures { rounds: 0, members: founders.map(zero).collect() })
+            Some(Checkpoint { round, .. }) => {
+                tables::figures_from(self.db, round).filter(|it| it.0 == round).map(|it| it.1)
+            }
+            None => (tables::round_seal_up_to(self.db, index) == 0)
+                .then(|| counters_at_genesis(self.network)),
+        })
     }
 
     /// The index of the seal that brought the registry which is in force at a seal.
     fn registry_seal_index(&self, index: u64) -> Option<u64> {
-        if index == 0 { Some(0) } else { Some(tables::seal(self.db, index)?.registry_at) }
+        if index == 0 { Some(0) } else { Some(self.seal(index)?.registry_at) }
     }
 
     /// The newest entries of these members, up to a seal.
@@ -258,10 +406,10 @@ impl StoredSeals<'_> {
     ) -> Option<BTreeMap<Address, Registered>> {
         let mut found = BTreeMap::new();
         loop {
-            let at = self.registry_seal_index(index)?;
-            let registry = self.registry_of(at)?;
-            let fitting = registry.into_iter().filter(|hn| wanted.remove(&hn.address));
-            found.extend(fitting.map(|hn| (hn.address, hn)));
+            let (at, registry) = (self.registry_seal_index(index)?, self.registry_in_force(index)?);
+            wanted.retain(|address| {
+                find_entry(&registry, address).map(|it| found.insert(*address, *it)).is_none()
+            });
             if wanted.is_empty() || at == 0 {
                 return Some(found);
             }
@@ -270,12 +418,39 @@ impl StoredSeals<'_> {
     }
 }
 
+/// What a member did in the blocks of its last seal.
+#[derive(Default)]
+struct Work {
+    rounds: u64,
+    /// The last of those rounds.
+    heard_in: Option<Round>,
+    blocks: u64,
+}
+
+impl Work {
+    fn mark_heard(&mut self, round: Round) {
+        self.rounds += u64::from(self.heard_in.replace(round) != Some(round));
+    }
+}
+
+fn counters_at_genesis(network: &Network) -> Figures {
+    let founders = genesis_state(network).registry.into_iter();
+    let zero = |hn: Registered| MemberFigures::new(hn.address, network.first_round);
+    Figures { rounds: 0, members: founders.map(zero).collect() }
+}
+
+fn last_seal_index(db: &dyn Reader) -> Option<u64> {
+    codec::decode_start(&db.last(Table::Seals)?.1).ok().map(|it: Checkpoint| it.index)
+}
+
 /// The index of the first round seal of this round or a later one. `None` if that may be pruned.
 fn seal_index_of(db: &dyn Reader, round: Round) -> Option<u64> {
-    let from = |index: u64| tables::first_seal_from(db, index).map(|stored| *stored.checkpoint());
-    let last = tables::last_seal(db).ok()??.checkpoint().index;
-    let first = first_index(1, last, |index| Some(from(index)?.round >= round))?;
+    let from = |index: u64| tables::first_checkpoint_from(db, index);
+    let first = first_index(1, last_seal_index(db)?, |index| Some(from(index)?.round >= round))?;
     let found = from(first).filter(|it| it.index == first || it.round == round)?;
+    if !found.is_quick() {
+        return Some(found.index);
+    }
     tables::round_seals(db, found.index).next().map(|stored| stored.checkpoint().index)
 }
 
@@ -294,7 +469,8 @@ fn first_index(mut low: u64, mut high: u64, holds: impl Fn(u64) -> Option<bool>)
 
 /// The last round seal up to an index. Quick seals change no figures.
 fn last_round_seal_up_to(db: &dyn Reader, index: u64) -> Option<Checkpoint> {
-    tables::seal(db, tables::round_seal_up_to(db, index)).map(|stored| *stored.checkpoint())
+    let own = tables::checkpoint(db, index).filter(|it| !it.is_quick());
+    own.or_else(|| tables::checkpoint(db, tables::round_seal_up_to(db, index)))
 }
 
 /// Like [`of_period`], for a period whose seals are pruned. Only one reading per day is left, so a
@@ -312,7 +488,7 @@ pub fn of_pruned_period(
     let (mut period, mut last) = (Period::default(), (start, Figures::default()));
     if is_first {
         period.entries.extend(by_address(genesis_state(network).registry));
-        last.1 = StoredSeals { db, network }.counters_at(0)?;
+        last.1 = counters_at_genesis(network);
     }
     for (round, seal) in stops {
         let (until, earlier) = last;
@@ -364,3 +540,6 @@ fn sample_rounds(db: &dyn Reader, start: Round, to: Round) -> BTreeMap<Round, Op
     }
     stops
 }
+
+#[cfg(test)]
+mod tests;

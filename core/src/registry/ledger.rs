@@ -35,8 +35,9 @@ use serde::{Deserialize, Serialize};
 use super::growth::Growth;
 use crate::contract::ledger_news::{LedgerFault, LedgerNews};
 use crate::contract::status::{LedgerState, LedgerStatus, RegistryMismatch};
+use crate::rules::balances::Balances;
 use crate::rules::registration::IpRule;
-use crate::rules::registry::{Applied, Change, Registry, Scope, Undo, sealable};
+use crate::rules::registry::{Applied, BALANCE_BYTES, Change, Registry, Scope, Undo, sealable};
 use crate::rules::registry_cutoff::RegistryCutoff;
 use crate::types::checkpoint::Registered;
 use crate::types::clock::{Round, Timestamp};
@@ -76,13 +77,13 @@ struct JournalEntry {
 /// What is saved for the next start: the state after the newest block below the journal. It is only
 /// a cache, so one in the format of another release is ignored.
 #[derive(Serialize, Deserialize)]
-struct Summary {
+struct Summary<B = Balances> {
     /// Digest of the parameters that decide who is registered. The summary is ignored if they have
     /// changed.
     rules: Hash,
     /// The newest block that the summary includes.
     block: PowBlockRef,
-    balances: Vec<(PowAddress, i128)>,
+    balances: B,
     registered: Vec<Registered>,
     /// The texts of `Bis1` addresses.
     address_texts: Vec<String>,
@@ -161,20 +162,22 @@ impl LedgerFollower {
     }
 
     /// The summary to save for the next start. `None` while the journal reaches down to the start
-    /// of the ledger.
+    /// of the ledger, and if the summary would be too long to be read again.
     pub fn summary(&self) -> Option<Vec<u8>> {
         let block = self.block_below_journal?;
-        let mut registry = self.registry.clone();
-        self.journal.iter().rev().for_each(|entry| registry.undo(&entry.undo));
+        let registry = &self.registry;
+        if registry.address_count() > SUMMARY_BYTES_MAX / size_of::<PowAddress>() {
+            return None;
+        }
         let summary = Summary {
             rules: rules_digest(registry.scope(), &self.network),
             block,
-            balances: registry.balances().collect(),
-            registered: registry.by_owner().copied().collect(),
+            balances: registry.balances_before(self.journal.iter().map(|entry| &entry.undo)),
+            registered: self.registered_at(block.height).into_values().collect(),
             address_texts: registry.address_texts().cloned().collect(),
             history: self.history.save(block.height),
         };
-        Some(codec::encode(&summary))
+        Some(codec::encode(&summary)).filter(|it| it.len() <= SUMMARY_BYTES_MAX)
     }
 
     /// The newest block that was applied. The ledger's reader continues after it.
@@ -388,6 +391,22 @@ impl LedgerFollower {
             proposed,
         })
     }
+}
+
+/// A warning if a follower takes more memory than was planned for it. It must know every balance,
+/// and anybody can pay a little to new addresses.
+pub fn describe_excess_memory(follower: &LedgerFollower, planned_bytes: u64) -> Option<String> {
+    let journal = follower.journal.iter().map(|entry| entry.undo.memory_bytes());
+    let bytes = (follower.registry.memory_bytes() + journal.sum::<usize>()) as u64;
+    (bytes > planned_bytes).then(|| {
+        format!(
+            "the ledger has {} addresses with coins, and takes about {} MiB of memory where {} MiB \
+             are planned. Each further address takes {BALANCE_BYTES} bytes",
+            follower.registry.address_count(),
+            bytes.div_ceil(1 << 20),
+            planned_bytes >> 20
+        )
+    })
 }
 
 /// Digest of all parameters that decide who is registered.

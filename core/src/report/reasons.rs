@@ -249,6 +249,9 @@ const REASONS: &[ReasonKind] = &[
     warning("registration_differs", "The rewards go to another address")
         .when("the registered owner or reward address is not the one that you have given")
         .alerts_at_once(),
+    warning("registry_full", "This board waits for a place")
+        .when("the node is registered, but [the network is full](../use/pow-ledger.md#if-the-network-is-full)")
+        .alerts(),
     warning("not_heard", "This board earns nothing")
         .when("two heartbeats in a row have not [counted](../use/pow-ledger.md#turns-and-shares)")
         .alerts(),
@@ -263,6 +266,11 @@ const REASONS: &[ReasonKind] = &[
             "the node's ledger is unreadable or has stopped growing, or its readers' ledgers have",
         )
         .alerts(),
+    suggestion("ledger_large", "The coin's ledger takes much memory")
+        .when("the balances in the node's ledger take [more memory than planned](limits.md#a-pow-ledger)")
+        .advice("Make sure that this machine has memory to spare, or move the ledger to a larger one.")
+        .alerts()
+        .local(),
     warning("registry_stuck", "The list of members is stuck")
         .when(
             "no majority of the [readers](../protocol/25-readers.md#readers) agrees, or six seals \

@@ -12,6 +12,11 @@
 //! no slower than a single map for everything would be.
 
 use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::de::{SeqAccess, Visitor};
+use serde::ser::SerializeSeq;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::types::pow::PowAddress;
 
@@ -25,7 +30,19 @@ pub(crate) struct Balances {
     shards: Vec<BTreeMap<PowAddress, i128>>,
 }
 
+/// Balances as they were before some changes. They are stored like [`Balances`], without a copy.
+pub(crate) struct EarlierBalances<'a> {
+    pub now: &'a Balances,
+    /// By how many units each balance has grown since.
+    pub grown: Balances,
+}
+
 impl Balances {
+    /// How many addresses have a balance.
+    pub(crate) fn len(&self) -> usize {
+        self.shards.iter().map(BTreeMap::len).sum()
+    }
+
     /// The balance of an address.
     pub(crate) fn get(&self, address: &PowAddress) -> i128 {
         let map = self.shards.get(shard_index(address));
@@ -48,6 +65,60 @@ impl Balances {
     /// All balances that are not zero, sorted by address.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (PowAddress, i128)> + '_ {
         self.shards.iter().flatten().map(|(address, units)| (*address, *units))
+    }
+}
+
+impl EarlierBalances<'_> {
+    /// All balances that were not zero, sorted by address.
+    fn iter(&self) -> impl Iterator<Item = (PowAddress, i128)> + '_ {
+        let (mut now, mut grown) = (self.now.iter().peekable(), self.grown.iter().peekable());
+        let merged = std::iter::from_fn(move || {
+            let address = [now.peek(), grown.peek()].into_iter().flatten().map(|it| it.0).min()?;
+            let [now, grown] = [&mut now, &mut grown]
+                .map(|list| list.next_if(|it| it.0 == address).map_or(0, |it| it.1));
+            Some((address, now - grown))
+        });
+        merged.filter(|(_, units)| *units != 0)
+    }
+}
+
+impl Serialize for EarlierBalances<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut list = serializer.serialize_seq(Some(self.iter().count()))?;
+        self.iter().try_for_each(|balance| list.serialize_element(&balance))?;
+        list.end()
+    }
+}
+
+impl Serialize for Balances {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        EarlierBalances { now: self, grown: Balances::default() }.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Balances {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Balances, D::Error> {
+        deserializer.deserialize_seq(Balances::default())
+    }
+}
+
+/// Reads a list straight into the maps, so that it is never held twice.
+impl<'de> Visitor<'de> for Balances {
+    type Value = Balances;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a list of balances")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(mut self, mut list: A) -> Result<Balances, A::Error> {
+        while let Some((address, units)) = list.next_element()? {
+            // Adding a second amount could overflow.
+            if self.get(&address) != 0 {
+                return Err(serde::de::Error::custom("an address is listed twice"));
+            }
+            self.add(&address, units);
+        }
+        Ok(self)
     }
 }
 
@@ -77,6 +148,24 @@ fn shard_index(address: &PowAddress) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::types::codec;
+
+    #[test]
+    fn earlier_balances_are_stored_as_a_plain_list() {
+        let list = |all: &[(u8, i128)]| {
+            Vec::from_iter(all.iter().map(|it| (PowAddress([it.0; 28]), it.1)))
+        };
+        let now = Balances::from_iter(list(&[(2, 5), (3, 7), (5, 1)]));
+        let grown = Balances::from_iter(list(&[(1, -4), (2, 2), (3, 7), (6, -9)]));
+        let (bytes, earlier) = (
+            codec::encode(&EarlierBalances { now: &now, grown }),
+            list(&[(1, 4), (2, 3), (5, 1), (6, 9)]),
+        );
+        assert_eq!(bytes, codec::encode(&earlier));
+        assert_eq!(codec::decode(&bytes, 999), Ok(Balances::from_iter(earlier)));
+        let twice = codec::encode(&list(&[(1, i128::MAX), (1, i128::MAX)]));
+        assert!(codec::decode::<Balances>(&twice, 999).is_err());
+    }
 
     #[test]
     fn balances_are_sorted_by_address_and_zero_ones_are_dropped() {

@@ -20,7 +20,7 @@ use std::net::Ipv4Addr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::rules::balances::Balances;
+use crate::rules::balances::{Balances, EarlierBalances};
 use crate::rules::registration::{IpRule, Registration, Removal, Terms, Verdict};
 use crate::types::address::Address;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered};
@@ -32,6 +32,11 @@ use crate::types::pow::{AddressForms, COIN, Order, OrderKind, PowAddress, PowBlo
 pub const COLLATERAL: i128 = DEFAULT_COLLATERAL as i128;
 /// The highest weight of a masternode, however much its owner holds.
 pub const WEIGHT_MAX: u8 = 3;
+
+/// The memory for the balance of one address, in a map whose nodes are half full.
+pub(crate) const BALANCE_BYTES: usize = 90;
+/// About how much memory a registration takes, or the text of an address.
+const ENTRY_BYTES: usize = 300;
 
 /// The parameters that decide which rows of the ledger register or remove a masternode.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,6 +91,13 @@ pub struct Applied {
     pub verdicts: Vec<Verdict>,
     /// Masternodes dropped because their owner holds too little, sorted by owner.
     pub dropped: Vec<Registered>,
+}
+
+impl Undo {
+    /// About how much memory the lists take.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        size_of_val(&*self.balance_deltas) + size_of_val(&*self.changes)
+    }
 }
 
 impl Coin {
@@ -148,16 +160,16 @@ impl Registry {
         balances: impl IntoIterator<Item = (PowAddress, i128)>,
         registered: impl IntoIterator<Item = Registered>,
     ) -> Option<Registry> {
-        Registry::new(scope).with_entries(balances, registered)
+        Registry::new(scope).with_entries(balances.into_iter().collect(), registered)
     }
 
     /// Fills an empty registry. `None` if two masternodes share what only one may have.
     pub(crate) fn with_entries(
         mut self,
-        balances: impl IntoIterator<Item = (PowAddress, i128)>,
+        balances: Balances,
         registered: impl IntoIterator<Item = Registered>,
     ) -> Option<Registry> {
-        self.balances = balances.into_iter().collect();
+        self.balances = balances;
         for entry in registered {
             let is_free = !self.by_owner.contains_key(&entry.owner)
                 && !self.owners.contains_key(&entry.address)
@@ -220,6 +232,26 @@ impl Registry {
     /// All balances that are not zero, in units.
     pub fn balances(&self) -> impl Iterator<Item = (PowAddress, i128)> + '_ {
         self.balances.iter()
+    }
+
+    /// The balances before the newest blocks, whose changes these are.
+    pub(crate) fn balances_before<'a>(
+        &self,
+        newest: impl Iterator<Item = &'a Undo>,
+    ) -> EarlierBalances<'_> {
+        let grown = newest.flat_map(|it| &it.balance_deltas).copied().collect();
+        EarlierBalances { now: &self.balances, grown }
+    }
+
+    /// How many addresses have a balance.
+    pub(crate) fn address_count(&self) -> usize {
+        self.balances.len()
+    }
+
+    /// About how much memory this takes. Nothing but the coin's fees limits that.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.balances.len() * BALANCE_BYTES
+            + (self.by_owner.len() + self.address_texts.len() + self.preimages.len()) * ENTRY_BYTES
     }
 
     /// The balance of a PoW address, in units.

@@ -42,7 +42,8 @@ const HEIGHTLESS_ROWS_MAX: usize = 10_000;
 /// these texts, so a longer one is no damage. It is too long for any order, and to read many such
 /// would hold up the node for seconds.
 const FREE_TEXT_BYTES_MAX: usize = 2 * DATA_MAX;
-/// The peak memory for reading and summarising a million rows (`docs/performance.md`).
+/// The memory that is planned for a ledger. It is enough for Bismuth's million rows
+/// (`docs/performance.md`). A ledger that takes more gives the health reason `ledger_large`.
 pub const MEMORY_BYTES: u64 = 32 * 1024 * 1024;
 /// How many heights one query covers, at first and at most, and how long it should take.
 const HEIGHTS_PER_QUERY_INITIAL: u64 = 64;
@@ -166,6 +167,10 @@ fn to_fault(error: rusqlite::Error) -> LedgerFault {
         Some(ErrorCode::CannotOpen | ErrorCode::PermissionDenied | ErrorCode::ReadOnly) => {
             LedgerFault::Missing(error.to_string())
         }
+        Some(ErrorCode::TooBig) => LedgerFault::Damaged(format!(
+            "an address, an amount or a hash in it has more than {} KiB",
+            access::ROW_BYTES_MAX / 1024
+        )),
         Some(ErrorCode::Unknown) => LedgerFault::Foreign(shown(&error.to_string())),
         _ => LedgerFault::Damaged(shown(&error.to_string())),
     }

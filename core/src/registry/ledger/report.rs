@@ -43,7 +43,8 @@ impl LedgerExtract {
             Some((owner, coins)) => Some((*owner, units_of_decimal(coins)?)),
             None => None,
         };
-        let registry = Registry::of(network).with_entries(balance, self.registered.clone())?;
+        let registry = Registry::of(network)
+            .with_entries(balance.into_iter().collect(), self.registered.clone())?;
         Some(registry.with_address_texts(&self.address_texts))
     }
 }

@@ -393,3 +393,12 @@ fn ledger_is_read_again_when_the_summary_is_of_another_one() {
     assert_eq!((follower.tip(), follower.is_current()), (None, false));
     assert_eq!(follower.registry(), LedgerFollower::new(network()).registry());
 }
+
+#[test]
+fn ledger_with_more_addresses_than_planned_gives_a_warning() {
+    let faucet =
+        |count: u8| following(vec![block(1, 0, (0..count).map(|it| pay(owner(it), 1)).collect())]);
+    assert_eq!(describe_excess_memory(&faucet(50), 10_000), None);
+    let warning = describe_excess_memory(&faucet(100), 10_000).expect("they take more");
+    assert!(warning.starts_with("the ledger has 100 addresses"), "{warning}");
+}

@@ -20,7 +20,7 @@ use super::{plain, to_fault};
 use crate::shell::disk::file_io::read_up_to;
 
 /// SQLite's limit on the length of a row: enough for the two free texts and the other cells.
-const ROW_BYTES_MAX: i32 = 96 * 1024;
+pub(super) const ROW_BYTES_MAX: i32 = 96 * 1024;
 /// Where a database's header says how it is journalled, and the value for WAL.
 const JOURNAL_MODE_OFFSET: usize = 19;
 const JOURNAL_MODE_WAL: u8 = 2;

@@ -62,7 +62,9 @@ pub(crate) fn serve_member_statistics(request: &ApiRequest<'_>) -> ApiResult {
     let ledger = node.ledger().registry();
     // Finding former members means reading old seals, so it is done only on request.
     if request.query.number("left").is_some_and(|left| left > 0) {
-        let found = engine.read(|db| PeriodDocument::read(db, (network, ledger), (from, to)));
+        let found = request.service.read_with_departures(&engine, |db, departures| {
+            PeriodDocument::read(db, (network, ledger), (from, to), departures)
+        });
         let mut period = found?.ok_or_else(not_sealed)?;
         if let Some(book) = AddressBook::new((node, network), request.now(), "") {
             period.add_coin_addresses(&book);

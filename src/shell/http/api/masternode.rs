@@ -86,7 +86,9 @@ pub(super) fn describe(
     let (day, mut cache) = (request.now().wall.0 / DAY_MS, request.service.shares.borrow_mut());
     let key = (node.newest_seal(), day);
     if cache.as_ref().is_none_or(|(cached, _)| *cached != key) {
-        let shares = engine.read(|db| SharesDocument::read(db, node, engine.network(), day));
+        let shares = request.service.read_with_departures(&engine, |db, departures| {
+            SharesDocument::read(db, (node, engine.network()), day, departures)
+        });
         *cache = shares.ok().map(|shares| (key, shares));
     }
     let unknown = SharesDocument { today: None, week: None };

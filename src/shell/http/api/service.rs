@@ -4,6 +4,9 @@ use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use hypernode_core::contract::tables::Reader;
+use hypernode_core::internal::registry::leavers::Departures;
+use hypernode_core::internal::registry::ledger::describe_excess_memory;
 use hypernode_core::internal::report::health::Reason;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Height, Monotonic};
@@ -19,8 +22,9 @@ use super::login::Login;
 use super::{ApiContext, AppRoutes, NodeHandle};
 use crate::documents::SharesDocument;
 use crate::settings::value::HttpPortConfig;
+use crate::shell::disk::lmdb::StoreError;
 use crate::shell::disk::tokens::TokenFile;
-use crate::shell::disk::update_status;
+use crate::shell::disk::{ledger, update_status};
 use crate::shell::engine::Engine;
 use crate::shell::health;
 use crate::shell::health::machine::MachineHealth;
@@ -50,6 +54,7 @@ pub(crate) struct ApiState {
     pub sealed_answers: RefCell<SealedAnswers>,
     /// Our shares, with the seal and the day for which they were read.
     pub shares: RefCell<Option<((SealRef, u64), SharesDocument)>>,
+    departures: RefCell<Departures>,
     pub change: NodeChange,
     pub long_body_permits: Semaphore,
     pub apps: Vec<AppRoutes>,
@@ -87,6 +92,7 @@ impl ApiState {
             blocks: RefCell::default(),
             sealed_answers: RefCell::default(),
             shares: RefCell::default(),
+            departures: RefCell::default(),
             change: NodeChange::new(),
             long_body_permits: Semaphore::new(CONCURRENT_LONG_BODIES_MAX),
             apps,
@@ -118,6 +124,19 @@ impl ApiState {
         }
         self.history.borrow_mut().tick(&self.handle.context, now);
         self.login.iter().for_each(|login| login.tick(now));
+    }
+
+    /// Reads with the help of the leavers that earlier requests have found. If a read fails, they
+    /// are forgotten, since they may rest on it.
+    pub(super) fn read_with_departures<T>(
+        &self,
+        engine: &Engine,
+        read: impl FnOnce(&dyn Reader, &mut Departures) -> T,
+    ) -> Result<T, StoreError> {
+        let mut departures = self.departures.take();
+        let found = engine.read(|db| read(db, &mut departures))?;
+        self.departures.replace(departures);
+        Ok(found)
     }
 
     /// A future that completes at the first seal after this call.
@@ -152,6 +171,9 @@ impl ApiState {
             now,
         ));
         problems.extend(self.find_repairable_damage(&engine));
+        let excess = |node: &Node| describe_excess_memory(node.ledger(), ledger::MEMORY_BYTES);
+        let excess = engine.node().ok().and_then(excess);
+        problems.extend(excess.map(|text| Reason::new("ledger_large", text)));
         problems.extend(self.handle.address_warning.borrow().clone());
         problems.extend(self.handle.absence_causes.borrow().blocked_port.clone());
         if let Some(dir) = &self.handle.data_dir {
