@@ -124,3 +124,11 @@ fn points_near_the_prime_decode_as_in_ed25519_compact() {
 fn no_point_of_small_order_is_decoded() {
     assert!(EIGHT_TORSION.iter().all(|point| decode_point(&point.compress().0).is_none()));
 }
+
+#[test]
+fn keys_of_a_full_registry_are_decoded_once() {
+    let mut checker = BatchChecker::default();
+    let keys = (0_u32..).map(|it| PublicKey(hash("key", &[&it.to_be_bytes()]).0));
+    keys.filter_map(|key| checker.key_point(&key)).take(REGISTRY_MAX).for_each(drop);
+    assert_eq!(checker.key_points.len(), REGISTRY_MAX);
+}
