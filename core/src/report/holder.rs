@@ -28,7 +28,7 @@ use crate::homes::presence::Presence;
 use crate::registry::inquiry::LedgerView;
 use crate::rules::sealed::SealedState;
 use crate::types::address::Address;
-use crate::types::checkpoint::Registered;
+use crate::types::checkpoint::{REGISTRY_MAX, Registered};
 use crate::types::extension::inquiry::Facts;
 use crate::types::key::PublicKey;
 use crate::types::network::Network;
@@ -38,7 +38,8 @@ use crate::types::pow::{LedgerTip, PowAddress};
 pub use outlook::{LedgerFreshness, QuorumMargin, QuorumState, Turn};
 pub use stage::{RegisteredEntry, RegistrationStatus, Stage};
 pub use transaction::{
-    LeaveTransaction, RegisterTransaction, Warning, read_registration, registration_fee,
+    LeaveTransaction, NETWORK_IS_FULL, RegisterTransaction, Warning, read_registration,
+    registration_fee,
 };
 
 /// The answers for the holder of a node. In JSON, what is not known is null.
@@ -112,6 +113,11 @@ impl HolderStatus {
             let next = "Do not send the transaction yet: a refused one still costs the fee.";
             registration.next = Some(next.to_owned());
         }
+        if inputs.is_full(0) && transaction.is_some() {
+            let next = registration.next.take().filter(|_| registration.stage != Stage::NotSent);
+            let full = "The network is full, so a new registration would wait for a place.";
+            registration.next = Some(next.map_or(full.to_owned(), |it| format!("{it} {full}")));
+        }
         let mut status = HolderStatus {
             address: inputs.address.to_string(),
             register_with: inputs.network.register_command().map(str::to_owned),
@@ -140,10 +146,12 @@ impl HolderStatus {
         // A network of three is always thin. That is no news while all its voters are there.
         let is_thin =
             quorum.state == QuorumState::Thin && quorum.heard_voters < Some(quorum.voters);
+        let is_waiting = registration.cause.as_deref() == Some("registry_full");
         let texts = [
             ("registration_refused", at_stage(&[Stage::Refused])),
             ("registration_ended", at_stage(&[Stage::Ending, Stage::Ended])),
             ("registration_differs", warning(&["owner_differs", "reward_differs"])),
+            ("registry_full", is_waiting.then(|| registration.text())),
             ("not_heard", warning(&["not_heard"])),
             ("registration_moved", warning(&["ip_differs"])),
             ("row_refused", warning(&["row_refused"])),
@@ -166,6 +174,17 @@ impl HolderInputs<'_> {
             Some(view) if view.is_from_readers => AnswerSource::Readers,
             Some(_) => AnswerSource::Ledger,
             None => AnswerSource::None,
+        }
+    }
+
+    /// Whether all places are taken, apart from `own` registrations of ours that no seal has. A
+    /// board cannot ask its readers for that, and goes by the newest seal.
+    fn is_full(&self, own: usize) -> bool {
+        let registry = &self.state.registry;
+        match self.status.ledger.as_ref().filter(|_| self.view_source() == AnswerSource::Ledger) {
+            Some(ledger) => ledger.registered as usize >= REGISTRY_MAX + own,
+            // The founders' entries in genesis give way to the first registry.
+            None => registry.len() >= REGISTRY_MAX && registry[0].since > 0,
         }
     }
 
@@ -209,3 +228,6 @@ impl HolderInputs<'_> {
         self.status.sync.behind && self.status.sync.target.is_some_and(|target| target > near)
     }
 }
+
+#[cfg(test)]
+mod tests;

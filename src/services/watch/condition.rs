@@ -353,6 +353,7 @@ impl PollFindings {
         let lasting = [
             ("ledger_stale", is_unknown),
             ("row_refused", is_unknown),
+            ("registry_full", stage == Stage::Unknown),
             (
                 "registration_refused",
                 stage == Stage::Unknown || stage == Stage::Ended && is_unknown,

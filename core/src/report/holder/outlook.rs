@@ -195,6 +195,8 @@ impl HolderInputs<'_> {
     pub(super) fn quorum_margin(&self) -> QuorumMargin {
         let (status, voters) = (self.status, &self.state.voters);
         let weight: u64 = voters.iter().map(|voter| u64::from(voter.weight)).sum();
+        let present = self.heard_lately();
+        let missing_weight = self.missing_weight(&present);
         let margin = |state, message: &str| QuorumMargin {
             state,
             weight,
@@ -202,7 +204,7 @@ impl HolderInputs<'_> {
             spare_weight: None,
             voters: voters.len() as u64,
             heard_voters: None,
-            missing_weight: self.missing_weight(),
+            missing_weight,
             message: message.to_owned(),
         };
         let is_alone = status.peers.masternodes == 0 && status.peers.to_dial > 0;
@@ -217,8 +219,9 @@ impl HolderInputs<'_> {
         if status.seal.adopted == 0 {
             return margin(QuorumState::Unknown, "No round is sealed yet.");
         }
+        let heard = voters.iter().filter(|it| present.contains(&it.public_key));
         let (mute, heard): (Vec<&Voter>, Vec<&Voter>) =
-            self.heard_voters().partition(|it| self.would_not_vote(&it.public_key));
+            heard.partition(|it| self.would_not_vote(&it.public_key));
         let heard: Vec<u64> = heard.iter().map(|it| u64::from(it.weight)).collect();
         let heard_weight: u64 = heard.iter().sum();
         let spare = heard_weight.saturating_sub(2 * weight / 3 + 1);
@@ -240,7 +243,7 @@ impl HolderInputs<'_> {
             "{} of {} voters were heard lately.{mute} {outlook}{}",
             heard.len(),
             voters.len(),
-            self.missing_weight_text()
+            describe_missing_weight(missing_weight)
         );
         QuorumMargin {
             heard_weight: Some(heard_weight),
@@ -250,19 +253,12 @@ impl HolderInputs<'_> {
         }
     }
 
-    fn missing_weight(&self) -> Option<u64> {
-        let present = self.heard_lately();
+    fn missing_weight(&self, present: &BTreeSet<PublicKey>) -> Option<u64> {
         voters::missing_weight(self.network, self.state, &|key| present.contains(key))
     }
 
-    /// A sentence to append if the voters cannot change for lack of weight. It begins with a space.
     pub(super) fn missing_weight_text(&self) -> String {
-        let members = match self.missing_weight() {
-            None => return String::new(),
-            Some(1) => "one more member of weight 1 runs".to_owned(),
-            Some(weight) => format!("{weight} more members of weight 1 run"),
-        };
-        format!(" The voters change once {members}.")
+        describe_missing_weight(self.missing_weight(&self.heard_lately()))
     }
 
     fn would_not_vote(&self, voter: &PublicKey) -> bool {
@@ -270,11 +266,6 @@ impl HolderInputs<'_> {
             true => signing::why_unsigned(self.status).is_some(),
             false => (self.is_mute)(voter),
         }
-    }
-
-    fn heard_voters(&self) -> impl Iterator<Item = &Voter> {
-        let keys = self.heard_lately();
-        self.state.voters.iter().filter(move |voter| keys.contains(&voter.public_key))
     }
 
     /// The members that have shown lately that they run. In a large network we are connected with
@@ -294,4 +285,14 @@ impl HolderInputs<'_> {
         });
         heard.map(|it| it.public_key).filter(|key| presence.away(key).is_none()).collect_tree()
     }
+}
+
+/// A sentence to append if the voters cannot change for lack of weight. It begins with a space.
+fn describe_missing_weight(missing: Option<u64>) -> String {
+    let members = match missing {
+        None => return String::new(),
+        Some(1) => "one more member of weight 1 runs".to_owned(),
+        Some(weight) => format!("{weight} more members of weight 1 run"),
+    };
+    format!(" The voters change once {members}.")
 }

@@ -8,11 +8,11 @@ use std::net::Ipv4Addr;
 
 use serde::{Deserialize, Serialize};
 
-use super::{AnswerSource, HolderInputs};
+use super::{AnswerSource, HolderInputs, NETWORK_IS_FULL};
 use crate::contract::status::Standing;
 use crate::report::signing;
 use crate::rules::heard::has_strict_shares;
-use crate::types::checkpoint::Registered;
+use crate::types::checkpoint::{REGISTRY_MAX, Registered};
 use crate::types::clock::{Timestamp, words};
 use crate::types::extension::inquiry::{EndCause, Ending, Facts, RefusedRow};
 use crate::types::pow::{OrderKind, coins};
@@ -50,7 +50,7 @@ pub struct RegistrationStatus {
     pub next: Option<String>,
     /// About when `next` happens.
     pub next_at: Option<Timestamp>,
-    /// The code of the reason for a refusal or an end.
+    /// The code of the reason for a refusal or an end, or `registry_full`.
     pub cause: Option<String>,
     /// The block of the ledger that has led to this stage.
     pub height: Option<u64>,
@@ -311,6 +311,16 @@ impl HolderInputs<'_> {
         let Registered { since, weight, .. } = entry;
         let message =
             format!("The registration is in block {since} of the ledger, with weight {weight}.");
+        let answer = RegistrationStatus {
+            height: Some(*since),
+            ..self.answer(Stage::Seen, message, Some(entry))
+        };
+        if self.is_full(1) && self.has_no_place(entry) {
+            let next =
+                format!("{NETWORK_IS_FULL} Keep the node running, and do not send it again.");
+            let answer = answer.with_cause("registry_full").with_next(next, None);
+            return RegistrationStatus { title: "Waiting for a place".to_owned(), ..answer };
+        }
         let next = match self.expected_seal() {
             Some(_) => "It counts from the first seal for which that block is deep enough.",
             None if self.is_catching_up() => {
@@ -323,8 +333,13 @@ impl HolderInputs<'_> {
                      members. Do not send it again."
             }
         };
-        let answer = self.answer(Stage::Seen, message, Some(entry));
-        RegistrationStatus { height: Some(*since), ..answer.with_next(next, self.expected_seal()) }
+        answer.with_next(next, self.expected_seal())
+    }
+
+    /// Whether the newest seal is full of registrations that rank before this one.
+    fn has_no_place(&self, entry: &Registered) -> bool {
+        let earlier = |it: &&Registered| (it.since, it.address) < (entry.since, entry.address);
+        self.state.registry.iter().filter(earlier).count() >= REGISTRY_MAX
     }
 
     fn counted(&self, sealed: &Registered) -> RegistrationStatus {

@@ -17,6 +17,10 @@ use crate::types::pow::{COIN, Order, OrderKind, PowAddress, coins};
 const WITHOUT_IP: &str =
     " 0.0.0.0 stands for no IPv4 address. The node needs none to be found and to earn.";
 
+/// What a registration meets when the registry has no room.
+pub const NETWORK_IS_FULL: &str = "The network is full: it has room for 4,096 members. A further \
+    registration earns nothing until a member leaves, and earlier ones get their places first.";
+
 /// The transaction that registers this node, and whether it would be accepted. Amounts are coins.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -39,7 +43,8 @@ pub struct RegisterTransaction {
     /// What the owner lacks for weight 1, or for a weight that the fee would cost.
     pub missing: Option<String>,
     pub weight: Option<u8>,
-    /// `ok`, `no_ip`, `no_owner`, `no_reward`, `unchecked`, or the code of its refusal.
+    /// `ok`, `no_ip`, `no_owner`, `no_reward`, `unchecked`, `registry_full`, or the code of its
+    /// refusal.
     pub verdict: String,
     pub message: String,
 }
@@ -126,7 +131,12 @@ impl HolderInputs<'_> {
             verdict: String::new(),
             message: String::new(),
         };
-        let (verdict, mut message) = self.judge(&transaction);
+        let (verdict, mut message) = match self.judge(&transaction) {
+            ("ok" | "unchecked", _) if self.is_full(0) => {
+                ("registry_full", NETWORK_IS_FULL.to_owned())
+            }
+            judged => judged,
+        };
         message.extend(ip.filter(|ip| self.is_left_out(*ip)).map(|_| WITHOUT_IP));
         RegisterTransaction { verdict: verdict.to_owned(), message, ..transaction }
     }

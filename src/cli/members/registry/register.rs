@@ -6,10 +6,12 @@ use std::path::{Path, PathBuf};
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::internal::Coin;
 use hypernode_core::internal::network::begins_with_todays_rules;
+use hypernode_core::internal::report::holder::NETWORK_IS_FULL;
 use hypernode_core::internal::report::holder::{read_registration, registration_fee};
 use hypernode_core::rules::registration::{Registration, Verdict};
 use hypernode_core::rules::registry::WEIGHT_MAX;
 use hypernode_core::types::address::Address;
+use hypernode_core::types::checkpoint::REGISTRY_MAX;
 use hypernode_core::types::endpoint::is_public;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::{COIN, Order, OrderKind, coins};
@@ -86,7 +88,7 @@ struct RegisterReport {
     collateral: Vec<String>,
     /// What Bismuth takes for this transaction, in coins.
     fee: String,
-    /// `ok`, `too_early`, or the code that the row would get.
+    /// `ok`, `too_early`, `registry_full`, or the code that the row would get.
     code: &'static str,
     message: String,
     /// The owner's balance, or null if no ledger was given.
@@ -100,7 +102,8 @@ struct RegisterReport {
 }
 
 impl Register {
-    /// Prints the transaction. Exits with 1 if the registration would be refused.
+    /// Prints the transaction. Exits with 1 if the registration would be refused, or would wait
+    /// for a place.
     pub(crate) fn run(mut self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         // Copied texts often have spaces around them.
         let texts =
@@ -278,6 +281,10 @@ impl RegisterReport {
                 "too_early",
                 format!("it would be ignored: wait for block {first}; the newest is {newest}"),
             ),
+            Ok(weight) if replay.registry.by_owner().len() >= REGISTRY_MAX => {
+                self.weight = Some(weight);
+                ("registry_full", NETWORK_IS_FULL.to_owned())
+            }
             Ok(weight) => {
                 self.weight = Some(weight);
                 ("ok", "it would be accepted".to_owned())

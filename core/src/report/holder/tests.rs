@@ -1,0 +1,73 @@
+//! What a board without a ledger is told when the registry is full.
+
+use super::*;
+use crate::contract::registry_status::RegistrySource;
+use crate::fixture;
+use crate::rules::sealed::genesis_state;
+use crate::types::clock::Timestamp;
+use crate::types::extension::inquiry::{LedgerReport, Question};
+
+const BOARD: Address = Address([255; 25]);
+
+/// The answers while a seal has so many members from block 10, and the readers know a registration
+/// of the board in the block `own`.
+fn answers(members: usize, own: Option<u64>) -> HolderStatus {
+    let network = Network::main();
+    let entry = |address, since| Registered { since, ..Registered::member(address, None, 1) };
+    let registry = vec![entry(Address([1; 25]), 10); members];
+    let report = LedgerReport {
+        question: Question::default(),
+        tip: LedgerTip { height: 1 << 40, mined_at: Timestamp(0), block_ms: 60_000 },
+        facts: Facts { entry: own.map(|since| entry(BOARD, since)), ..Facts::default() },
+        balance: 0,
+        sealed_at: None,
+    };
+    let (is_from_readers, is_fresh, is_balance_agreed) = (true, Some(true), true);
+    let inputs = HolderInputs {
+        network: &network,
+        address: BOARD,
+        status: &fixture::status(),
+        state: &SealedState { registry, ..genesis_state(&network) },
+        presence: &Presence::default(),
+        is_mute: &|_| false,
+        is_refused: &|_| false,
+        are_heartbeats_lost: false,
+        intended: &IntendedRegistration { owner: Some("ab".repeat(28)), ..Default::default() },
+        view: Some(LedgerView { report, is_from_readers, is_fresh, is_balance_agreed }),
+        own_tip: None,
+        is_own_ledger_fresh: None,
+        answering_readers: (1, 1),
+        last_seen_height: None,
+        observed_ip: Some(Ipv4Addr::new(8, 8, 8, 8)),
+        port: 6969,
+        has_only_ipv6: false,
+    };
+    let registry = RegistryStatus {
+        source: RegistrySource::Readers,
+        known_round: None,
+        stuck: None,
+        differs: false,
+        readers: Vec::new(),
+        readers_needed: 1,
+        restart_keys: 0,
+    };
+    HolderStatus::new(&inputs, registry)
+}
+
+#[test]
+fn full_registry_is_named_before_the_holder_sends_anything() {
+    for (members, is_full) in [(REGISTRY_MAX - 1, false), (REGISTRY_MAX, true)] {
+        let status = answers(members, None);
+        assert_eq!(status.registration.text().contains("is full"), is_full);
+        assert_eq!(status.transaction.unwrap().verdict == "registry_full", is_full);
+    }
+}
+
+#[test]
+fn registration_waits_for_a_place_only_behind_a_full_registry() {
+    let waits =
+        |members, own| answers(members, Some(own)).reasons().any(|it| it.code == "registry_full");
+    assert!(waits(REGISTRY_MAX, 11));
+    assert!(!waits(REGISTRY_MAX - 1, 11));
+    assert!(!waits(REGISTRY_MAX, 9), "it ranks before the members");
+}
