@@ -6,8 +6,8 @@
 //! all readers give it, not just of those that happen to be connected. While a new block spreads,
 //! the readers differ for a moment, and the last agreed report stays in force.
 //!
-//! A reader cannot hold connections with all boards, so a board only visits it: often while its
-//! owner is likely to be waiting, and rarely otherwise.
+//! A reader cannot hold connections with all boards, so a board only visits it: often when its
+//! owner has just begun to wait, and ever more rarely after that.
 //!
 //! Members tell only each other where they see them. So a node that is no member yet also asks the
 //! peers that it has dialled, to learn which IP to register.
@@ -41,12 +41,13 @@ const ASK_INTERVAL_MAX_MS: u64 = 15_000;
 /// Other peers tell us only our IP, which cannot change during a connection.
 const ASK_OTHERS_INTERVAL_MS: u64 = 3_600_000;
 /// The readers are visited once a round, and at least this often: by a member, by another node, and
-/// by one whose owner is likely to be waiting.
+/// by one whose owner has just begun to wait.
 const REFRESH_MEMBER_MS: u64 = 15 * 60_000;
 const REFRESH_IDLE_MS: u64 = 5 * 60_000;
 const REFRESH_WAITING_MS: u64 = 30_000;
-/// The owner counts as waiting for this long after a start, a new setting, or news in the ledger.
-const OWNER_WAITS_MS: u64 = 3_600_000;
+/// The pause between visits grows to this part of the time that the owner has waited. Otherwise
+/// thousands of holders at a launch would keep the readers too busy to answer.
+const WAIT_PER_PAUSE: u64 = 6;
 /// A visit ends after this time even without agreement, or all boards would crowd the last reader.
 const VISIT_MAX_MS: u64 = 30_000;
 /// A report expires this long after a second refresh was expected. Dialling again takes time.
@@ -82,7 +83,7 @@ pub(crate) struct Inquiry {
     seen_at: BTreeMap<PublicKey, Ipv4Addr>,
     /// When the last visit began. `None` while we need no report.
     visit_began_at: Option<Monotonic>,
-    /// Since when the owner is likely to be waiting. `None` until the next tick.
+    /// The last start, new setting or news in the ledger. `None` until the next tick.
     owner_waits_since: Option<Monotonic>,
     /// The height at which we last saw ourselves registered since the start.
     last_seen_height: Option<u64>,
@@ -353,10 +354,10 @@ impl Inquiry {
     }
 
     fn refresh_ms(&self, now: Monotonic) -> u64 {
-        let longest = match self.owner_waits_since {
-            _ if self.is_member => REFRESH_MEMBER_MS,
-            Some(since) if now.since(since) >= OWNER_WAITS_MS => REFRESH_IDLE_MS,
-            Some(_) | None => REFRESH_WAITING_MS,
+        let waited_ms = self.owner_waits_since.map_or(0, |since| now.since(since));
+        let longest = match self.is_member {
+            true => REFRESH_MEMBER_MS,
+            false => (waited_ms / WAIT_PER_PAUSE).clamp(REFRESH_WAITING_MS, REFRESH_IDLE_MS),
         };
         self.network.clock.round_ms().min(longest)
     }

@@ -9,8 +9,9 @@
 //! slot until the readers agree. A connection that stays for another reason needs no visit, since
 //! the reader sends each new reading over it.
 //!
-//! A reading holds only the registry's digest. If we lack that registry, all readers that name it
-//! are asked for it at once, so that no reader can delay it.
+//! A reading holds only the registry's digest, and a registry has up to half a megabyte. If we lack
+//! it, we ask one reader that names it. If that one is slow, we also ask the next, and wait twice as
+//! long. So a hostile reader delays it only a little, and a slow line is not filled with copies.
 //!
 //! Why not believe a third of the voters: one honest voter on a PoW fork would then be enough for
 //! the hostile ones, and among boards there is no such third.
@@ -35,6 +36,9 @@ use crate::types::key::PublicKey;
 use crate::types::network::LedgerReader;
 use reader::Reader;
 
+/// How long the first reader gets to send a registry, unless a quarter of a slot is less.
+const REGISTRY_WAIT_MS: u64 = 5_000;
+
 /// What our readers have said, and the registries on which they agree.
 #[derive(Default)]
 pub(crate) struct Readers {
@@ -45,6 +49,10 @@ pub(crate) struct Readers {
     registries: BTreeMap<Hash, Rc<Vec<Registered>>>,
     /// Grows whenever the answer of [`Readers::registry_of`] may have changed.
     revision: u64,
+    /// The position of the reader that was asked for a registry last, and when that was.
+    last_asked: Option<(usize, Monotonic)>,
+    /// When a further reader is asked, unless the registry has come by then.
+    next_request_at: Option<Monotonic>,
 }
 
 /// Where a voter looks up the registry of a round: in its own ledger, and else with its readers.
@@ -128,7 +136,7 @@ impl Readers {
         peers: &Peers,
         present: Round,
         own: &OwnReadings,
-        sealed: &Anchor,
+        (sealed, slot_ms): (&Anchor, u64),
     ) {
         self.readers.iter_mut().for_each(|reader| reader.track_connection(ctx, peers, present));
         self.count_readings(present);
@@ -144,7 +152,36 @@ impl Readers {
                 None => missing.push(digest),
             }
         }
-        self.readers.iter_mut().for_each(|reader| reader.ask_for_registry(ctx, &missing));
+        self.readers.iter_mut().for_each(|reader| reader.choose_registry(&missing));
+        self.ask_next_reader(ctx, &peers.own_key(), REGISTRY_WAIT_MS.min(slot_ms / 4));
+    }
+
+    /// When [`Readers::tick`] has to run again although nothing has happened.
+    pub(crate) fn due(&self) -> Option<Monotonic> {
+        self.next_request_at
+    }
+
+    /// Asks one reader for a missing registry, if none is sending or those who are have had their
+    /// time. The readers take turns, so one that reconnects cannot keep the others from being asked.
+    fn ask_next_reader(&mut self, ctx: &mut EventContext, own: &PublicKey, wait_ms: u64) {
+        let (now, count) = (ctx.now.mono, self.readers.len());
+        if self.patience_ends_at(wait_ms).is_none_or(|at| at <= now) {
+            // Each node begins with a reader of its own, which spreads the load.
+            let first = self.last_asked.map_or(usize::from(own.0[0]), |(last, _)| last + 1);
+            let mut turns = (first..first + count).map(|it| it % count);
+            if let Some(next) = turns.find(|it| self.readers[*it].may_be_asked()) {
+                self.readers[next].ask_for_registry(ctx);
+                self.last_asked = Some((next, now));
+            }
+        }
+        let has_more = self.readers.iter().any(Reader::may_be_asked);
+        self.next_request_at = self.patience_ends_at(wait_ms).filter(|_| has_more);
+    }
+
+    /// Until when we wait for the readers that are sending a registry. `None` if none is.
+    fn patience_ends_at(&self, wait_ms: u64) -> Option<Monotonic> {
+        let sending = self.readers.iter().filter(|it| it.is_sending_registry()).count();
+        Some(self.last_asked?.1.plus(wait_ms << sending.checked_sub(1)?.min(8)))
     }
 
     /// The time of the next visit to each reader that needs one in this round. A time that has
@@ -160,7 +197,9 @@ impl Readers {
         let turn = if self.registry_of(present).is_some() { turn } else { Monotonic(0) };
         self.readers.iter().filter_map(move |reader| {
             let at = match reader.last_contact {
-                _ if !is_known && reader.is_sending_registry() => Monotonic(0),
+                _ if !is_known && (reader.is_sending_registry() || reader.may_be_asked()) => {
+                    Monotonic(0)
+                }
                 Some((round, _)) if is_known && round == present => return None,
                 Some((_, at)) => turn.max(at.plus(retry_ms)),
                 None => Monotonic(0),
@@ -190,5 +229,54 @@ impl Readers {
     fn add_registry(&mut self, digest: Hash, registry: Rc<Vec<Registered>>) {
         self.registries.insert(digest, registry);
         self.revision += 1;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture::{self, ChainBuilder, Disk};
+    use crate::types::address::Address;
+    use crate::types::checkpoint::registry_digest;
+    use crate::types::host_port::HostPort;
+
+    #[test]
+    fn readers_are_asked_for_a_registry_one_at_a_time_with_growing_pauses() {
+        let (chain, disk) = (ChainBuilder::new(fixture::network(5, &[])), Disk::default());
+        let (mut peers, mut readers) = (chain.peers(), Readers::default());
+        let registry = [Registered::member(Address([7; 25]), None, 1)];
+        let reading = Reading {
+            round: Round(2),
+            height: 1,
+            block: None,
+            registry: registry_digest(&registry),
+        };
+        let named = |it| LedgerReader {
+            key: fixture::key(it).public(),
+            host: HostPort::Ip(fixture::endpoint(it)),
+        };
+        readers.set(&[2, 3, 4, 5].map(named));
+        let context = |second: u64| fixture::event_context(&chain.network, second * 1000, &disk);
+        (2..=5).for_each(|it| {
+            assert!(chain.connect(&mut peers, &mut context(0), it.into(), it, true))
+        });
+        let tick = |readers: &mut Readers, second| {
+            let own = OwnReadings::default();
+            readers.tick(&mut context(second), &peers, Round(1), &own, (&chain.anchor, 60_000));
+            Vec::from_iter(
+                readers.readers.iter().filter(|it| it.is_sending_registry()).flat_map(Reader::peer),
+            )
+        };
+        tick(&mut readers, 0);
+        (2..=5).for_each(|it| readers.on_readings(&named(it).key, &[reading]));
+        assert_eq!([0, 4, 5, 14].map(|it| tick(&mut readers, it).len()), [1, 1, 2, 2]);
+        assert_eq!(readers.due(), Some(Monotonic(15_000)));
+        for liar in tick(&mut readers, 14) {
+            readers.on_registry_part(liar, reading.registry, &[], true);
+        }
+        let [third] = tick(&mut readers, 14)[..] else { panic!("the next is asked at once") };
+        readers.on_registry_part(third, reading.registry, &registry, true);
+        assert_eq!((tick(&mut readers, 99), readers.due()), (Vec::new(), None));
+        assert!(readers.registry_of(Round(2)).is_some());
     }
 }

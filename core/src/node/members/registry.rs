@@ -32,7 +32,7 @@ pub(in crate::node) struct RegistryTracker {
     readers: Readers,
     /// Whether the operator has named the readers. That outranks a trust list.
     are_readers_configured: bool,
-    /// When the next visit to a reader begins.
+    /// When the next visit to a reader begins, or the next one is asked for a registry.
     next_visit_at: Option<Monotonic>,
     /// When we last could not tell whether the readers run: we had no peer, or they were new.
     isolated_at: Monotonic,
@@ -152,14 +152,16 @@ impl RegistryTracker {
         if self.own.update(ctx, ledger, round) {
             self.readers.on_readings(&replica.key.public(), &self.own.all());
         }
-        self.readers.tick(ctx, &replica.peers, round, &self.own, replica.chain().sealed());
+        let (sealed, slot_ms) = (replica.chain().sealed(), replica.network.clock.slot_ms);
+        self.readers.tick(ctx, &replica.peers, round, &self.own, (sealed, slot_ms));
         self.compare_with_seal(replica.chain().sealed().checkpoint);
         if replica.peers.ready().next().is_none() {
             self.isolated_at = now;
         }
         let turn = visiting_time(replica, round, ctx.now);
-        let visits = || self.readers.visits(round, turn, replica.network.clock.slot_ms);
-        self.next_visit_at = visits().map(|(_, at)| at).filter(|at| *at > now).min();
+        let visits = || self.readers.visits(round, turn, slot_ms);
+        let times = visits().map(|(_, at)| at).chain(self.readers.due());
+        self.next_visit_at = times.filter(|at| *at > now).min();
         let is_visited = |reader: &&LedgerReader| {
             wants_all_readers || visits().any(|(it, at)| it == *reader && at <= now)
         };

@@ -112,3 +112,19 @@ fn board_goes_by_when_the_heights_of_its_readers_grew() {
     });
     assert_eq!(said, [true, true, true, false, true].map(Some));
 }
+
+#[test]
+fn waiting_board_visits_its_readers_ever_more_rarely() {
+    let mut board = board();
+    let visits = Vec::from_iter((0..3_600).filter(|second| {
+        let now = Now { mono: Monotonic(second * 1000), ..START };
+        board.plan_visit(now.mono, false);
+        let is_wanted = board.wants_readers(now.mono);
+        if is_wanted {
+            (1..=3).for_each(|reader| board.on_report(now, key(reader), truth()));
+        }
+        is_wanted
+    }));
+    let pauses = Vec::from_iter(visits.windows(2).map(|it| it[1] - it[0]));
+    assert!(pauses.is_sorted() && pauses[0] == 30 && visits.len() < 30, "{pauses:?}");
+}

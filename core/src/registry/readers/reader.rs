@@ -26,9 +26,11 @@ pub(super) struct Reader {
 struct Subscription {
     peer: PeerId,
     is_answered: bool,
-    /// The digest of the registry that we have asked for last.
-    asked_for: Option<Hash>,
-    /// The entries of that registry so far. `None` once all have come.
+    /// The digest of the newest registry that we lack and the reader names.
+    wanted: Option<Hash>,
+    /// Whether we have asked for that registry.
+    is_asked: bool,
+    /// Its entries so far. `None` until we ask, and once all have come.
     entries: Option<Vec<Registered>>,
 }
 
@@ -49,13 +51,23 @@ impl Reader {
         self.subscription.as_ref().is_some_and(|it| it.entries.is_some())
     }
 
+    /// Whether the reader names a registry that we lack, and has not been asked for it.
+    pub(super) fn may_be_asked(&self) -> bool {
+        self.subscription.as_ref().is_some_and(|it| it.wanted.is_some() && !it.is_asked)
+    }
+
     /// Subscribes on each new connection with the reader, and notes that the contact lasts.
     pub(super) fn track_connection(&mut self, ctx: &mut EventContext, peers: &Peers, round: Round) {
         let peer = peers.with_key(&self.named.key).map(|peer| peer.id);
         if peer != self.peer() {
             send(ctx, Vec::from_iter(peer), ReadingMessage::Subscribe);
-            let new =
-                |peer| Subscription { peer, is_answered: false, asked_for: None, entries: None };
+            let new = |peer| Subscription {
+                peer,
+                is_answered: false,
+                wanted: None,
+                is_asked: false,
+                entries: None,
+            };
             self.subscription = peer.map(new);
         }
         let is_answered = self.subscription.as_ref().is_some_and(|it| it.is_answered);
@@ -74,19 +86,24 @@ impl Reader {
         }
     }
 
-    /// Asks for the first of the `missing` registries that this reader has, unless we have done so.
-    pub(super) fn ask_for_registry(&mut self, ctx: &mut EventContext, missing: &[Hash]) {
+    /// Notes the first of the `missing` registries that this reader has.
+    pub(super) fn choose_registry(&mut self, missing: &[Hash]) {
         let Some(subscription) = self.subscription.as_mut().filter(|it| it.is_answered) else {
             return;
         };
         let is_named = |digest: &Hash| self.readings.iter().any(|it| it.registry == *digest);
         let wanted = missing.iter().copied().find(is_named);
-        if wanted != subscription.asked_for {
-            (subscription.asked_for, subscription.entries) = (wanted, wanted.map(|_| Vec::new()));
-            if let Some(digest) = wanted {
-                send(ctx, vec![subscription.peer], ReadingMessage::WantRegistry(digest));
-            }
+        if wanted != subscription.wanted {
+            (subscription.wanted, subscription.is_asked, subscription.entries) =
+                (wanted, false, None);
         }
+    }
+
+    pub(super) fn ask_for_registry(&mut self, ctx: &mut EventContext) {
+        let Some(subscription) = &mut self.subscription else { return };
+        let Some(digest) = subscription.wanted else { return };
+        (subscription.is_asked, subscription.entries) = (true, Some(Vec::new()));
+        send(ctx, vec![subscription.peer], ReadingMessage::WantRegistry(digest));
     }
 
     /// Collects a part of the registry that we have asked for. Returns the registry when it is
@@ -97,7 +114,7 @@ impl Reader {
         part: &[Registered],
         is_last: bool,
     ) -> Option<Vec<Registered>> {
-        let subscription = self.subscription.as_mut().filter(|it| it.asked_for == Some(digest))?;
+        let subscription = self.subscription.as_mut().filter(|it| it.wanted == Some(digest))?;
         subscription.entries.as_mut()?.extend_from_slice(part);
         let whole = subscription.entries.take_if(|it| is_last || it.len() > REGISTRY_MAX)?;
         (is_well_formed(&whole) && registry_digest(&whole) == digest).then_some(whole)
