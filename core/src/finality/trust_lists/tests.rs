@@ -140,3 +140,14 @@ fn file_of_either_form_keeps_its_list_and_the_next_must_keep_its_restarts() {
         assert_eq!(next.check(&network), Err(ListRefusal::OmitsRestart(Hash([1; 32]))));
     }
 }
+
+#[test]
+fn list_for_which_nodes_have_no_room_is_refused_before_it_is_signed() {
+    let first = file([1, 2, 3]);
+    for (number, expected) in [(127, Ok(())), (128, Err(ListRefusal::TooMany(128)))] {
+        let mut last = Board::new(&first).next_list([1, 2, 3], &[]);
+        last.list.number = number;
+        let network = last.apply_to(&first).expect("it is valid");
+        assert_eq!(Board::new(&network).next_list([1, 2, 3], &[]).check(&network), expected);
+    }
+}

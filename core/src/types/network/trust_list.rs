@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::trusted::labelled_comments;
 use super::{LedgerReader, Listed, Network, NetworkError, RESTART_KEYS_MAX};
 use crate::types::codec;
+use crate::types::extension::trust::TRUST_LISTS_MAX;
 use crate::types::hash::{Hash, hash};
 use crate::types::host_port::{HostPort, PEERS_MAX};
 use crate::types::key::{PublicKey, SecretKey, Signature};
@@ -70,6 +71,8 @@ pub enum ListRefusal {
     OmitsRestart(Hash),
     /// The list adds the restart with this id, which may halt nodes.
     AddsRestart(Hash, RestartRisk),
+    /// Nodes keep only this many lists, and the network has had them all.
+    TooMany(usize),
     Invalid(NetworkError),
 }
 
@@ -139,6 +142,9 @@ impl SignedList {
     /// Checks that this can be the next list of a network.
     pub(crate) fn check(&self, network: &Network) -> Result<(), ListRefusal> {
         let next = TrustList::after(network);
+        if next.number as usize > TRUST_LISTS_MAX {
+            return Err(ListRefusal::TooMany(TRUST_LISTS_MAX));
+        }
         if self.list.number != next.number {
             return Err(ListRefusal::OtherNumber(next.number));
         }

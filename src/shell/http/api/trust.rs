@@ -77,6 +77,11 @@ fn refusal_error(refusal: ListRefusal) -> ApiError {
             "see `hypernode status`. If that says nothing of the restart, delete all copies of the \
              list's file, and begin again beside this node",
         ),
+        ListRefusal::TooMany(most) => (
+            "too_many_lists",
+            format!("the network has had {most} trust lists, and its nodes take no more"),
+            "make the change in the network file, and give that file to each node",
+        ),
         ListRefusal::Invalid(error) => ("bad_list", error.to_string(), "correct the list"),
     };
     ApiError::unprocessable(code, message, action)
