@@ -1,6 +1,8 @@
 //! What the page shows to everybody: health, names and rounds. It has no record, address or
 //! contact.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use hypernode_core::contract::status::PeerStatus;
 use hypernode_core::contract::tables::Reader;
 use hypernode_core::internal::OutageView;
@@ -10,7 +12,7 @@ use hypernode_core::internal::report::progress::idle_ms_until_next_beat;
 use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Height, Now, Round, Slot, Timestamp};
-use hypernode_core::types::compact::CompactSort;
+use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::name::{Name, title};
 use hypernode_core::types::network::{Network, Source};
 use hypernode_core::types::record::{CONTENT_MAX, LONG_CONTENT_MAX};
@@ -157,7 +159,7 @@ impl OverviewDocument {
         let name = name_or_short_address(status.name, &status.address);
         let mut members = MembersDocument::new(node, network, now).members;
         let (member_count, reach) = (members.len(), OutageView::new(node, line).connectivity(now));
-        let unknown = reach.unknown;
+        let unknown: BTreeSet<&String> = reach.unknown.iter().collect_tree();
         for member in members.iter_mut().filter(|it| it.state == MemberState::Up) {
             if unknown.contains(&title(member.name, &member.address)) {
                 member.state = MemberState::Away;
@@ -165,8 +167,10 @@ impl OverviewDocument {
         }
         let [members_up, members_away] = [MemberState::Up, MemberState::Away]
             .map(|state| members.iter().filter(|it| it.state == state).count());
-        let peer_of =
-            |address: &str| peers.iter().find(|it| it.address.as_deref() == Some(address));
+        // The first connection with each member wins.
+        let by_address: BTreeMap<&str, &PeerStatus> =
+            peers.iter().rev().filter_map(|it| Some((it.address.as_deref()?, it))).collect_tree();
+        let peer_of = |address: &str| by_address.get(address);
         // If not all members fit, prefer this node and its peers.
         members.compact_sort_by_key(|it| {
             (it.address != status.address, peer_of(&it.address).is_none())

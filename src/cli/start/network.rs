@@ -198,7 +198,8 @@ impl Check {
         let mut notes = Vec::new();
         if let Some(network) = &network {
             let (risks, ledger_notes) = self.check_ledger(network, &file)?;
-            warnings.extend(risks.into_iter().map(|it| Finding::from_risk(&text, it)));
+            let lines = review::KeyLines::new(&text);
+            warnings.extend(risks.into_iter().map(|it| Finding::from_risk(&lines, it)));
             notes = [launch_check::notes(network), ledger_notes].concat();
         }
         let exit = match errors.is_empty() {

@@ -1,10 +1,11 @@
 //! The tables of `members`: who belongs to the network, who wants to, and what is being decided.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use hypernode_core::node::MemberConnectivity;
 use hypernode_core::types::clock::Timestamp;
-use hypernode_core::types::compact::CompactSort;
+use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::name::title;
 
 use super::work;
@@ -47,8 +48,9 @@ pub(crate) fn render_member_list(
     } else if answer.members.len() < answer.total {
         text += &format!("\n\n{} of {} members.", answer.members.len(), answer.total);
     } else if answer.public {
+        let silent: BTreeSet<&String> = reach.silent.iter().collect_tree();
         let up = answer.iter().filter(|it| it.state == MemberState::Up);
-        let up = up.filter(|it| !reach.silent.contains(&title(it.name, &it.address))).count();
+        let up = up.filter(|it| !silent.contains(&title(it.name, &it.address))).count();
         text += &format!(
             "\n\nUp: {up} of {}. --search, --followed and --limit list fewer.",
             answer.total
@@ -122,6 +124,8 @@ fn members_table(
         "name", "address", ">weight", "votes", ">present", ">blocks", ">tests", ">ping", "state",
         "version",
     ];
+    let silent: BTreeSet<&String> = reach.silent.iter().collect_tree();
+    let unknown: BTreeSet<&String> = reach.unknown.iter().collect_tree();
     let mut table = Table::new(&heads);
     for ListedMember { member, followed, present, .. } in &answer.members {
         let MemberDocument { name, address, weight, votes, state, since, version, .. } = member;
@@ -132,7 +136,7 @@ fn members_table(
         };
         let [present, blocks, tests, ping] = month.table_cells(address, *present);
         let who = title(*name, address);
-        let is_silent = *state == MemberState::Up && reach.silent.contains(&who);
+        let is_silent = *state == MemberState::Up && silent.contains(&who);
         table.add_row(vec![
             name.map_or_else(|| unnamed.to_owned(), |name| name.to_string()),
             // Whoever has searched for a stranger needs its whole address to follow it.
@@ -151,7 +155,7 @@ fn members_table(
                 (MemberState::New, _) => "new".to_owned(),
                 (MemberState::Up, _) if is_silent => "not answering".to_owned(),
                 (MemberState::Up, _) => "up".to_owned(),
-                (MemberState::Away, Some(since)) if reach.unknown.contains(&who) => {
+                (MemberState::Away, Some(since)) if unknown.contains(&who) => {
                     format!("unknown for {}", time_since(*since))
                 }
                 (MemberState::Away, None) => "away".to_owned(),

@@ -1,9 +1,12 @@
 //! How well members do their work: four columns in the list of members, and the last 30 days of one
 //! of them.
 
+use std::collections::BTreeMap;
+
 use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::rules::figures::LATENCY_BOUNDS_MS;
 use hypernode_core::types::clock::DAY_MS;
+use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::name::{is_called, title};
 use serde::Serialize;
 
@@ -41,23 +44,24 @@ struct Day {
 
 /// What the node knows about the members' last 30 days.
 pub(crate) struct MonthlyMemberStats {
-    /// The sealed figures. `None` before the first seal.
-    figures: Option<FiguresDocument>,
-    /// `None` if they are not needed, or the node is too old to keep them.
-    outages: Option<OutagesDocument>,
+    /// The sealed figures, by address. Empty before the first seal.
+    figures: BTreeMap<String, FigureDocument>,
+    /// The uptime by address. Empty if it is not needed, or the node is too old to keep outages.
+    present: BTreeMap<String, Option<f32>>,
 }
 
 impl MonthlyMemberStats {
     /// Fetches the figures and outages of the last 30 days from the node.
     pub(crate) fn read(api: &ApiClient, needs_outages: bool) -> MonthlyMemberStats {
+        let figures = api.status().ok().and_then(|it| fetch_figures(api, &it, DAYS_SHOWN, 0));
+        let figures = figures.into_iter().flat_map(|it| it.members);
+        let outages: Option<OutagesDocument> = needs_outages
+            .then(|| api.fetch_json(&outages::api_path(None, Some(A_MONTH_AGO))).ok())
+            .flatten();
+        let uptimes = outages.into_iter().flat_map(|it| it.members);
         MonthlyMemberStats {
-            figures: api
-                .status()
-                .ok()
-                .and_then(|status| fetch_figures(api, &status, DAYS_SHOWN, 0)),
-            outages: needs_outages
-                .then(|| api.fetch_json(&outages::api_path(None, Some(A_MONTH_AGO))).ok())
-                .flatten(),
+            figures: figures.map(|it| (it.address.clone(), it)).collect_tree(),
+            present: uptimes.map(|it| (it.address, it.present)).collect_tree(),
         }
     }
 
@@ -65,10 +69,9 @@ impl MonthlyMemberStats {
     /// how many tests it has passed, and its latency.
     pub(crate) fn table_cells(&self, address: &str, present: Option<f32>) -> [String; 4] {
         let present = present
-            .or_else(|| self.uptime_fraction(address))
+            .or_else(|| *self.present.get(address)?)
             .map_or_else(|| "-".to_owned(), outages::percent);
-        let mut members = self.figures.iter().flat_map(|it| &it.members);
-        let Some(member) = members.find(|member| member.address == address) else {
+        let Some(member) = self.figures.get(address) else {
             return [present, "-".to_owned(), "-".to_owned(), "-".to_owned()];
         };
         [
@@ -77,10 +80,6 @@ impl MonthlyMemberStats {
             percent(member.tests_passed, times_tested(member)),
             member.median_latency_ms.map_or_else(|| "-".to_owned(), latency_bucket_label),
         ]
-    }
-
-    fn uptime_fraction(&self, address: &str) -> Option<f32> {
-        self.outages.as_ref()?.members.iter().find(|it| it.address == address)?.present
     }
 }
 

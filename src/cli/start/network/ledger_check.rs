@@ -1,14 +1,16 @@
 //! Compares a network file with the coin's ledger, to find what would go wrong at the launch.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
 use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
+use hypernode_core::internal::registry::leavers::find_entry;
 use hypernode_core::internal::registry::ledger::LedgerFollower;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::{Slot, Timestamp};
+use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::network::{Founder, Network};
 
 use super::launch_check::{Risk, founder_title, registration_data};
@@ -38,6 +40,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// What the checks need of a ledger.
 struct Ledger {
+    /// Sorted by address.
     registered: Vec<Registered>,
     /// A sentence about each reward address with more than a third of the weight.
     large_payees: Vec<String>,
@@ -115,7 +118,8 @@ fn read(network: &Network, path: &Path) -> Result<Ledger, Risk> {
         let action = "wait for the PoW node; a program that writes the ledger must give each block a reward row";
         return Err(Risk::new("ledger_empty", "ledger", message, action));
     };
-    let registered = Vec::from_iter(follower.registry().by_owner().copied());
+    let mut registered = Vec::from_iter(follower.registry().by_owner().copied());
+    registered.compact_sort_by_key(|entry| entry.address);
     Ok(Ledger {
         large_payees: describe_large_payees(network, &registered, follower.registry()),
         registered,
@@ -222,7 +226,7 @@ fn check_founder(
     now: Timestamp,
 ) -> Option<Risk> {
     let (who, address) = (founder_title(network, founder), network.address_of(&founder.public_key));
-    let Some(entry) = ledger.registered.iter().find(|entry| entry.address == address) else {
+    let Some(entry) = find_entry(&ledger.registered, &address) else {
         let message = format!(
             "{who} is not registered: it earns nothing, and the first four who register take its vote"
         );
@@ -253,8 +257,8 @@ fn check_founder(
 
 /// Warns if others than the founders could stop the seals from the first day.
 fn check_strangers(network: &Network, ledger: &Ledger, explain_command: &str) -> Option<Risk> {
-    let founders: Vec<_> =
-        network.founders.iter().map(|it| network.address_of(&it.public_key)).collect();
+    let founders: BTreeSet<_> =
+        network.founders.iter().map(|it| network.address_of(&it.public_key)).collect_tree();
     let weight = |entry: &Registered| u64::from(entry.weight);
     let all: u64 = ledger.registered.iter().map(weight).sum();
     let others: u64 =

@@ -40,10 +40,10 @@ pub(crate) struct Finding {
 }
 
 impl Finding {
-    /// A risk with its line in the text of the network file.
-    pub(super) fn from_risk(text: &str, risk: Risk) -> Finding {
+    /// A risk with its line in the network file.
+    pub(super) fn from_risk(lines: &KeyLines<'_>, risk: Risk) -> Finding {
         let Risk { code, key, item, message, action } = risk;
-        Finding { code: Some(code), action: Some(action), ..finding(text, key, item, message) }
+        Finding { code: Some(code), action: Some(action), ..finding(lines, key, item, message) }
     }
 
     /// Prints the finding as compilers do. `kind` is the word "error" or "warning".
@@ -79,7 +79,7 @@ pub(crate) fn find_errors_and_warnings(text: &str) -> (Vec<Finding>, Vec<Finding
             (vec![Finding { line, message: why, ..Finding::default() }], Vec::new())
         }
         Err(NetworkError::Value { key, item, why }) => {
-            (vec![finding(text, key, item, why)], Vec::new())
+            (vec![finding(&KeyLines::new(text), key, item, why)], Vec::new())
         }
     }
 }
@@ -131,9 +131,9 @@ fn doubtful_comments(network: &Network, text: &str) -> impl Iterator<Item = Find
     })
 }
 
-fn finding(text: &str, key: &str, item: Option<usize>, message: String) -> Finding {
+fn finding(lines: &KeyLines<'_>, key: &str, item: Option<usize>, message: String) -> Finding {
     Finding {
-        line: line_of(text, key, item),
+        line: lines.line_of(key, item),
         key: Some(key.to_owned()),
         message,
         ..Finding::default()
@@ -141,9 +141,9 @@ fn finding(text: &str, key: &str, item: Option<usize>, message: String) -> Findi
 }
 
 fn warnings(network: &Network, text: &str) -> Vec<Finding> {
-    let mut found = Vec::new();
+    let (mut found, lines) = (Vec::new(), KeyLines::new(text));
     let mut warn = |key: &str, item: Option<usize>, message: String| {
-        found.push(finding(text, key, item, message));
+        found.push(finding(&lines, key, item, message));
     };
     let founders = network.founders.len();
     if founders == 0 {
@@ -163,14 +163,15 @@ fn warnings(network: &Network, text: &str) -> Vec<Finding> {
         warn("slot_seconds", None, "short for boards: 2 or more are advised".to_owned());
     }
     let is_loopback = |founder: &Founder| founder.endpoint.map(|it| it.ip.is_loopback());
+    let has = |kind| network.founders.iter().any(|it| is_loopback(it) == Some(kind));
+    let is_mixed = has(true) && has(false);
     for (number, founder) in network.founders.iter().enumerate() {
         let (item, Some(endpoint @ Endpoint { ip, .. })) = (Some(number), founder.endpoint) else {
             continue;
         };
-        let mut others = network.founders.iter().filter_map(is_loopback);
         if !endpoint.is_dialable() {
             warn("founders.endpoint", item, format!("{ip} cannot be dialled"));
-        } else if others.any(|loopback| loopback != ip.is_loopback()) {
+        } else if is_mixed {
             let why = "some founders are on loopback, some are not".to_owned();
             warn("founders.endpoint", item, why);
         }
@@ -197,35 +198,50 @@ fn warnings(network: &Network, text: &str) -> Vec<Finding> {
         warn("constants.clock", None, why.to_owned());
     }
     found.extend(
-        launch_check::find_risks(network).into_iter().map(|it| Finding::from_risk(text, it)),
+        launch_check::find_risks(network).into_iter().map(|it| Finding::from_risk(&lines, it)),
     );
     found
 }
 
-/// The line number of a dotted key. If its first part is an array, `item` selects the element.
-fn line_of(text: &str, key: &str, item: Option<usize>) -> Option<usize> {
-    let document = DeTable::parse(text).ok()?;
-    let mut table = document.get_ref();
-    let mut at = None;
-    for (depth, part) in key.split('.').enumerate() {
-        let entry = table.iter().find(|(name, _)| name.get_ref() == part);
-        // A missing key gets the line of its parent table.
-        let Some((name, value)) = entry else { break };
-        at = Some(name.span().start);
-        let value = match (depth, item, value.get_ref()) {
-            (0, Some(item), DeValue::Array(list)) => {
-                let Some(value) = list.get(item) else { break };
-                at = Some(value.span().start);
-                value
-            }
-            _ => value,
-        };
-        match value.get_ref() {
-            DeValue::Table(inner) => table = inner,
-            _ => break,
-        }
+/// Finds the lines of keys in a network file. It parses the text once, since each of thousands of
+/// founders may have a finding.
+pub(super) struct KeyLines<'a> {
+    /// `None` if the text is not TOML.
+    document: Option<DeTable<'a>>,
+    /// The position of each line break.
+    breaks: Vec<usize>,
+}
+
+impl<'a> KeyLines<'a> {
+    pub(super) fn new(text: &'a str) -> KeyLines<'a> {
+        let breaks = text.match_indices('\n').map(|(at, _)| at).collect();
+        KeyLines { document: DeTable::parse(text).ok().map(|it| it.into_inner()), breaks }
     }
-    at.and_then(|at| text.get(..at)).map(|before| before.matches('\n').count() + 1)
+
+    /// The line number of a dotted key. If its first part is an array, `item` selects the element.
+    fn line_of(&self, key: &str, item: Option<usize>) -> Option<usize> {
+        let mut table = self.document.as_ref()?;
+        let mut at = None;
+        for (depth, part) in key.split('.').enumerate() {
+            let entry = table.iter().find(|(name, _)| name.get_ref() == part);
+            // A missing key gets the line of its parent table.
+            let Some((name, value)) = entry else { break };
+            at = Some(name.span().start);
+            let value = match (depth, item, value.get_ref()) {
+                (0, Some(item), DeValue::Array(list)) => {
+                    let Some(value) = list.get(item) else { break };
+                    at = Some(value.span().start);
+                    value
+                }
+                _ => value,
+            };
+            match value.get_ref() {
+                DeValue::Table(inner) => table = inner,
+                _ => break,
+            }
+        }
+        at.map(|at| self.breaks.partition_point(|it| *it < at) + 1)
+    }
 }
 
 #[cfg(test)]

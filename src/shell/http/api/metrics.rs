@@ -1,6 +1,7 @@
 //! `/metrics`, in the text format of Prometheus (`docs/operate/monitoring.md`). It needs no token,
 //! so its labels are names and codes only.
 
+use std::collections::BTreeSet;
 use std::fmt::{Display, Write};
 
 use hyper::StatusCode;
@@ -13,7 +14,7 @@ use hypernode_core::internal::report::progress::seal_age;
 use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::internal::report::turns::TurnCounts;
 use hypernode_core::types::clock::Timestamp;
-use hypernode_core::types::compact::CompactSort;
+use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::name::title;
 
 use super::answer::ApiResult;
@@ -240,6 +241,7 @@ impl MetricsWriter {
     }
 
     fn write_members(&mut self, document: &MembersDocument, unknown: &[String]) {
+        let unknown: BTreeSet<&String> = unknown.iter().collect_tree();
         let is_known = |it: &&MemberDocument| !unknown.contains(&title(it.name, &it.address));
         let members: Vec<&MemberDocument> = document.members.iter().filter(is_known).collect();
         let states = [

@@ -1,6 +1,8 @@
 //! The routes about the node itself: its health, status and peers, and the overview that the page
 //! shows. Clients without a token get no addresses or paths.
 
+use std::collections::BTreeSet;
+
 use hypernode_core::internal::OutageView;
 use hypernode_core::internal::report::facts::Facts;
 use hypernode_core::internal::report::health::{Health, Reason, Verdict};
@@ -170,6 +172,7 @@ pub(crate) fn serve_status(request: &ApiRequest<'_>) -> ApiResult {
 fn away_and_followed(request: &ApiRequest<'_>, node: &Node) -> Vec<AwayDocument> {
     let mut away = WatchDocument::new(node, request.now().wall, &[]).away;
     let unknown = OutageView::new(node, &request.engine().line).connectivity(request.now()).unknown;
+    let unknown: BTreeSet<&String> = unknown.iter().collect_tree();
     away.retain(|it| !unknown.contains(&it.member));
     if request.engine().network().source == Source::Ledger {
         let followed = request.handle.settings.in_force().follow.clone();
