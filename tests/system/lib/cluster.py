@@ -30,6 +30,16 @@ table inet {name} {{
     chain forward {{ type filter hook forward priority 0; iifname "{name}" drop; oifname "{name}" drop; }}
 }}
 """
+# As in a home router, an answer to the node's own SYN passes, also if it is the other side's SYN.
+CLOSED_PORTS = """
+table inet closed_ports {
+    chain input {
+        type filter hook input priority 0
+        ct state established,related accept
+        iifname eth0 meta l4proto { tcp, udp } drop
+    }
+}
+"""
 
 
 def has_switched(status):
@@ -58,6 +68,10 @@ class Node:
     def add_machine(self):
         self.machine = internet.Machine(f"node{self.number}")
         self.machine.set_addresses(self.ip)
+
+    def close_ports(self) -> None:
+        """Nobody can dial the node, but by hole punching. It must have a machine of its own."""
+        self.machine.sh("nft -f -", CLOSED_PORTS)
 
     def make_key(self):
         """Makes the node's directory and key, and returns the public key."""
