@@ -1,0 +1,66 @@
+//! How a scripted peer answers the node's requests.
+
+use hypernode_core::types::block::genesis;
+use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::codec;
+use hypernode_core::types::message::{BODIES_BYTES_MAX, HEADERS_MAX, Message, SEALS_BYTES_MAX};
+use hypernode_core::types::point::Point;
+use hypernode_core::types::watch::{LifeSign, WatchMessage};
+use serde::Serialize;
+
+use crate::chain::Chain;
+use crate::coin::{Coin, NODE};
+
+/// The answer that follows from the chain and the keys, if the message is such a request.
+pub fn answer(coin: &Coin, chain: &Chain, message: &Message, now: Timestamp) -> Option<Message> {
+    let is_known = |it: &Point| *it == genesis(&coin.network) || chain.block_at(it).is_some();
+    let position = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
+    Some(match *message {
+        Message::Ping { nonce } => Message::Pong { nonce, clock: now },
+        Message::Want(ref ids) => {
+            Message::Messages(ids.iter().filter_map(|id| chain.messages.get(id)).cloned().collect())
+        }
+        Message::Find { request, ref locator } => match locator.iter().copied().find(is_known) {
+            Some(point) => Message::Intersect { request, point },
+            None => Message::Gone { request },
+        },
+        Message::WantHeaders { request, above } if is_known(&above) => {
+            let blocks = chain.blocks.iter().skip(position(above.height.0)).take(HEADERS_MAX);
+            Message::Headers { request, headers: blocks.map(|it| it.header.clone()).collect() }
+        }
+        Message::WantBodies { request, ref points } if points.iter().all(is_known) => {
+            let bodies = points.iter().filter_map(|it| Some(&chain.block_at(it)?.messages));
+            Message::Bodies { request, bodies: take_fitting(bodies, BODIES_BYTES_MAX) }
+        }
+        Message::WantSeals { request, after } => {
+            let seals = chain.seals.iter().skip(position(after));
+            Message::Seals { request, seals: take_fitting(seals, SEALS_BYTES_MAX) }
+        }
+        Message::WantHeaders { request, .. }
+        | Message::WantBodies { request, .. }
+        | Message::WantAncestors { request, .. }
+        | Message::WantState { request, .. }
+        | Message::WantPast { request, .. } => Message::Gone { request },
+        Message::Watch(ref watch) => {
+            let WatchMessage::Search { member, .. } = **watch else { return None };
+            let key = coin.keys[NODE + 1..].iter().find(|key| key.public() == member)?;
+            let sign = LifeSign::sign((key, &coin.network, &coin.verifier), now, false, false);
+            Message::Watch(Box::new(WatchMessage::LifeSign(sign)))
+        }
+        _ => return None,
+    })
+}
+
+/// As many of the first items as fit into a frame with this limit.
+fn take_fitting<'a, T: Serialize + Clone + 'a>(
+    items: impl Iterator<Item = &'a T>,
+    limit: usize,
+) -> Vec<T> {
+    // The request's number and the length of the list take at most this.
+    let mut bytes = 10;
+    let fits = |item: &&T| {
+        bytes += codec::encode(item).len();
+        bytes <= limit
+    };
+    items.take_while(fits).cloned().collect()
+}

@@ -1,0 +1,50 @@
+//! What peers say about the PoW ledger (`docs/protocol/25-readers.md`). The registry never changes
+//! after the first seal.
+
+use std::net::IpAddr;
+
+use hypernode_core::types::clock::{Round, Timestamp};
+use hypernode_core::types::codec;
+use hypernode_core::types::extension::inquiry::{InquiryMessage, Question};
+use hypernode_core::types::extension::reading::ReadingMessage;
+use hypernode_core::types::hash::Hash;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::chain::Chain;
+use crate::coin::{Coin, NODE, READERS};
+
+const REGISTRY_PART_ENTRIES: usize = 512;
+const POW_BLOCK_MS: u64 = 60_000;
+
+pub fn readings(chain: &Chain) -> ReadingMessage {
+    let digest = chain.sealed.checkpoint.registry;
+    let read = |round: u64| construct(&(Round(round), round, None::<Hash>, digest));
+    let next = chain.plan.round.next().0;
+    ReadingMessage::Readings((next.saturating_sub(3)..=next).map(read).collect())
+}
+
+pub fn registry_parts(coin: &Coin, digest: Hash) -> impl Iterator<Item = ReadingMessage> {
+    coin.registry.chunks(REGISTRY_PART_ENTRIES).map(move |part| ReadingMessage::RegistryPart {
+        digest,
+        entries: part.to_vec(),
+        is_last: part.last() == coin.registry.last(),
+    })
+}
+
+/// A member's answer about the node's registration. Only readers have a ledger.
+pub fn reply(coin: &Coin, member: usize, question: Question, now: Timestamp) -> InquiryMessage {
+    let (address, none) = (coin.address_of(NODE), None::<()>);
+    let entry = coin.registry.iter().find(|it| it.address == address);
+    let facts = (entry, none, none, none, false, false, none);
+    let tip = (now.since(coin.network.clock.origin) / POW_BLOCK_MS, now, POW_BLOCK_MS);
+    let report = (member <= READERS).then_some((question, tip, facts, 0_i128, none));
+    let seen_at = if let IpAddr::V4(ip) = coin.node.ip { Some(ip) } else { None };
+    InquiryMessage::Reply(construct(&(seen_at, report)))
+}
+
+/// Makes a value from its fields. Only the core can construct these types, but anybody can decode
+/// them.
+fn construct<T: Serialize + DeserializeOwned>(fields: &impl Serialize) -> T {
+    codec::decode(&codec::encode(fields), usize::MAX).expect("these are its fields")
+}

@@ -1,0 +1,142 @@
+//! A scripted member that is connected with the node, and what it sends unasked.
+
+use std::collections::BTreeSet;
+
+use hypernode_core::types::clock::{Height, Timestamp};
+use hypernode_core::types::extension::ExtensionMessage;
+use hypernode_core::types::extension::relay::RelayMessage;
+use hypernode_core::types::hash::TxId;
+use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::message::{Hello, IDS_MAX, Message};
+use hypernode_core::types::rng::Rng;
+use hypernode_core::types::seal::Vote;
+
+use crate::chain::Chain;
+use crate::coin::Coin;
+use crate::gossip;
+use crate::link::Link;
+
+/// Release 0.5.0, as hellos and heartbeats name it.
+pub const VERSION: u32 = 5 << 16;
+
+pub struct Peer {
+    pub member: usize,
+    pub key: PublicKey,
+    pub link: Link,
+    pub is_dialler: bool,
+    pub has_sent_hello: bool,
+    /// Whether both sides have sent their hellos.
+    pub is_ready: bool,
+    /// Whether the node has asked this peer for its readings.
+    pub has_subscriber: bool,
+    /// The height of the highest block that the node has shown to this peer.
+    pub node_height: Height,
+    /// The messages that the node has announced to this peer.
+    pub node_messages: BTreeSet<TxId>,
+    /// The messages that this peer will fetch from the node when that announces them.
+    pub lacking: BTreeSet<TxId>,
+    /// When this peer gets the newest block, if it has not yet.
+    pub block_due: Option<Timestamp>,
+    /// How many messages of the chain's schedule it has dealt with.
+    announced: usize,
+    announce_due: Timestamp,
+    ping_due: Timestamp,
+    rng: Rng,
+}
+
+impl Peer {
+    pub fn new(coin: &Coin, member: usize, link: Link, is_dialler: bool, mut rng: Rng) -> Peer {
+        let phase_ms = rng.below(gossip::announce_interval_ms(coin.network.clock.slot_ms));
+        Peer {
+            member,
+            key: coin.keys[member].public(),
+            link,
+            is_dialler,
+            has_sent_hello: false,
+            is_ready: false,
+            has_subscriber: false,
+            node_height: Height(0),
+            node_messages: BTreeSet::new(),
+            lacking: BTreeSet::new(),
+            block_due: None,
+            announced: 0,
+            announce_due: crate::now().plus(phase_ms),
+            ping_due: Timestamp(0),
+            rng,
+        }
+    }
+
+    /// Sends the hello once the handshake is complete, unless it is sent already.
+    pub fn send_hello(&mut self, coin: &Coin) {
+        let Some(channel) = self.link.channel().filter(|_| !self.has_sent_hello) else { return };
+        let (key, side) = (&coin.keys[self.member], (&channel, self.is_dialler));
+        let hello = Hello::sign(key, &coin.network.id(), side, &coin.verifier);
+        self.link.send(&Message::Hello(Hello { version: VERSION, ..hello }));
+        self.has_sent_hello = true;
+    }
+
+    /// Answers the node's hello.
+    pub fn greet(&mut self, coin: &Coin, chain: &Chain, now: Timestamp) {
+        self.send_hello(coin);
+        self.is_ready = true;
+        self.link.send(&Message::Floor(Height(0)));
+        self.link.send(&Message::Tip(chain.tip(coin, now)));
+        let port = ExtensionMessage::Relay(RelayMessage::Port { is_open: true });
+        self.link.send_frame(port.to_frame());
+        self.begin_round(chain);
+    }
+
+    pub fn begin_round(&mut self, chain: &Chain) {
+        let ids = chain.schedule.iter().map(|(_, id)| *id);
+        self.lacking = ids.filter(|_| gossip::pulls_from_node(&mut self.rng)).collect();
+        self.node_messages.clear();
+        self.announced = 0;
+    }
+
+    /// Sends the pings and announcements whose time has come.
+    pub fn tick(&mut self, coin: &Coin, chain: &Chain, now: Timestamp) {
+        let slot_ms = coin.network.clock.slot_ms;
+        if now >= self.ping_due {
+            self.ping_due = now.plus(gossip::ping_interval_ms(slot_ms));
+            self.link.send(&Message::Ping { nonce: self.rng.next_u64() });
+        }
+        if now >= self.announce_due {
+            self.announce_due = now.plus(gossip::announce_interval_ms(slot_ms));
+            self.announce_messages(chain, now);
+        }
+        if self.block_due.take_if(|due| *due <= now).is_some() {
+            self.announce_block(coin, chain, now);
+        }
+    }
+
+    /// Passes on votes that have just been cast. Its own one always goes to the node.
+    pub fn pass_on(&mut self, votes: &[Vote]) {
+        let own = votes.iter().filter(|it| it.voter == self.key).copied().map(Message::Vote);
+        for message in own.chain(gossip::forward_votes(votes, &mut self.rng)) {
+            self.link.send(&message);
+        }
+    }
+
+    fn announce_messages(&mut self, chain: &Chain, now: Timestamp) {
+        let sent = chain.schedule.partition_point(|(time, _)| *time <= now);
+        let new = chain.schedule[self.announced..sent].iter().map(|(_, id)| *id);
+        let is_news = |id: &TxId| {
+            chain.waiting.contains(id)
+                && !self.node_messages.contains(id)
+                && !self.lacking.contains(id)
+        };
+        for ids in new.filter(is_news).collect::<Vec<TxId>>().chunks(IDS_MAX) {
+            self.link.send(&Message::Have(ids.to_vec()));
+        }
+        self.announced = sent;
+    }
+
+    fn announce_block(&mut self, coin: &Coin, chain: &Chain, now: Timestamp) {
+        let Some(block) = chain.blocks.last() else { return };
+        if self.node_height >= block.header.header.height {
+            return self.link.send(&Message::Tip(chain.tip(coin, now)));
+        }
+        let (header, ids) = (block.header.clone(), chain.last_block_ids.clone());
+        self.link.send(&Message::NewBlock { header, ids });
+    }
+}

@@ -1,0 +1,255 @@
+//! What happens when: the rounds of the network, and the connections of the node's peers.
+//!
+//! The rounds before the node's start run through the same steps, at once and without peers.
+
+mod inbox;
+mod instance;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{Ipv4Addr, TcpListener};
+use std::os::fd::{AsFd, BorrowedFd};
+
+use hypernode::shell::net::noise::Role;
+use hypernode_core::rules::plan::is_on_dial_list;
+use hypernode_core::types::clock::{Round, Slot, Timestamp};
+use hypernode_core::types::extension::ExtensionMessage;
+use hypernode_core::types::message::{ByeReason, Message};
+use hypernode_core::types::rng::Rng;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use crate::chain::Chain;
+use crate::coin::{Coin, FIRST_LIVE_ROUND, LAST_ROUND, NODE, PORT, endpoint};
+use crate::directory::Directory;
+use crate::link::{Link, Traffic};
+use crate::peers::Peer;
+use crate::voting::Voting;
+use crate::{gossip, ledger, now};
+use instance::Instance;
+
+/// A juror forges at this share of its slot.
+const FORGE_SLOT_PERCENT: u64 = 20;
+const REDIAL_MS: u64 = 1_000;
+
+pub struct Script {
+    /// Whether commits are kept back.
+    pub is_stalled: bool,
+    coin: Coin,
+    chain: Chain,
+    directory: Directory,
+    next: Scene,
+    instance: Option<Instance>,
+    listener: TcpListener,
+    peers: Vec<Peer>,
+    /// The members that dial the node in this round.
+    diallers: Vec<usize>,
+    dial_due: Timestamp,
+    traffic: Traffic,
+    seen: Seen,
+    rng: Rng,
+}
+
+#[derive(Clone, Copy)]
+enum Scene {
+    Begin(Round),
+    Forge(Round, Slot),
+    /// The round is over when its seal is.
+    Vote(Round),
+}
+
+/// What the node has shown to any peer.
+#[derive(Default, Serialize)]
+struct Seen {
+    /// The index of the last seal that it has prepared, and committed, as the others have.
+    prepared: u64,
+    committed: u64,
+    /// How often it has said goodbye for each reason.
+    byes: BTreeMap<&'static str, u64>,
+}
+
+impl Script {
+    pub fn new(coin: Coin) -> io::Result<Script> {
+        let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, PORT))?;
+        listener.set_nonblocking(true)?;
+        let mut chain = Chain::new(&coin);
+        chain.sign_messages(&coin, Round(0));
+        Ok(Script {
+            is_stalled: false,
+            directory: Directory::new(&coin),
+            coin,
+            chain,
+            next: Scene::Begin(Round(0)),
+            instance: None,
+            listener,
+            peers: Vec::new(),
+            diallers: Vec::new(),
+            dial_due: Timestamp(0),
+            traffic: Traffic::default(),
+            seen: Seen::default(),
+            rng: Rng::from_text("peers"),
+        })
+    }
+
+    pub fn sockets(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
+        self.peers.iter().map(|peer| peer.link.socket()).chain([self.listener.as_fd()])
+    }
+
+    /// Does all that has become due.
+    pub fn advance(&mut self) -> io::Result<()> {
+        self.accept()?;
+        self.receive();
+        while self.play_scene() {}
+        self.dial();
+        for peer in &mut self.peers {
+            if peer.is_ready {
+                peer.tick(&self.coin, &self.chain, now());
+            }
+            peer.link.flush(&mut self.traffic);
+        }
+        Ok(())
+    }
+
+    pub fn report(&self) -> Value {
+        let (clock, sealed) = (self.coin.network.clock, &self.chain.sealed);
+        let blocks = self.chain.blocks.iter().filter(|it| it.header.header.round == LAST_ROUND);
+        json!({
+            "last_round_begins": clock.start_of(LAST_ROUND, Slot(0)).0 / 1000,
+            "round_seconds": clock.round_ms() / 1000,
+            "last_round_messages": blocks.map(|it| it.messages.len()).sum::<usize>(),
+            "some_message": self.chain.last_block_ids.first().map(ToString::to_string),
+            "some_member": self.coin.address_of(NODE + 1).to_string(),
+            "seal": sealed.seal.index,
+            "height": sealed.checkpoint.height,
+            "voters": sealed.state.voters.len(),
+            "are_prepares_cast": self.instance.as_ref().is_some_and(Instance::are_prepares_cast),
+            "peers": self.peers.iter().filter(|peer| peer.is_ready).count(),
+            "node": self.seen,
+            "traffic": self.traffic,
+        })
+    }
+
+    /// Plays the next scene if its time has come, and returns whether that is over.
+    fn play_scene(&mut self) -> bool {
+        let clock = self.coin.network.clock;
+        let forging_time = |round, slot| {
+            clock.start_of(round, slot).plus(clock.slot_ms * FORGE_SLOT_PERCENT / 100)
+        };
+        self.next = match self.next {
+            Scene::Begin(round)
+                if round <= LAST_ROUND && now() >= clock.start_of(round, Slot(0)) =>
+            {
+                self.begin_round(round);
+                Scene::Forge(round, Slot(0))
+            }
+            Scene::Forge(round, slot) if !clock.is_forging(slot) => {
+                // Signing takes a second, so the last block must have left before.
+                if self.peers.iter().any(|peer| peer.block_due.is_some()) {
+                    return false;
+                }
+                self.sign_ahead(round);
+                Scene::Vote(round)
+            }
+            Scene::Forge(round, slot) if now() >= forging_time(round, slot) => {
+                if self.chain.forge(&self.coin, forging_time(round, slot)).is_some() {
+                    for peer in self.peers.iter_mut().filter(|peer| peer.is_ready) {
+                        let delay_ms = gossip::block_delay_ms(clock.slot_ms, &mut self.rng);
+                        peer.block_due = Some(now().plus(delay_ms));
+                    }
+                }
+                Scene::Forge(round, Slot(slot.0 + 1))
+            }
+            Scene::Vote(round) if self.instance.is_none() => Scene::Begin(round.next()),
+            Scene::Vote(_) => return self.advance_voting(),
+            Scene::Begin(_) | Scene::Forge(..) => return false,
+        };
+        true
+    }
+
+    fn begin_round(&mut self, round: Round) {
+        self.chain.begin_round(&self.coin, round);
+        self.diallers = self.draw_diallers();
+        self.dial_due = Timestamp(0);
+        let readings = ExtensionMessage::Reading(ledger::readings(&self.chain));
+        self.peers.retain_mut(|peer| {
+            if peer.is_dialler && !self.diallers.contains(&peer.member) {
+                peer.link.send(&Message::Bye(ByeReason::Rotation));
+                peer.link.flush(&mut self.traffic);
+                return false;
+            }
+            if peer.is_ready {
+                peer.begin_round(&self.chain);
+                peer.link.send(&self.directory.summary(&self.coin));
+            }
+            if peer.has_subscriber {
+                peer.link.send_frame(readings.to_frame());
+            }
+            true
+        });
+    }
+
+    /// Nobody draws the node while it is not active, so the diallers are chosen at random. They
+    /// are none of those that the node dials.
+    fn draw_diallers(&mut self) -> Vec<usize> {
+        let (coin, state, plan) = (&self.coin, &self.chain.anchor.state, &self.chain.plan);
+        let (node, mut diallers) = (coin.address_of(NODE), Vec::new());
+        while (diallers.len() as u64) < gossip::PEERS / 2 {
+            let member = coin.scripted().start + self.rng.index(coin.scripted().len());
+            let is_dialled = is_on_dial_list(state, plan, &node, &coin.address_of(member));
+            if !is_dialled && !diallers.contains(&member) {
+                diallers.push(member);
+            }
+        }
+        diallers
+    }
+
+    /// Signs the votes on a round and the messages of the next, before the voting begins.
+    fn sign_ahead(&mut self, round: Round) {
+        let (coin, is_past) = (&self.coin, round < FIRST_LIVE_ROUND);
+        let voting = Voting::sign(coin, &self.chain.sealed, self.chain.candidate(coin), is_past);
+        if round < LAST_ROUND {
+            self.chain.sign_messages(coin, round.next());
+        }
+        if is_past {
+            self.chain.adopt(voting.candidate.clone(), voting.quorum(&voting.commits));
+        } else {
+            self.instance = Some(Instance::new(voting, &coin.network.clock, round));
+        }
+    }
+
+    /// Returns whether the peers have just made the seal.
+    fn advance_voting(&mut self) -> bool {
+        let (peers, rng) = (&mut self.peers, &mut self.rng);
+        let decided = self.instance.take_if(|it| it.advance(peers, self.is_stalled, now(), rng));
+        let Some(Instance { voting, .. }) = decided else { return false };
+        self.chain.adopt(voting.candidate.clone(), voting.quorum(&voting.commits));
+        let tip = Message::Tip(self.chain.tip(&self.coin, now()));
+        self.peers.iter_mut().filter(|peer| peer.is_ready).for_each(|peer| peer.link.send(&tip));
+        true
+    }
+
+    fn accept(&mut self) -> io::Result<()> {
+        while let Ok((stream, _)) = self.listener.accept() {
+            let Some(member) = self.coin.member_at(stream.local_addr()?.ip()) else { continue };
+            let link = Link::new(stream, Role::Acceptor, self.coin.network.id())?;
+            self.peers.push(Peer::new(&self.coin, member, link, false, self.rng.fork("peer")));
+        }
+        Ok(())
+    }
+
+    /// A dial fails until the node has started.
+    fn dial(&mut self) {
+        if now() < self.dial_due {
+            return;
+        }
+        self.dial_due = now().plus(REDIAL_MS);
+        for member in self.diallers.iter().copied() {
+            if self.peers.iter().any(|peer| peer.member == member) {
+                continue;
+            }
+            if let Ok(link) = Link::dial(endpoint(member), self.coin.node, self.coin.network.id()) {
+                self.peers.push(Peer::new(&self.coin, member, link, true, self.rng.fork("peer")));
+            }
+        }
+    }
+}

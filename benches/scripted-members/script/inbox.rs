@@ -1,0 +1,115 @@
+//! What the peers do with the node's frames.
+
+use hypernode_core::types::extension::ExtensionMessage;
+use hypernode_core::types::extension::inquiry::InquiryMessage;
+use hypernode_core::types::extension::reading::ReadingMessage;
+use hypernode_core::types::hash::TxId;
+use hypernode_core::types::message::Message;
+use hypernode_core::types::seal::{Step, Vote};
+
+use super::Script;
+use crate::coin::NODE;
+use crate::peers::Peer;
+use crate::{answers, ledger, now};
+
+const IDS_PER_WANT_MAX: usize = 32;
+
+impl Script {
+    /// Handles all frames that have come, and drops the connections that have ended.
+    pub(super) fn receive(&mut self) {
+        for mut peer in std::mem::take(&mut self.peers) {
+            let Ok(frames) = peer.link.receive(&mut self.traffic) else { continue };
+            if !peer.is_dialler {
+                peer.send_hello(&self.coin);
+            }
+            for (kind, body) in frames {
+                if ExtensionMessage::is_known(kind) {
+                    let extension = ExtensionMessage::from_body(kind, &body);
+                    self.on_extension(&mut peer, extension.expect("it is valid"));
+                } else if let Some(message) = Message::from_body(kind, &body).expect("it is valid")
+                {
+                    self.on_message(&mut peer, message);
+                }
+            }
+            self.peers.push(peer);
+        }
+    }
+
+    fn on_message(&mut self, peer: &mut Peer, message: Message) {
+        message.votes().iter().for_each(|vote| self.note_vote(vote));
+        match message {
+            Message::Hello(_) => {
+                peer.greet(&self.coin, &self.chain, now());
+                peer.link.send(&self.directory.summary(&self.coin));
+                self.instance.iter().for_each(|it| it.repeat(peer));
+            }
+            Message::Bye(reason) => *self.seen.byes.entry(reason.code()).or_default() += 1,
+            Message::Tip(tip) => peer.node_height = tip.point.height,
+            Message::NewBlock { header, .. } => peer.node_height = header.header.height,
+            Message::Have(mut ids) => {
+                peer.node_messages.extend(&ids);
+                let is_new = |id: &TxId| !self.chain.messages.contains_key(id);
+                ids.retain(|id| peer.lacking.remove(id) || is_new(id));
+                ids.chunks(IDS_PER_WANT_MAX)
+                    .for_each(|it| peer.link.send(&Message::Want(it.to_vec())));
+            }
+            Message::Messages(list) => {
+                let node = self.coin.keys[NODE].public();
+                list.into_iter()
+                    .filter(|it| it.sender == node)
+                    .for_each(|it| self.chain.add_message(it));
+            }
+            Message::Addresses(message) => {
+                for answer in self.directory.answer(message) {
+                    peer.link.send(&Message::Addresses(answer));
+                }
+            }
+            Message::WantVotes { index, view: 0, prepares, commits } => {
+                let open =
+                    self.instance.iter().filter(|it| it.has_begun && it.voting.index() == index);
+                for answer in open.flat_map(|it| it.voting.answer(&prepares, &commits)) {
+                    peer.link.send(&answer);
+                }
+            }
+            other => {
+                let answer = answers::answer(&self.coin, &self.chain, &other, now());
+                answer.iter().for_each(|it| peer.link.send(it));
+            }
+        }
+    }
+
+    fn on_extension(&self, peer: &mut Peer, message: Option<ExtensionMessage>) {
+        let answers = match message {
+            Some(ExtensionMessage::Reading(ReadingMessage::Subscribe)) => {
+                peer.has_subscriber = true;
+                vec![ExtensionMessage::Reading(ledger::readings(&self.chain))]
+            }
+            Some(ExtensionMessage::Reading(ReadingMessage::WantRegistry(digest))) => {
+                ledger::registry_parts(&self.coin, digest).map(ExtensionMessage::Reading).collect()
+            }
+            Some(ExtensionMessage::Inquiry(InquiryMessage::Ask(question))) => {
+                vec![ExtensionMessage::Inquiry(ledger::reply(
+                    &self.coin,
+                    peer.member,
+                    question,
+                    now(),
+                ))]
+            }
+            _ => Vec::new(),
+        };
+        answers.iter().for_each(|it| peer.link.send_frame(it.to_frame()));
+    }
+
+    fn note_vote(&mut self, vote: &Vote) {
+        let open = self.instance.as_ref().map(|it| &it.voting.candidate);
+        let value = open.unwrap_or(&self.chain.sealed).seal.checkpoint;
+        if vote.voter != self.coin.keys[NODE].public() || vote.value != Some(value) {
+            return;
+        }
+        match vote.step {
+            Step::Propose => {}
+            Step::Prepare => self.seen.prepared = vote.index,
+            Step::Commit => self.seen.committed = vote.index,
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! The votes of all scripted members on one seal. All agree in view 0.
+
+use std::rc::Rc;
+
+use hypernode_core::rules::quorum::Electorate;
+use hypernode_core::rules::sealed::Anchor;
+use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::message::{Message, VOTES_MAX};
+use hypernode_core::types::rng::Rng;
+use hypernode_core::types::seal::{Proposal, Quorum, Step, Vote};
+
+use crate::coin::{Coin, NODE};
+use crate::gossip;
+
+pub struct Voting {
+    pub candidate: Rc<Anchor>,
+    /// None if the measured node is the proposer.
+    pub proposal: Option<Message>,
+    pub prepares: Votes,
+    pub commits: Votes,
+}
+
+/// The votes of one step, in the order in which they are cast.
+#[derive(Default)]
+pub struct Votes {
+    votes: Vec<Vote>,
+    /// The position of each vote's voter.
+    positions: Vec<u16>,
+    /// How many of them are cast so far.
+    cast: usize,
+}
+
+impl Voting {
+    /// Signs all votes ahead of their time. A seal of the past needs only commits.
+    pub fn sign(coin: &Coin, sealed: &Anchor, candidate: Anchor, is_past: bool) -> Voting {
+        let (network, checkpoint) = (&coin.network, candidate.checkpoint);
+        let (voters, value) = (Electorate::new(&sealed.state.voters), Some(checkpoint.id()));
+        let sign = |step: Step, position: u16| {
+            let number = coin.number_of(&network.address_of(&voters.voter(position)?.public_key));
+            let (key, at) = (&coin.keys[number], (checkpoint.index, 0, step));
+            (number != NODE).then(|| Vote::sign(at, value, key, network, &coin.verifier))
+        };
+        let sign_all = |step: Step| {
+            let positions = (0..).zip(voters.voters()).map(|(position, _)| position);
+            let mut all: Vec<(Vote, u16)> =
+                positions.filter_map(|it| Some((sign(step, it)?, it))).collect();
+            // Signatures are random, so this shuffles the voters.
+            all.sort_unstable_by_key(|(vote, _)| vote.signature);
+            let (votes, positions) = all.into_iter().unzip();
+            Votes { votes, positions, cast: 0 }
+        };
+        let proposer = voters.proposer(network, &sealed.state.beacon, checkpoint.index, 0);
+        let proposal = proposer.and_then(|it| sign(Step::Propose, it));
+        Voting {
+            proposal: proposal.map(|vote| {
+                Message::Proposal(Box::new(Proposal { vote, checkpoint, prepared: None }))
+            }),
+            prepares: if is_past { Votes::default() } else { sign_all(Step::Prepare) },
+            commits: sign_all(Step::Commit),
+            candidate: Rc::new(candidate),
+        }
+    }
+
+    pub fn index(&self) -> u64 {
+        self.candidate.seal.index
+    }
+
+    /// The first votes of a step that make a quorum.
+    pub fn quorum(&self, votes: &Votes) -> Quorum {
+        let signatures = votes.votes.iter().map(|vote| vote.signature);
+        let all = votes.positions.iter().copied().zip(signatures);
+        // The measured node is one more voter.
+        let mut enough: Vec<_> = all.take(2 * (votes.votes.len() + 1) / 3 + 1).collect();
+        enough.sort_unstable();
+        Quorum::new(self.candidate.checkpoint, 0, &enough)
+    }
+
+    /// A peer's request for the votes that it lacks.
+    pub fn request(&self, rng: &mut Rng) -> Message {
+        let (prepares, commits) = (self.prepares.held_by_peer(rng), self.commits.held_by_peer(rng));
+        Message::WantVotes { index: self.index(), view: 0, prepares, commits }
+    }
+
+    /// The answer to the node's request, with the proposal, as a real node sends it.
+    pub fn answer(&self, prepares: &[u8], commits: &[u8]) -> Vec<Message> {
+        let lacking = self.prepares.missing_in(prepares).chain(self.commits.missing_in(commits));
+        let votes: Vec<Vote> = lacking.take(VOTES_MAX).collect();
+        let votes = (!votes.is_empty()).then_some(Message::Votes(votes));
+        votes.into_iter().chain(self.proposal.clone()).collect()
+    }
+}
+
+impl Votes {
+    /// Casts the votes whose time has come, and returns them. All are cast within `length_ms`.
+    pub fn cast_due(&mut self, elapsed_ms: u64, length_ms: u64) -> &[Vote] {
+        let due = self.votes.len() as u64 * elapsed_ms.min(length_ms) / length_ms;
+        let before = self.cast;
+        self.cast = before.max(usize::try_from(due).expect("at most the length"));
+        &self.votes[before..self.cast]
+    }
+
+    pub fn are_all_cast(&self) -> bool {
+        self.cast == self.votes.len()
+    }
+
+    pub fn cast_by(&self, voter: &PublicKey) -> Option<Vote> {
+        self.votes[..self.cast].iter().find(|vote| vote.voter == *voter).copied()
+    }
+
+    fn missing_in<'a>(&'a self, bitmap: &'a [u8]) -> impl Iterator<Item = Vote> + 'a {
+        let is_set =
+            |at: u16| bitmap.get(usize::from(at / 8)).is_some_and(|it| it >> (at % 8) & 1 == 1);
+        let cast = self.votes.iter().zip(&self.positions).take(self.cast);
+        cast.filter(move |(_, position)| !is_set(**position)).map(|(vote, _)| *vote)
+    }
+
+    fn held_by_peer(&self, rng: &mut Rng) -> Vec<u8> {
+        let mut bitmap = Vec::new();
+        for position in self.positions[..self.cast].iter().filter(|_| !gossip::misses_vote(rng)) {
+            let byte = usize::from(position / 8);
+            bitmap.resize(bitmap.len().max(byte + 1), 0);
+            bitmap[byte] |= 1 << (position % 8);
+        }
+        bitmap
+    }
+}
