@@ -11,5 +11,6 @@ pub mod frame;
 pub mod handshake_queue;
 pub mod noise;
 pub mod read_rate_limit;
+mod send_queue;
 pub mod tcp;
 pub mod token_bucket;

@@ -6,7 +6,6 @@
 //!
 //! An idle connection holds no buffer, since a board among hundreds has many of them.
 
-use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -24,11 +23,11 @@ use super::byte_count;
 use super::frame::{DecodedFrame, FrameDecoder, Owed};
 use super::noise::{Channel, Opener, RECORD_PLAIN_MAX, Sealer};
 use super::read_rate_limit::ReadRateLimit;
+use super::send_queue::CountedFrame;
+pub use super::send_queue::{Frame, QueuedBytes};
 
 /// The most bytes in one peer's send queue: two of the largest frames.
 const SEND_QUEUE_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// The overhead in bytes charged for each queued frame, so that tiny frames fill the queue too.
-const FRAME_OVERHEAD_BYTES: usize = 64;
 /// A peer is disconnected if a write to it makes no progress for this long.
 const WRITE_STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a closing connection may take to send what is queued.
@@ -57,16 +56,6 @@ pub(super) struct Inbox<T> {
 
 type Socket = event_loop::Socket<std::net::TcpStream>;
 
-/// A frame encoded once, however many peers it goes to.
-pub type Frame = Rc<Vec<u8>>;
-
-/// How many bytes are queued for a peer. They are counted in the sum of all peers too.
-pub struct QueuedBytes {
-    bytes: Cell<usize>,
-    /// Invariant: the sum of `bytes` over all counters that share it.
-    total_of_all_connections: Rc<Cell<usize>>,
-}
-
 /// The driver's end of a connection. Dropping it closes at once.
 pub struct Connection {
     send_queue: Sender<Frame>,
@@ -92,31 +81,6 @@ impl<T> Inbox<T> {
 
     async fn report_disconnect(&self, fault: Fault) {
         self.put(Event::Disconnected { peer: self.peer, fault }.into()).await;
-    }
-}
-
-impl QueuedBytes {
-    /// Creates a counter at zero. `all` is the shared total of all peers.
-    pub fn new(all: &Rc<Cell<usize>>) -> QueuedBytes {
-        QueuedBytes { bytes: Cell::new(0), total_of_all_connections: Rc::clone(all) }
-    }
-
-    fn add(&self, bytes: usize) {
-        self.bytes.set(self.bytes.get() + bytes);
-        self.total_of_all_connections.set(self.total_of_all_connections.get() + bytes);
-    }
-
-    /// Subtracts bytes that were sent or discarded.
-    fn remove(&self, bytes: usize) {
-        let bytes = bytes.min(self.bytes.get());
-        self.bytes.set(self.bytes.get() - bytes);
-        self.total_of_all_connections.set(self.total_of_all_connections.get() - bytes);
-    }
-}
-
-impl Drop for QueuedBytes {
-    fn drop(&mut self) {
-        self.remove(self.bytes.get());
     }
 }
 
@@ -186,20 +150,28 @@ impl Connection {
 
     /// Queues a message, encoded as `frame`.
     pub fn send(&self, message: &Message, frame: &Frame) -> Result<(), Stuck> {
+        self.send_counted(message, &self.queued_bytes.count(frame))
+    }
+
+    /// Like [`Connection::send`], for a frame that other connections may queue too.
+    pub(super) fn send_counted(
+        &self,
+        message: &Message,
+        frame: &Rc<CountedFrame>,
+    ) -> Result<(), Stuck> {
         self.send_frame(frame)?;
         self.expected_responses.asked(message);
         Ok(())
     }
 
     /// Queues a frame that asks for no large answer.
-    pub(super) fn send_frame(&self, frame: &Frame) -> Result<(), Stuck> {
-        let cost = frame.len() + FRAME_OVERHEAD_BYTES;
-        if self.waiting() + cost > SEND_QUEUE_BYTES_MAX {
+    pub(super) fn send_frame(&self, frame: &Rc<CountedFrame>) -> Result<(), Stuck> {
+        if self.waiting() + frame.cost() > SEND_QUEUE_BYTES_MAX {
             return Err(Stuck);
         }
-        self.queued_bytes.add(cost);
+        self.queued_bytes.push(frame);
         // This fails only if the writer task has failed, which reports the disconnection itself.
-        let _ = self.send_queue.try_send(Rc::clone(frame));
+        let _ = self.send_queue.try_send(Rc::clone(&frame.frame));
         Ok(())
     }
 
@@ -210,7 +182,7 @@ impl Connection {
 
     /// The bytes in this peer's send queue.
     pub fn waiting(&self) -> usize {
-        self.queued_bytes.bytes.get()
+        self.queued_bytes.get()
     }
 
     /// Has the system send a reset when the socket is closed, and forget the connection at once.
@@ -221,7 +193,7 @@ impl Connection {
 
     /// Closes at once, and subtracts the unsent bytes from the total of all peers.
     pub fn abandon(self) {
-        self.queued_bytes.remove(self.waiting());
+        self.queued_bytes.clear();
     }
 
     /// Stops receiving, sends what is queued for up to a second, and closes.
@@ -291,6 +263,7 @@ async fn read_loop<T>(
     }
 }
 
+/// Encrypts one record at a time, so that a long frame for many peers is not copied for each.
 async fn write_loop(
     stream: &Socket,
     mut sealer: Sealer,
@@ -298,27 +271,38 @@ async fn write_loop(
     waiting: &QueuedBytes,
 ) -> Result<(), Fault> {
     // Ends when the driver's end is gone and nothing is queued.
-    while let Ok(frame) = frames.recv().await {
-        let mut cost = frame.len() + FRAME_OVERHEAD_BYTES;
-        let (mut plain, mut bytes) = (Rc::unwrap_or_clone(frame), Vec::new());
-        while plain.len() < RECORD_PLAIN_MAX {
-            let Ok(frame) = frames.try_recv() else { break };
-            cost += frame.len() + FRAME_OVERHEAD_BYTES;
-            plain.extend_from_slice(&frame);
-        }
-        // Encryption fails only when the nonce is exhausted, after 2^64 records.
-        sealer.seal(&plain, &mut bytes).map_err(|_| Fault::None)?;
-        // Free the plaintext now, so that a slow peer does not make us hold the data twice.
-        drop(plain);
-        let mut rest = bytes.as_slice();
-        while !rest.is_empty() {
-            match timeout(WRITE_STALL_TIMEOUT, stream.send(rest)).await.unwrap_or(Ok(0)) {
-                Ok(0) => return Err(Fault::Stuck),
-                Ok(count) => rest = &rest[byte_count::count_sent(count)..],
-                Err(_) => return Err(Fault::None),
+    while let Ok(first) = frames.recv().await {
+        // The frame with which the next record begins, and how many of its bytes are sent.
+        let mut next = Some((first, 0));
+        while next.is_some() {
+            let (mut plain, mut bytes, mut finished) = (Vec::new(), Vec::new(), 0);
+            while let Some((frame, sent)) = next.as_mut().filter(|_| plain.len() < RECORD_PLAIN_MAX)
+            {
+                let end = frame.len().min(*sent + RECORD_PLAIN_MAX - plain.len());
+                plain.extend_from_slice(&frame[std::mem::replace(sent, end)..end]);
+                if end == frame.len() {
+                    finished += 1;
+                    next = frames.try_recv().ok().map(|frame| (frame, 0));
+                }
             }
+            // Encryption fails only when the nonce is exhausted, after 2^64 records.
+            sealer.seal(&plain, &mut bytes).map_err(|_| Fault::None)?;
+            // Free the plaintext now, so that a slow peer does not make us hold the data twice.
+            drop(plain);
+            write_all(stream, &bytes).await?;
+            waiting.pop(finished);
         }
-        waiting.remove(cost);
+    }
+    Ok(())
+}
+
+async fn write_all(stream: &Socket, mut rest: &[u8]) -> Result<(), Fault> {
+    while !rest.is_empty() {
+        match timeout(WRITE_STALL_TIMEOUT, stream.send(rest)).await.unwrap_or(Ok(0)) {
+            Ok(0) => return Err(Fault::Stuck),
+            Ok(count) => rest = &rest[byte_count::count_sent(count)..],
+            Err(_) => return Err(Fault::None),
+        }
     }
     Ok(())
 }

@@ -25,13 +25,15 @@ use smol::channel::{Receiver, Sender};
 use smol::future::FutureExt;
 use smol::{Async, LocalExecutor, Task};
 
-use super::connection::{Connection, Frame, Inbox, QueuedBytes, Stuck};
+use super::connection::{Connection, Inbox, QueuedBytes, Stuck};
 use super::connection_limits::{ConnectionLimits, DialSlot, Refused};
 use super::noise::{Preamble, RECORD_PLAIN_MAX, Role, StaticKey};
 use super::read_rate_limit::{PeerClass, ReadRateLimit, Strangers};
+use super::send_queue::CountedFrame;
 use crate::settings::memory::Bounds;
 use crate::shell::host::tasks::{Job, JobSupervisor};
 
+mod patience;
 mod relay;
 mod setup;
 mod setup_error;
@@ -39,6 +41,7 @@ mod socket;
 #[cfg(test)]
 mod tests;
 
+use patience::Patience;
 pub(crate) use relay::BUFFER_MEMORY_BYTES_MAX as RELAY_BYTES;
 use relay::Relays;
 use setup::{DialSource, EncryptedSocket, HandshakeContext, SetupEvent};
@@ -79,8 +82,8 @@ pub struct Tcp {
     /// The established connections. Each outbound one holds a dial slot.
     connections: BTreeMap<PeerId, (Connection, Option<DialSlot>)>,
     shared_stranger_limit: Rc<Strangers>,
-    /// The total bytes in all send queues. When it exceeds `total_queued_bytes_max`, the peer with
-    /// the longest queue is disconnected.
+    /// The total bytes in all send queues, with each frame counted once. When it exceeds
+    /// `total_queued_bytes_max`, the peer with the longest queue is disconnected.
     total_queued_bytes: Rc<Cell<usize>>,
     total_queued_bytes_max: usize,
     /// The id of the newest connection. Ids are never reused.
@@ -100,6 +103,7 @@ impl Tcp {
             key: StaticKey::generate(),
             setup_events: setup_sender,
             refused: Refused::default(),
+            patience: Patience::default(),
         };
         Tcp {
             executor: Rc::clone(executor),
@@ -294,13 +298,13 @@ impl Tcp {
     /// Queues a message for these peers. One that does not keep up is dropped, and `Disconnected`
     /// follows.
     pub fn send(&mut self, peers: &[PeerId], message: &Message) {
-        let frame: Frame = Rc::new(message.to_frame());
-        self.queue_for_peers(peers, |connection| connection.send(message, &frame));
+        let frame = CountedFrame::new(Rc::new(message.to_frame()), &self.total_queued_bytes);
+        self.queue_for_peers(peers, |connection| connection.send_counted(message, &frame));
     }
 
     /// Like [`Tcp::send`], for an extension.
     pub(crate) fn send_extension(&mut self, peers: &[PeerId], message: &ExtensionMessage) {
-        let frame: Frame = Rc::new(message.to_frame());
+        let frame = CountedFrame::new(Rc::new(message.to_frame()), &self.total_queued_bytes);
         self.queue_for_peers(peers, |connection| connection.send_frame(&frame));
     }
 

@@ -15,13 +15,12 @@ use smol::channel::Sender;
 use smol::future::FutureExt;
 use smol::io::{AsyncReadExt, AsyncWriteExt};
 
+use super::patience::{HANDSHAKE_TIMEOUT, Patience};
 use super::setup_error::SetupError;
 use super::{relay, socket};
 use crate::shell::net::connection_limits::{DialSlot, PendingHandshake, Refused};
 use crate::shell::net::noise::{Channel, Handshake, Preamble, Role, StaticKey};
 
-/// The timeout of a handshake.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The kernel ends a connection whose bytes stay unacknowledged for this long. TCP doubles its wait
 /// after each loss, so after a longer cut a new connection is faster than the next retransmission.
 const UNACKNOWLEDGED_TIMEOUT_MS: u32 = 8_000;
@@ -32,6 +31,7 @@ pub(crate) struct HandshakeContext {
     pub key: StaticKey,
     pub setup_events: Sender<SetupEvent>,
     pub refused: Refused,
+    pub patience: Patience,
 }
 
 /// What the accepting and dialling tasks report about a connection that is being set up.
@@ -108,7 +108,8 @@ pub(crate) async fn run_inbound_handshake(
     // The handshake counts as pending until its result is queued for the driver.
     let connected = async {
         let handshake = context.handshake(Role::Acceptor);
-        let event = match run_handshake(handshake, stream.clone(), Some(&pending)).await? {
+        let shaken = run_handshake(handshake, stream.clone(), Some(&pending), HANDSHAKE_TIMEOUT);
+        let event = match shaken.await? {
             HandshakeOutcome::Link(link, _) => SetupEvent::Connected { endpoint, link, slot: None },
             HandshakeOutcome::Ticket(ticket) => {
                 SetupEvent::Ticket { from: endpoint, ticket, stream }
@@ -148,7 +149,14 @@ pub(crate) async fn dial(
     if from.listen_address.is_some() {
         handshake.allow_simultaneous_open();
     }
-    match run_outbound_handshake(handshake, stream).await {
+    let time = context.patience.timeout_for(endpoint);
+    let shaken = run_outbound_handshake(handshake, stream, time).await;
+    match shaken {
+        Ok(_) => context.patience.forget(endpoint),
+        Err(SetupError::Timeout) => context.patience.on_timeout(endpoint),
+        Err(_) => {}
+    }
+    match shaken {
         Ok((link, Role::Dialler)) => {
             context.report(SetupEvent::Connected { endpoint, link, slot: Some(slot) }).await;
         }
@@ -180,7 +188,7 @@ pub(crate) async fn dial_relay(
     };
     let shaken = async {
         relay::present_ticket(&mut stream, ticket).await.map_err(SetupError::Io)?;
-        run_outbound_handshake(context.handshake(role), stream).await
+        run_outbound_handshake(context.handshake(role), stream, HANDSHAKE_TIMEOUT).await
     };
     match with_timeout(Duration::from_millis(RELAY_TICKET_LIFETIME_MS), shaken).await {
         Ok((link, _)) => context.report(SetupEvent::Relayed { ticket, link, slot }).await,
@@ -204,8 +212,9 @@ impl HandshakeContext {
 pub(crate) async fn run_outbound_handshake(
     handshake: Handshake,
     stream: TcpStream,
+    time: Duration,
 ) -> Result<(EncryptedSocket, Role), SetupError> {
-    match run_handshake(handshake, stream, None).await? {
+    match run_handshake(handshake, stream, None, time).await? {
         HandshakeOutcome::Link(link, role) => Ok((link, role)),
         HandshakeOutcome::Ticket(_) => {
             unreachable!("tickets are read only from accepted connections")
@@ -213,12 +222,13 @@ pub(crate) async fn run_outbound_handshake(
     }
 }
 
-/// Runs a handshake within `HANDSHAKE_TIMEOUT`. An inbound connection passes `pending`, and its
-/// wait in the handshake queue counts towards that time.
+/// Runs a handshake within `time`. An inbound connection passes `pending`, and its wait in the
+/// handshake queue counts towards that time.
 async fn run_handshake(
     mut handshake: Handshake,
     mut stream: TcpStream,
     mut pending: Option<&PendingHandshake>,
+    time: Duration,
 ) -> Result<HandshakeOutcome, SetupError> {
     stream.set_nodelay(true).map_err(SetupError::Io)?;
     // If the system lacks this option, our pings still find a dead connection.
@@ -246,7 +256,7 @@ async fn run_handshake(
             }
         }
     };
-    with_timeout(HANDSHAKE_TIMEOUT, exchange).await
+    with_timeout(time, exchange).await
 }
 
 async fn with_timeout<T>(

@@ -63,8 +63,8 @@ async fn stranger(to: &mut End, name: &str) -> (TcpStream, Channel, PeerId) {
         let stream = TcpStream::connect(address).await.expect("they listen");
         let preamble = Preamble::of(network(name).id());
         let handshake = Handshake::new(Role::Dialler, preamble, StaticKey::generate());
-        let (link, _) =
-            setup::run_outbound_handshake(handshake, stream).await.expect("they are honest");
+        let shaken = setup::run_outbound_handshake(handshake, stream, patience::HANDSHAKE_TIMEOUT);
+        let (link, _) = shaken.await.expect("they are honest");
         (link.stream, *link.channel)
     };
     let ((stream, channel), event) = smol::future::zip(theirs, to.tcp.next()).await;
@@ -178,6 +178,32 @@ fn peer_that_does_not_read_is_dropped() {
 
 /// The stranger sends frames of an unknown kind, one byte per record. They are skipped, so the
 /// core's own rate limit never sees them.
+#[test]
+fn long_frame_for_many_peers_counts_once_and_arrives_whole() {
+    run(|executor| async move {
+        let (mut one, mut other) = (end(&executor, "a"), end(&executor, "a"));
+        for _ in 0..3 {
+            one.tcp.dial(other.at);
+            both(&mut one.tcp, &mut other.tcp).await;
+        }
+        // Together they fill more than two records, and frames end within a record.
+        let long = ["a", "b", "c"].map(|it| Message::Recoveries(it.repeat(60_000)));
+        one.tcp.total_queued_bytes_max = 200_000;
+        let peers = one.tcp.peers();
+        long.iter().for_each(|message| one.tcp.send(&peers, message));
+        assert_eq!(one.tcp.peers(), peers, "nobody is dropped");
+        let mut received: BTreeMap<PeerId, Vec<Message>> = BTreeMap::new();
+        for _ in 0..peers.len() * long.len() {
+            let Event::Received { peer, message, .. } = other.tcp.next().await else {
+                panic!("a connection has ended");
+            };
+            received.entry(peer).or_default().push(Message::clone(&message));
+        }
+        assert!(received.values().all(|it| *it == long));
+        assert_eq!(one.tcp.total_queued_bytes.get(), 0);
+    });
+}
+
 #[test]
 fn stranger_that_sends_no_messages_is_read_slowly() {
     run(|executor| async move {
