@@ -32,10 +32,6 @@ pub const FIRST_LIVE_ROUND: Round = Round(5);
 pub const LAST_ROUND: Round = Round(6);
 /// The fewest blocks that hold a round's messages of 4,096 members.
 const SLOTS: u64 = 5;
-/// The time for signing the earlier rounds, and for the node to fetch them, is a second for so many
-/// members, and a fixed part.
-const MEMBERS_PER_LEAD_SECOND: u64 = 160;
-const LEAD_SECONDS_MIN: u64 = 15;
 
 pub struct Coin {
     pub network: Rc<Network>,
@@ -49,11 +45,11 @@ pub struct Coin {
 }
 
 impl Coin {
-    pub fn new(node: Endpoint, members: usize, slot_seconds: u64) -> Coin {
+    /// The voting on the first live round begins in `lead_seconds`.
+    pub fn new(node: Endpoint, members: usize, slot_seconds: u64, lead_seconds: u64) -> Coin {
         let key = |number: usize| SecretKey::from_seed(hash("key", &[&number.to_be_bytes()]).0);
         let keys: Vec<SecretKey> = (0..members).map(key).collect();
         let past_slots = FIRST_LIVE_ROUND.0 * (SLOTS + 1) + SLOTS;
-        let lead_seconds = LEAD_SECONDS_MIN + members as u64 / MEMBERS_PER_LEAD_SECOND;
         let origin = crate::now().0 / 1000 + lead_seconds - past_slots * slot_seconds;
         let reader = |it: usize| format!("{}@{}", keys[it].public(), endpoint(it));
         let readers: Vec<String> = (1..=READERS).map(reader).collect();

@@ -4,9 +4,9 @@
 //! program holds the keys of all other members, signs each of their messages once, and sends the
 //! measured node what 16 honest peers would. Read `gossip.rs` first: it has all that is assumed.
 //!
-//! `scripted-members DIRECTORY NODE-ENDPOINT MEMBERS SLOT-SECONDS` writes the network file, the
-//! node's key and its sign state into the directory. It then obeys lines on its standard input
-//! until that ends, and answers each with a line of JSON:
+//! `scripted-members DIRECTORY NODE-ENDPOINT MEMBERS SLOT-SECONDS LEAD-SECONDS` writes the network
+//! file, the node's key and its sign state into the directory. It then obeys lines on its standard
+//! input until that ends, and answers each with a line of JSON:
 //!
 //! - `report` changes nothing.
 //! - `stall` keeps commits back until `resume`.
@@ -41,11 +41,11 @@ const TICK: Timespec = Timespec { tv_sec: 0, tv_nsec: 5_000_000 };
 
 fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let [directory, node, members, slot_seconds] = &arguments[..] else {
+    let [directory, node, members, slot, lead] = &arguments[..] else {
         println!("run benches/full-registry");
         return Ok(());
     };
-    let coin = Coin::new(node.parse()?, members.parse()?, slot_seconds.parse()?);
+    let coin = Coin::new(node.parse()?, members.parse()?, slot.parse()?, lead.parse()?);
     coin.write_node_files(Path::new(directory))?;
     let (mut script, stdin) = (Script::new(coin)?, io::stdin());
     loop {

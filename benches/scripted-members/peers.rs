@@ -31,6 +31,8 @@ pub struct Peer {
     pub has_subscriber: bool,
     /// The height of the highest block that the node has shown to this peer.
     pub node_height: Height,
+    /// The index of the newest seal that it has shown.
+    pub node_seal: u64,
     /// The messages that the node has announced to this peer.
     pub node_messages: BTreeSet<TxId>,
     /// The messages that this peer will fetch from the node when that announces them.
@@ -56,6 +58,7 @@ impl Peer {
             is_ready: false,
             has_subscriber: false,
             node_height: Height(0),
+            node_seal: 0,
             node_messages: BTreeSet::new(),
             lacking: BTreeSet::new(),
             block_due: None,

@@ -44,7 +44,9 @@ impl Script {
                 self.instance.iter().for_each(|it| it.repeat(peer));
             }
             Message::Bye(reason) => *self.seen.byes.entry(reason.code()).or_default() += 1,
-            Message::Tip(tip) => peer.node_height = tip.point.height,
+            Message::Tip(tip) => {
+                (peer.node_height, peer.node_seal) = (tip.point.height, tip.seal.index)
+            }
             Message::NewBlock { header, .. } => peer.node_height = header.header.height,
             Message::Have(mut ids) => {
                 peer.node_messages.extend(&ids);

@@ -40,8 +40,8 @@ impl Instance {
         self.voting.prepares.are_all_cast()
     }
 
-    /// Sends what is due. Returns whether the peers have the seal, which takes them as long as a
-    /// step after the last commit.
+    /// Sends what is due. Returns whether the peers have the seal. They are as slow as the node,
+    /// so they have it when that has, or else two base times after the first commit.
     pub fn advance(
         &mut self,
         peers: &mut [Peer],
@@ -81,7 +81,8 @@ impl Instance {
                 peer.link.send(&self.voting.request(rng));
             }
         }
-        self.is_committing && elapsed_ms >= 2 * step_ms
+        let has_node_seal = peers.iter().any(|peer| peer.node_seal >= self.voting.index());
+        self.is_committing && elapsed_ms >= if has_node_seal { step_ms } else { 2 * self.base_ms }
     }
 
     /// Sends a peer's own votes and the prepare quorum, as on a new connection or in a stall.

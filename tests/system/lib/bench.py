@@ -85,12 +85,12 @@ def cpu_ms(pid):
     return sum(int(it.read_text().split()[0]) for it in Path(f"/proc/{pid}/task").glob("*/schedstat")) / 1e6
 
 
-def memory_mib(pid: int, field: str) -> float:
+def memory_mib(pid: int | None, field: str) -> float:
     """A figure of /proc/PID/status, such as VmHWM."""
     return int(Path(f"/proc/{pid}/status").read_text().partition(f"{field}:")[2].split()[0]) / 1024
 
 
-def cable_bytes(pid: int) -> tuple[int, int]:
+def cable_bytes(pid: int | None) -> tuple[int, int]:
     """What the machine of a process has received and sent, with the headers of packets."""
     counters = Path(f"/proc/{pid}/net/dev").read_text().partition("eth0:")[2].split()
     return int(counters[0]), int(counters[8])
