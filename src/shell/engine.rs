@@ -50,6 +50,7 @@ use crate::documents::TurnsDocument;
 use crate::settings::Settings;
 use disk_monitor::DiskMonitor;
 use inputs::InputQueue;
+use recent_health::RecentHealth;
 use recording::{Recorder, RecordingReader};
 use seat::Seat;
 use trace::MessageTrace;
@@ -59,6 +60,7 @@ mod addresses;
 mod disk_monitor;
 mod growth;
 mod inputs;
+mod recent_health;
 pub(crate) mod recording;
 mod seat;
 pub(crate) mod trace;
@@ -116,6 +118,7 @@ pub struct Engine {
     /// The verdicts about lines and power. They outlast a core that is reopened.
     pub(crate) line: HomeLine,
     pub(crate) tally: TurnTally,
+    recent_health: RecentHealth,
 }
 
 /// Why the core does not run.
@@ -188,6 +191,7 @@ impl Engine {
             board: BoardFacts::default(),
             line: HomeLine::default(),
             tally: TurnTally::default(),
+            recent_health: RecentHealth::default(),
         })
     }
 

@@ -23,8 +23,8 @@ pub(super) struct HealthReporter {
 impl HealthReporter {
     /// Returns the node's status as one line, and logs the health if it has changed.
     pub(super) fn status_line(&mut self, engine: &Engine, now: Now) -> String {
-        let (verdict, facts) = engine.judge(now);
-        self.log_health_change(&verdict, now.mono);
+        let (verdict, facts) = &*engine.judge_recently(now);
+        self.log_health_change(verdict, now.mono);
         let health = verdict.health.name();
         match (facts.as_ref().map(|it| &it.status), verdict.reasons.first()) {
             (Some(status), None) => format!("{health}, {}", summary(status)),

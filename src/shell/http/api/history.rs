@@ -129,15 +129,15 @@ impl StatusHistory {
 
     fn sample(&mut self, context: &ApiContext) {
         let (now, last) = (context.clock.now(), self.last);
-        let (verdict, facts) = context.engine.borrow().judge(now);
-        let status = facts.map(|it| it.status);
+        let (verdict, facts) = &*context.engine.borrow().judge_recently(now);
+        let status = facts.as_ref().map(|it| &it.status);
         self.last = Counters::now(now.mono, self.delays);
         let mut row = self.last.since(&last);
         row.at = Timestamp(now.wall.0.saturating_sub(now.mono.since(last.at)));
         row.memory_bytes = process::memory_bytes().unwrap_or(0);
         let (file_bytes, free_bytes) = self.database_and_free_bytes().unwrap_or_default();
         // The size that `status` shows. The file is larger, as it has free pages too.
-        let used_bytes = status.as_ref().and_then(|it| Some(it.disk?.used_bytes));
+        let used_bytes = status.and_then(|it| Some(it.disk?.used_bytes));
         (row.database_bytes, row.disk_free_bytes) = (used_bytes.unwrap_or(file_bytes), free_bytes);
         if verdict.health == Health::Healthy {
             row.healthy_seconds = row.seconds;
