@@ -20,9 +20,11 @@ use crate::contract::pruned;
 use crate::contract::tables::{Overlay, Reader, RowKind};
 use crate::p2p::peers::{Peer, Peers};
 use crate::types::codec;
-use crate::types::extension::trust::{TRUST_LISTS_MAX, TrustMessage, TrustSummary};
+use crate::types::extension::trust::{TrustMessage, TrustSummary};
 use crate::types::hash::Hash;
-use crate::types::network::trust_list::{ListMark, SignedList, TrustList, list_number};
+use crate::types::network::trust_list::{
+    ListMark, SignedList, TRUST_LISTS_MAX, TrustList, list_number,
+};
 use crate::types::network::{Network, Source};
 use crate::types::version::FIRST_WITH_TRUST_LISTS;
 

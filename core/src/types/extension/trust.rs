@@ -11,10 +11,8 @@ use crate::types::compact::CompactSort;
 use crate::types::hash::{Hash, hash};
 use crate::types::key::PublicKey;
 use crate::types::network::Network;
-use crate::types::network::trust_list::{SIGNATURES_MAX, SignedList, list_number};
+use crate::types::network::trust_list::{SIGNATURES_MAX, SignedList, TRUST_LISTS_MAX, list_number};
 
-/// The most trust lists that a node stores. A later change needs a new network file.
-pub(crate) const TRUST_LISTS_MAX: usize = 128;
 const FIRST_BYTE: u8 = 0xff;
 
 /// What peers tell each other about trust lists.

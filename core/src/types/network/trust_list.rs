@@ -11,13 +11,14 @@ use serde::{Deserialize, Serialize};
 use super::trusted::labelled_comments;
 use super::{LedgerReader, Listed, Network, NetworkError, RESTART_KEYS_MAX};
 use crate::types::codec;
-use crate::types::extension::trust::TRUST_LISTS_MAX;
 use crate::types::hash::{Hash, hash};
 use crate::types::host_port::{HostPort, PEERS_MAX};
 use crate::types::key::{PublicKey, SecretKey, Signature};
 
 /// The most restarts that a node stores. A later checkpoint has to be listed in the network file.
 pub(crate) const RESTARTS_MAX: usize = 128;
+/// The most trust lists that a node stores. A later change needs a new network file.
+pub(crate) const TRUST_LISTS_MAX: usize = 128;
 /// A list that reunites two lists of one number is signed by the keys of all three.
 pub(crate) const SIGNATURES_MAX: usize = 3 * RESTART_KEYS_MAX;
 /// The tag of §1 for the id and the signatures of a list.
