@@ -20,6 +20,10 @@ pub fn answer(coin: &Coin, chain: &Chain, message: &Message, now: Timestamp) -> 
         Message::Want(ref ids) => {
             Message::Messages(ids.iter().filter_map(|id| chain.messages.get(id)).cloned().collect())
         }
+        Message::Find { request: 0, ref locator } => {
+            let block = chain.blocks.last().filter(|it| *locator == [it.header.point()])?;
+            Message::NewBlock { header: block.header.clone(), ids: chain.last_block_ids.clone() }
+        }
         Message::Find { request, ref locator } => match locator.iter().copied().find(is_known) {
             Some(point) => Message::Intersect { request, point },
             None => Message::Gone { request },

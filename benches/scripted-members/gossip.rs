@@ -1,4 +1,4 @@
-//! How the peers pass things on. This follows release 0.5.0, and decides how many duplicates the
+//! How the peers pass things on. This follows `docs/protocol/`, and decides how many duplicates the
 //! node gets. Times are shares of the slot, so that short slots change no count.
 
 use hypernode_core::types::message::Message;
@@ -10,14 +10,18 @@ pub const PEERS: u64 = 16;
 /// To how many of its peers a member forwards a vote.
 const VOTE_FANOUT: u64 = 3;
 
-/// The frames in which one peer passes these new votes of others on to the node.
-pub fn forward_votes(votes: &[Vote], rng: &mut Rng) -> Vec<Message> {
-    votes.iter().filter(|_| rng.below(PEERS) < VOTE_FANOUT).copied().map(Message::Vote).collect()
+/// How often a peer asks one of its peers for votes during a step.
+const REQUESTS_PER_STEP: u64 = 16;
+
+/// The frames in which one peer passes new votes of others on to the node. It forwards only those
+/// of its own peers.
+pub fn forward_votes(votes: &[Vote], voters: u64, rng: &mut Rng) -> Vec<Message> {
+    votes.iter().filter(|_| rng.below(voters) < VOTE_FANOUT).copied().map(Message::Vote).collect()
 }
 
-/// Whether gossip leaves a peer without a vote, which it then asks for.
+/// Whether a peer lacks a vote when it asks.
 pub fn misses_vote(rng: &mut Rng) -> bool {
-    (0..PEERS).all(|_| rng.below(PEERS) >= VOTE_FANOUT)
+    rng.one_in(2)
 }
 
 /// Whether a peer asks the node for votes, when it asks one of its peers.
@@ -25,9 +29,9 @@ pub fn asks_node(rng: &mut Rng) -> bool {
     rng.one_in(PEERS)
 }
 
-/// When a peer first asks for missing votes, after its own vote. Each further wait is twice as long.
-pub fn first_request_ms(base_ms: u64) -> u64 {
-    base_ms.div_ceil(32)
+/// The time between a peer's requests for votes.
+pub fn request_interval_ms(base_ms: u64) -> u64 {
+    step_ms(base_ms).div_ceil(REQUESTS_PER_STEP)
 }
 
 /// How long the votes of one step take to arrive.
@@ -46,10 +50,14 @@ pub fn pulls_from_node(rng: &mut Rng) -> bool {
     rng.one_in(PEERS)
 }
 
-/// When a peer has a new block. Half of the peers have it before the node. A peer then announces
-/// it with all ids, or only sends its tip if the node has shown that it has the block.
+/// When a peer has a new block. Half of the peers have it before the node.
 pub fn block_delay_ms(slot_ms: u64, rng: &mut Rng) -> u64 {
     if rng.one_in(2) { 0 } else { slot_ms / 20 }
+}
+
+/// Whether a peer that gets a block after the node asks the node for it. On average one does.
+pub fn asks_node_for_block(rng: &mut Rng) -> bool {
+    rng.one_in(PEERS / 2)
 }
 
 pub fn ping_interval_ms(slot_ms: u64) -> u64 {

@@ -16,9 +16,6 @@ use crate::coin::Coin;
 use crate::gossip;
 use crate::link::Link;
 
-/// Release 0.5.0, as hellos and heartbeats name it.
-pub const VERSION: u32 = 5 << 16;
-
 pub struct Peer {
     pub member: usize,
     pub key: PublicKey,
@@ -74,7 +71,7 @@ impl Peer {
         let Some(channel) = self.link.channel().filter(|_| !self.has_sent_hello) else { return };
         let (key, side) = (&coin.keys[self.member], (&channel, self.is_dialler));
         let hello = Hello::sign(key, &coin.network.id(), side, &coin.verifier);
-        self.link.send(&Message::Hello(Hello { version: VERSION, ..hello }));
+        self.link.send(&Message::Hello(hello));
         self.has_sent_hello = true;
     }
 
@@ -113,9 +110,9 @@ impl Peer {
     }
 
     /// Passes on votes that have just been cast. Its own one always goes to the node.
-    pub fn pass_on(&mut self, votes: &[Vote]) {
+    pub fn pass_on(&mut self, votes: &[Vote], voters: u64) {
         let own = votes.iter().filter(|it| it.voter == self.key).copied().map(Message::Vote);
-        for message in own.chain(gossip::forward_votes(votes, &mut self.rng)) {
+        for message in own.chain(gossip::forward_votes(votes, voters, &mut self.rng)) {
             self.link.send(&message);
         }
     }
@@ -136,10 +133,10 @@ impl Peer {
 
     fn announce_block(&mut self, coin: &Coin, chain: &Chain, now: Timestamp) {
         let Some(block) = chain.blocks.last() else { return };
-        if self.node_height >= block.header.header.height {
-            return self.link.send(&Message::Tip(chain.tip(coin, now)));
+        let height = block.header.header.height;
+        if self.node_height >= height && gossip::asks_node_for_block(&mut self.rng) {
+            self.link.send(&Message::Find { request: 0, locator: vec![block.header.point()] });
         }
-        let (header, ids) = (block.header.clone(), chain.last_block_ids.clone());
-        self.link.send(&Message::NewBlock { header, ids });
+        self.link.send(&Message::Tip(chain.tip(coin, now)));
     }
 }

@@ -81,12 +81,11 @@ impl Voting {
         Message::WantVotes { index: self.index(), view: 0, prepares, commits }
     }
 
-    /// The answer to the node's request, with the proposal, as a real node sends it.
-    pub fn answer(&self, prepares: &[u8], commits: &[u8]) -> Vec<Message> {
+    /// The answer to the node's request, if it lacks anything.
+    pub fn answer(&self, prepares: &[u8], commits: &[u8]) -> Option<Message> {
         let lacking = self.prepares.missing_in(prepares).chain(self.commits.missing_in(commits));
         let votes: Vec<Vote> = lacking.take(VOTES_MAX).collect();
-        let votes = (!votes.is_empty()).then_some(Message::Votes(votes));
-        votes.into_iter().chain(self.proposal.clone()).collect()
+        (!votes.is_empty()).then_some(Message::Votes(votes))
     }
 }
 

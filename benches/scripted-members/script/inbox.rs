@@ -69,7 +69,7 @@ impl Script {
             Message::WantVotes { index, view: 0, prepares, commits } => {
                 let open =
                     self.instance.iter().filter(|it| it.has_begun && it.voting.index() == index);
-                for answer in open.flat_map(|it| it.voting.answer(&prepares, &commits)) {
+                for answer in open.filter_map(|it| it.voting.answer(&prepares, &commits)) {
                     peer.link.send(&answer);
                 }
             }

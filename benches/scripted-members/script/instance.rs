@@ -31,7 +31,7 @@ impl Instance {
             base_ms,
             step_began,
             is_committing: false,
-            request_ms: gossip::first_request_ms(base_ms),
+            request_ms: gossip::request_interval_ms(base_ms),
             repeat_due: step_began.plus(gossip::step_ms(base_ms) + base_ms),
         }
     }
@@ -60,21 +60,22 @@ impl Instance {
         }
         if self.are_prepares_cast() && !self.is_committing && !is_stalled {
             (self.is_committing, self.step_began) = (true, now);
-            self.request_ms = gossip::first_request_ms(self.base_ms);
+            self.request_ms = gossip::request_interval_ms(self.base_ms);
         }
         let (elapsed_ms, step_ms) = (now.since(self.step_began), gossip::step_ms(self.base_ms));
+        let voters = self.voting.candidate.state.voters.len() as u64;
         let Voting { prepares, commits, .. } = &mut self.voting;
         let votes =
             if self.is_committing { commits } else { prepares }.cast_due(elapsed_ms, step_ms);
-        peers.iter_mut().for_each(|peer| peer.pass_on(votes));
+        peers.iter_mut().for_each(|peer| peer.pass_on(votes, voters));
         let asks = elapsed_ms >= self.request_ms && elapsed_ms < step_ms;
         let repeats = !self.is_committing && now >= self.repeat_due;
         if asks {
-            self.request_ms *= 2;
+            self.request_ms += gossip::request_interval_ms(self.base_ms);
         }
         if repeats {
             self.repeat_due = now.plus(self.base_ms);
-            peers.iter_mut().for_each(|peer| self.repeat(peer));
+            peers.iter_mut().filter(|_| gossip::asks_node(rng)).for_each(|peer| self.repeat(peer));
         }
         for peer in peers.iter_mut().filter(|_| asks || repeats) {
             if gossip::asks_node(rng) {

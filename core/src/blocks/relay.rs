@@ -125,7 +125,9 @@ impl Relay {
 
     /// A message has come into the mempool. It will be announced to all peers that do not have it.
     pub(crate) fn on_accepted(&mut self, now: Monotonic, id: TxId) {
-        self.tx_fetcher.forget(&id);
+        for peer in self.tx_fetcher.forget(&id) {
+            self.mark_holder(id, peer);
+        }
         self.unannounced.push(id);
         self.flush_at.get_or_insert(now.plus(self.announce_delay_ms * self.patience));
     }

@@ -39,6 +39,8 @@ use substitutes::Substitutes;
 const ADDRESS_REVIEW_INTERVAL_MS: u64 = 1_000;
 /// How long a node that has found no member tries the same addresses from the PoW ledger.
 const ENTRY_POINT_DRAW_INTERVAL_MS: u64 = 15_000;
+/// How long the connections of the round before stay open in a large network.
+const ROTATION_MS_MAX: u64 = 3_000;
 /// A node that is no member asks for the readers' records this often, and at least once a round.
 const READER_RECORDS_INTERVAL_MS: u64 = 5 * 60_000;
 
@@ -199,8 +201,10 @@ impl Connections {
             replica.peers.set_substitutes(Vec::new(), Vec::new());
         }
         // Connections of the round before stay open for one more slot, so that nobody is without
-        // peers in between.
-        replica.peers.set_targets(list, absentees, now.mono.plus(replica.network.clock.slot_ms));
+        // peers in between. In a large network substitutes see to that, and all heartbeats come now.
+        let most_ms = if replica.peers.is_large_network() { ROTATION_MS_MAX } else { u64::MAX };
+        let rotate_at = now.mono.plus(replica.network.clock.slot_ms.min(most_ms));
+        replica.peers.set_targets(list, absentees, rotate_at);
         replica.peers.set_member_ips(state.members().flat_map(|it| self.address_book.ips_of(it)));
         replica.peers.set_round(anchor, plan);
         self.review_substitutes(replica, now.mono);

@@ -29,8 +29,8 @@ use crate::types::point::SealRef;
 
 /// The most plans in the cache: enough for the rounds around now, and for blocks being fetched.
 const CACHED_PLANS_MAX: usize = 16;
-/// The most addresses in the cache. They take about 100 KiB.
-const CACHED_ADDRESSES_MAX: usize = 1_024;
+/// The most addresses in the cache: those of a full registry, and some more. They take 500 KiB.
+const CACHED_ADDRESSES_MAX: usize = 5_120;
 
 /// The jurors and the tests of a round.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -173,18 +173,16 @@ impl TxFetcher {
         }
     }
 
-    /// Stops tracking a message that has arrived or is no longer wanted.
-    pub(crate) fn forget(&mut self, id: &TxId) {
+    /// Stops tracking a message that has arrived or is no longer wanted. Returns who has announced it.
+    pub(crate) fn forget(&mut self, id: &TxId) -> Vec<PeerId> {
         self.awaiting_direct_peer.remove(id);
-        for peer in self.messages.remove(id).into_iter().flat_map(|missing| missing.announcers) {
-            if self
-                .announcing_peers
-                .get_mut(&peer)
-                .is_some_and(|source| source.announced.remove(id))
-            {
+        let announcers = self.messages.remove(id).map(|it| it.announcers).unwrap_or_default();
+        for peer in &announcers {
+            if self.announcing_peers.get_mut(peer).is_some_and(|it| it.announced.remove(id)) {
                 self.announcement_count -= 1;
             }
         }
+        announcers
     }
 
     /// A connection has ended. Other peers are asked for the messages that this one still owed us.
