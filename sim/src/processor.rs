@@ -45,17 +45,10 @@ impl Processor {
         if !is_busy && self.backlog.is_empty() {
             return Some((input, frame));
         }
-        match input {
-            Input::Event(Event::Wake) => {}
-            Input::Event(
-                Event::Connected { .. }
-                | Event::DialFailed { .. }
-                | Event::Received { .. }
-                | Event::Disconnected { .. },
-            )
-            | Input::Received { .. }
-            | Input::Relayed { .. } => self.backlog.push_back((input, frame, now)),
-            _ => return Some((input, frame)),
+        if is_from_network(&input) {
+            self.backlog.push_back((input, frame, now));
+        } else if !matches!(input, Input::Event(Event::Wake)) {
+            return Some((input, frame));
         }
         let (input, frame, _) = if is_busy { None } else { self.backlog.pop_front() }?;
         Some((input, frame))
@@ -79,4 +72,17 @@ impl Processor {
             self.busy_until_us = self.busy_until_us.max(now * 1_000) + pc_us * self.slowdown;
         }
     }
+}
+
+fn is_from_network(input: &Input) -> bool {
+    let Input::Event(event) = input else {
+        return matches!(input, Input::Received { .. } | Input::Relayed { .. });
+    };
+    matches!(
+        event,
+        Event::Connected { .. }
+            | Event::DialFailed { .. }
+            | Event::Received { .. }
+            | Event::Disconnected { .. }
+    )
 }

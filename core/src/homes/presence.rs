@@ -34,6 +34,7 @@
 //!   would be silent also if it ran, so it is *stranded*, and nothing is known about it.
 
 mod minute_counter;
+mod relaying;
 mod roll_call;
 
 use std::collections::BTreeMap;
@@ -65,9 +66,6 @@ const SEARCH_UNANSWERED_AFTER_MS: u64 = 15_000;
 const RECENTLY_HEARD_MS: u64 = 3 * 60_000;
 /// A search is repeated after this time.
 const SEARCH_AGAIN_MS: u64 = 20_000;
-/// In a large network, the pause before we pass on a search for the same member doubles up to this.
-/// Otherwise searches that wait in long queues would go round for ever.
-const SEARCH_PAUSE_MAX_MS: u64 = 10 * 60_000;
 /// How long a member that has said goodbye has to come back. A board restarts in less.
 const RESTART_GRACE_MS: u64 = 5 * 60_000;
 /// For this long after its connection has ended, a member may be down without being away yet.
@@ -83,12 +81,6 @@ const ASSUME_CUT_OFF_MAX_MS: u64 = 2 * 60_000;
 /// If `tick` was not called for this long, the machine was suspended, or our process was stopped:
 /// normally events are much more frequent.
 const SUSPEND_DETECTION_GAP_MS: u64 = 40_000;
-/// How many searches of one member we pass on in a minute, counting those that it has passed on.
-/// Otherwise a hostile member could keep all others busy with life signs.
-const SEARCHES_PER_MINUTE_MAX: u32 = 256;
-/// How many life signs of one member we pass on in a minute, apart from answers to searches and
-/// those that end an absence. Their dates are no limit: a member can sign millions for the past.
-const FORWARDS_PER_MINUTE_MAX: u32 = 12;
 const MINUTE_MS: u64 = 60_000;
 
 /// Tracks which members are online. At the start nobody counts as missing.
@@ -552,7 +544,7 @@ impl Presence {
                 continue;
             }
             if absence.next_search_at <= now {
-                absence.next_search_at = now.plus(SEARCH_AGAIN_MS * peers.patience(now).pow(2));
+                absence.next_search_at = now.plus(search_interval_ms(peers, now));
                 member.searched_at = Some(now);
                 let search = WatchMessage::Search { member: *key, lost_at: absence.noticed_at };
                 send_to_all(ctx, peers, None, search);
@@ -565,156 +557,6 @@ impl Presence {
                 Ord::min,
             );
         }
-    }
-
-    /// Handles a search for a member. We answer if we are that member, or if we have a life sign of
-    /// it that is not older than the loss. Otherwise we pass the search on.
-    pub fn sought(
-        &mut self,
-        ctx: &mut EventContext,
-        from: PeerId,
-        (sought, lost_at): (PublicKey, Timestamp),
-        state: &SealedState,
-        (peers, identity): (&Peers, Identity<'_>),
-    ) {
-        let (key, network, _) = identity;
-        let is_member = state.member(&network.address_of(&sought)).is_some();
-        let Some(searcher) = peers.get(from).and_then(|peer| peer.key) else { return };
-        if lost_at > ctx.now.wall.plus(AHEAD_MS) {
-            return;
-        }
-        // An honest search begins `GRACE_BEFORE_SEARCH_MS` after the loss. A hostile one may name a
-        // time for which the member cannot have a life sign yet.
-        let lost_at = lost_at.min(Timestamp(ctx.now.wall.0.saturating_sub(GRACE_BEFORE_SEARCH_MS)));
-        if sought == key.public() {
-            let sign = self.life_sign(ctx.now, identity);
-            return send(ctx, from, WatchMessage::LifeSign(sign));
-        }
-        if !is_member {
-            return;
-        }
-        let member = self.members.entry(sought).or_default();
-        if let Some(sign) = member.sign.filter(|sign| sign.at >= lost_at) {
-            return send(ctx, from, WatchMessage::LifeSign(sign));
-        }
-        let is_large = peers.is_large_network();
-        let doublings =
-            if is_large { member.searches_passed_on.saturating_sub(1).min(8) } else { 0 };
-        let pause_ms = ((SEARCH_AGAIN_MS / 2) << doublings).min(SEARCH_PAUSE_MAX_MS);
-        let is_again = member.searched_at.is_some_and(|at| ctx.now.mono < at.plus(pause_ms));
-        let counts = &mut self.search_counts_by_sender;
-        if is_again || !admit_search(counts, ctx.now.mono, searcher) {
-            return;
-        }
-        member.searched_at = Some(ctx.now.mono);
-        let search = WatchMessage::Search { member: sought, lost_at };
-        if let Some(peer) = peers.member(&sought) {
-            return send(ctx, peer, search);
-        }
-        member.searches_passed_on += 1;
-        // A hostile member may send any time.
-        let lost_at = lost_at.max(member.seen_at.unwrap_or_default());
-        member.absence.get_or_insert(Absence {
-            last_online_at: lost_at,
-            noticed_at: lost_at,
-            // We repeat the search ourselves, because a hostile member would not. If the missing
-            // member's clock is behind ours, only a later life sign will count. Among many members,
-            // the first search has enough ways to get through.
-            next_search_at: ctx.now.mono.plus(if is_large {
-                SEARCH_PAUSE_MAX_MS
-            } else {
-                SEARCH_AGAIN_MS
-            }),
-            ..Absence::new(ctx.now, 0)
-        });
-        self.due = Monotonic(0);
-        send_to_all(ctx, peers, Some(from), search);
-    }
-
-    /// Handles a life sign of another member. We pass it on if it tells us something new, or if we
-    /// have passed on a search for the member. Returns false if the signature is wrong.
-    pub fn heard_of(
-        &mut self,
-        ctx: &mut EventContext,
-        from: PeerId,
-        sign: &LifeSign,
-        state: &SealedState,
-        (peers, (key, network, verifier)): (&Peers, Identity<'_>),
-    ) -> bool {
-        let is_member = state.member(&network.address_of(&sign.member)).is_some();
-        if sign.member == key.public() || !is_member {
-            return true;
-        }
-        let member = self.members.entry(sign.member).or_default();
-        // What a member says on its own connection is its latest word, whatever the clocks show.
-        let connection = peers.member(&sign.member);
-        if connection == Some(from) {
-            member.can_tell = sign.can_tell;
-        }
-        if sign.at > ctx.now.wall.plus(AHEAD_MS) {
-            return true;
-        }
-        // A sign that we took while our own clock was ahead would block all later ones.
-        member.sign.take_if(|held| held.at > ctx.now.wall.plus(AHEAD_MS));
-        let says_the_same =
-            |held: &LifeSign| (held.is_leaving, held.can_tell) == (sign.is_leaving, sign.can_tell);
-        if let Some(held) = &member.sign {
-            let wait = match says_the_same(held) {
-                // The answer to a search may follow the last life sign at once.
-                true if member.absence.is_some() || member.searched_at.is_some() => 1,
-                true => LIFE_SIGN_INTERVAL_MIN_MS,
-                false => CHANGED_LIFE_SIGN_GAP_MIN_MS,
-            };
-            if sign.at < held.at.plus(wait) {
-                // If the member's clock is ahead of ours, the sign that we hold already is the
-                // answer to our search.
-                if sign == held && !sign.is_leaving {
-                    self.mark_online(ctx, &sign.member, sign.at);
-                }
-                return true;
-            }
-        }
-        ctx.budget.spend(1);
-        if !sign.is_signed(network, verifier) {
-            return false;
-        }
-        let is_sought =
-            member.searched_at.take().is_some_and(|at| ctx.now.mono < at.plus(SEARCH_TIMEOUT_MS));
-        // A first life sign that only says "I am online" is no news. If it were, every greeting
-        // would cross every connection of the network.
-        let has_changed = match &member.sign {
-            Some(held) => !says_the_same(held),
-            None => sign.is_leaving || sign.can_tell,
-        };
-        let is_back = !sign.is_leaving && member.absence.is_some_and(|it| sign.at >= it.noticed_at);
-        let is_news = member.absence.is_some() || has_changed;
-        let should_forward = is_sought
-            || is_back
-            || is_news
-                && member.forwarded_life_signs.increment(ctx.now.mono) <= FORWARDS_PER_MINUTE_MAX;
-        member.sign = Some(*sign);
-        if connection.is_none() {
-            member.can_tell = sign.can_tell;
-        }
-        if !sign.is_leaving {
-            if is_back && peers.member(&sign.member).is_none() {
-                (member.route, member.last_heard_before_own_outage) = (Some(Route::Gossip), None);
-            }
-            self.mark_online(ctx, &sign.member, sign.at);
-            if is_back {
-                self.roll_call.excuse(&sign.member);
-            }
-        } else if peers.member(&sign.member).is_none()
-            && !member.absence.is_some_and(|it| it.is_away)
-        {
-            // A goodbye starts an absence only once the connection has ended.
-            member.absence = Some(Absence::after_goodbye(ctx.now));
-            self.due = Monotonic(0);
-        }
-        if should_forward {
-            send_to_all(ctx, peers, Some(from), WatchMessage::LifeSign(*sign));
-        }
-        true
     }
 
     /// After a seal: forgets former members. And a member is online if a block contains a message
@@ -849,13 +691,9 @@ impl Absence {
     }
 }
 
-fn admit_search(
-    counts: &mut BTreeMap<PublicKey, MinuteCounter>,
-    now: Monotonic,
-    from: PublicKey,
-) -> bool {
-    counts.retain(|_, searches| now < searches.window_end);
-    counts.entry(from).or_default().increment(now) <= SEARCHES_PER_MINUTE_MAX
+/// The time until a search is repeated. It is much longer while connections time out.
+fn search_interval_ms(peers: &Peers, now: Monotonic) -> u64 {
+    SEARCH_AGAIN_MS * peers.patience(now).pow(2)
 }
 
 pub(super) fn send(ctx: &mut EventContext, to: PeerId, message: WatchMessage) {

@@ -10,6 +10,7 @@ use crate::p2p::peers::Peer;
 use crate::report::facts::PortFacts;
 use crate::types::clock::{Monotonic, Now};
 use crate::types::endpoint::is_public;
+use crate::types::extension::relay::FULL_MESH_MEMBERS_MAX;
 use crate::types::key::PublicKey;
 use crate::types::network::Source;
 use crate::validator::forging;
@@ -143,12 +144,24 @@ impl Node {
         if self.replica.network.source == Source::Ledger {
             let is_answered = peers.masternodes().next().is_some() || peers.has_met_full_member();
             let are_scarce = is_answered && self.connections.lacks_open_ports();
-            return PortFacts { is_cut_off, are_scarce, ..PortFacts::default() };
+            // The node with that port finds substitutes among those who have dialled it.
+            let may_be_open =
+                self.member_port_states().filter(|(_, it)| *it != Some(false)).count();
+            let is_hub = peers.is_port_open() == Some(true)
+                && peers.masternodes().count() >= FULL_MESH_MEMBERS_MAX;
+            let depend_on_one_member = (are_scarce || is_hub) && may_be_open == 1;
+            return PortFacts {
+                is_cut_off,
+                are_scarce,
+                depend_on_one_member,
+                ..PortFacts::default()
+            };
         }
         let is_coming = |peer: &Peer| peer.knows_extensions() && peer.has_open_port().is_none();
         PortFacts {
             is_cut_off,
             are_scarce: false,
+            depend_on_one_member: false,
             stranded: self.member_names_where(|key| presence.has_no_way_to_reach_us(key)),
             silent: self.member_names_where(|key| {
                 presence.not_up_since(key).is_some() && !presence.has_no_way_to_reach_us(key)

@@ -8,6 +8,7 @@
 
 mod bans;
 mod budget;
+mod clocks;
 mod dial_list;
 mod dialler;
 mod disconnect_history;
@@ -35,7 +36,7 @@ use crate::rules::plan::{Plan, is_on_dial_list};
 use crate::rules::sealed::{Anchor, SealedState};
 use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Now};
-use crate::types::compact::{CollectTree, CompactSort};
+use crate::types::compact::CollectTree;
 use crate::types::endpoint::{Endpoint, Family};
 use crate::types::hash::Hash;
 use crate::types::key::{PublicKey, SecretKey, Verifier};
@@ -768,52 +769,5 @@ impl Peers {
         self.round_plan
             .as_ref()
             .is_some_and(|(anchor, plan)| is_on_dial_list(&anchor.state, plan, masternode, &own))
-    }
-
-    /// By how much the set clocks of all connected peers are ahead of ours, as a median.
-    pub fn clock_offset_ms(&self, now: Now) -> Option<i64> {
-        let offsets = self
-            .ready()
-            .filter(|peer| peer.has_set_clock())
-            .filter_map(|peer| peer.clock_offset_ms(now));
-        let mut offsets: Vec<i64> = offsets.collect();
-        offsets.compact_sort();
-        offsets.get(offsets.len() / 2).copied()
-    }
-
-    /// Whether our clock is ahead of more than half of the dial list by more than a slot (§3).
-    /// Their clocks are recent, because a peer that stops answering is disconnected.
-    pub(crate) fn is_clock_ahead(&self, now: Now) -> bool {
-        let (low, _) = self.majority_clock_bounds;
-        low.is_some_and(|low| low + i128::from(self.network.clock.slot_ms) < now.wall_offset_ms())
-    }
-
-    /// Whether our clock is behind more than half of the dial list by more than a slot.
-    pub(crate) fn is_clock_behind(&self, now: Now) -> bool {
-        let (_, high) = self.majority_clock_bounds;
-        high.is_some_and(|high| {
-            high - i128::from(self.network.clock.slot_ms) > now.wall_offset_ms()
-        })
-    }
-
-    /// By how much our clock is ahead of more than half of the dial list, or 0 if it is not. `None`
-    /// while too few of them have told us their time.
-    pub(crate) fn clock_lead_ms(&self, now: Now) -> Option<u64> {
-        let (low, _) = self.majority_clock_bounds;
-        Some(u64::try_from(now.wall_offset_ms() - low?).unwrap_or(0))
-    }
-
-    /// Runs whenever a clock, the dial list or a connection has changed. Our clock counts as wrong
-    /// only when more than half of the whole list say so, and not just of those connected.
-    /// Otherwise an attacker could cut us off from most of the list, and a few liars among the rest
-    /// could stop us from signing.
-    fn update_majority_clocks(&mut self) {
-        let connected =
-            self.peers.values().filter(|peer| peer.on_dial_list && peer.has_set_clock());
-        let mut clocks: Vec<i128> = connected.filter_map(Peer::clock).collect();
-        clocks.compact_sort();
-        let half = self.dialler.list.len() / 2;
-        self.majority_clock_bounds =
-            (clocks.get(half).copied(), clocks.iter().rev().nth(half).copied());
     }
 }

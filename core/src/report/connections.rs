@@ -54,15 +54,14 @@ fn check_ipv6(Facts { status, holder, has_only_ipv6, .. }: &Facts) -> Option<Rea
 pub(super) fn check_peers(facts: &Facts) -> Option<Reason> {
     let (status, peers) = (&facts.status, facts.status.peers);
     let needed = peers.needed.min(peers.to_dial);
-    if facts.ports.are_scarce {
+    if facts.ports.are_scarce && peers.dial_list < needed.max(1) {
         let text = format!(
-            "too few members have an open port with room: this node has tried all, and reaches {}. \
-             Nothing is wrong with its line. The network needs more nodes with an open port, so \
-             tell its maintainers",
+            "{} of the members let this node connect, and it needs {needed} to forge. The others have \
+             closed ports, are offline, or take no more connections. Its own line works. Tell the \
+             network's maintainers that more open ports are needed",
             peers.dial_list
         );
-        let is_enough = peers.dial_list >= needed.max(1);
-        return Some(Reason::new(if is_enough { "few_open_ports" } else { "network_full" }, text));
+        return Some(Reason::new("open_ports_missing", text));
     }
     if has_no_peers(status) {
         return Some(Reason::new("no_peers", describe_no_peers(facts)));
@@ -144,6 +143,12 @@ impl PortFacts {
 
     /// A hint if the network depends on one open port, or has lost it.
     pub(crate) fn hint(&self) -> Option<Reason> {
+        if self.depend_on_one_member {
+            let text = "only one member that this node reaches has an open port, so blocks may stop \
+                if that one fails. The network's maintainers should check that their servers run, \
+                or add some";
+            return Some(Reason::new("few_open_ports", text));
+        }
         if !self.is_open_port_lost() {
             return Some(Reason::new("one_port", self.describe_few_open_ports()?));
         }

@@ -46,12 +46,14 @@ pub struct BoardFacts {
     pub problems: Vec<Reason>,
 }
 
-/// Which open ports the members depend on. Among strangers, only the first two are set.
+/// Which open ports the members depend on. Among strangers, only the first three are set.
 #[derive(Default)]
 pub(crate) struct PortFacts {
     pub is_cut_off: bool,
     /// Whether our line works, and too few members of a large network have let us in.
     pub are_scarce: bool,
+    /// Whether a single open port is left within reach in a large network. It may be ours.
+    pub depend_on_one_member: bool,
     /// The members that could reach us only through an open port that is gone.
     pub stranded: Vec<String>,
     /// The other members that do not answer.

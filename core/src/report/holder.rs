@@ -147,11 +147,12 @@ impl HolderStatus {
         let is_thin =
             quorum.state == QuorumState::Thin && quorum.heard_voters < Some(quorum.voters);
         let is_waiting = registration.cause.as_deref() == Some("registry_full");
+        let waiting = "the network is full, so this node earns nothing until a member leaves";
         let texts = [
             ("registration_refused", at_stage(&[Stage::Refused])),
             ("registration_ended", at_stage(&[Stage::Ending, Stage::Ended])),
             ("registration_differs", warning(&["owner_differs", "reward_differs"])),
-            ("registry_full", is_waiting.then(|| registration.text())),
+            ("registry_full", is_waiting.then(|| waiting.to_owned())),
             ("not_heard", warning(&["not_heard"])),
             ("registration_moved", warning(&["ip_differs"])),
             ("row_refused", warning(&["row_refused"])),

@@ -165,7 +165,7 @@ const REASONS: &[ReasonKind] = &[
             "This board reaches too few nodes",
             "Check its cable, and whether your internet works.",
         ),
-    degraded("network_full", "The network has too few open ports")
+    degraded("open_ports_missing", "The network has too few open ports")
         .when(
             "the node cannot forge, because too few members of a large network have [an open \
              port](../operate/connectivity.md#the-port) with room for it",
@@ -468,8 +468,8 @@ const REASONS: &[ReasonKind] = &[
         .link("Show the router's steps", "#/settings/invite")
         .alerts()
         .unsteady(),
-    suggestion("few_open_ports", "The network has few open ports")
-        .when("like `network_full`, but the node reaches enough members to forge")
+    suggestion("few_open_ports", "The network depends on one open port")
+        .when("of all members that the node reaches in a large network, only one has an open port")
         .advice("This board works. If you open its port, you help the others."),
     task("port_lost", "The only open port is gone")
         .when(

@@ -1,7 +1,7 @@
 //! The node's health for those who ask all day: the status line and the hourly history.
 //!
 //! Judging it takes several passes over the members, and they ask 18 times a minute. Among
-//! thousands, that would cost several times the CPU time of all blocks and seals. So a large
+//! hundreds, that would cost several times the CPU time of all blocks and seals. So a large
 //! network's verdict is used again for a while. Requests of clients always get a new one.
 
 use std::cell::RefCell;
@@ -13,9 +13,10 @@ use hypernode_core::types::clock::{Monotonic, Now};
 
 use super::Engine;
 
-/// For each so many members, a verdict is used for this much longer: a minute in a full registry.
-const MEMBERS_PER_STEP: u64 = 512;
+/// For each so many members, a verdict is used for this much longer, up to a minute.
+const MEMBERS_PER_STEP: u64 = 60;
 const AGE_MS_PER_STEP: u64 = 7_500;
+const AGE_MS_MAX: u64 = 60_000;
 
 type Judgement = Rc<(Verdict, Option<Facts>)>;
 
@@ -33,7 +34,7 @@ impl Engine {
 
 impl RecentHealth {
     fn get(&self, now: Monotonic, members: usize, judge: impl FnOnce() -> Judgement) -> Judgement {
-        let age_ms_max = members as u64 / MEMBERS_PER_STEP * AGE_MS_PER_STEP;
+        let age_ms_max = (members as u64 / MEMBERS_PER_STEP * AGE_MS_PER_STEP).min(AGE_MS_MAX);
         let kept = self.0.take().filter(|(at, _)| now.since(*at) < age_ms_max);
         let (at, judgement) = kept.unwrap_or_else(|| (now, judge()));
         self.0.replace((age_ms_max > 0).then(|| (at, Rc::clone(&judgement))));
@@ -50,7 +51,7 @@ mod tests {
         let recent = RecentHealth::default();
         let judge = || Rc::new((Verdict::storage_failed("a cause", "an action"), None));
         let get = |ms, members| recent.get(Monotonic(ms), members, judge);
-        assert!(!Rc::ptr_eq(&get(0, 511), &get(0, 511)));
+        assert!(!Rc::ptr_eq(&get(0, 59), &get(0, 59)));
         let first = get(0, 4096);
         assert!(Rc::ptr_eq(&first, &get(59_999, 4096)));
         let second = get(60_000, 4096);

@@ -74,3 +74,31 @@ fn newcomer_that_is_on_no_dial_list_is_missed_once_it_was_connected() {
     assert!(presence.away(&key(2).public()).is_some());
     assert_eq!(presence.missing(&key(3).public()), None, "it has never been here");
 }
+
+/// Member 3 was our peer until a moment after member 2 lost it. So the life sign that satisfies
+/// member 2 is too old for us.
+#[test]
+fn relay_in_a_large_network_searches_again_if_the_answer_is_older_than_its_own_news() {
+    let builder = ChainBuilder::new(fixture::network(4, &[]));
+    let (network, state) = (&*builder.network, &builder.anchor.state);
+    let (mut peers, disk, own, sought) = (builder.peers(), Disk::default(), key(1), key(3));
+    peers.pretend_large_network();
+    let at = |second: u64| fixture::event_context(network, second * 1_000, &disk);
+    builder.connect(&mut peers, &mut at(0), 2, 2, false);
+    let known = (&peers, (&own, network, &builder.verifier));
+    let sign_at =
+        |it| LifeSign::sign((&sought, network, &builder.verifier), at(it).now.wall, false, false);
+    let mut presence = Presence::default();
+    presence.tick(&mut at(0), &peers, state);
+    presence.members.entry(sought.public()).or_default().seen_at = Some(at(3).now.wall);
+    presence.sought(&mut at(16), PeerId(2), (sought.public(), at(1).now.wall), state, known);
+    assert!(presence.heard_of(&mut at(16), PeerId(2), &sign_at(2), state, known));
+    for second in 17..120 {
+        let mut ctx = at(second);
+        presence.tick(&mut ctx, &peers, state);
+        if !fixture::sent(&mut ctx).is_empty() {
+            assert!(presence.heard_of(&mut ctx, PeerId(2), &sign_at(second), state, known));
+        }
+        assert_eq!(presence.away(&sought.public()), None, "second {second}");
+    }
+}

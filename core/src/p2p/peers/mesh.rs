@@ -456,3 +456,10 @@ fn punch_port(common: &Hash, number: u64) -> u16 {
     let [high, low, ..] = hash("port", &[&common.0, &number.to_be_bytes()]).0;
     FIRST_PUNCH_PORT | u16::from_be_bytes([high, low])
 }
+
+#[cfg(test)]
+impl Peers {
+    pub(crate) fn pretend_large_network(&mut self) {
+        self.mesh.is_large_network = true;
+    }
+}

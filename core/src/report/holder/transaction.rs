@@ -18,8 +18,8 @@ const WITHOUT_IP: &str =
     " 0.0.0.0 stands for no IPv4 address. The node needs none to be found and to earn.";
 
 /// What a registration meets when the registry has no room.
-pub const NETWORK_IS_FULL: &str = "The network is full: it has room for 4,096 members. A further \
-    registration earns nothing until a member leaves, and earlier ones get their places first.";
+pub const NETWORK_IS_FULL: &str = "The network is full: it has room for 4,096 members. A \
+    registration beyond that earns nothing until a member leaves, and earlier ones get their places first.";
 
 /// The transaction that registers this node, and whether it would be accepted. Amounts are coins.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

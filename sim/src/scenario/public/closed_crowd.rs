@@ -156,16 +156,21 @@ fn watcher_that_has_missed_the_search_finds_the_dead_board_by_its_heartbeat() {
 
 #[test]
 fn boards_say_that_the_network_has_too_few_open_ports() {
-    for (needed, code) in [(1, "few_open_ports"), (4, "network_full")] {
+    for (needed, open, expected) in
+        [(1, 3, &[][..]), (1, 1, &["few_open_ports"]), (4, 3, &["open_ports_missing"])]
+    {
         let mut stage = launch("few ports", 16, 6, needed);
-        for host in SERVERS..16 {
-            stage.world.hosts[host].router = Router::Random;
+        for host in 0..16 {
+            stage.world.hosts[host].router =
+                if host < open { Router::Open } else { Router::Random };
             stage.world.restart(host, 1_000);
         }
         stage.run_for(2 * SLOT_MS);
-        for codes in (SERVERS..16).map(|host| stage.reason_codes(host)) {
-            let has = |code: &str| codes.iter().any(|it| it == code);
-            assert!(has(code) && !has("few_peers"), "{codes:?}");
+        // The owner of the last open port is told, too.
+        for host in (0..16).filter(|it| *it >= open || open == 1) {
+            let mut codes = stage.reason_codes(host);
+            codes.retain(|it| it.contains("open_ports") || it == "few_peers");
+            assert_eq!(codes, expected, "host {host} with {open} open ports");
         }
     }
 }

@@ -125,7 +125,8 @@ fn describe_tests(member: &FigureDocument) -> String {
     if tests_disputed + as_tester > 0 {
         text += &format!(
             "\nIts tests of other members: {as_tester} disputed.\n\
-             In a disputed test the two sides contradict each other: they could not reach each other, or one of them lies."
+             In a disputed test the two sides contradict each other: they could not reach each other, or one of them lies.\n\
+             That is usual between two closed ports. Tests do not change rewards."
         );
     }
     text

@@ -4,8 +4,9 @@
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_core::internal::report::holder::NETWORK_IS_FULL;
 use hypernode_core::rules::registration::Verdict;
-use hypernode_core::types::checkpoint::Registered;
+use hypernode_core::types::checkpoint::{REGISTRY_MAX, Registered};
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::pow::Order;
 use serde::Serialize;
@@ -86,12 +87,12 @@ impl Explain {
                 "the ledger ends before round {round} is settled: blocks to come may change this"
             ));
         }
-        let height = replay.height;
+        let (height, is_full) = (replay.height, replay.registry.by_owner().len() > REGISTRY_MAX);
         let report = report(replay, self.ip.as_deref());
         if global.json {
             out.json("registry.explain", &report)?;
         } else {
-            print(&report, height, out)?;
+            print(&report, height, is_full, out)?;
             if let Some(warning) = stale_warning(&path, &network, extent) {
                 out.line(out.style().warn(warning))?;
             }
@@ -132,7 +133,12 @@ fn report(replay: Replay, ip: Option<&str>) -> OwnerReport {
     }
 }
 
-fn print(report: &OwnerReport, height: u64, out: &mut Output) -> Result<(), Failure> {
+fn print(
+    report: &OwnerReport,
+    height: u64,
+    is_full: bool,
+    out: &mut Output,
+) -> Result<(), Failure> {
     let style = out.style();
     if report.rows.is_empty() {
         out.line(format_args!("no row up to block {height} registers or unregisters anybody"))?;
@@ -160,6 +166,9 @@ fn print(report: &OwnerReport, height: u64, out: &mut Output) -> Result<(), Fail
     }
     let registered = format_count(report.registry.len() as u64, "member");
     out.line(format_args!("\n{registered} registered after block {height}"))?;
+    if is_full {
+        out.line(style.warn(NETWORK_IS_FULL))?;
+    }
     if !report.registry.is_empty() {
         out.line(super::list::table(&report.registry).render())?;
     }

@@ -1,7 +1,5 @@
 //! Tests of [`Substitutes`], with a dial list of the members 2 to 9 and the candidates 10 to 40.
 
-use std::sync::LazyLock;
-
 use super::*;
 use crate::contract::discovery::DialFailure;
 use crate::contract::event::{Effect, Fault, PeerId};
@@ -14,6 +12,8 @@ use crate::types::message::ByeReason;
 
 struct Fixture {
     builder: ChainBuilder,
+    /// The keys of the members from 1 on.
+    keys: Vec<PublicKey>,
     peers: Peers,
     substitutes: Substitutes,
     open: Vec<u8>,
@@ -26,16 +26,12 @@ fn endpoint(member: u8) -> Endpoint {
     Endpoint { ip: [10, 0, if member == 21 { 20 } else { member }, member].into(), port: 1 }
 }
 
-/// Deriving a key takes long.
-static KEYS: LazyLock<Vec<PublicKey>> =
-    LazyLock::new(|| (1..=40).map(|it| key(it).public()).collect());
-
-fn member(public: &PublicKey) -> u8 {
-    (1..=40).find(|it| KEYS[usize::from(*it - 1)] == *public).unwrap()
+fn member(keys: &[PublicKey], public: &PublicKey) -> u8 {
+    (1..).zip(keys).find(|(_, it)| *it == public).unwrap().0
 }
 
-fn target(public: &PublicKey) -> Target {
-    Target::at(*public, Some(endpoint(member(public))))
+fn target(keys: &[PublicKey], public: &PublicKey) -> Target {
+    Target::at(*public, Some(endpoint(member(keys, public))))
 }
 
 impl Fixture {
@@ -43,14 +39,15 @@ impl Fixture {
         let builder = ChainBuilder::new(fixture::network(40, &[]));
         let (peers, open) = (builder.peers(), open.to_vec());
         let (substitutes, now, dialled) = Default::default();
-        let mut test = Fixture { builder, peers, substitutes, open, now, dialled };
+        let keys = (1..=40).map(|it| key(it).public()).collect();
+        let mut test = Fixture { builder, keys, peers, substitutes, open, now, dialled };
         test.begin_round(2..10);
         test
     }
 
     fn begin_round(&mut self, list: std::ops::Range<u8>) {
         self.substitutes.begin_round(&self.peers);
-        let list = list.map(|it| target(&key(it).public())).collect();
+        let list = list.map(|it| target(&self.keys, &key(it).public())).collect();
         self.peers.set_targets(list, Vec::new(), Monotonic(u64::MAX));
     }
 
@@ -60,10 +57,13 @@ impl Fixture {
         for _ in 0..ms / 250 {
             self.now += 250;
             let mut ctx = fixture::event_context(&self.builder.network, self.now, &disk);
-            let Fixture { builder, peers, substitutes, .. } = self;
-            substitutes.tick(ctx.now.mono, peers, 1, || KEYS[9..].to_vec());
-            let trials = substitutes.trials.iter().map(|it| target(&it.0)).collect();
-            peers.set_substitutes(substitutes.kept.iter().map(target).collect(), trials);
+            let Fixture { builder, keys, peers, substitutes, .. } = self;
+            substitutes.tick(ctx.now.mono, peers, 1, || keys[9..].to_vec());
+            let trials = substitutes.trials.iter().map(|it| target(keys, &it.0)).collect();
+            peers.set_substitutes(
+                substitutes.kept.iter().map(|it| target(keys, it)).collect(),
+                trials,
+            );
             peers.dial(&mut ctx);
             for effect in ctx.out.take(Batch::default()) {
                 let Effect::Dial { endpoint: to } = effect else { continue };
@@ -90,7 +90,7 @@ impl Fixture {
     }
 
     fn kept(&self) -> Vec<u8> {
-        self.substitutes.kept.iter().map(member).collect()
+        self.substitutes.kept.iter().map(|it| member(&self.keys, it)).collect()
     }
 
     fn dialled_candidates(&mut self) -> Vec<u8> {
@@ -115,7 +115,7 @@ fn candidates_are_dialled_once_in_their_order_until_four_subnets_answer() {
 
     test.lose(12, None);
     test.pass(10_000);
-    assert_eq!(test.kept(), [20, 25, 30]);
+    assert_eq!(test.kept(), [25, 21, 30]);
 }
 
 #[test]
