@@ -54,7 +54,8 @@ fn check_ipv6(Facts { status, holder, has_only_ipv6, .. }: &Facts) -> Option<Rea
 pub(super) fn check_peers(facts: &Facts) -> Option<Reason> {
     let (status, peers) = (&facts.status, facts.status.peers);
     let needed = peers.needed.min(peers.to_dial);
-    if facts.ports.are_scarce && peers.dial_list < needed.max(1) {
+    // A node without any peer keeps the code `no_peers`, which updaters do not blame on a release.
+    if facts.ports.are_scarce && peers.dial_list < needed.max(1) && !has_no_peers(status) {
         let text = format!(
             "{} of the members let this node connect, and it needs {needed} to forge. The others have \
              closed ports, are offline, or take no more connections. Its own line works. Tell the \
@@ -105,6 +106,11 @@ fn describe_no_peers(facts: &Facts) -> String {
     let status = &facts.status;
     if cause_of_silence(facts).is_some() {
         NO_PEERS.to_owned()
+    } else if facts.ports.are_scarce {
+        format!(
+            "{NO_PEERS}: the members with an open port take no more connections. This node's line \
+             works. Tell the network's maintainers that more open ports are needed"
+        )
     } else if facts.ports.is_open_port_lost() {
         NO_PEERS_WITHOUT_PORT.to_owned()
     } else if status.peers.other_network {
