@@ -32,6 +32,7 @@ const LEAVING = {
 const FOLLOW_FROM_SILENCE = [
   "no_peers",
   "few_peers",
+  "open_ports_missing",
   "votes_missing",
   "no_seal",
   "no_blocks",

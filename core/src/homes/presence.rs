@@ -22,7 +22,7 @@
 //! A node that is shut down in order says goodbye with a signed message. It may only be restarting,
 //! so it has more time to come back.
 //!
-//! Silence does not always mean that the member is down. In two cases we do not call it away:
+//! Silence does not always mean that the member is down. In three cases we do not call it away:
 //!
 //! - No member is connected any more, or searches for more than half of all members stay
 //!   unanswered. Our own uplink is the more likely cause, so we are *cut off*. The members that we
@@ -32,6 +32,7 @@
 //!   it as away.
 //! - We reached the member only through others, and no open port is within our reach any more. It
 //!   would be silent also if it ran, so it is *stranded*, and nothing is known about it.
+//! - Many of our peers in a large network answer late. Until that overload is over, we do not search.
 
 mod minute_counter;
 mod relaying;
@@ -78,6 +79,9 @@ const CHANGED_LIFE_SIGN_GAP_MIN_MS: u64 = 1_000;
 /// A node that has missed more than half of the others for this long, and is connected with some
 /// member, is not cut off: perhaps a whole street has lost its power.
 const ASSUME_CUT_OFF_MAX_MS: u64 = 2 * 60_000;
+/// A node in a large network that reaches no open port cannot see an overload there, so it waits this
+/// long for an answer. It does not wait for ever, since the member may have had the only open port.
+const WITHOUT_OPEN_PORT_WAIT_MS: u64 = 10 * 60_000;
 /// If `tick` was not called for this long, the machine was suspended, or our process was stopped:
 /// normally events are much more frequent.
 const SUSPEND_DETECTION_GAP_MS: u64 = 40_000;
@@ -508,6 +512,8 @@ impl Presence {
     fn check_missing_members(&mut self, ctx: &mut EventContext, peers: &Peers) {
         let now = ctx.now.mono;
         self.due = now.plus(MINUTE_MS);
+        let is_overloaded = peers.is_overloaded(now);
+        let lacks_open_port = peers.is_large_network() && !peers.surely_reaches_open_port();
         for (key, member) in &mut self.members {
             let is_stranded = member.has_no_way_to_reach_us(self.has_open_port);
             let Some(absence) = member.absence.as_mut().filter(|it| !it.is_away) else { continue };
@@ -521,11 +527,13 @@ impl Presence {
                     now.plus(SEARCH_AGAIN_MS + GRACE_BEFORE_SEARCH_MS + SEARCH_TIMEOUT_MS),
                 );
             }
-            if peers.is_overloaded(now) {
-                // The answer may be stuck in a queue.
-                absence.postpone_deadlines(now.plus(SEARCH_TIMEOUT_MS));
+            if is_overloaded {
+                // The answer may be stuck in a queue. Its time begins with the next search.
+                absence.restart_deadlines(now, SEARCH_AGAIN_MS);
             }
-            if self.own_uplink_down_since.is_some() {
+            let is_far_off = lacks_open_port
+                && ctx.now.wall.since(absence.noticed_at) < WITHOUT_OPEN_PORT_WAIT_MS;
+            if self.own_uplink_down_since.is_some() || is_far_off {
                 // We go on searching. The members that we still reach learn from it who is missing
                 // here, and so find out that they are cut off, too.
                 absence.counts_as_away_at =
@@ -544,10 +552,12 @@ impl Presence {
                 continue;
             }
             if absence.next_search_at <= now {
-                absence.next_search_at = now.plus(search_interval_ms(peers, now));
+                absence.next_search_at = now.plus(SEARCH_AGAIN_MS);
                 member.searched_at = Some(now);
                 let search = WatchMessage::Search { member: *key, lost_at: absence.noticed_at };
-                send_to_all(ctx, peers, None, search);
+                if !is_overloaded {
+                    send_to_all(ctx, peers, None, search);
+                }
             }
             absence.is_overdue = absence.answer_deadline <= now;
             let deadlines = [absence.answer_deadline, absence.counts_as_unanswered_at];
@@ -689,11 +699,6 @@ impl Absence {
         self.answer_deadline = self.answer_deadline.max(until);
         self.counts_as_away_at = self.counts_as_away_at.max(until);
     }
-}
-
-/// The time until a search is repeated. It is much longer while connections time out.
-fn search_interval_ms(peers: &Peers, now: Monotonic) -> u64 {
-    SEARCH_AGAIN_MS * peers.patience(now).pow(2)
 }
 
 pub(super) fn send(ctx: &mut EventContext, to: PeerId, message: WatchMessage) {

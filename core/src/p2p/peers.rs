@@ -50,7 +50,7 @@ use budget::DisconnectedPeerBudgets;
 use dialler::Dialler;
 use eviction::choose_evicted;
 use mesh::Mesh;
-use patience::{PATIENCE_MAX, Patience};
+use patience::Patience;
 use pings::PingTime;
 use probes::PortProbes;
 use reliability::Reliability;
@@ -241,9 +241,16 @@ impl Peers {
         self.patience.factor(now)
     }
 
-    /// Whether several connections have timed out lately, in a large network.
+    /// Whether more than a third of our connected members answer late, in a large network. Then they
+    /// or we have too much to do, and silence means nothing. Those with open ports are also counted
+    /// alone: an idle board answers at once, although all that it passes on is stuck at one of them.
     pub(crate) fn is_overloaded(&self, now: Monotonic) -> bool {
-        self.patience(now) == PATIENCE_MAX
+        let are_late = |only_open: bool| {
+            let counted =
+                || self.masternodes().filter(|it| !only_open || it.has_open_port() == Some(true));
+            3 * counted().filter(|it| it.answers_late(now)).count() > counted().count()
+        };
+        self.is_large_network() && (are_late(false) || are_late(true))
     }
 
     pub(crate) fn tip_count(&self) -> u64 {

@@ -11,6 +11,7 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::{Endpoint, Family};
 use hypernode_core::types::hash::hash;
+use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::sign::{ProtectionState, SignRecord};
 
 use super::submit::BLOCKING_REQUEST;
@@ -305,6 +306,10 @@ impl World {
                 self.hosts[index].disk.persist(&batch)?;
                 self.checks.on_persisted(time, index, &self.hosts[index], &batch);
             }
+            // A reset follows this goodbye, and a busy peer fails to write before it reads it.
+            Effect::Send { peers, message }
+                if *message == Message::Bye(ByeReason::Timeout)
+                    && peers.iter().all(|it| self.is_remote_host_busy(*it)) => {}
             Effect::Send { peers, message } => self.send(index, &peers, message),
             Effect::Dial { endpoint } => self.dial(index, endpoint, false),
             Effect::Resolve { name, .. } => {

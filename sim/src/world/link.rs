@@ -98,6 +98,10 @@ impl World {
         Process { host, incarnation: self.hosts[host].incarnation }
     }
 
+    pub(super) fn is_remote_host_busy(&self, peer: PeerId) -> bool {
+        self.hosts[self.net.remote_host(peer)].processor.lag_ms(self.now) > 0
+    }
+
     /// Whether this incarnation of a host's node is still running.
     fn is_running(&self, process: Process) -> bool {
         self.hosts[process.host].node().is_some() && self.current_process(process.host) == process

@@ -15,7 +15,7 @@ const POLL_MS: u64 = 5_000;
 /// A status is expensive, so only one in this many polls includes it.
 const POLLS_PER_STATUS: u64 = 4;
 /// The reasons for bad health that mean that a node reaches too few members.
-const CUT_OFF_REASONS: [&str; 2] = ["no_peers", "few_peers"];
+const CUT_OFF_REASONS: [&str; 3] = ["no_peers", "few_peers", "open_ports_missing"];
 
 impl World {
     /// Starts a watch client for each member. Their alerts are checked from `checked_from` on. Call

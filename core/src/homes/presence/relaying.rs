@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use super::minute_counter::MinuteCounter;
 use super::{
     AHEAD_MS, Absence, CHANGED_LIFE_SIGN_GAP_MIN_MS, GRACE_BEFORE_SEARCH_MS, Identity,
-    LIFE_SIGN_INTERVAL_MIN_MS, Presence, Route, SEARCH_AGAIN_MS, SEARCH_TIMEOUT_MS,
-    search_interval_ms, send, send_to_all,
+    LIFE_SIGN_INTERVAL_MIN_MS, Presence, Route, SEARCH_AGAIN_MS, SEARCH_TIMEOUT_MS, send,
+    send_to_all,
 };
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
@@ -83,7 +83,7 @@ impl Presence {
             noticed_at: lost_at.max(seen_at),
             // We repeat the search ourselves, because a hostile member would not. And the answer
             // does not count for us if we have seen the member since, or if its clock is behind.
-            next_search_at: ctx.now.mono.plus(search_interval_ms(peers, ctx.now.mono)),
+            next_search_at: ctx.now.mono.plus(SEARCH_AGAIN_MS),
             ..Absence::new(ctx.now, 0)
         });
         self.due = Monotonic(0);

@@ -60,8 +60,9 @@ impl Peers {
             self.change_count += u64::from(peer.is_substitute != is_substitute);
             peer.is_substitute = is_substitute;
         }
-        self.dialler.set_substitutes(substitutes, candidates);
-        self.next_tick_at = Monotonic(0);
+        if self.dialler.set_substitutes(substitutes, candidates) {
+            self.next_tick_at = Monotonic(0);
+        }
     }
 
     /// Whether each known endpoint of a member has been dialled, and no dial is under way.
@@ -146,10 +147,12 @@ impl Peers {
     pub(crate) fn dial(&mut self, ctx: &mut EventContext) -> Monotonic {
         let is_dialled =
             |to: &Endpoint| self.peers.values().any(|it| it.is_direct_dial() && it.endpoint == *to);
+        // An overload delays heartbeats, which looks like a split. More dials would add to it.
+        let is_partitioned = self.is_partitioned && !self.is_overloaded(ctx.now.mono);
         let connections = Connections {
             members: self.peers.values().filter(|peer| peer.masternode).count(),
             // A member with the only open port cannot dial us when it returns, so we keep trying.
-            is_split: self.is_partitioned || self.is_small_network() && !self.reaches_open_port(),
+            is_split: is_partitioned || self.is_small_network() && !self.reaches_open_port(),
             is_small_network: self.is_small_network(),
             expects_closed_ports: self.expects_closed_ports(),
             is_unwanted: &|key| {
@@ -225,8 +228,10 @@ impl Peers {
                 }
             }
         }
-        if reason == Some(ByeReason::Timeout) && !peer.is_probe && (peer.masternode || peer.dialled)
-        {
+        // A peer that gives up on us resets the connection, so its goodbye may be lost.
+        let has_timed_out =
+            reason.map_or_else(|| self.is_overloaded(ctx.now.mono), |it| it == ByeReason::Timeout);
+        if has_timed_out && !peer.is_probe && (peer.masternode || peer.dialled) {
             self.on_too_slow(ctx.now.mono, peer.is_direct_dial().then_some(peer.endpoint));
         }
     }

@@ -184,11 +184,18 @@ impl Dialler {
         self.forget_unused();
     }
 
-    pub(crate) fn set_substitutes(&mut self, substitutes: Vec<Target>, candidates: Vec<Target>) {
-        if (&substitutes, &candidates) != (&self.substitutes, &self.candidates) {
+    /// Returns whether anything has changed.
+    pub(crate) fn set_substitutes(
+        &mut self,
+        substitutes: Vec<Target>,
+        candidates: Vec<Target>,
+    ) -> bool {
+        let has_changed = (&substitutes, &candidates) != (&self.substitutes, &self.candidates);
+        if has_changed {
             (self.substitutes, self.candidates) = (substitutes, candidates);
             self.forget_unused();
         }
+        has_changed
     }
 
     /// Whether a dial has ended at each known endpoint of a target, and no name is still unknown.

@@ -178,6 +178,12 @@ impl Peers {
         self.mesh.is_port_open == Some(true) || self.possible_relays().next().is_some()
     }
 
+    /// Like [`Self::reaches_open_port`], but a port whose state is unknown counts as closed.
+    pub(crate) fn surely_reaches_open_port(&self) -> bool {
+        self.mesh.is_port_open == Some(true)
+            || self.masternodes().any(|it| it.has_open_port() == Some(true))
+    }
+
     /// Whether we know an endpoint at which we have met this member, or that the registry or the
     /// network file names.
     pub(crate) fn has_trusted_endpoint(&self, member: &PublicKey) -> bool {

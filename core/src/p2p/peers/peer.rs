@@ -27,6 +27,8 @@ const KNOWN_BLOCKS_MAX: usize = 8;
 const SILENT_AFTER_MS: u64 = 5_000;
 /// A pong that took longer than this was held up, probably in one direction only.
 const USUAL_ROUND_TRIP_MS_MAX: u64 = 1_000;
+/// With longer round trips, a search and its answer may not cross a large network in time.
+const LATE_ANSWER_MS: u64 = 3_000;
 
 /// One connection, and what we know of the node at its other end.
 #[derive(Debug, Clone)]
@@ -197,6 +199,12 @@ impl Peer {
     /// Whether the peer's pong is overdue, and nothing else has come from it lately.
     pub(crate) fn is_silent(&self, now: Monotonic) -> bool {
         self.silent_from().is_some_and(|at| at <= now)
+    }
+
+    /// Whether the peer's last pong was late, or the one that it owes is.
+    pub(super) fn answers_late(&self, now: Monotonic) -> bool {
+        let Activity { ping_nonce, pinged_at, round_trip_ms, .. } = self.activity;
+        ping_nonce.map(|_| now.since(pinged_at)).max(round_trip_ms) > Some(LATE_ANSWER_MS)
     }
 
     /// When the peer counts as silent if nothing comes from it. `None` while it owes us nothing.

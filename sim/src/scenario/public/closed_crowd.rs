@@ -1,7 +1,12 @@
 //! Crowds of slow boards, most of them behind closed ports.
 
-use hypernode_core::contract::event::{Answer, Request};
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use hypernode_core::contract::event::{Answer, Effect, Request};
+use hypernode_core::contract::note::Note;
 use hypernode_core::internal::report::health::Health;
+use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Profile;
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::sign::{ProtectionState, SignState};
@@ -68,6 +73,20 @@ impl Stage {
         self.world.hosts.iter_mut().for_each(|host| host.processor.slowdown = slowdown);
     }
 
+    /// From now on, lists a member each time that some node calls it away.
+    fn record_absences(&mut self) -> Rc<RefCell<Vec<PublicKey>>> {
+        let members = Rc::new(RefCell::new(Vec::new()));
+        let noted = Rc::clone(&members);
+        self.world.event_observer = Some(Box::new(move |event| {
+            for effect in event.effects {
+                if let Effect::Note(Note::MemberAway { member, .. }) = effect {
+                    noted.borrow_mut().push(*member);
+                }
+            }
+        }));
+        members
+    }
+
     /// Runs `hypernode watch` on these hosts, and returns when and of whom owners were told.
     fn watch(&mut self, hosts: &[usize], ms: u64) -> Vec<(u64, usize)> {
         let (start, mut told) = (self.world.now, Vec::new());
@@ -97,6 +116,7 @@ fn starved_crowd_sends_little_more_than_usual_and_seals_soon_afterwards() {
     stage.assert_all_are_well();
     let last_sealed = stage.round();
 
+    let called_away = stage.record_absences();
     stage.set_slowdown(STARVED_SLOWDOWN);
     for traffic in [(); 3].map(|()| stage.measure(round_ms)) {
         println!("{} bytes in a round, and usually {}", traffic.bytes_sent(), usual.bytes_sent());
@@ -114,7 +134,28 @@ fn starved_crowd_sends_little_more_than_usual_and_seals_soon_afterwards() {
     stage.run_rounds(2);
     assert!(all_sealed_round(&stage.world, 0..100, stage.round()));
     stage.assert_all_are_well();
+    assert_eq!(called_away.take(), []);
     stage.check();
+}
+
+#[test]
+fn overload_gets_no_board_called_away_and_a_dead_one_is_found_afterwards() {
+    for (open, slowdown) in [(6, 9_000), (6, 12_000), (6, 25_000), (30, 12_000)] {
+        let mut stage = launch("overload", 30, open, 1);
+        let (round_ms, dead) = (stage.round_ms(), 20);
+        let called_away = stage.record_absences();
+        stage.set_slowdown(slowdown);
+        stage.run_for(4 * round_ms);
+        stage.set_slowdown(BOARD_SLOWDOWN);
+        stage.run_for(2 * SLOT_MS);
+        assert_eq!(called_away.take(), [], "{open} open ports, {slowdown} times slower");
+
+        stage.world.switch_off(dead);
+        stage.run_for(2 * SLOT_MS);
+        let mut keys = called_away.take();
+        keys.dedup();
+        assert_eq!(keys, [stage.world.hosts[dead].public_key()]);
+    }
 }
 
 #[test]
