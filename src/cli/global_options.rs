@@ -72,6 +72,22 @@ impl GlobalOptions {
         named.map_or_else(|| configured_network(&Layers::read(self.config())?), network_file::load)
     }
 
+    /// Like [`Self::network`], for a command that prints the network's trusted keys and hosts. Those
+    /// in a node's file may have been replaced since.
+    pub(crate) fn network_in_force(&self, named: Option<&str>) -> Result<Network, Failure> {
+        let network = self.network(named)?;
+        if named.is_some() || network.restart_keys().is_empty() {
+            return Ok(network);
+        }
+        Ok(Layers::read(self.config())?.network_in_force().unwrap_or_else(|failure| {
+            print_stderr(format_args!(
+                "warning: its keys may be out of date: {}",
+                failure.message_and_advice()
+            ));
+            network
+        }))
+    }
+
     /// The file of the node's network.
     pub(crate) fn network_file(&self) -> Result<PathBuf, Failure> {
         Layers::read(self.config())?.network_file().ok_or_else(|| {

@@ -27,7 +27,7 @@ function Way({ way, title, text }) {
   const { Form, Button, error } = useControls();
   const { file, unread } = chosen;
   const isBackup = way === "backup";
-  const isLastResort = way === "new_network";
+  const isLastResort = way === "new_network" || way === "sign_alone";
   /** @param {string} file @param {Refusal} [unread] */
   const onRead = (file, unread) => choose({ file, unread });
   /** @param {object} values */

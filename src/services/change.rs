@@ -46,6 +46,10 @@ enum Plan {
     ReplaceKey,
     /// Put back the last good copy of each damaged configuration file.
     RestoreConfiguration,
+    /// The same for each file that differs from its copy, whatever the reason.
+    RevertConfiguration,
+    /// Take the configuration and the network file as they are, and renew their copy.
+    KeepConfiguration,
 }
 
 /// The folder in which a change is prepared. It has the layout of a node's own directory.
@@ -65,6 +69,8 @@ impl NextFolder {
             "list checkpoint" => Some(Plan::ReplaceNetworkFile),
             "replace key" => Some(Plan::ReplaceKey),
             "restore configuration" => Some(Plan::RestoreConfiguration),
+            "revert configuration" => Some(Plan::RevertConfiguration),
+            "keep configuration" => Some(Plan::KeepConfiguration),
             "sign again" => Some(Plan::SignAgain),
             text => text.strip_prefix("start over ")?.parse().ok().map(Plan::StartOver),
         }
@@ -76,6 +82,8 @@ impl NextFolder {
             Plan::ReplaceNetworkFile => "list checkpoint",
             Plan::ReplaceKey => "replace key",
             Plan::RestoreConfiguration => "restore configuration",
+            Plan::RevertConfiguration => "revert configuration",
+            Plan::KeepConfiguration => "keep configuration",
             Plan::SignAgain => "sign again",
         };
         write_private(&self.join(PLAN_FILE), text.as_bytes())

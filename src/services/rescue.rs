@@ -1,119 +1,134 @@
-//! The page of a node that cannot start (`docs/operate/damaged-card.md`).
+//! Starts a node whose files may be damaged (`docs/operate/damaged-card.md`).
 //!
-//! The owner of a board may have only a phone, so an exit code tells them nothing. With
-//! `run --rescue` the process stays, and serves a page at the node's address, behind the node's
-//! login. `damage` finds the first damaged part, and `routes` repairs it when the owner asks. Then
-//! the node starts again, which shows whether another part is damaged too.
+//! The owner of a board may have only a phone, and may be away. So with `run --rescue`, a start that
+//! fails or dies does not end in an exit code. `examine` finds the first damaged part, and `database`
+//! checks the largest one. If a repair loses nothing, it is made at once. Otherwise `page` serves the
+//! buttons at the node's address, behind the node's login. After a repair the process starts again,
+//! which shows whether another part is damaged too.
 //!
-//! The node's socket stays closed. So commands, the watcher and the updater see a node that is
-//! down, and a release that cannot start is still rolled back.
+//! The node's socket stays closed meanwhile. So commands, the watcher and the updater see a node
+//! that is down, and a release that cannot start is still rolled back.
 //!
 //! May import: `change`, `setup`.
 
-use std::path::Path;
-use std::time::Duration;
-
-use smol::Timer;
-use smol::future::FutureExt;
+use std::fs;
+use std::path::{Path, PathBuf};
 
 use super::change::install;
 use super::change::last_good::LastGood;
-use super::setup::port_url;
-use super::setup::server::Server;
-use crate::base::exit::Exit;
+use super::change::last_good::review::Review;
 use crate::base::failure::Failure;
-use crate::base::input::config::Layers;
+use crate::base::input::config::raw::drop_in_files;
+use crate::base::input::config::{self, Layers};
+use crate::base::input::parent;
 use crate::base::text::output::print_stderr;
-use crate::shell::disk::repair_request;
-use crate::shell::driver::AfterStop;
-use crate::shell::host::clock::SystemClock;
-use crate::shell::host::process::{Control, ControlSignals};
-use crate::shell::host::service_manager::ServiceManager;
-use crate::shell::net::tcp;
-use damage::Damage;
-use routes::RescueRoutes;
+use crate::settings::API_SOCKET;
+use crate::shell::disk::directory::{Lock, LockError};
+use crate::shell::disk::file_permissions::restore_owner_bits;
+use crate::shell::disk::sign_state_file;
+use crate::shell::driver::{AfterStop, Rescue};
+use examine::Board;
 
-mod damage;
+mod database;
+mod examine;
+mod page;
 mod routes;
+mod trouble;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// A full or failing disk may recover without the owner, so the node is tried again after this.
-const DISK_RETRY_MS: u64 = 60_000;
+/// The main configuration file, also if the installed one has vanished.
+pub(crate) fn main_file(named: Option<&Path>) -> Option<PathBuf> {
+    let installed = Path::new(config::FILE);
+    config::main_file(named).or_else(|| has_lost_configuration(installed).then(|| installed.into()))
+}
 
-/// Fails on damage with which the node would start, but as another node or without all its chain.
-pub(crate) fn refuse_silent_damage(config: &Path, layers: &Layers) -> Result<(), Failure> {
-    if let Some((path, _)) = LastGood::read(config).damaged_files(config).first() {
-        let message = format!("{} is damaged or cut off", path.display());
-        let action =
-            format!("correct it; if it is right, delete {}", LastGood::path(config).display());
-        return Err(Failure::new(Exit::Configuration, "configuration", message).action(action));
-    }
-    // The key is repaired first, and a request for the database's repair must outlast that.
-    let is_requested = !damage::is_key_damaged(layers) && repair_request::take(&layers.data_dir());
-    if is_requested || damage::is_database_emptied(layers) {
-        let message = format!(
-            "the database in {} is damaged or empty, or holds a voided restart",
-            layers.data_dir().display()
-        );
-        return Err(Failure::new(Exit::Damaged, "database", message)
-            .action("move its folder `chain` away, and start again"));
-    }
+/// Whether a node's configuration has vanished, while its key or its sign state is still there.
+pub(crate) fn has_lost_configuration(config: &Path) -> bool {
+    let has_remains = |Review { layers, .. }| {
+        layers.key().exists() || layers.sign_state_dir().join(sign_state_file::FILE).exists()
+    };
+    !config.exists() && Review::of(config).is_ok_and(has_remains)
+}
+
+/// Where a node with a damaged configuration would answer. The package's watcher may not read the
+/// copy, and takes the usual place.
+pub(crate) fn find_socket(named: Option<&Path>) -> Option<PathBuf> {
+    let config = main_file(named)?;
+    let usual = || (config == Path::new(config::FILE)).then(|| API_SOCKET.into());
+    Review::of(&config).and_then(|it| it.layers.api_socket()).ok().or_else(usual)
+}
+
+/// The package's first step of a start, which alone may write beside the configuration.
+pub(crate) fn install_only(config: &Path) -> Result<(), Failure> {
+    install::configuration(&review(config)?.layers)?;
+    save_good_files(config);
     Ok(())
 }
 
-/// Renews the copy of the configuration and the network file, if both are intact.
+/// Repairs what it can, and then calls `run_node`. Returns a failure only if there is no page, or if
+/// the page would not help.
+pub(crate) fn supervise(
+    config: &Path,
+    run_node: impl FnOnce(Layers, Option<Rescue>) -> Result<AfterStop, Failure>,
+) -> Result<AfterStop, Failure> {
+    let Review { layers, .. } = review(config)?;
+    parent::exit_with_parent(&layers)?;
+    let lock = layers.sign_state_dir().join(sign_state_file::LOCK_FILE);
+    if matches!(Lock::acquire_to_read(&lock), Err(LockError::Held { .. })) {
+        // This fails with the usual error, and leaves the files of the running node alone.
+        return run_node(layers, None);
+    }
+    let installed = install::all(&layers);
+    let mut board = Board::new(config, review(config)?)?;
+    let trouble = match installed {
+        Err(failure) => board.explain(failure)?,
+        Ok(()) => match board.examine()? {
+            Some(trouble) => trouble,
+            None => {
+                save_good_files(config);
+                match run_node(Review::of(config)?.layers, Some(board.begin_run())) {
+                    Ok(after) => {
+                        board.mark.delete();
+                        return Ok(after);
+                    }
+                    Err(failure) => board.explain(failure)?,
+                }
+            }
+        },
+    };
+    if board.repair_by_itself(&trouble) {
+        return Ok(AfterStop::Restart);
+    }
+    page::serve(&board, &trouble)
+}
+
+/// Renews the copy of the configuration and the network file, if nothing speaks against either.
 pub(crate) fn save_good_files(config: &Path) {
-    let Ok(layers) = Layers::read(Some(config)) else { return };
+    let (Ok(layers), Ok(review)) = (Layers::read(Some(config)), Review::of(config)) else { return };
     let is_intact = layers.settings().is_ok()
-        && LastGood::read(config).damaged_files(config).is_empty()
-        && (install::is_starting_over(&layers) || !damage::is_network_damaged(&layers));
+        && review.finding.is_none()
+        && (install::is_starting_over(&layers) || examine::is_network_file_intact(config, &layers));
     if let Some(Err(failure)) = is_intact.then(|| LastGood::save(config, &layers)) {
         print_stderr(failure.after("the configuration has no up-to-date copy").message());
     }
 }
 
-/// Serves the page until the owner has repaired the node. Returns `failure` if that is not caused
-/// by damage, or if the node has no page.
-pub(crate) fn serve(config: &Path, failure: Failure) -> Result<AfterStop, Failure> {
-    let Ok(layers) = LastGood::read(config).repaired_layers(config) else { return Err(failure) };
-    let (Some(damage), Ok(Some(port))) = (Damage::find(config, &layers, &failure), layers.http())
-    else {
-        return Err(failure);
-    };
-    // The address may come up later, so the exit code lets systemd try again.
-    let cannot_listen = |error: std::io::Error| {
-        failure.clone().after(&format!("no page at {} ({error})", port.at)).with_exit(Exit::Later)
-    };
-    let mut signals = ControlSignals::new().map_err(cannot_listen)?;
-    let listener = tcp::bind(port.at).and_then(TryInto::try_into).map_err(cannot_listen)?;
-    print_stderr(failure.line());
-    print_stderr(format_args!("the node cannot start: repair it at {}", port_url(port.at)));
-    let data_dir = layers.data_dir();
-    let routes = RescueRoutes::new(config, layers, damage, &failure);
-    let repaired = async {
-        let (mut manager, clock) = (ServiceManager::new(), SystemClock::start());
-        // The updater is patient with a service that is still starting, so ours must not seem to be.
-        manager.ready();
-        let mut retry_at = clock.now().mono.plus(DISK_RETRY_MS);
-        while !routes.is_done() && (damage != Damage::Disk || clock.now().mono < retry_at) {
-            // A restart would end a login that the disk could not save.
-            if routes.was_visited.take() {
-                retry_at = clock.now().mono.plus(DISK_RETRY_MS);
-            }
-            manager.turn(clock.now().mono, || failure.message_and_advice());
-            Timer::after(POLL_INTERVAL).await;
-        }
-        AfterStop::Restart
-    };
-    let signalled = async {
-        loop {
-            match signals.next().await {
-                Control::Stop(_) => return AfterStop::Exit,
-                Control::Reload => return AfterStop::Restart,
-                Control::Report => print_stderr(failure.line()),
-            }
-        }
-    };
-    let server = Server::new(&port, &data_dir, &routes);
-    Ok(smol::block_on(server.serve_during(listener, repaired.or(signalled))))
+/// Reads the configuration. First it gives the node's user access to the node's own files again,
+/// since a wrong mode is damage too.
+fn review(config: &Path) -> Result<Review, Failure> {
+    const READ: u32 = 0o400;
+    restore_owner_bits(&config.with_file_name("conf.d"), READ);
+    let files = [vec![config.to_owned()], drop_in_files(config).unwrap_or_default()].concat();
+    files.iter().chain(&LastGood::paths(config)).for_each(|it| restore_owner_bits(it, READ));
+    let review = Review::of(config)?;
+    let (layers, data_dir) = (&review.layers, review.layers.data_dir());
+    layers.network_file().iter().chain([&layers.key()]).for_each(|it| restore_owner_bits(it, READ));
+    // The files in the data directory itself are replaced whole, and need not be writable.
+    let written = ["chain", "line", "monitors"].map(|it| data_dir.join(it));
+    let written = written.into_iter().chain([layers.sign_state_dir()]).map(|it| (it, 0o600));
+    for (dir, bits) in [(data_dir, READ)].into_iter().chain(written) {
+        restore_owner_bits(&dir, bits);
+        let files = fs::read_dir(dir).into_iter().flatten().flatten().map(|it| it.path());
+        files.filter(|it| it.is_file()).for_each(|it| restore_owner_bits(&it, bits));
+    }
+    Ok(review)
 }

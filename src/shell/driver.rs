@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use hypernode_core::contract::event::step::{Input, Output};
 use hypernode_core::contract::event::{Answer, Effect, Event, Request, RequestId, StopReason};
+use hypernode_core::internal::trust::list_input;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Height, Timestamp};
 use hypernode_core::types::endpoint::Endpoint;
@@ -30,6 +31,7 @@ use super::apps::{AppFrame, Apps, FallbackWorker};
 use super::disk::ledger::Watch;
 use super::disk::lmdb::Store;
 use super::disk::sign_state_file::SignStateFile;
+use super::disk::way_back::WayBack;
 use super::disk::{key_file, mount};
 use super::engine::recording::Recorder;
 use super::engine::{Engine, Parts, StepOutcome, random_seed};
@@ -52,6 +54,7 @@ mod error;
 mod lost_history;
 mod reload;
 mod report;
+mod safeguards;
 mod watching;
 
 pub use crate::compat::driver::{RunOptions, drive, run};
@@ -59,6 +62,8 @@ pub use error::RunError;
 pub use reload::{Fresh, Reload};
 
 use report::HealthReporter;
+pub(crate) use safeguards::Rescue;
+use safeguards::Safeguards;
 
 /// The most client submissions that may queue before the core sees them.
 const QUEUED_SUBMISSIONS_MAX: usize = 32;
@@ -70,6 +75,8 @@ const PENDING_REPLIES_MAX: usize = 256;
 const INPUTS_PER_YIELD_MAX: u32 = 16;
 /// The reason to stop after which the node starts again.
 const RESTART: &str = "the owner has asked for a restart";
+/// The other such reason.
+const REPAIR: &str = "the database is damaged, so the next start checks it";
 
 /// What a node is started with.
 pub(crate) struct Launch {
@@ -84,6 +91,7 @@ pub(crate) struct Launch {
     pub change_files: Option<Box<dyn ChangeFiles>>,
     /// Whether a start that fails leads to the page with the repairs.
     pub offers_repair: bool,
+    pub rescue: Option<Rescue>,
 }
 
 impl Launch {
@@ -98,6 +106,7 @@ impl Launch {
             recorder: None,
             change_files: None,
             offers_repair: false,
+            rescue: None,
         }
     }
 }
@@ -166,7 +175,8 @@ pub(crate) async fn drive_node(
         }
         Err(error) => log::error!("stopping: {error}"),
     }
-    let after = if matches!(why, Ok(RESTART)) { AfterStop::Restart } else { AfterStop::Exit };
+    let after =
+        if matches!(why, Ok(RESTART | REPAIR)) { AfterStop::Restart } else { AfterStop::Exit };
     if after == AfterStop::Exit {
         // After this message systemd would kill a process that starts again in our place.
         driver.service_manager.stopping();
@@ -185,6 +195,7 @@ struct Driver {
     service_manager: ServiceManager,
     tasks: JobSupervisor,
     reporter: HealthReporter,
+    safeguards: Safeguards,
     submissions: Receiver<Submission>,
     ledger_poller: Option<Watch>,
     pending_replies: BTreeMap<RequestId, Sender<Answer>>,
@@ -228,6 +239,13 @@ impl Driver {
         let guard = SignStateFile::open(&settings.sign_dir, network.id(), key.public())
             .map_err(RunError::SignStateFile)?;
         let signed = guard.state();
+        let way_back = WayBack::read(&settings.data_dir, network).map_err(RunError::System)?;
+        let mut entry_points = settings.peers.clone();
+        // An older database has its own addresses of the members.
+        if store.mirrored_sign_state().map_err(RunError::Store)?.is_none() {
+            entry_points
+                .extend(way_back.hosts.iter().filter(|it| !settings.peers.contains(it)).cloned());
+        }
         lost_history::mirror_into_new_database(&mut store, key.public(), &signed)?;
         mount::remember(&settings.sign_dir, &settings.data_dir);
         let listener = listen(settings.listen)?;
@@ -244,14 +262,20 @@ impl Driver {
             limits: launch.bounds.limits,
             listen: settings.listen,
             public: settings.public.clone(),
-            entry_points: settings.peers.clone(),
+            entry_points,
             contact: settings.contact.clone(),
             is_metered: settings.is_metered,
         };
         service_manager.starting("reading the chain");
         let opened = Engine::open_with(parts, clock.now(), random_seed(), launch.recorder.take());
         let engine = Rc::new(RefCell::new(opened.map_err(RunError::Engine)?));
-        lost_history::wait_if_all_is_lost(&settings.data_dir, &signed, &engine.borrow())?;
+        lost_history::wait_if_all_is_lost(
+            &settings.data_dir,
+            &signed,
+            &way_back,
+            &engine.borrow(),
+        )?;
+        way_back.lists.iter().for_each(|it| engine.borrow_mut().tell(list_input(it.clone())));
         let mut tcp = Tcp::new(executor, network.id(), &launch.bounds);
         tcp.listen_with(&tasks, listener).map_err(RunError::System)?;
         let (sender, submissions) = smol::channel::bounded(QUEUED_SUBMISSIONS_MAX);
@@ -264,7 +288,8 @@ impl Driver {
         let handle = NodeHandle::new(view, Some(&settings.data_dir), settings.clone(), &tasks);
         let apps = Apps::new();
         let service = ApiState::with_apps(handle, apps.routes());
-        service.machine.replace(Some(MachineHealth::new(settings)));
+        service.machine.replace(Some(MachineHealth::new(settings, public_key)));
+        service.change.doubt.replace(launch.rescue.as_mut().and_then(|it| it.doubt.take()));
         let api = Api::start_with(executor, socket, &settings.api_socket, Rc::new(service));
         log_start(settings, &public_key);
         Ok(Driver {
@@ -277,6 +302,7 @@ impl Driver {
             service_manager,
             tasks,
             reporter: HealthReporter::default(),
+            safeguards: Safeguards::new(settings, way_back, launch.rescue.take()),
             submissions,
             ledger_poller: watch_ledger(settings),
             pending_replies: BTreeMap::new(),
@@ -336,6 +362,9 @@ impl Driver {
             if self.api.service.change.is_restart_due.get() {
                 return Ok(RESTART);
             }
+            if self.safeguards.turn(self.clock.now().mono, &self.engine.borrow()) {
+                return Ok(REPAIR);
+            }
             self.finish_turn()?;
             self.inputs_since_yield += 1;
             if self.inputs_since_yield >= INPUTS_PER_YIELD_MAX {
@@ -368,8 +397,8 @@ impl Driver {
     async fn next_input(&mut self) -> LoopEvent {
         let now = self.clock.now().mono;
         let wake_at = self.engine.borrow().next_wake();
-        let wake_at =
-            self.service_manager.next_watchdog_ping().map_or(wake_at, |at| at.min(wake_at));
+        let others = [self.service_manager.next_watchdog_ping(), self.safeguards.next_wake()];
+        let wake_at = others.into_iter().flatten().fold(wake_at, Ord::min);
         let wait = Duration::from_millis(wake_at.since(now));
         let may_be_next = self.last_input_was_timer || !wait.is_zero();
         let is_asked = !self.control.is_empty()
@@ -587,6 +616,7 @@ impl Driver {
     }
 
     async fn stop(mut self) {
+        self.safeguards.maintain_key(&self.engine.borrow());
         self.handle_input(Input::Stopping);
         let Driver { clock, engine, mut tcp, api, apps, ledger_poller, .. } = self;
         if let (Some(watch), Ok(node)) = (&ledger_poller, engine.borrow().node()) {

@@ -110,6 +110,8 @@ pub struct Engine {
     trace: MessageTrace,
     /// The seat of the last core whose storage has failed.
     last_seat: Option<Seat>,
+    /// The network that was in force for that core.
+    last_network: Option<Rc<Network>>,
     /// Whether a read or a write has met damage in the database. It stays set, since a reopened core
     /// runs well until it needs the same page again.
     has_found_damage: Cell<bool>,
@@ -187,6 +189,7 @@ impl Engine {
             recorder,
             trace: MessageTrace::default(),
             last_seat: None,
+            last_network: None,
             has_found_damage: Cell::new(false),
             board: BoardFacts::default(),
             line: HomeLine::default(),
@@ -337,9 +340,9 @@ impl Engine {
         self.parts.contact.as_ref()
     }
 
-    /// The node's secret key as PEM, for a backup file.
-    pub(crate) fn export_key(&self) -> String {
-        self.parts.key.to_pem()
+    /// The node's secret key, for a backup file and for its second copy.
+    pub(crate) fn secret_key(&self) -> &SecretKey {
+        &self.parts.key
     }
 
     /// The hosts of other nodes that the operator has named.
@@ -524,7 +527,8 @@ impl Engine {
 
     /// The network of this node, with the trust list and the restarts that it follows.
     pub fn network(&self) -> &Network {
-        self.node().map_or(&self.parts.network, |node| node.network())
+        let running = self.node().ok().map(Node::network);
+        running.or(self.last_network.as_ref()).unwrap_or(&self.parts.network)
     }
 
     /// The network as its file describes it.
@@ -610,6 +614,8 @@ impl Engine {
 
     fn fail(&mut self, now: Now, error: &dyn fmt::Display, action: &'static str) {
         self.last_seat = self.node().ok().map(Seat::of_failing).or(self.last_seat.take());
+        self.last_network =
+            self.node().ok().map(Node::network).cloned().or(self.last_network.take());
         self.supervisor.failed(now.mono, Failure::new(error, action));
         self.log_failure(now);
     }

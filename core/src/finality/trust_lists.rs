@@ -72,6 +72,10 @@ impl TrustLists {
         &self.earlier
     }
 
+    pub(crate) fn stored(&self) -> impl Iterator<Item = &SignedList> {
+        self.stored.iter().map(|(_, signed)| signed)
+    }
+
     pub(crate) fn rival(&self) -> Option<&TrustList> {
         self.rival.as_ref()
     }
@@ -197,6 +201,11 @@ impl TrustLists {
         let at = self.stored.partition_point(|(_, it)| it.list.number <= signed.list.number);
         self.stored.insert(at, (signed.digest(), signed));
     }
+}
+
+/// The network of a file with the newest of these lists in force. They must be sorted by number.
+pub fn follow_lists(file: Network, lists: &[SignedList]) -> Network {
+    lists.iter().fold(file, |network, signed| successor(&network, signed).unwrap_or(network))
 }
 
 /// The network with a list in force, if that is newer and signed.

@@ -45,6 +45,18 @@ pub fn rival_list(node: &Node) -> Option<&TrustList> {
     node.trust.lists.rival()
 }
 
+/// The lists that the node holds, sorted by number.
+pub fn stored_lists(node: &Node) -> impl Iterator<Item = &SignedList> {
+    node.trust.lists.stored()
+}
+
+/// Hosts at which the node could find its network again: first those that it has dialled itself,
+/// since their ports are open.
+pub fn recent_hosts(node: &Node) -> impl Iterator<Item = HostPort> {
+    let dialled = node.replica.member_peers().filter(|peer| peer.dialled);
+    dialled.filter_map(Peer::direct_endpoint).map(HostPort::Ip).chain(node.other_hosts())
+}
+
 impl Trust {
     pub(super) fn open(setup: &Setup, db: &dyn Reader) -> Trust {
         let lists = TrustLists::open(setup.network.clone(), db);

@@ -81,6 +81,11 @@ impl ApiClient {
         }
     }
 
+    /// The path of the node's socket, or the URL of a remote node.
+    pub(crate) fn socket(&self) -> &Path {
+        &self.socket
+    }
+
     /// Sends a GET, and returns the JSON text of the answer without a line end.
     pub(crate) fn fetch_text(&self, path: &str) -> Result<String, Failure> {
         self.send_request(path, None, None)

@@ -20,6 +20,7 @@ use crate::settings::row::{Form, Given};
 use crate::settings::value::HttpPortConfig;
 use crate::settings::{SettingKey, Settings};
 use crate::shell::disk::directory::folder_of;
+use crate::shell::disk::way_back::WayBack;
 use crate::shell::http::api::SOCKET_PATH_MAX;
 use fault::{Fault, Source};
 use raw::Raw;
@@ -187,6 +188,19 @@ impl Layers {
             Some(file) => network_file::load_file(&file),
             None => network_file::load(self.text(SettingKey::Network).unwrap_or_default()),
         }
+    }
+
+    /// The network with the newest trust list that the node has saved. Fails if we may not read that.
+    pub(crate) fn network_in_force(&self) -> Result<Network, Failure> {
+        let (file, dir) = (self.network()?, self.data_dir());
+        if file.restart_keys().is_empty() {
+            return Ok(file);
+        }
+        let way_back = WayBack::read(&dir, &file).map_err(|error| {
+            let message = format!("the trust lists in {} cannot be read", dir.display());
+            super::file::io_failure("file", message, &error)
+        })?;
+        Ok(way_back.network_in_force(file))
     }
 
     /// The file of the network; `None` if it is built in.

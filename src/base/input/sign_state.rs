@@ -28,6 +28,15 @@ pub(crate) fn mark_missing(dir: &Path, network: &Network, key: PublicKey) -> Res
 
 /// Makes the node listen before it signs again. A damaged sign state is put aside.
 pub(crate) fn mark_waiting(config: &Settings, key: PublicKey) -> Result<SignStateFile, Failure> {
+    mark(config, key, ProtectionState::Waiting)
+}
+
+/// Like [`mark_waiting`], with any state of protection.
+pub(crate) fn mark(
+    config: &Settings,
+    key: PublicKey,
+    protection: ProtectionState,
+) -> Result<SignStateFile, Failure> {
     let (dir, id) = (&config.sign_dir, config.network.id());
     let mut guard = match SignStateFile::open(dir, id, key) {
         Err(SignStateError::Damaged { .. }) => {
@@ -38,7 +47,7 @@ pub(crate) fn mark_waiting(config: &Settings, key: PublicKey) -> Result<SignStat
         opened => opened,
     }
     .map_err(sign_state_failure)?;
-    let state = guard.state().waiting();
+    let state = SignState { protection, ..guard.state().waiting() };
     guard.record(SignRecord::Correction(state)).map_err(sign_state_failure)?;
     Ok(guard)
 }

@@ -17,6 +17,7 @@ use crate::base::text::output::{Output, print_stderr};
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::{WatchDocument, WatchOrder};
 use crate::services::alerts::sender::{self, Sender};
+use crate::services::rescue;
 use crate::services::watch::{POLL_INTERVAL, WatchService, now};
 use crate::shell::host::clock::sleep;
 use crate::units::date;
@@ -80,6 +81,15 @@ pub(crate) struct Watch {
 }
 
 impl Watch {
+    /// A watcher that sends alerts starts also with a damaged configuration, so that it can tell.
+    fn client(&self, global: &GlobalOptions) -> Result<ApiClient, Failure> {
+        global.client().or_else(|failure| {
+            let socket =
+                (self.send && global.api.is_none()).then(|| rescue::find_socket(global.config()));
+            ApiClient::from_options(Some(&socket.flatten().ok_or(failure)?), None)
+        })
+    }
+
     /// Watches until it is stopped. With `--tell`, `--test`, `--mute` or a setting it does only that.
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         if self.tell {
@@ -88,7 +98,7 @@ impl Watch {
             print_stderr(error.why);
             return Ok(if error.needs_contact { Exit::Configuration } else { Exit::Failed });
         }
-        let api = global.client()?;
+        let api = self.client(global)?;
         if self.mute.is_some() && self.test {
             return Err(Failure::usage("--mute and --test exclude each other"));
         }
@@ -113,7 +123,7 @@ impl Watch {
         if global.api.is_none() {
             service.load_contacts(config.as_deref());
         }
-        service.start_probing(global.client()?)?;
+        service.start_probing(self.client(global)?)?;
         service.run(api, config, &mut |message| {
             if self.fallback {
                 // Standard error is the node's log.

@@ -179,7 +179,7 @@ impl Network {
 
 impl Show {
     fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let network = global.network(self.network.as_deref())?;
+        let network = global.network_in_force(self.network.as_deref())?;
         if global.json {
             out.json("network.show", &report(&network))?;
         } else {

@@ -8,8 +8,6 @@ use std::rc::Rc;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::internal::network::key_comments;
 use hypernode_core::types::clock::Timestamp;
-use hypernode_core::types::endpoint::Endpoint;
-use log::LevelFilter;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
@@ -23,7 +21,7 @@ use crate::services::change::prepare::Preparer;
 use crate::services::rescue;
 use crate::settings::{SettingKey, Settings};
 use crate::shell::disk::file_permissions;
-use crate::shell::driver::{self, AfterStop, Fresh, Launch, Reload};
+use crate::shell::driver::{self, AfterStop, Fresh, Launch, Reload, Rescue};
 use crate::shell::engine::recording::Recorder;
 use crate::units::number::parse_byte_size;
 
@@ -56,20 +54,25 @@ pub(crate) struct Run {
     #[argh(switch)]
     pub install_only: bool,
 
-    /// if a damaged file keeps the node from starting, do not exit: serve a page that repairs it
+    /// if the node cannot start, do not exit: repair its files, or serve a page that offers the repairs
     #[argh(switch)]
     pub rescue: bool,
 }
 
 impl Run {
     pub(crate) fn run(self, global: &GlobalOptions) -> CommandResult {
-        let config = config::main_file(global.config());
+        let rescued = self.rescue.then(|| rescue::main_file(global.config())).flatten();
+        let config = rescued.clone().or_else(|| config::main_file(global.config()));
         let again = self.restart_command(config.as_deref());
-        let rescued = config.filter(|_| self.rescue && !self.install_only);
-        let after = match (self.start(global), rescued) {
-            (Err(failure), Some(config)) => rescue::serve(&config, failure)?,
-            (after, _) => after?,
-        };
+        let after = match rescued {
+            Some(config) if self.install_only => {
+                rescue::install_only(&config).map(|()| AfterStop::Exit)
+            }
+            Some(config) => {
+                rescue::supervise(&config, |layers, rescue| self.start(global, layers, rescue))
+            }
+            None => self.run_plainly(global),
+        }?;
         match (after, again) {
             (AfterStop::Exit, _) => Ok(Exit::Done),
             (AfterStop::Restart, None) => Ok(Exit::Later),
@@ -81,42 +84,42 @@ impl Run {
         }
     }
 
-    /// Installs a prepared change, which may be the repair of the configuration itself.
-    fn install(&self, global: &GlobalOptions) -> Result<(), Failure> {
-        let config = config::main_file(global.config());
-        let rescued = config.as_deref().filter(|_| self.rescue);
-        let repaired = rescued.and_then(|it| LastGood::read(it).repaired_layers(it).ok());
-        let layers = repaired.map_or_else(|| self.config_layers(global), Ok)?;
+    fn run_plainly(self, global: &GlobalOptions) -> Result<AfterStop, Failure> {
+        let layers = self.config_layers(global)?;
         if self.install_only {
             install::configuration(&layers)?;
         } else {
             parent::exit_with_parent(&layers)?;
             install::all(&layers)?;
-            rescued.map_or(Ok(()), |it| rescue::refuse_silent_damage(it, &layers))?;
         }
         // An outdated copy could name an address on which the owner no longer wants a page.
-        if let Some(config) = config.filter(|it| self.rescue || LastGood::path(it).exists()) {
+        if let Some(config) = layers.file.filter(|it| LastGood::exists(it)) {
             rescue::save_good_files(&config);
         }
-        Ok(())
+        match self.install_only {
+            true => Ok(AfterStop::Exit),
+            false => self.start(global, Layers::read(global.config())?, None),
+        }
     }
 
-    fn start(self, global: &GlobalOptions) -> Result<AfterStop, Failure> {
-        self.install(global)?;
-        if self.install_only {
-            return Ok(AfterStop::Exit);
-        }
-        let layers = self.config_layers(global)?;
+    fn start(
+        self,
+        global: &GlobalOptions,
+        mut layers: Layers,
+        rescue: Option<Rescue>,
+    ) -> Result<AfterStop, Failure> {
+        layers.raw.set_by_flag("--log", SettingKey::Log, self.log.clone());
         let settings = load_settings(&layers)?;
         start_log(settings.log.general)?;
         settings.log.apply();
         warn_of_notes(&layers);
         let built = env!("HYPERNODE_BUILT").parse().expect("build.rs writes a number");
         let launch = Launch {
-            store: Some(kv_store_command(&layers, settings.etcd_listen, settings.log.general)),
+            store: Some(kv_store_command(&layers, &settings)),
             fallback_worker: fallback_worker(&layers, &settings.data_dir),
             recorder: self.recorder()?,
             offers_repair: self.rescue && layers.http().is_ok_and(|it| it.is_some()),
+            rescue,
             change_files: Some(Box::new(Preparer::new(layers, &settings))),
             ..Launch::new(settings.clone(), Timestamp::from_secs(built))
         };
@@ -219,10 +222,12 @@ fn load_settings(layers: &Layers) -> Result<Settings, Failure> {
 }
 
 /// The key-value store is a process of its own, so that no fault in it can stop a seal.
-fn kv_store_command(layers: &Layers, at: Option<Endpoint>, log: LevelFilter) -> Command {
-    let listen = at.map_or_else(|| "off".to_owned(), |it| it.to_string());
+fn kv_store_command(layers: &Layers, settings: &Settings) -> Command {
+    let listen = settings.etcd_listen.map_or_else(|| "off".to_owned(), |it| it.to_string());
     let mut command = child_command(&["kv", "serve", "--listen", &listen], layers.file.as_deref());
-    command.env("HYPERNODE_LOG", log.as_str());
+    command.env("HYPERNODE_LOG", settings.log.general.as_str());
+    // The file may have lost this line since the node has read it.
+    command.envs(settings.requires_token.then_some(("HYPERNODE_REQUIRE_TOKEN", "on")));
     command
 }
 

@@ -17,6 +17,7 @@ use crate::base::input::config::raw::Raw;
 use crate::base::text::output::Output;
 use crate::services::first_boot::join::CommandArguments;
 use crate::services::new_node::{config_and_data_dir, parse_http_option};
+use crate::services::rescue;
 use crate::services::setup::{Ending, SetupPage};
 use crate::settings::SettingKey;
 use crate::settings::value::parse_listen;
@@ -77,7 +78,10 @@ impl Setup {
             is_clock_local: self.clock == Some(ClockSource::Local),
             commands: (!self.page_only).then(|| self.command_arguments(http)),
         };
-        match page.run()? {
+        // A node that has lost its configuration has its own page, and must not be set up anew.
+        let ending =
+            if rescue::has_lost_configuration(&config) { Ending::NodeExists } else { page.run()? };
+        match ending {
             Ending::NodeExists if !self.page_only => {
                 launch::start_with(Run { rescue: true, ..Run::default() }, &config, out)
             }

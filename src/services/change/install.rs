@@ -8,24 +8,23 @@
 //! Starting over rewrites only the main configuration file, so it is refused if `conf.d` or the
 //! environment sets `network`, `peers`, `owner` or `reward`.
 
-use std::fs;
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use hypernode_core::contract::event::step::RestoredKey;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::SecretKey;
-use hypernode_core::types::sign::{ProtectionState, SignRecord, SignState, UnprovenReason};
 use toml::de::DeTable;
 
-use super::last_good::LastGood;
+use super::last_good::{Change, LastGood};
 use super::{
-    KEY_FILE, NETWORK_FILE, NextFolder, Plan, copy, move_if_found, old_folder, write_private,
+    KEY_FILE, NETWORK_FILE, NextFolder, Plan, copy, move_if_found, old_folder, repair,
+    write_private,
 };
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::config::raw::Raw;
 use crate::base::input::config::{self, CONFIG_FILE_NAME, Layers};
-use crate::base::input::sign_state::sign_state_failure;
 use crate::base::input::{file, network_file, secret, toml_text};
 use crate::base::text::output::print_stderr;
 use crate::services::first_boot::wish_files::{Progress, WishFiles};
@@ -34,11 +33,10 @@ use crate::settings::SettingKey;
 use crate::settings::value::parse_peers;
 use crate::shell::disk::directory::{self, Lock};
 use crate::shell::disk::draft::Draft;
-use crate::shell::disk::last_record_file;
-use crate::shell::disk::restore_file::PendingRestore;
 use crate::shell::disk::settings::{self, SettingsFile};
-use crate::shell::disk::sign_state_file::{self, SignStateFile};
-use crate::shell::disk::small_file::COPY_EXTENSION;
+use crate::shell::disk::sign_state_file;
+use crate::shell::disk::small_file::{COPY_EXTENSION, SmallFile};
+use crate::shell::disk::{key_copy, last_record_file, way_back};
 use crate::shell::http::api::node_change::MEMBERS_TO_DROP_FILE;
 
 /// What belongs to one network in the data directory. All else belongs to the owner, and stays.
@@ -52,9 +50,10 @@ const NETWORK_DATA: &[&str] = &[
     "ledger.summary",
     "archive-state.json",
     MEMBERS_TO_DROP_FILE,
+    way_back::FILE,
 ];
 /// What belongs to one key in the directory of the sign state.
-const KEY_DATA: &[&str] = &[sign_state_file::FILE, last_record_file::FILE];
+const KEY_DATA: &[&str] = &[sign_state_file::FILE, last_record_file::FILE, key_copy::FILE];
 /// The keys of the configuration that belong to one network.
 const NETWORK_KEYS: [&str; 7] =
     ["network", "peers", "readers", "follow", "ledger", "owner", "reward"];
@@ -68,14 +67,20 @@ pub(crate) fn all(layers: &Layers) -> Result<(), Failure> {
     let next = NextFolder::in_dir(&sign_dir);
     let Some(plan) = next.read_plan() else { return Ok(()) };
     if plan == Plan::SignAgain {
-        return sign_again(layers).and_then(|()| next.clear());
+        return repair::wait_for_members(layers, false).and_then(|()| next.clear());
+    }
+    if plan == Plan::KeepConfiguration {
+        // The plan goes even if that fails, since the page can offer it again.
+        return keep_configuration(layers).and(next.clear());
     }
     let _lock = Lock::acquire(&sign_dir.join(sign_state_file::LOCK_FILE)).map_err(|error| {
         Failure::new(Exit::Later, "in_use", "this node runs already").with_cause(&error)
     })?;
     let files = new_configuration(layers, &next, plan)?;
     match replace_files(&files) {
-        Err(failure) if !has_text(&files[0]) => return give_up(&next, &failure),
+        Err(failure) if files.first().is_some_and(|it| !has_text(it)) => {
+            return give_up(&next, &failure);
+        }
         replaced => replaced?,
     }
     if let Plan::StartOver(number) = plan {
@@ -90,6 +95,7 @@ pub(crate) fn configuration(layers: &Layers) -> Result<(), Failure> {
     let next = NextFolder::in_dir(&layers.sign_state_dir());
     match next.read_plan() {
         None | Some(Plan::SignAgain) => Ok(()),
+        Some(Plan::KeepConfiguration) => keep_configuration(layers),
         Some(plan) => replace_files(&new_configuration(layers, &next, plan)?),
     }
 }
@@ -110,18 +116,9 @@ fn give_up(next: &NextFolder, failure: &Failure) -> Result<(), Failure> {
     WishFiles::in_dir(&next.0).report(&Progress::Failed { code: "not_installed".into(), message })
 }
 
-fn sign_again(layers: &Layers) -> Result<(), Failure> {
-    let data_dir = layers.data_dir();
-    let wait = Some(RestoredKey::new(0, None));
-    PendingRestore::read(&data_dir)
-        .and_then(|pending| PendingRestore { wait, ..pending }.write(&data_dir))
-        .map_err(|error| file::write_failure(&data_dir, &error))?;
-    let (id, key) = (layers.network()?.id(), secret::read(&layers.key())?.public());
-    let mut file =
-        SignStateFile::open(&layers.sign_state_dir(), id, key).map_err(sign_state_failure)?;
-    let protection = ProtectionState::Unproven(UnprovenReason::Missing);
-    file.record(SignRecord::Correction(SignState { protection, ..file.state().waiting() }))
-        .map_err(sign_state_failure)
+fn keep_configuration(layers: &Layers) -> Result<(), Failure> {
+    let config = layers.file.clone().unwrap_or_else(|| config::FILE.into());
+    LastGood::save(&config, &Layers::read(Some(&config))?)
 }
 
 /// The files to replace, with their new texts. The first always changes, so it shows whether the
@@ -134,8 +131,13 @@ fn new_configuration(
     let config = layers.file.clone().unwrap_or_else(|| config::FILE.into());
     match plan {
         Plan::ReplaceKey => return Ok(vec![(layers.key(), read_new_key(next)?)]),
-        Plan::RestoreConfiguration => return Ok(LastGood::read(&config).damaged_files(&config)),
-        Plan::StartOver(_) | Plan::ReplaceNetworkFile | Plan::SignAgain => {}
+        Plan::RestoreConfiguration | Plan::RevertConfiguration => {
+            let mut files = LastGood::read(&config).changed_files(&config);
+            files.retain(|it| it.change == Change::Damaged || plan == Plan::RevertConfiguration);
+            return Ok(files.into_iter().map(|it| (it.path, it.good_text)).collect());
+        }
+        Plan::SignAgain | Plan::KeepConfiguration => return Ok(Vec::new()),
+        Plan::StartOver(_) | Plan::ReplaceNetworkFile => {}
     }
     network_file::load_file(&next.join(NETWORK_FILE))?;
     let network = network_file::read(&next.join(NETWORK_FILE))?;
@@ -179,18 +181,28 @@ fn with_new_network(text: &str, peers: &[HostPort]) -> String {
 
 fn has_text((path, text): &(PathBuf, String)) -> bool {
     fs::read(path).is_ok_and(|found| found == text.as_bytes())
+        && (!is_key(text) || secret::read(path).is_ok())
+}
+
+fn is_key(text: &str) -> bool {
+    SecretKey::from_pem(text).is_ok()
 }
 
 /// Replaces the files that differ, and none of them if one is in a folder that we cannot write.
 fn replace_files(files: &[(PathBuf, String)]) -> Result<(), Failure> {
     let differing = || files.iter().filter(|it| !has_text(it));
+    let target = |path: &Path| fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     for (path, _) in differing() {
-        let target = fs::canonicalize(path).unwrap_or_else(|_| path.clone());
-        Draft::create_beside(&target).map_err(|error| file::write_failure(path, &error))?;
+        // `conf.d` may have vanished with its files, and the watcher has to read it.
+        let folder = directory::folder_of(path);
+        if fs::create_dir(folder).is_ok() {
+            let _ = fs::set_permissions(folder, Permissions::from_mode(0o750));
+        }
+        Draft::create_beside(&target(path)).map_err(|error| file::write_failure(path, &error))?;
     }
     differing().try_for_each(|(path, text)| match path.exists() {
+        _ if is_key(text) => write_private(&target(path), text.as_bytes()),
         true => file::replace_keeping_mode(path, text),
-        false if SecretKey::from_pem(text).is_ok() => write_private(path, text.as_bytes()),
         false => file::replace(path, text.as_bytes(), 0o640),
     })
 }
@@ -199,7 +211,12 @@ fn replace_files(files: &[(PathBuf, String)]) -> Result<(), Failure> {
 fn replace_data(layers: &Layers, next: &NextFolder, number: u32) -> Result<(), Failure> {
     let (data_dir, sign_dir) = (layers.data_dir(), layers.sign_state_dir());
     let move_all = |names: &[&str], from: &Path, to: &Path| {
-        let moved = names.iter().try_for_each(|it| move_if_found(&from.join(it), &to.join(it)));
+        let moved = names.iter().try_for_each(|name| {
+            let [from, to] = [from, to].map(|dir| dir.join(name));
+            // A second copy that stayed behind would show its original as lost.
+            let [from_copy, to_copy] = [&from, &to].map(|it| SmallFile::at(it).copy_path());
+            move_if_found(&from_copy, &to_copy).and_then(|()| move_if_found(&from, &to))
+        });
         moved.map_err(|error| file::write_failure(to, &error))
     };
     if !file::exists(&next.join(MOVED_MARKER_FILE))? {

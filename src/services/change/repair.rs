@@ -3,9 +3,14 @@
 //! The package's node cannot write its key, network file or configuration, so those repairs leave
 //! a plan for the next start.
 
-use std::path::Path;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 
+use hypernode_core::contract::event::step::RestoredKey;
+use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::SecretKey;
+use hypernode_core::types::sign::{ProtectionState, UnprovenReason};
 
 use super::last_good::LastGood;
 use super::{
@@ -14,17 +19,82 @@ use super::{
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::config::Layers;
-use crate::base::input::file;
+use crate::base::input::{file, secret, sign_state};
 use crate::shell::disk::directory::Lock;
+use crate::shell::disk::restore_file::PendingRestore;
+
+/// Marks a database in a folder for old files that the board has set aside by itself.
+const AUTOMATIC_MARK_FILE: &str = "chain/set-aside-by-itself";
 
 /// Moves the database away, so that the node fetches the chain again. The sign state stays.
-pub(crate) fn set_chain_aside(layers: &Layers) -> Result<(), Failure> {
+///
+/// Nobody tidies up after automatic repairs, so each deletes the database of the one before.
+pub(crate) fn set_chain_aside(layers: &Layers, is_automatic: bool) -> Result<(), Failure> {
     let chain = layers.data_dir().join("chain");
     let _lock = Lock::acquire(&chain.join("lock")).map_err(|error| {
         Failure::new(Exit::Later, "in_use", "the database cannot be moved").with_cause(&error)
     })?;
+    let earlier = find_automatic_set_asides(&layers.data_dir());
     let old = old_folder(&layers.data_dir(), keep(layers, &[])?);
-    move_if_found(&chain, &old.join("chain")).map_err(|error| file::write_failure(&old, &error))
+    move_if_found(&chain, &old.join("chain")).map_err(|error| file::write_failure(&old, &error))?;
+    if is_automatic {
+        for (folder, _) in earlier {
+            // Whatever else the folder holds stays, and so does the folder then.
+            let _ = fs::remove_dir_all(folder.join("chain")).and_then(|()| fs::remove_dir(folder));
+        }
+        write_private(&old.join(AUTOMATIC_MARK_FILE), b"")?;
+    }
+    Ok(())
+}
+
+/// The folders with databases that the board has set aside by itself, and when it did.
+pub(crate) fn find_automatic_set_asides(data_dir: &Path) -> Vec<(PathBuf, Timestamp)> {
+    let folders = (fs::read_dir(data_dir.join("old")).into_iter().flatten().flatten())
+        .filter(|it| it.file_type().is_ok_and(|it| it.is_dir()));
+    let with_date = |folder: PathBuf| {
+        let seconds = fs::metadata(folder.join(AUTOMATIC_MARK_FILE)).ok()?.mtime();
+        Some((folder, Timestamp::from_secs(seconds.try_into().unwrap_or_default())))
+    };
+    folders.map(|it| it.path()).filter_map(with_date).collect()
+}
+
+/// Treats the key like one from a backup file, which signs once the other members have answered.
+/// If the node `has_kept_chain`, the command `sign-state wait` can end that wait.
+pub(crate) fn wait_for_members(layers: &Layers, has_kept_chain: bool) -> Result<(), Failure> {
+    change_pending_restore(layers, |pending| {
+        // A wait from before, such as that of a restored backup, is not shortened.
+        pending.has_kept_chain =
+            has_kept_chain && (pending.wait.is_none() || pending.has_kept_chain);
+        pending.wait = Some(RestoredKey::new(pending.wait.as_ref().map_or(0, |it| it.seal), None));
+    })?;
+    let protection = ProtectionState::Unproven(UnprovenReason::Missing);
+    sign_state::mark(&layers.settings()?, secret::read(&layers.key())?.public(), protection)
+        .map(drop)
+}
+
+/// Lets the key sign after the usual listening.
+pub(crate) fn listen(layers: &Layers) -> Result<(), Failure> {
+    sign_state::mark_waiting(&layers.settings()?, secret::read(&layers.key())?.public()).map(drop)
+}
+
+/// Like [`listen`], for an owner who has said that there is no other member to wait for.
+pub(crate) fn sign_alone(layers: &Layers) -> Result<(), Failure> {
+    change_pending_restore(layers, |pending| {
+        (pending.wait, pending.has_kept_chain) = (None, false)
+    })?;
+    listen(layers)
+}
+
+fn change_pending_restore(
+    layers: &Layers,
+    change: impl FnOnce(&mut PendingRestore),
+) -> Result<(), Failure> {
+    let dir = layers.data_dir();
+    let changed = PendingRestore::read(&dir).and_then(|mut pending| {
+        change(&mut pending);
+        pending.write(&dir)
+    });
+    changed.map_err(|error| file::write_failure(&dir, &error))
 }
 
 pub(crate) fn plan_key(layers: &Layers, key: &SecretKey) -> Result<(), Failure> {
@@ -39,11 +109,20 @@ pub(crate) fn plan_network_file(layers: &Layers, text: &str) -> Result<(), Failu
     next.write_plan(Plan::ReplaceNetworkFile)
 }
 
-pub(crate) fn plan_configuration(layers: &Layers, config: &Path) -> Result<(), Failure> {
-    let damaged = LastGood::read(config).damaged_files(config);
-    let named =
-        damaged.iter().filter_map(|(it, _)| Some((it.as_path(), it.file_name()?.to_str()?)));
-    begin(layers, &Vec::from_iter(named))?.write_plan(Plan::RestoreConfiguration)
+/// Puts back the copies of the damaged configuration files, or of all that differ from theirs.
+pub(crate) fn plan_configuration(
+    layers: &Layers,
+    config: &Path,
+    is_only_damage: bool,
+) -> Result<(), Failure> {
+    let changed = LastGood::read(config).changed_files(config);
+    let named = changed.iter().filter_map(|it| Some((&*it.path, it.path.file_name()?.to_str()?)));
+    let plan = if is_only_damage { Plan::RestoreConfiguration } else { Plan::RevertConfiguration };
+    begin(layers, &Vec::from_iter(named))?.write_plan(plan)
+}
+
+pub(crate) fn plan_keeping_configuration(layers: &Layers) -> Result<(), Failure> {
+    begin(layers, &[])?.write_plan(Plan::KeepConfiguration)
 }
 
 /// Keeps the damaged files, and drops any other change, which the plan would install in part.

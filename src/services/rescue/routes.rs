@@ -1,7 +1,6 @@
 //! Answers the requests of the rescue page, and carries out the repair that the owner chooses.
 
 use std::cell::Cell;
-use std::path::Path;
 use std::sync::Arc;
 
 use hyper::body::Incoming;
@@ -13,11 +12,13 @@ use serde::{Deserialize, Serialize};
 use smol::Timer;
 use smol::lock::Mutex;
 
-use super::POLL_INTERVAL;
-use super::damage::{self, Damage, Way};
+use super::database::read_way_back;
+use super::examine::{self, Board};
+use super::page::POLL_INTERVAL;
+use super::trouble::{Damage, Trouble, Way};
 use crate::base::failure::Failure;
 use crate::base::input::config::Layers;
-use crate::base::input::{secret, sign_state};
+use crate::base::input::secret;
 use crate::services::change::prepare::Preparer;
 use crate::services::change::repair;
 use crate::services::setup::restore::refuse;
@@ -33,11 +34,8 @@ use crate::shell::http::api::change_state::ChangeFiles;
 
 /// The route `/rescue`.
 pub(super) struct RescueRoutes<'a> {
-    config: &'a Path,
-    layers: Layers,
-    damage: Damage,
-    ways: Vec<Way>,
-    failure: &'a Failure,
+    board: &'a Board<'a>,
+    trouble: &'a Trouble,
     /// Held during a repair, so that two browsers cannot mix their repairs.
     repairing: Mutex<()>,
     /// Held while a backup file is encrypted or decrypted.
@@ -51,11 +49,11 @@ pub(super) struct RescueRoutes<'a> {
 #[derive(Serialize)]
 struct RescueDocument<'a> {
     /// Null without a token that may write.
-    trouble: Option<Trouble<'a>>,
+    trouble: Option<TroubleDocument<'a>>,
 }
 
 #[derive(Serialize)]
-struct Trouble<'a> {
+struct TroubleDocument<'a> {
     damage: Damage,
     text: &'static str,
     /// The error as the log has it.
@@ -99,7 +97,7 @@ impl Routes for RescueRoutes<'_> {
                 let order: RescueOrder = server.read_order(head, body).await?;
                 // As on the node, a token alone can neither take the key nor give it up.
                 if order.way == Way::Download
-                    || order.way == Way::NewNetwork && server.requires_password()?
+                    || order.way.loses_records() && server.requires_password()?
                 {
                     server.check_password(&order.password).await?;
                 }
@@ -114,25 +112,9 @@ impl Routes for RescueRoutes<'_> {
 }
 
 impl<'a> RescueRoutes<'a> {
-    pub(super) fn new(
-        config: &'a Path,
-        layers: Layers,
-        damage: Damage,
-        failure: &'a Failure,
-    ) -> Self {
-        let ways = damage.ways(config, &layers);
+    pub(super) fn new(board: &'a Board<'a>, trouble: &'a Trouble) -> Self {
         let (repairing, cipher_turn, is_done, was_visited) = Default::default();
-        RescueRoutes {
-            config,
-            layers,
-            damage,
-            ways,
-            failure,
-            repairing,
-            cipher_turn,
-            is_done,
-            was_visited,
-        }
+        RescueRoutes { board, trouble, repairing, cipher_turn, is_done, was_visited }
     }
 
     /// Whether the node should start again.
@@ -146,11 +128,11 @@ impl<'a> RescueRoutes<'a> {
             let (title, text) = way.describe();
             Offer { way, title, text }
         };
-        let trouble = is_owner.then(|| Trouble {
-            damage: self.damage,
-            text: self.damage.describe(),
-            details: self.failure.message(),
-            ways: self.ways.iter().map(offer).collect(),
+        let trouble = is_owner.then(|| TroubleDocument {
+            damage: self.trouble.damage,
+            text: self.trouble.describe(),
+            details: self.trouble.failure.message(),
+            ways: self.trouble.ways.iter().map(offer).collect(),
         });
         json("hypernode.rescue/1", &RescueDocument { trouble })
     }
@@ -159,38 +141,23 @@ impl<'a> RescueRoutes<'a> {
         &self,
         RescueOrder { way, file, password }: RescueOrder,
     ) -> Result<FullResponse, ApiError> {
-        let (layers, _turn) = (&self.layers, self.repairing.lock().await);
+        let (layers, _turn) = (&self.board.layers, self.repairing.lock().await);
         let not_offered =
             || ApiError::conflict("not_offered", "the board does not need this", "reload the page");
         match way {
-            _ if self.is_done() || !self.ways.contains(&way) => return Err(not_offered()),
-            Way::Retry => {}
+            _ if self.is_done() || !self.trouble.ways.contains(&way) => return Err(not_offered()),
             Way::Download => {
                 let (backup, salt) = (gather_backup(layers)?, random::bytes()?);
                 let encrypt = move || backup.encrypt(&password, salt);
                 let file = run_in_turn(&self.cipher_turn, encrypt).await;
                 return Ok(json("hypernode.backup_file/1", &serde_json::json!({ "file": file })));
             }
-            Way::LastGood if self.damage == Damage::Configuration => {
-                repair::plan_configuration(layers, self.config)?;
-            }
-            Way::LastGood => {
-                let text =
-                    damage::last_good_network(self.config, layers).ok_or_else(not_offered)?;
-                repair::plan_network_file(layers, &text)?;
-            }
             Way::Backup => {
                 let decrypt = move || Backup::decrypt(&file, &password);
                 self.repair_from(&run_in_turn(&self.cipher_turn, decrypt).await.map_err(refuse)?)?;
             }
-            Way::FetchChain => repair::set_chain_aside(layers)?,
-            Way::Listen => {
-                sign_state::mark_waiting(
-                    &layers.settings()?,
-                    secret::read(&layers.key())?.public(),
-                )?;
-            }
             Way::NewNetwork => self.plan_new_network().await?,
+            _ => self.board.repair(self.trouble.damage, way, false)?,
         }
         self.is_done.set(true);
         Ok(self.state(true))
@@ -198,9 +165,9 @@ impl<'a> RescueRoutes<'a> {
 
     /// Takes the damaged file from a backup, which has to match the parts that are intact.
     fn repair_from(&self, backup: &Backup) -> Result<(), ApiError> {
-        let (layers, key) = (&self.layers, secret::parse(&backup.key, "the backup")?);
+        let (layers, key) = (&self.board.layers, secret::parse(&backup.key, "the backup")?);
         let network = Network::parse(&backup.network).map_err(|_| refuse(BackupError::Newer))?;
-        let is_ours = match (damage::identity(layers), self.damage) {
+        let is_ours = match (examine::identity(layers), self.trouble.damage) {
             (Some(own), _) => (own.public_key, own.network_id) == (key.public(), network.id()),
             (None, Damage::Key) => layers.network()?.id() == network.id(),
             (None, _) => {
@@ -211,7 +178,7 @@ impl<'a> RescueRoutes<'a> {
             let message = "this backup is of another board, or of an earlier network";
             return Err(ApiError::unprocessable("other_backup", message, "choose another file"));
         }
-        Ok(match self.damage {
+        Ok(match self.trouble.damage {
             Damage::Key => repair::plan_key(layers, &key),
             _ => repair::plan_network_file(layers, &backup.network),
         }?)
@@ -219,9 +186,9 @@ impl<'a> RescueRoutes<'a> {
 
     /// Starts over with the same names. The key is new, so it cannot sign anything twice.
     async fn plan_new_network(&self) -> Result<(), ApiError> {
-        let settings = self.layers.settings()?;
+        let settings = self.board.layers.settings()?;
         let name = settings.network.founders.first().and_then(|it| it.name);
-        let mut preparer = Preparer::new(Layers::read(Some(self.config))?, &settings);
+        let mut preparer = Preparer::new(Layers::read(Some(self.board.config))?, &settings);
         preparer
             .save_wish(&serde_json::json!({ "network": settings.network.name, "name": name }))?;
         let progress = loop {
@@ -248,8 +215,8 @@ fn gather_backup(layers: &Layers) -> Result<Backup, Failure> {
     (settings.allowed_update, settings.has_asked_to_leave) = (None, false);
     Ok(Backup {
         made_at: SystemClock::start().now().wall,
-        network: configured.network.to_toml(),
-        peers: configured.peers.clone(),
+        network: layers.network_in_force()?.to_toml(),
+        peers: [configured.peers.clone(), read_way_back(layers).hosts].concat(),
         port: configured.listen.port,
         key: secret::read(&configured.key)?.to_pem(),
         settings,

@@ -56,11 +56,6 @@ pub(crate) fn prepare_trial(found: &VerifiedRelease, memory: &mut Memory) -> Res
         Failure::new(Exit::Failed, "update_refused", message).action("nothing was changed")
     };
     let Some(package) = found.package()? else { return Err(failed("it is not newer".to_owned())) };
-    if system::is_key_damaged(&system::node_status_json()) {
-        let why = "the key file is damaged, so a restart would lose the key. Download a backup on \
-                   the page, and restart the board there";
-        return Err(failed(why.to_owned()));
-    }
     let path = package::download(package, &found.source, &memory::path(""))?;
     let new = memory::path(NEW_PACKAGE);
     let file = |error| write_failure(&new, &error);

@@ -102,11 +102,6 @@ pub(crate) fn has_connected_member(status: &Value) -> bool {
     status["peers"]["masternodes"].as_u64().is_some_and(|count| count > 0)
 }
 
-/// Whether the running node may hold the only good copy of its key.
-pub(crate) fn is_key_damaged(status: &Value) -> bool {
-    status["reasons"].as_array().is_some_and(|all| all.iter().any(|it| it["code"] == "key_damaged"))
-}
-
 /// Classifies a node's status for a trial of `version`. The node is unhealthy if it runs another
 /// version, or if it `needs_others` and has no member connected. A node that can seal alone would
 /// call itself healthy in that case.

@@ -17,6 +17,7 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::name::title;
 use hypernode_core::types::peer_record::PortState;
+use hypernode_core::types::text::plain;
 use serde::{Deserialize, Serialize};
 
 use crate::base::exit::Exit;
@@ -32,6 +33,7 @@ use crate::services::alerts::wording::{
     AbsenceCause, Board, PastOutage, Wording, cut_technical_details,
 };
 use crate::services::update;
+use crate::shell::disk::run_mark::RunMarkFile;
 use crate::shell::health::machine::find_hardware_problems;
 use crate::shell::host::clock::SystemClock;
 
@@ -201,8 +203,12 @@ impl PollFindings {
             }
         } else {
             let text = "The program on your board does not answer. Open its page, or else switch the board off and on again.";
-            let subject = Some("node".to_owned());
-            facts.conditions.push(Condition::new(Event::Trouble, subject, text.to_owned()));
+            let trouble = RunMarkFile::beside(api.socket()).read().trouble;
+            let trouble = trouble.map(|it| {
+                format!("{} Open the board's page, which offers the repair.", plain(&it))
+            });
+            let text = trouble.unwrap_or_else(|| text.to_owned());
+            facts.conditions.push(Condition::new(Event::Trouble, Some("node".to_owned()), text));
         }
         facts.add_hardware_conditions(config);
         facts

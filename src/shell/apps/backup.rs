@@ -112,7 +112,6 @@ async fn create(request: &ApiRequest<'_>) -> ApiResult {
     }
     let salt = random::bytes()?;
     let file = request.handle.compute(move || backup.encrypt(&order.password, salt)).await;
-    request.note_backup_given();
     ok("hypernode.backup_file/1", NewBackup { file })
 }
 
@@ -139,7 +138,7 @@ async fn gather(request: &ApiRequest<'_>) -> Result<Backup, ApiError> {
         others: seat.others,
         peers,
         port: engine.listen().port,
-        key: engine.export_key(),
+        key: engine.secret_key().to_pem(),
         cold_key: None,
         settings,
         monitors,

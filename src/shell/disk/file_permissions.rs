@@ -6,9 +6,9 @@
 //! is damage, and both get the same advice. To prevent the second, root gives each file that it
 //! creates to the owner of the directory.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown, lchown};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown, lchown};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::OFlags;
@@ -84,6 +84,15 @@ fn intended_owner(path: &Path) -> Option<(u32, u32)> {
     }
     let folder = fs::metadata(folder_of(path)).ok()?;
     (folder.uid() != 0).then(|| (folder.uid(), folder.gid()))
+}
+
+/// Gives the owner of a file or directory these permission bits back, if it lacks them and we may.
+pub(crate) fn restore_owner_bits(path: &Path, bits: u32) {
+    let Ok(found) = fs::symlink_metadata(path) else { return };
+    let bits = if found.is_dir() { 0o700 } else { bits };
+    if (found.is_file() || found.is_dir()) && found.mode() & bits != bits {
+        let _ = fs::set_permissions(path, Permissions::from_mode(found.mode() | bits));
+    }
 }
 
 /// Finds a file in `dir` whose owner differs from that of `dir`. The node may not open it.

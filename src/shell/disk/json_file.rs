@@ -14,6 +14,11 @@ pub(crate) fn read<T: DeserializeOwned + Default>(path: &Path) -> io::Result<T> 
     SmallFile::at(path).read_or_default(parse)
 }
 
+/// Like [`read`], for a file that is [`SmallFile::restored_if_missing`].
+pub(crate) fn read_or_restore<T: DeserializeOwned + Default>(path: &Path) -> io::Result<T> {
+    SmallFile::at(path).restored_if_missing().read_or_default(parse)
+}
+
 pub(crate) fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     serde_json::from_slice(bytes).ok()
 }

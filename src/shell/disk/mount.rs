@@ -18,11 +18,13 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use hypernode_core::types::hash::hash;
+
 use super::directory;
 use crate::shell::disk::file_io::if_found;
 
 /// The note in the directory of the sign state: the mount point, and `data_dir` as it was
-/// configured, a line each.
+/// configured, a line each. A third line has their hash, which releases up to 0.5.0 leave out.
 const MOUNT_POINT_FILE: &str = "data-disk";
 
 /// The disk with the database is not there.
@@ -40,8 +42,10 @@ pub fn check(sign_dir: &Path, data_dir: &Path) -> Result<(), Unmounted> {
     // Without a note, or with one that cannot be read, nothing is known.
     let Ok(text) = fs::read(&mount_point_file) else { return Ok(()) };
     let mut lines = text.split(|byte| *byte == b'\n').map(OsStr::from_bytes).map(Path::new);
-    match (lines.next(), lines.next()) {
-        (Some(point), Some(dir)) if dir == data_dir && !is_mounted(point) => {
+    // A damaged note would name a place at which nothing is ever mounted.
+    let is_intact = |point| [lines_of(point, data_dir), note_of(point, data_dir)].contains(&text);
+    match lines.next() {
+        Some(point) if is_intact(point) && !is_mounted(point) => {
             Err(Unmounted { mount_point: point.to_owned(), mount_point_file })
         }
         _ => Ok(()),
@@ -54,8 +58,7 @@ pub fn remember(sign_dir: &Path, data_dir: &Path) {
     let note = sign_dir.join(MOUNT_POINT_FILE);
     let written = match mount_point(data_dir) {
         Some(point) => {
-            let line = |path: &Path| [path.as_os_str().as_bytes(), b"\n"].concat();
-            let text = [line(&point), line(data_dir)].concat();
+            let text = note_of(&point, data_dir);
             match fs::read(&note) {
                 Ok(before) if before == text => Ok(()),
                 _ => directory::replace(&note, |file| file.write_all(&text)),
@@ -66,6 +69,16 @@ pub fn remember(sign_dir: &Path, data_dir: &Path) {
     if let Err(error) = written {
         log::warn!("{} cannot be written: {error}", note.display());
     }
+}
+
+fn lines_of(mount_point: &Path, data_dir: &Path) -> Vec<u8> {
+    [mount_point, data_dir].map(|it| [it.as_os_str().as_bytes(), b"\n"].concat()).concat()
+}
+
+fn note_of(mount_point: &Path, data_dir: &Path) -> Vec<u8> {
+    let lines = lines_of(mount_point, data_dir);
+    let checksum = hash("data disk", &[&lines]).to_string();
+    [&lines, checksum.as_bytes(), b"\n"].concat()
 }
 
 /// The mount point of the file system that holds `path`, or `None` for the root file system.

@@ -30,6 +30,10 @@ pub(crate) struct PendingRestore {
     /// Whether a cold key has asked the members to admit this node.
     #[serde(default)]
     pub is_by_cold_key: bool,
+    /// Whether the key waits only because its sign state was lost, and the chain is still there.
+    /// The command `sign-state wait` ends such a wait.
+    #[serde(default)]
+    pub has_kept_chain: bool,
 }
 
 /// What a node remembers of its last backup.
@@ -42,7 +46,7 @@ pub(crate) struct LastBackup {
 
 impl PendingRestore {
     pub(crate) fn read(data_dir: &Path) -> io::Result<PendingRestore> {
-        json_file::read(&data_dir.join(RESTORE_FILE))
+        json_file::read_or_restore(&data_dir.join(RESTORE_FILE))
     }
 
     pub(crate) fn write(&self, data_dir: &Path) -> io::Result<()> {

@@ -24,7 +24,7 @@ impl SettingsFile {
     }
 
     pub(crate) fn read(&self) -> io::Result<SavedSettings> {
-        json_file::read(&self.path)
+        json_file::read_or_restore(&self.path)
     }
 
     pub(crate) fn write(&self, settings: &SavedSettings) -> io::Result<()> {

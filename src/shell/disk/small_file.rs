@@ -7,8 +7,10 @@
 //! Releases up to 0.4.0 know only the original, and may rewrite or delete it after a rollback. A
 //! copy must never undo that, since it could bring back an old password. So:
 //!
-//! - A valid original outranks its copy, even without a checksum. A deleted one stays deleted.
-//! - The copy is deleted before the original changes.
+//! - A valid original outranks its copy, even without a checksum.
+//! - The copy is deleted before the original changes. So a copy without an original means that a
+//!   check of the disk has taken that away, or somebody who knows nothing of copies. Unless the file
+//!   is [`SmallFile::restored_if_missing`], it counts as lost, and the copy is kept as its remains.
 //! - A copy names the inode of its original, and is void once another file has taken that place.
 
 use std::fs::{self, File, Metadata, Permissions};
@@ -20,7 +22,8 @@ use rustix::fs::{AtFlags, CWD, Mode, OFlags, Timespec, Timestamps, UTIME_NOW};
 
 use super::directory;
 use super::file_io::{if_found, read_with_metadata};
-use copy::SecondCopy;
+pub(super) use copy::SecondCopy;
+pub(crate) use copy::identify;
 
 mod checksum;
 mod copy;
@@ -35,6 +38,7 @@ pub(crate) struct SmallFile<'a> {
     pub(super) path: &'a Path,
     mode: u32,
     has_copy: bool,
+    is_restored_if_missing: bool,
 }
 
 /// The result of reading a [`SmallFile`].
@@ -56,7 +60,7 @@ pub(crate) enum Damage {
 impl<'a> SmallFile<'a> {
     /// A file with a copy, which only its owner may read.
     pub(crate) fn at(path: &'a Path) -> Self {
-        SmallFile { path, mode: 0o600, has_copy: true }
+        SmallFile { path, mode: 0o600, has_copy: true, is_restored_if_missing: false }
     }
 
     pub(crate) fn readable_by_all(self) -> Self {
@@ -68,17 +72,21 @@ impl<'a> SmallFile<'a> {
         SmallFile { has_copy: false, ..self }
     }
 
+    /// For contents that let nobody in, and without which the owner would not even be told.
+    pub(crate) fn restored_if_missing(self) -> Self {
+        SmallFile { is_restored_if_missing: true, ..self }
+    }
+
     /// Reads the file, and repairs it or its copy. Repairs may fail, as on a read-only disk. The
     /// result is the same then, and the next read tries again.
     pub(crate) fn read<T>(self, parse: impl Fn(&[u8]) -> Option<T>) -> io::Result<Contents<T>> {
         let Some((bytes, metadata)) = read_with_metadata(self.path)? else {
-            let _ = fs::remove_file(self.copy_path());
-            return Ok(Contents::Missing);
+            return Ok(self.read_missing(parse));
         };
-        let copy = SecondCopy::read(&self.copy_path(), &metadata);
+        let copy = SecondCopy::read(&self.copy_path(), Some(&metadata));
         let is_intact = match (checksum::verify(&bytes), &copy) {
             // An editor has saved a new file, and has left the old checksum in it.
-            (Some(false), SecondCopy::Void) => true,
+            (Some(false), SecondCopy::Void { .. }) => true,
             (Some(matches), _) => matches,
             // A file that was cut short has lost its checksum, and may still be valid TOML.
             (None, SecondCopy::Valid { text, .. }) => *text == bytes || !text.starts_with(&bytes),
@@ -150,12 +158,30 @@ impl<'a> SmallFile<'a> {
 
     /// Whether the file was written by us, as its copy proves even if the file is damaged.
     pub(crate) fn has_valid_copy(self) -> bool {
-        let copy = fs::metadata(self.path).map(|it| SecondCopy::read(&self.copy_path(), &it));
+        let copy = fs::metadata(self.path).map(|it| SecondCopy::read(&self.copy_path(), Some(&it)));
         matches!(copy, Ok(SecondCopy::Valid { .. }))
     }
 
-    fn copy_path(self) -> PathBuf {
+    pub(crate) fn copy_path(self) -> PathBuf {
         add_extension(self.path, COPY_EXTENSION)
+    }
+
+    fn read_missing<T>(self, parse: impl Fn(&[u8]) -> Option<T>) -> Contents<T> {
+        let restored = match SecondCopy::read(&self.copy_path(), None) {
+            SecondCopy::Missing => return Contents::Missing,
+            // Another process has just written both files.
+            _ if self.path.exists() => return Contents::Missing,
+            SecondCopy::Valid { text, .. } if self.is_restored_if_missing => {
+                parse(&text).map(|value| (value, text))
+            }
+            _ => None,
+        };
+        let Some((value, text)) = restored else {
+            let _ = move_remains(&self.copy_path(), &Damage::Lost.remains_of(self.path));
+            return Contents::Missing;
+        };
+        let _ = self.keep_damaged(&[]).and_then(|()| self.write_both(&text));
+        Contents::Valid(value)
     }
 
     fn write_both(self, bytes: &[u8]) -> io::Result<()> {

@@ -8,12 +8,13 @@ use std::path::Path;
 
 use hypernode_core::contract::event::step::RestoredKey;
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::sign::{ProtectionState, SignState};
+use hypernode_core::types::sign::{ProtectionState, SignState, UnprovenReason};
 
 use super::error::RunError;
 use crate::shell::disk::lmdb::Store;
 use crate::shell::disk::restore_file::PendingRestore;
 use crate::shell::disk::sign_state_mirror;
+use crate::shell::disk::way_back::WayBack;
 use crate::shell::engine::Engine;
 
 /// Gives a new database its usual mirror before the next signature, since the sign state may be
@@ -34,14 +35,28 @@ pub(super) fn mirror_into_new_database(
 pub(super) fn wait_if_all_is_lost(
     data_dir: &Path,
     signed: &SignState,
+    way_back: &WayBack,
     engine: &Engine,
 ) -> Result<(), RunError> {
     let has_chain = engine.node().is_ok_and(|node| node.newest_seal().index > 0);
-    if has_chain || signed.vote.is_some() || signed.protection != ProtectionState::Waiting {
-        return Ok(());
+    let before = PendingRestore::read(data_dir).unwrap_or_default();
+    let mut pending = before.clone();
+    let may_have_voted = match signed.protection {
+        ProtectionState::Waiting => true,
+        ProtectionState::New | ProtectionState::Unproven(UnprovenReason::Missing) => {
+            way_back.has_had_chain()
+        }
+        ProtectionState::Proven | ProtectionState::Unproven(_) => false,
+    };
+    if !has_chain && signed.vote.is_none() && may_have_voted {
+        log::warn!(
+            "sign state and chain are both lost: nothing is signed until other members answer"
+        );
+        pending.wait.get_or_insert(RestoredKey::new(0, None));
     }
-    log::warn!("sign state and chain are both lost: nothing is signed until other members answer");
-    let mut pending = PendingRestore::read(data_dir).unwrap_or_default();
-    pending.wait.get_or_insert(RestoredKey::new(0, None));
-    pending.write(data_dir).map_err(RunError::System)
+    pending.has_kept_chain &= has_chain;
+    if pending.has_kept_chain && signed.protection == ProtectionState::Waiting {
+        (pending.wait, pending.has_kept_chain) = (None, false);
+    }
+    if pending == before { Ok(()) } else { pending.write(data_dir).map_err(RunError::System) }
 }

@@ -55,6 +55,10 @@ impl InputQueue {
 fn is_same_subject(one: &Input, other: &Input) -> bool {
     match (one, other) {
         (Input::MemberMoved { member: a, .. }, Input::MemberMoved { member: b, .. }) => a == b,
+        // Each trust list is a subject of its own.
+        (Input::Received { .. }, Input::Received { .. }) => {
+            codec::encode(one) == codec::encode(other)
+        }
         _ => discriminant(one) == discriminant(other),
     }
 }

@@ -1,4 +1,4 @@
-//! Tells the owner which small files were damaged, and what that has cost.
+//! Tells the owner which files were damaged, and what that has cost.
 //!
 //! Whoever finds a damaged file leaves its remains beside it. This looks for those remains, so the
 //! warning outlasts a restart, and covers the files of the watcher and the updater too.
@@ -10,10 +10,12 @@ use hypernode_core::internal::report::health::Reason;
 use hypernode_core::types::clock::{DAY_MS, Monotonic, Now};
 
 use crate::shell::disk::login_file::LoginFile;
+use crate::shell::disk::repair_note::Repair;
 use crate::shell::disk::restore_file::LastBackup;
 use crate::shell::disk::settings::SettingsFile;
 use crate::shell::disk::small_file::Damage;
 use crate::shell::disk::tokens::TokenFile;
+use crate::shell::disk::way_back;
 
 /// How long the warning about a damaged file lasts.
 const WARNING_MS: u64 = DAY_MS;
@@ -23,7 +25,7 @@ const NOTHING_LOST: &str = "It was repaired, and nothing is lost";
 const WATCHER_FILE: &str = "watch.json";
 /// The files of the data directory, and what the loss of each means for the owner. Caches that are
 /// made again in full, such as `ledger.summary`, are not listed.
-const FILES: [(&str, &str); 15] = [
+const FILES: [(&str, &str); 16] = [
     ("settings.json", "Your settings are lost, so enter your contact for alerts again"),
     ("login.json", "The password is lost, and \"Log in\" in the manual says how to set a new one"),
     ("tokens.json", "Logins from before that have ended, so give your programs new tokens"),
@@ -31,6 +33,7 @@ const FILES: [(&str, &str); 15] = [
     ("restore.json", "The restore cannot be finished, so restore your backup again"),
     ("members-to-drop.json", "Vote again to remove the members that are gone"),
     ("watched.json", NOTHING_LOST),
+    (way_back::FILE, NOTHING_LOST),
     (WATCHER_FILE, "You may miss some alerts, or get them a second time"),
     ("status.history", "Some of the board's figures from past hours are lost"),
     ("archive-state.json", "The time of the last push to the archive is lost"),
@@ -86,7 +89,9 @@ impl DamagedFiles {
             losses.extend(Some(*loss).filter(|it| is_lost && *it != NOTHING_LOST));
             is_any_damaged |= self.is_recent(Damage::Repaired.remains_of(&path), now) || is_lost;
         }
-        is_any_damaged.then(|| {
+        let repairs = Repair::ALL.into_iter().filter(|it| self.is_recent(it.path(data_dir), now));
+        losses.extend(repairs.map(Repair::describe));
+        (is_any_damaged || !losses.is_empty()).then(|| {
             let result =
                 if losses.is_empty() { NOTHING_LOST.to_owned() } else { losses.join(". ") };
             let text = format!(

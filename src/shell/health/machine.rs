@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use hypernode_core::internal::report::health::Reason;
 use hypernode_core::types::clock::{DAY_MS, Monotonic, Now, Timestamp};
+use hypernode_core::types::key::PublicKey;
 use rustix::fs::{Access, access};
 use rustix::io::Errno;
 use rustix::system::sysinfo;
@@ -29,16 +30,18 @@ pub(crate) struct MachineHealth {
     data_dir: PathBuf,
     sign_dir: PathBuf,
     key: PathBuf,
+    public_key: PublicKey,
     problems: Vec<Reason>,
     next_check_at: Monotonic,
 }
 
 impl MachineHealth {
-    pub(crate) fn new(settings: &Settings) -> MachineHealth {
+    pub(crate) fn new(settings: &Settings, public_key: PublicKey) -> MachineHealth {
         MachineHealth {
             data_dir: settings.data_dir.clone(),
             sign_dir: settings.sign_dir.clone(),
             key: settings.key.clone(),
+            public_key,
             problems: Vec::new(),
             next_check_at: Monotonic(0),
         }
@@ -51,14 +54,9 @@ impl MachineHealth {
             self.problems = find_hardware_problems(Some(&self.data_dir));
             self.problems.extend(find_system_problems(updater_dir, now.wall));
             let dirs = [&*self.data_dir, &self.data_dir.join("chain"), &self.sign_dir];
-            self.problems.extend(find_file_problem(&self.key, &dirs));
+            self.problems.extend(find_file_problem(&self.key, self.public_key, &dirs));
         }
         &self.problems
-    }
-
-    /// Reads the key file now.
-    pub(crate) fn is_key_damaged(&self) -> bool {
-        find_file_problem(&self.key, &[]).is_some_and(|it| it.code == "key_damaged")
     }
 }
 
@@ -81,7 +79,7 @@ pub(crate) fn find_hardware_problems(data_dir: Option<&Path>) -> Vec<Reason> {
 }
 
 /// What would keep the node from starting again. It has its files open, so it runs on for now.
-fn find_file_problem(key: &Path, dirs: &[&Path]) -> Option<Reason> {
+fn find_file_problem(key: &Path, own: PublicKey, dirs: &[&Path]) -> Option<Reason> {
     let is_unusable = |dir: &&Path| {
         access(*dir, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK) == Err(Errno::ACCESS)
             || file_permissions::stranger(dir).is_some()
@@ -92,16 +90,21 @@ fn find_file_problem(key: &Path, dirs: &[&Path]) -> Option<Reason> {
             "the node may no longer read its key"
         }
         Err(_) => {
-            let text =
-                "the node can no longer read its key file. Download a backup on its page now";
-            return Some(Reason::new("key_damaged", text));
+            return Some(key_problem());
         }
+        Ok(found) if found.public() != own => return Some(key_problem()),
         Ok(_) if dirs.iter().any(is_unusable) => {
             "some of the node's files have a wrong owner or wrong permissions"
         }
         Ok(_) => return None,
     };
     Some(Reason::new("permissions", format!("{text}; `hypernode check` says more")))
+}
+
+fn key_problem() -> Reason {
+    let text = "the key file no longer holds the node's key. Download a backup, and then restart \
+                the board on its page";
+    Reason::new("key_damaged", text)
 }
 
 fn find_system_problems(updater_dir: &Path, now: Timestamp) -> Vec<Reason> {
@@ -154,15 +157,20 @@ mod tests {
     #[test]
     fn key_that_would_stop_the_next_start_is_reported() {
         let dir = tempfile::tempdir().unwrap();
-        let (path, pem) = (dir.path().join("key.pem"), SecretKey::from_seed([5; 32]).to_pem());
+        let [own, other] = [5, 6].map(|it| SecretKey::from_seed([it; 32]));
+        let (path, pem) = (dir.path().join("key.pem"), own.to_pem());
         for (text, mode, code) in [
             (&*pem, 0o600, None),
             (&*pem, 0o644, Some("permissions")),
             ("", 0o600, Some("key_damaged")),
+            (&other.to_pem(), 0o600, Some("key_damaged")),
         ] {
             fs::write(&path, text).unwrap();
             fs::set_permissions(&path, Permissions::from_mode(mode)).unwrap();
-            assert_eq!(find_file_problem(&path, &[dir.path()]).map(|it| it.code).as_deref(), code);
+            assert_eq!(
+                find_file_problem(&path, own.public(), &[dir.path()]).map(|it| it.code).as_deref(),
+                code
+            );
         }
     }
 

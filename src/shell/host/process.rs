@@ -4,6 +4,7 @@
 use std::fs;
 use std::io;
 use std::os::fd::OwnedFd;
+use std::time::Duration;
 
 use async_signal::{Signal, Signals};
 use rustix::process::{Pid, PidfdFlags, Resource, Rlimit, getrlimit, setrlimit};
@@ -21,6 +22,17 @@ pub(crate) fn raise_open_files_max() {
     let limit = getrlimit(Resource::Nofile);
     // If this fails, the old limit holds, and `open_files_max` says so.
     let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
+}
+
+/// The time since the machine has started.
+pub(crate) fn uptime_ms() -> u64 {
+    let uptime = Duration::try_from(clock_gettime(ClockId::Boottime)).unwrap_or_default();
+    u64::try_from(uptime.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// A text that differs after each start of the machine. `None` where a sandbox hides it.
+pub(crate) fn boot_id() -> Option<Vec<u8>> {
+    fs::read("/proc/sys/kernel/random/boot_id").ok()
 }
 
 /// The bytes that this process has written to disk, which measure the wear on an SD card. The file

@@ -124,10 +124,8 @@ pub(super) const PERMISSIONS: ReasonKind =
 
 pub(super) const KEY_DAMAGED: ReasonKind =
     warning("key_damaged", "The key on this board's card is damaged")
-        .when("the key file of the running node is missing or cannot be read")
-        .advice(
-            "Download a backup now, while the board still runs. Its next start needs that backup.",
-        )
+        .when("the key file of the running node is missing, holds another key, or cannot be mended")
+        .advice("The board still has its key. Download a backup, and then restart it on its page.")
         .event(Disk)
         .alerts()
         .local();

@@ -69,6 +69,10 @@ impl Raw {
         self.settings.get(&key)
     }
 
+    pub(crate) fn set(&mut self, key: SettingKey, setting: Setting) {
+        self.settings.insert(key, setting);
+    }
+
     /// Applies the `HYPERNODE_*` variables. Unknown names are ignored, since the prefix has other
     /// uses too.
     pub fn read_environment(&mut self, variables: impl Iterator<Item = (OsString, OsString)>) {

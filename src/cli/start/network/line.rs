@@ -21,7 +21,7 @@ pub(crate) struct Line {
 
 impl Line {
     pub(super) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let network = global.network(self.file.as_deref())?;
+        let network = global.network_in_force(self.file.as_deref())?;
         print(&JoinLineDocument::new(&network).map_err(line_failure)?, global.json, out)
     }
 }

@@ -5,19 +5,18 @@
 //! The card image mounts with `lazytime`. Without that, ext4 writes three more blocks to its journal
 //! for each mark, only for the file's new time.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use hypernode_core::internal::homes::line::{Boot, RunMark, Verdicts};
 use hypernode_core::types::clock::Monotonic;
 use hypernode_core::types::codec;
 use hypernode_core::types::hash::hash;
-use rustix::time::{ClockId, clock_gettime};
 
 use crate::shell::disk::{directory, json_file, small_file};
+use crate::shell::host::process;
 
 const VERDICTS_FILE: &str = "verdicts.json";
 const MARK_FILE: &str = "mark";
@@ -106,11 +105,9 @@ impl LineFiles {
 
 /// Asks the kernel about the present boot.
 pub(super) fn read_boot(now: Monotonic) -> Boot {
-    let text = fs::read("/proc/sys/kernel/random/boot_id").ok();
-    let id = text.and_then(|text| checksum(&text).try_into().ok()).map(u64::from_le_bytes);
-    let uptime = Duration::try_from(clock_gettime(ClockId::Boottime)).unwrap_or_default();
-    let uptime_ms = u64::try_from(uptime.as_millis()).unwrap_or(u64::MAX);
-    Boot { id, age_ms: uptime_ms.saturating_sub(now.0) }
+    let id =
+        process::boot_id().and_then(|text| checksum(&text).try_into().ok()).map(u64::from_le_bytes);
+    Boot { id, age_ms: process::uptime_ms().saturating_sub(now.0) }
 }
 
 fn read_slot(file: &File, slot: u64) -> Option<(u64, RunMark)> {

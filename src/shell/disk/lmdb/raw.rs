@@ -9,13 +9,20 @@ use hypernode_core::types::hash::Hash;
 use super::journal::JournalId;
 use super::pages::{self, Page, PageError, PageNodeValue};
 use super::walk::{Flaws, PageWalk};
-use super::{DATA_FILE, FORMAT_KEY, JOURNAL_SALT_KEY, NETWORK_ID_KEY, layout};
+use super::{
+    CLEAN_SHUTDOWN_KEY, DATA_FILE, FORMAT_KEY, JOURNAL_SALT_KEY, NETWORK_ID_KEY,
+    SIGN_STATE_MIRROR_KEY, layout,
+};
 
 /// The format and the network that a database records, each `None` if it cannot be read.
 #[derive(Debug, Default)]
 pub(crate) struct StoreMetadata {
     pub format: Option<u32>,
     pub network: Option<Hash>,
+    /// Whether the database was closed in order, so that nothing was left in its journal.
+    pub is_clean: bool,
+    /// The mirror of the sign state, without what the journal holds. Empty if there is none.
+    pub sign_state_mirror: Vec<u8>,
     /// The id of the journal's entries, unless the database was closed cleanly or never had one.
     pub(super) journal: Option<JournalId>,
 }
@@ -53,6 +60,10 @@ fn read_first_leaf(file: &File) -> Result<StoreMetadata, PageError> {
             marks.format = value.try_into().ok().map(u32::from_be_bytes);
         } else if node.key == layout::metadata_key(NETWORK_ID_KEY) {
             marks.network = value.try_into().ok().map(Hash);
+        } else if node.key == layout::metadata_key(CLEAN_SHUTDOWN_KEY) {
+            marks.is_clean = value == [1];
+        } else if node.key == layout::metadata_key(SIGN_STATE_MIRROR_KEY) {
+            marks.sign_state_mirror = value.to_vec();
         } else if node.key == layout::metadata_key(JOURNAL_SALT_KEY) {
             marks.journal = Some(JournalId::new(value, meta.transaction_id));
         }

@@ -15,31 +15,34 @@ use crate::shell::disk::directory;
 use crate::shell::disk::file_io::read_with_metadata;
 
 /// What was found in the place of a copy.
-pub(super) enum SecondCopy {
+pub(in crate::shell::disk) enum SecondCopy {
     Valid {
         text: Vec<u8>,
         was_moved: bool,
     },
     /// The original was replaced by somebody who knows nothing of copies.
-    Void,
+    Void {
+        text: Vec<u8>,
+    },
     Damaged,
     Missing,
 }
 
 impl SecondCopy {
-    pub(super) fn read(path: &Path, original: &Metadata) -> SecondCopy {
+    /// `original` is `None` if that file is missing.
+    pub(in crate::shell::disk) fn read(path: &Path, original: Option<&Metadata>) -> SecondCopy {
         let Ok(Some((bytes, own))) = read_with_metadata(path) else { return SecondCopy::Missing };
         let checked = checksum::strip(&bytes).unwrap_or_default();
         let parts: Vec<&[u8]> = checked.splitn(3, |it| *it == b'\n').collect();
         let [original_id, own_id, text] = parts[..] else { return SecondCopy::Damaged };
         let was_moved = own_id != identify(&own).as_bytes();
-        match was_moved || original_id == identify(original).as_bytes() {
+        match was_moved || original.is_none_or(|it| original_id == identify(it).as_bytes()) {
             true => SecondCopy::Valid { text: text.to_vec(), was_moved },
-            false => SecondCopy::Void,
+            false => SecondCopy::Void { text: text.to_vec() },
         }
     }
 
-    pub(super) fn write(
+    pub(in crate::shell::disk) fn write(
         path: &Path,
         mode: u32,
         text: &[u8],
@@ -52,13 +55,13 @@ impl SecondCopy {
         })
     }
 
-    pub(super) fn is_up_to_date(&self, original: &[u8]) -> bool {
+    pub(in crate::shell::disk) fn is_up_to_date(&self, original: &[u8]) -> bool {
         matches!(self, SecondCopy::Valid { text, was_moved: false } if text == original)
     }
 }
 
 /// The numbers of inodes are used again, so the time of creation is added where it is known.
-fn identify(file: &Metadata) -> String {
+pub(crate) fn identify(file: &Metadata) -> String {
     let created = file.created().ok().and_then(|it| it.duration_since(UNIX_EPOCH).ok());
     format!("{} {}", file.ino(), created.unwrap_or_default().as_nanos())
 }

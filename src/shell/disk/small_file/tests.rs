@@ -67,6 +67,21 @@ fn copy_never_brings_back_what_was_replaced_or_deleted() {
     with_file(|file| {
         fs::remove_file(file.path).unwrap();
         assert_eq!(file.read(parse).unwrap(), Contents::Missing);
+        assert!(
+            fs::read(Damage::Lost.remains_of(file.path)).unwrap().windows(6).any(|it| it == TEXT)
+        );
+    });
+}
+
+#[test]
+fn settings_come_back_after_they_have_vanished_but_not_after_we_have_deleted_them() {
+    with_file(|file| {
+        let file = file.restored_if_missing();
+        fs::remove_file(file.path).unwrap();
+        assert_eq!(file.read(parse).unwrap(), Contents::Valid(vec![1, 2]));
+        assert!(file.path.exists() && Damage::Repaired.remains_of(file.path).exists());
+        file.delete().unwrap();
+        assert_eq!(file.read(parse).unwrap(), Contents::Missing);
         assert!(!file.has_left_traces());
     });
 }

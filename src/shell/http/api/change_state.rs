@@ -48,8 +48,8 @@ pub(crate) struct NodeChange {
     pub is_starting_over: Cell<bool>,
     /// Whether a start that fails leads to the page with the repairs.
     pub offers_repair: Cell<bool>,
-    /// Whether the owner has downloaded a backup from this process.
-    pub has_given_backup: Cell<bool>,
+    /// What is missing from the configuration, if that may be damage as well as an edit.
+    pub doubt: RefCell<Option<String>>,
     pub(super) progress: RefCell<ChangeProgress>,
     /// The members to go on without. Empty for any other change.
     pub(super) gone: RefCell<Vec<String>>,
@@ -100,7 +100,7 @@ impl NodeChange {
             is_restart_due: Cell::default(),
             is_starting_over: Cell::default(),
             offers_repair: Cell::default(),
-            has_given_backup: Cell::default(),
+            doubt: RefCell::default(),
             progress: RefCell::new(ChangeState::Idle.into()),
             gone: RefCell::default(),
             may_skip_monitors: Cell::default(),

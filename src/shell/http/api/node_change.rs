@@ -26,10 +26,10 @@ use super::request::ApiRequest;
 use super::{ApiError, ApiState, members};
 use crate::documents::{Invitation, find_member};
 use crate::shell::disk::backup_file::CarriedMonitor;
+use crate::shell::disk::json_file;
+use crate::shell::disk::repair_request::RepairRequest;
 use crate::shell::disk::restore_file::PendingRestore;
 use crate::shell::disk::small_file::SmallFile;
-use crate::shell::disk::{json_file, repair_request};
-use crate::shell::health::machine::MachineHealth;
 
 /// A file in the data directory, with the members that are gone and lack our vote to drop them.
 pub(crate) const MEMBERS_TO_DROP_FILE: &str = "members-to-drop.json";
@@ -99,9 +99,6 @@ pub(super) async fn begin(request: &ApiRequest<'_>) -> ApiResult {
     if !matches!(action, NodeAction::Restart | NodeAction::Cancel | NodeAction::SkipMonitors) {
         check_owner(request, &password).await?;
     }
-    if matches!(action, NodeAction::Restart | NodeAction::SignAgain | NodeAction::GoOnWithout) {
-        check_key_survives_restart(request.service)?;
-    }
     let change = &request.service.change;
     let (state, gone) = match action {
         NodeAction::StartOver => (take_wish(request, wish, new_key).await?, Vec::new()),
@@ -137,24 +134,17 @@ pub(super) async fn begin(request: &ApiRequest<'_>) -> ApiResult {
     show(request)
 }
 
-/// With a damaged key file, this process may hold the only copy of the key.
-fn check_key_survives_restart(service: &ApiState) -> Result<(), ApiError> {
-    let is_damaged = service.machine.borrow().as_ref().is_some_and(MachineHealth::is_key_damaged);
-    if is_damaged && !service.change.has_given_backup.get() {
-        let message = "the key on this board's card is damaged, so a restart could lose it";
-        return Err(ApiError::conflict("key_damaged", message, "download a backup first"));
-    }
-    Ok(())
-}
-
 /// A start reads little of the database, and might not meet the damage that this process has met.
 /// A node that a voided restart has left behind needs the same repair.
 fn ask_for_repair(request: &ApiRequest<'_>) -> Result<(), ApiError> {
     let (service, engine) = (request.service, request.engine());
     let is_needed = service.find_repairable_damage(&engine).is_some()
         || service.change.offers_repair.get() && engine.node().is_ok_and(is_left_behind);
-    let dir = request.handle.data_dir.as_deref().filter(|_| is_needed);
-    dir.map_or(Ok(()), repair_request::leave).map_err(disk_error)
+    let Some(dir) = &request.handle.data_dir else { return Ok(()) };
+    if service.change.offers_repair.get() && service.change.doubt.borrow().is_some() {
+        RepairRequest::Configuration.leave(dir).map_err(disk_error)?;
+    }
+    if is_needed { RepairRequest::Database.leave(dir).map_err(disk_error) } else { Ok(()) }
 }
 
 async fn take_wish(

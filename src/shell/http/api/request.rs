@@ -65,11 +65,6 @@ impl ApiRequest<'_> {
         self.service.login()?.check_password(self.client.visitor, password).await.map(drop)
     }
 
-    /// Notes that the owner now has a copy of the key.
-    pub(crate) fn note_backup_given(&self) {
-        self.service.change.has_given_backup.set(true);
-    }
-
     /// Lets this request wait for long. Fails if too many do so already.
     pub(crate) fn mark_long_lived(&self) -> Result<(), ApiError> {
         self.service.mark_long_lived(self.connection)

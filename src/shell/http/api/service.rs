@@ -171,6 +171,8 @@ impl ApiState {
             now,
         ));
         problems.extend(self.find_repairable_damage(&engine));
+        let doubt = self.change.doubt.borrow().clone();
+        problems.extend(doubt.map(|text| Reason::new("configuration_cut", text)));
         let excess = |node: &Node| describe_excess_memory(node.ledger(), ledger::MEMORY_BYTES);
         let excess = engine.node().ok().and_then(excess);
         problems.extend(excess.map(|text| Reason::new("ledger_large", text)));

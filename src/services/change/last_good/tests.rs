@@ -1,0 +1,106 @@
+//! Damages and edits configuration files that have a copy.
+
+use std::fs::File;
+
+use super::review::{Finding, Review};
+use super::*;
+
+const MAIN: &str = "key = 'k.pem'\nhttp = 'home:80'\nlog = 'warn'\nrequire_token = 'on'\n";
+const DROP_IN: &str = "http = '127.0.0.1:80'\n";
+
+fn with_files(test: impl FnOnce(&Path, &Path)) {
+    let dir = tempfile::tempdir().unwrap();
+    let [config, drop_in] = ["hypernode.toml", "conf.d/a.toml"].map(|it| dir.path().join(it));
+    for (path, text) in [(&config, MAIN), (&drop_in, DROP_IN)] {
+        write_private(path, text.as_bytes()).unwrap();
+        File::open(path).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+    }
+    LastGood::save(&config, &Layers::read(Some(&config)).unwrap()).unwrap();
+    test(&config, &drop_in);
+}
+
+fn damage(path: &Path, bytes: &[u8]) {
+    fs::write(path, bytes).unwrap();
+    File::open(path).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+}
+
+/// Reviews the files, and asserts that the page is as closed as it was.
+fn review(config: &Path) -> Review {
+    let review = Review::of(config).unwrap();
+    let port = review.layers.http().unwrap().unwrap();
+    assert!(port.at.ip.is_loopback() && port.requires_token);
+    review
+}
+
+#[test]
+fn other_bytes_at_the_same_time_are_damage_even_if_they_parse_or_the_first_copy_is_lost() {
+    for text in [&MAIN.replace("warn", "info"), "", &MAIN[..14], "\0\0"] {
+        with_files(|config, _| {
+            damage(config, text.as_bytes());
+            fs::remove_file(&LastGood::paths(config)[0]).unwrap();
+            assert!(matches!(review(config).finding, Some(Finding::Damaged(_))), "{text}");
+        });
+    }
+}
+
+#[test]
+fn zeros_are_damage_at_any_time() {
+    with_files(|config, _| {
+        fs::write(config, [0; MAIN.len()]).unwrap();
+        assert!(matches!(review(config).finding, Some(Finding::Damaged(_))));
+    });
+}
+
+#[test]
+fn file_that_is_cut_at_any_place_or_has_vanished_lets_nobody_in() {
+    for length in 0..MAIN.len() - 1 {
+        with_files(|config, drop_in| {
+            fs::write(config, &MAIN[..length]).unwrap();
+            fs::remove_file(drop_in).unwrap();
+            if let Ok(Review { layers, finding }) = Review::of(config) {
+                let port = layers.http().unwrap();
+                assert!(port.is_none_or(|it| it.at.ip.is_loopback() && it.requires_token));
+                assert!(matches!(finding, Some(Finding::Doubt(_) | Finding::Unusable(_))));
+            } else {
+                panic!("no page after {length} bytes");
+            }
+        });
+    }
+}
+
+#[test]
+fn removed_line_that_guards_nothing_counts_at_once() {
+    with_files(|config, _| {
+        fs::write(config, &MAIN[..MAIN.find("log").unwrap()]).unwrap();
+        let Review { layers, finding: Some(Finding::Doubt(text)) } = review(config) else {
+            panic!()
+        };
+        assert!(text.contains("changes log, require_token"), "{text}");
+        assert_eq!(layers.raw.get(crate::settings::SettingKey::Log), None);
+    });
+}
+
+#[test]
+fn edit_counts_and_a_mistyped_one_names_its_line() {
+    with_files(|config, _| {
+        fs::write(config, MAIN.replace("warn", "info")).unwrap();
+        assert!(review(config).finding.is_none());
+        fs::write(config, MAIN.replace("log", "lgo")).unwrap();
+        let Some(Finding::Unusable(failure)) = review(config).finding else { panic!() };
+        assert!(failure.message().contains("hypernode.toml:3"), "{}", failure.message());
+    });
+}
+
+#[test]
+fn copy_has_the_checksum_that_release_0_5_0_expects() {
+    #[derive(Serialize, Deserialize)]
+    struct Released {
+        configuration: BTreeMap<String, String>,
+        network: Option<String>,
+    }
+    with_files(|config, _| {
+        let bytes = fs::read(&LastGood::paths(config)[0]).unwrap();
+        let (checksum, copy) = serde_json::from_slice::<(Hash, Released)>(&bytes).unwrap();
+        assert_eq!(checksum, hash("last good", &[&serde_json::to_vec(&copy).unwrap()]));
+    });
+}

@@ -1,0 +1,83 @@
+//! Serves the page of a node that cannot start, until there is a reason to try again.
+
+use std::time::Duration;
+
+use smol::Timer;
+use smol::future::FutureExt;
+
+use super::examine::Board;
+use super::routes::RescueRoutes;
+use super::trouble::{Damage, Trouble};
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+use crate::base::text::output::print_stderr;
+use crate::services::setup::port_url;
+use crate::services::setup::server::Server;
+use crate::shell::driver::AfterStop;
+use crate::shell::host::clock::SystemClock;
+use crate::shell::host::process::{Control, ControlSignals};
+use crate::shell::host::service_manager::ServiceManager;
+use crate::shell::net::tcp;
+
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// A full disk or a port in use may recover without the owner, and an update's trial ends.
+const RETRY_MS: u64 = 60_000;
+
+/// Returns the trouble's failure if the node has no page.
+pub(super) fn serve(board: &Board<'_>, trouble: &Trouble) -> Result<AfterStop, Failure> {
+    let failure = &trouble.failure;
+    board.mark.update(|it| it.trouble = Some(trouble.describe().to_owned()));
+    let Ok(Some(port)) = board.layers.http() else { return Err(failure.clone()) };
+    // The address may come up later, so the exit code has to let systemd try again.
+    let cannot_listen = |error: std::io::Error| match failure.exit() {
+        Exit::Failed => failure.clone(),
+        _ => failure
+            .clone()
+            .after(&format!("no page at {} ({error})", port.at))
+            .with_exit(Exit::Later),
+    };
+    let mut signals = ControlSignals::new().map_err(cannot_listen)?;
+    let listener = tcp::bind(port.at).and_then(TryInto::try_into).map_err(cannot_listen)?;
+    print_stderr(failure.line());
+    print_stderr(format_args!("the node cannot start: repair it at {}", port_url(port.at)));
+    let routes = RescueRoutes::new(board, trouble);
+    let repaired = async {
+        let (mut manager, clock) = (ServiceManager::new(), SystemClock::start());
+        // The updater is patient with a service that is still starting, so ours must not seem to be.
+        manager.ready();
+        let mut retry_at = clock.now().mono.plus(RETRY_MS);
+        while !routes.is_done() {
+            let now = clock.now().mono;
+            // A restart would end a login that the disk could not save.
+            if routes.was_visited.take() {
+                retry_at = now.plus(RETRY_MS);
+            }
+            if now >= retry_at {
+                retry_at = now.plus(RETRY_MS);
+                let may_pass = matches!(trouble.damage, Damage::Disk | Damage::Unknown);
+                if may_pass || board.repair_by_itself(trouble) {
+                    break;
+                }
+            }
+            manager.turn(now, || failure.message_and_advice());
+            Timer::after(POLL_INTERVAL).await;
+        }
+        AfterStop::Restart
+    };
+    let signalled = async {
+        loop {
+            match signals.next().await {
+                Control::Stop(_) => return AfterStop::Exit,
+                Control::Reload => return AfterStop::Restart,
+                Control::Report => print_stderr(failure.line()),
+            }
+        }
+    };
+    let data_dir = board.layers.data_dir();
+    let server = Server::new(&port, &data_dir, &routes);
+    let after = smol::block_on(server.serve_during(listener, repaired.or(signalled)));
+    if after == AfterStop::Exit {
+        board.mark.update(|it| it.trouble = None);
+    }
+    Ok(after)
+}

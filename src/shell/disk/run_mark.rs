@@ -1,0 +1,97 @@
+//! The mark by which `run --rescue` learns that its last process has died, since systemd does not
+//! say so. It also tells the watcher why a node cannot start.
+//!
+//! A power cut must not count as a death, or each one would cost a long check. So the mark lies
+//! beside the API's socket, which the package keeps in memory. Elsewhere the id of the boot tells
+//! the two apart. The package's sandbox hides that id.
+
+use std::fs::{self, Permissions};
+use std::io::Write;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use super::file_io::read_with_metadata;
+use super::{directory, json_file};
+use crate::shell::host::process::{boot_id, uptime_ms};
+
+const EARLY_PANIC_MS: u64 = 60_000;
+
+/// What has happened since the node last stopped in order.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct RunMark {
+    boot: Option<Vec<u8>>,
+    /// Whether the database has to be checked before LMDB opens it. Set while a node runs.
+    pub needs_check: bool,
+    /// How many starts in a row have died, or may still die, at their beginning.
+    pub early_deaths: u32,
+    /// How many repairs the board has made by itself since the node last started.
+    pub repairs: u32,
+    /// What is wrong, in words for the owner. Set while the page with the repairs is served.
+    pub trouble: Option<String>,
+}
+
+/// The file with a [`RunMark`]. Errors are ignored, since a node must start without it too.
+#[derive(Debug, Clone)]
+pub(crate) struct RunMarkFile(PathBuf);
+
+impl RunMarkFile {
+    pub(crate) fn beside(socket: &Path) -> RunMarkFile {
+        let mut path = socket.to_owned();
+        path.as_mut_os_string().push(".mark");
+        RunMarkFile(path)
+    }
+
+    /// A mark of an earlier boot counts as none.
+    pub(crate) fn read(&self) -> RunMark {
+        let found = read_with_metadata(&self.0).ok().flatten();
+        let mark = found.and_then(|(bytes, _)| json_file::parse::<RunMark>(&bytes));
+        let is_of_this_boot =
+            |it: &RunMark| it.boot.as_ref().zip(boot_id()).is_none_or(|(then, now)| *then == now);
+        mark.filter(is_of_this_boot).unwrap_or_default()
+    }
+
+    pub(crate) fn update(&self, change: impl FnOnce(&mut RunMark)) {
+        let mut mark = RunMark { boot: boot_id(), ..self.read() };
+        change(&mut mark);
+        let _ = directory::replace(&self.0, |file| {
+            // The watcher is in the node's group.
+            file.set_permissions(Permissions::from_mode(0o640))?;
+            file.write_all(&serde_json::to_vec(&mark)?)
+        });
+    }
+
+    /// Lets a panic in the first minute count as an early death. A signal counts only in the first
+    /// second, since a crash cannot be told from an owner's `kill`.
+    pub(crate) fn count_early_panic(&self) {
+        let (file, deaths, started_at) = (self.clone(), self.read().early_deaths, uptime_ms());
+        let next_hook = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |panic| {
+            if uptime_ms() < started_at + EARLY_PANIC_MS {
+                file.update(|it| it.early_deaths = deaths);
+            }
+            next_hook(panic);
+        }));
+    }
+
+    pub(crate) fn delete(&self) {
+        let _ = fs::remove_file(&self.0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mark_from_before_a_power_cut_asks_for_no_check() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = RunMarkFile::beside(&dir.path().join("api.sock"));
+        file.update(|it| it.needs_check = true);
+        assert!(file.read().needs_check);
+        file.update(|it| it.boot = Some(b"another".to_vec()));
+        assert!(!file.read().needs_check);
+    }
+}

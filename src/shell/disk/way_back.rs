@@ -1,0 +1,56 @@
+//! What a node must still know after it has lost its database: whom it trusts, where its network
+//! is, and that it has had a chain.
+//!
+//! The network file may be years old. Without the trust lists, a node that fetches the chain again
+//! would obey restart keys that were revoked, and look for servers that have moved. The lists keep
+//! their signatures and are verified at each use, so this file is trusted no more than a peer is.
+
+use std::io;
+use std::path::Path;
+
+use hypernode_core::internal::trust::{SignedList, follow_lists};
+use hypernode_core::types::hash::Hash;
+use hypernode_core::types::host_port::HostPort;
+use hypernode_core::types::network::Network;
+use serde::{Deserialize, Serialize};
+
+use super::json_file;
+
+/// The file's name in the data directory.
+pub(crate) const FILE: &str = "way-back.json";
+
+/// The contents of `way-back.json`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct WayBack {
+    network: Hash,
+    /// Sorted by number.
+    pub lists: Vec<SignedList>,
+    /// Hosts of members, the most recent first.
+    pub hosts: Vec<HostPort>,
+    /// Whether the node is the only member. `None` until it has had a seal.
+    pub is_alone: Option<bool>,
+}
+
+impl WayBack {
+    /// Reads the file. It is empty if there is none, or only one of another network.
+    pub(crate) fn read(data_dir: &Path, network: &Network) -> io::Result<WayBack> {
+        let (found, network) =
+            (json_file::read_or_restore::<WayBack>(&data_dir.join(FILE))?, network.id());
+        Ok(if found.network == network { found } else { WayBack { network, ..WayBack::default() } })
+    }
+
+    pub(crate) fn write(&self, data_dir: &Path) -> io::Result<()> {
+        json_file::replace(&data_dir.join(FILE), self)
+    }
+
+    pub(crate) fn has_had_chain(&self) -> bool {
+        self.is_alone.is_some()
+    }
+
+    /// The network that is in force for a node with this network file. Whatever prints or saves a
+    /// network without asking the core takes it from here.
+    pub(crate) fn network_in_force(&self, file: Network) -> Network {
+        follow_lists(file, &self.lists)
+    }
+}
