@@ -9,6 +9,7 @@
 
 pub use crate::contract::event::Answer::Voted as Acknowledged;
 pub use crate::fetch::serve::queue::WAITING_FRAMES_BYTES;
+pub use crate::node::facts::has_lost_own_seals;
 pub use crate::node::outage_view::OutageView;
 pub use crate::node::turns::TurnView;
 pub use crate::types::allowance::Allowance;

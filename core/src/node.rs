@@ -40,7 +40,7 @@ mod availability;
 mod blocks;
 mod connections;
 pub(crate) mod division;
-mod facts;
+pub(crate) mod facts;
 #[cfg(test)]
 mod hostile;
 mod joining;

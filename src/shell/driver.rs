@@ -240,6 +240,7 @@ impl Driver {
             .map_err(RunError::SignStateFile)?;
         let signed = guard.state();
         let way_back = WayBack::read(&settings.data_dir, network).map_err(RunError::System)?;
+        way_back.restore_contact(&settings.data_dir);
         let mut entry_points = settings.peers.clone();
         // An older database has its own addresses of the members.
         if store.mirrored_sign_state().map_err(RunError::Store)?.is_none() {

@@ -5,6 +5,7 @@
 
 use std::path::Path;
 
+use hypernode_core::internal::has_lost_own_seals;
 use hypernode_core::internal::report::health::{Health, Reason};
 use hypernode_core::types::clock::{Now, Timestamp, words};
 use hypernode_core::types::text::plain;
@@ -27,7 +28,12 @@ pub(crate) fn find_storage_problems(engine: &Engine, dir: Option<&Path>, now: No
 }
 
 /// Damage that the running node has met. It is only a hint while the core can do without that part.
-pub(crate) fn find_database_damage(engine: &Engine) -> Option<Reason> {
+pub(crate) fn find_database_damage(engine: &Engine, now: Now) -> Option<Reason> {
+    if engine.node().is_ok_and(|node| has_lost_own_seals(node, now)) {
+        let text = "the database has lost its newest seals, and the records in them. Restart the \
+                    board on its page, which then offers the ways on";
+        return Some(Reason::new("database_damaged", text));
+    }
     let text =
         "the database is damaged. Restart the board on its page, which then offers the repair";
     let health = if engine.node().is_ok() { Health::Healthy } else { Health::StorageFailed };

@@ -3,12 +3,13 @@
 import json
 import re
 import shutil
+import socket
 
 import pytest
 from lib.boards import kill
 from lib.cards import DATABASE, JOURNAL, PASSWORD, SIGN_STATE, Card, lone_board
 from lib.commands import attempt, run
-from lib.namespaces import address
+from lib.namespaces import PORT, address
 from lib.waiting import wait
 
 
@@ -130,19 +131,49 @@ def test_deleted_key_comes_back_only_when_the_owner_asks(network):
     card.wait_for_health()
 
 
-def test_lone_board_that_has_lost_sign_state_and_journal_signs_only_when_the_owner_says_so(network):
+@pytest.mark.parametrize("lost", [[JOURNAL], [JOURNAL, SIGN_STATE]], ids=["journal", "both"])
+def test_lone_board_that_has_lost_its_newest_seals_signs_only_when_the_owner_says_so(network, lost):
     card = lone_board(network)
     card.shorten_listening()
     card.stop()
     card.start()
-    card.wait_for_health()
+    for number in range(3):
+        run(*card.command("write", "--wait", f"record {number}"))
     kill(card.process)
-    card.zero(JOURNAL)
-    card.zero(SIGN_STATE)
+    for name in lost:
+        card.zero(name)
     card.start()
+    if SIGN_STATE not in lost:
+        wait("the reason", 30, lambda: "lost its newest seals" in card.reasons().get("database_damaged", ""))
+        card.do("/v1/node", {"action": "restart"})
     assert card.ways() == ["retry", "sign_alone", "new_network"]
     assert card.ask("/rescue", {"way": "sign_alone"})["error"]["code"] == "wrong_password"
     card.do("/rescue", PASSWORD | {"way": "sign_alone"})
+    card.wait_for_health()
+    run(*card.command("write", "--wait", "it goes on"))
+
+
+def test_contact_outlasts_both_copies_of_the_settings(network):
+    card = lone_board(network)
+    card.do("/v1/settings", {"contact": (contact := "http://127.0.0.1:9/anna")})
+    wait("the way back", 30, lambda: contact in (card.directory / "data/way-back.json").read_text())
+    card.stop()
+    for name in ("data/settings.json", "data/settings.json.copy"):
+        card.zero(name)
+    card.start()
+    card.wait_for_health()
+    assert card.do("/v1/settings")["contact"] == contact
+    assert "settings are lost" in card.reasons()["file_damaged"]
+
+
+def test_start_that_fails_without_damage_leads_to_the_page(network):
+    card = lone_board(network)
+    card.stop()
+    with socket.create_server((card.ip, PORT)):
+        card.start()
+        assert card.trouble()["damage"] == "unknown"
+        assert "cannot listen" in card.trouble()["details"]
+    card.do("/rescue", {"way": "retry"})
     card.wait_for_health()
 
 

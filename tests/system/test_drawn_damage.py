@@ -9,6 +9,7 @@ import os
 import random
 import shutil
 import time
+from pathlib import Path
 
 import pytest
 from lib.boards import kill
@@ -107,7 +108,7 @@ def holders_board(network):
     return card, coin
 
 
-def recover(card, harms):
+def recover(card, harms, coin):
     """Waits until the board votes again, and returns the buttons that it has needed."""
     pressed = []
 
@@ -127,8 +128,12 @@ def recover(card, harms):
             pressed.append(way)
             wait("the restart", 30, lambda: card.trouble() != trouble, pause=0.1)
         status = card.do("/v1/status")
+        if not coin and "database_damaged" in card.reasons():
+            card.do("/v1/node", {"action": "restart"})
+            wait("the buttons", 60, card.trouble, pause=0.2)
+            return False
         assert status["health"] == "healthy", status["reasons"]
-        # A start reads little of the database, so the board must also have made a new seal.
+        # Some damage shows only when the board has run for a round.
         vote = status["sign_state"]["vote"]
         return status["sign_state"]["proven"] and vote and status["uptime_ms"] > 4_000
 
@@ -165,14 +170,12 @@ def test_board_works_again_or_says_what_is_lost(network, kind, seed, size):
             card.process.terminate()
             card.process.wait(60)
         card.start()
-        pressed = recover(card, harms)
+        pressed = recover(card, harms, coin)
         network.log(f"case {case} needed {pressed or 'no tap'}")
         taps += pressed[:1]
 
         after = card.do("/v1/status")
-        if card.do("/v1/settings")["contact"] != CONTACT:
-            assert "settings are lost" in card.reasons()["file_damaged"]
-            card.do("/v1/settings", {"contact": CONTACT})
+        assert card.do("/v1/settings")["contact"] == CONTACT
         if not (login := card.directory / "data/login.json").exists():
             assert "password is lost" in card.reasons()["file_damaged"]
             login.write_text('{"claim_ms_left": 3600000}')
@@ -196,3 +199,32 @@ def test_board_works_again_or_says_what_is_lost(network, kind, seed, size):
             assert seal == json.loads(run(*card.command("seal", str(before["seal"]["index"]), "--json")))["id"]
             assert record in json.dumps(card.do("/v1/records"))
     print(f"{kind}, seed {seed}: {len(taps)} of {size or CASES} cases needed a tap: {sorted(taps)}")
+
+
+def test_holders_board_fetches_its_chain_by_itself_only_when_that_cannot_hide_a_bad_release(network):
+    card, _ = holders_board(network)
+    updater = Path("/var/lib/hypernode-update")
+    run("mount", "-t", "tmpfs", "none", updater.parent)
+    updater.mkdir()
+
+    def needs_tap():
+        kill(card.process)
+        card.zero(DATABASE)
+        card.start()
+        return recover(card, [DATABASE], coin=True) == ["fetch_chain"]
+
+    (updater / "status.json").write_text('{"installing": "9.0.0"}')
+    assert needs_tap()
+    (updater / "status.json").write_text("{}")
+    assert not needs_tap()
+    assert "fetch its chain" in card.reasons()["file_damaged"]
+    assert needs_tap()
+    (mark,) = card.directory.glob("data/old/*/chain/set-aside-by-itself")
+    os.utime(mark, (0, time.time() - WEEK - 60))
+    config = card.directory / CONFIGURATION
+    config.write_text('keep = "all"\n' + config.read_text())
+    assert needs_tap()
+    config.write_text(config.read_text().replace('"all"', '"auto"'))
+    assert not needs_tap()
+    assert not mark.exists()
+    assert len(list(card.directory.glob("data/old/*/chain"))) == 4

@@ -26,6 +26,28 @@ impl Facts {
     }
 }
 
+/// A lone voter needs only moments for a seal, so after this long it is stuck.
+const LONE_SEAL_STUCK_MS: u64 = 60_000;
+
+/// Whether the only member has voted on seals that its database has lost. Nobody else has them, and
+/// its sign state keeps it from making others in their place.
+pub fn has_lost_own_seals(node: &Node, now: Now) -> bool {
+    let (replica, chain) = (&node.replica, node.replica.chain());
+    let (Some(vote), adopted) = (node.signing.sign_state().vote, chain.seals().adopted().index)
+    else {
+        return false;
+    };
+    let is_stuck = || {
+        let open = node.signing.consensus().status(now, chain).open;
+        vote.lock.is_some() && open.is_some_and(|it| it.open_ms >= LONE_SEAL_STUCK_MS)
+    };
+    adopted > 0
+        && vote.index > adopted
+        && replica.member_peers().next().is_none()
+        && replica.sealed_state().registry.iter().all(|it| it.address == replica.own_address)
+        && (vote.index > adopted + 1 || is_stuck())
+}
+
 impl Node {
     /// Whether too few voters answer for a seal, at the moment of a status.
     pub(crate) fn lacks_quorum(&self, status: &NodeStatus) -> bool {

@@ -274,12 +274,13 @@ impl InspectedDb {
             if more == 0 && verdict.errors.iter().all(|it| it.table == "journal") {
                 return out.line(format_args!(
                     "only the journal in {dir} is damaged; leave the database where it is and start the node: \
-                     it fetches what it lacks from its peers. Check the disk too."
+                     it fetches what it lacks from the other members, if there are any. Check the disk too."
 ));
             }
             return out.line(format_args!(
                 "the database in {dir} is damaged, or is not the one that was meant; move only its folder `chain` away \
-                 and start the node: it fetches the chain from its peers. Leave the sign state where it is."
+                 and start the node: it fetches the chain from the other members. The only member needs its archive \
+                 instead. Leave the sign state where it is."
             ));
         }
         let (entries, height) = (verdict.entries, verdict.height);

@@ -22,6 +22,7 @@ use crate::base::input::config::Layers;
 use crate::base::input::{file, secret, sign_state};
 use crate::shell::disk::directory::Lock;
 use crate::shell::disk::restore_file::PendingRestore;
+use crate::shell::disk::sign_state_file::SignStateFile;
 
 /// Marks a database in a folder for old files that the board has set aside by itself.
 const AUTOMATIC_MARK_FILE: &str = "chain/set-aside-by-itself";
@@ -77,11 +78,16 @@ pub(crate) fn listen(layers: &Layers) -> Result<(), Failure> {
     sign_state::mark_waiting(&layers.settings()?, secret::read(&layers.key())?.public()).map(drop)
 }
 
-/// Like [`listen`], for an owner who has said that there is no other member to wait for.
+/// Like [`listen`], for an owner who has said that there is no other member to wait for. The key
+/// forgets the votes that its database does not know.
 pub(crate) fn sign_alone(layers: &Layers) -> Result<(), Failure> {
     change_pending_restore(layers, |pending| {
         (pending.wait, pending.has_kept_chain) = (None, false)
     })?;
+    let dir = layers.sign_state_dir();
+    if SignStateFile::look(&dir).is_ok() {
+        SignStateFile::put_aside(&dir).map_err(sign_state::sign_state_failure)?;
+    }
     listen(layers)
 }
 

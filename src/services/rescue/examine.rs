@@ -282,7 +282,11 @@ impl<'a> Board<'a> {
             false => self.check_database()?,
         };
         self.has_checked_in_vain = wants_check;
-        let asked = || self.database_trouble(failure("is damaged, or holds a voided restart"));
+        // A lone board has no restarts, so its database is intact and has lost its end.
+        let asked = || match self.way_back().is_alone {
+            Some(true) => self.lone_trouble(failure("lacks the newest seals")),
+            _ => self.database_trouble(failure("is damaged, or holds a voided restart")),
+        };
         Ok(trouble.or_else(|| wants_repair.then(asked)))
     }
 

@@ -203,12 +203,13 @@ impl PollFindings {
             }
         } else {
             let text = "The program on your board does not answer. Open its page, or else switch the board off and on again.";
-            let trouble = RunMarkFile::beside(api.socket()).read().trouble;
-            let trouble = trouble.map(|it| {
-                format!("{} Open the board's page, which offers the repair.", plain(&it))
-            });
-            let text = trouble.unwrap_or_else(|| text.to_owned());
-            facts.conditions.push(Condition::new(Event::Trouble, Some("node".to_owned()), text));
+            let (subject, text) = match RunMarkFile::beside(api.socket()).read().trouble {
+                Some(it) => {
+                    ("start", format!("{} Open the board's page to repair it.", plain(&it)))
+                }
+                None => ("node", text.to_owned()),
+            };
+            facts.conditions.push(Condition::new(Event::Trouble, Some(subject.to_owned()), text));
         }
         facts.add_hardware_conditions(config);
         facts

@@ -73,7 +73,7 @@ impl KeyError {
             KeyError::Wide { .. } => "chmod 600 the file, and consider who may have read it",
             KeyError::Format { .. } => {
                 "put the key file of this node there, or what `hypernode key export --secret` prints; \
-                 with a backup file, use the page of `hypernode run --rescue`"
+                 `hypernode run --rescue` repairs it from its copy, or from a backup file"
             }
             KeyError::Io { error, .. } => file_permissions::action(error, "check the disk"),
         }

@@ -40,13 +40,15 @@
 use std::borrow::Cow;
 use std::fs::{self, File, OpenOptions};
 use std::io;
-use std::os::unix::fs::FileExt;
+use std::os::fd::BorrowedFd;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use heed::types::Bytes;
 use heed::{AnyTls, Database, Env, EnvOpenOptions, MdbError, PutFlags, RoTxn, RwTxn, WithoutTls};
 use hypernode_core::contract::tables::Batch;
 use hypernode_core::types::hash::Hash;
+use rustix::io::{FdFlags, fcntl_setfd};
 
 use self::changes::Changes;
 pub use self::error::StoreError;
@@ -434,6 +436,7 @@ impl OpenStore {
             Ok((tree, page_bytes, file))
         };
         let (tree, page_bytes, file) = begin().map_err(failed)?;
+        close_on_exec(&file);
         let open = OpenStore { kept_txn: KeptTxn::default(), env, tree, page_bytes, file };
         open.pad_truncated_file().map_err(|error| StoreError::io(dir, "open", error))?;
         Ok(open)
@@ -604,6 +607,22 @@ impl OpenStore {
     }
 }
 
+/// LMDB leaves its descriptor of the data file open across `exec`, and heed does not say which one
+/// that is. Our children could write through it, and would keep a deleted database on the disk.
+fn close_on_exec(data: &File) {
+    let identity = |file: fs::Metadata| (file.dev(), file.ino());
+    let Ok(own) = data.metadata().map(identity) else { return };
+    for entry in fs::read_dir("/proc/self/fd").into_iter().flatten().flatten() {
+        let number = entry.file_name().to_str().and_then(|it| it.parse().ok());
+        if let Some(number) =
+            number.filter(|_| fs::metadata(entry.path()).map(identity).ok() == Some(own))
+        {
+            // SAFETY: only the store that is being opened has this file open, and keeps it so.
+            let _ = fcntl_setfd(unsafe { BorrowedFd::borrow_raw(number) }, FdFlags::CLOEXEC);
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
@@ -614,6 +633,19 @@ mod tests {
 
     fn batch(bytes: usize) -> Batch {
         Batch(BTreeMap::from([((Table::Bodies, vec![1; 8]), Some(vec![7; bytes]))]))
+    }
+
+    #[test]
+    fn child_process_does_not_inherit_the_database() {
+        let dir = tempfile::tempdir().unwrap();
+        let _store = Store::open(dir.path(), Hash([1; 32]), 1_500_000).unwrap();
+        let listed =
+            std::process::Command::new("ls").args(["-l", "/proc/self/fd"]).output().unwrap();
+        let listed = String::from_utf8(listed.stdout).unwrap();
+        assert!(
+            listed.contains("pipe") && !listed.contains(dir.path().to_str().unwrap()),
+            "{listed}"
+        );
     }
 
     #[test]

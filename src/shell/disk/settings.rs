@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::json_file;
-use super::small_file::SmallFile;
+use super::small_file::{Damage, SmallFile};
 use crate::settings::saved::SavedSettings;
 
 /// The file's name in the data directory.
@@ -25,6 +25,11 @@ impl SettingsFile {
 
     pub(crate) fn read(&self) -> io::Result<SavedSettings> {
         json_file::read_or_restore(&self.path)
+    }
+
+    /// Whether a read has found the file damaged beyond repair, and no new one has been written.
+    pub(crate) fn is_lost(&self) -> bool {
+        !self.path.exists() && Damage::Lost.remains_of(&self.path).exists()
     }
 
     pub(crate) fn write(&self, settings: &SavedSettings) -> io::Result<()> {

@@ -9,12 +9,15 @@ use std::io;
 use std::path::Path;
 
 use hypernode_core::internal::trust::{SignedList, follow_lists};
+use hypernode_core::types::contact::Contact;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::network::Network;
 use serde::{Deserialize, Serialize};
 
 use super::json_file;
+use super::settings::SettingsFile;
+use crate::settings::saved::SavedSettings;
 
 /// The file's name in the data directory.
 pub(crate) const FILE: &str = "way-back.json";
@@ -30,6 +33,8 @@ pub(crate) struct WayBack {
     pub hosts: Vec<HostPort>,
     /// Whether the node is the only member. `None` until it has had a seal.
     pub is_alone: Option<bool>,
+    /// Where alerts go. If the settings are lost, the owner must still be told so.
+    pub contact: Option<Contact>,
 }
 
 impl WayBack {
@@ -42,6 +47,17 @@ impl WayBack {
 
     pub(crate) fn write(&self, data_dir: &Path) -> io::Result<()> {
         json_file::replace(&data_dir.join(FILE), self)
+    }
+
+    /// Begins new settings with the contact, if damage has taken the old ones.
+    pub(crate) fn restore_contact(&self, data_dir: &Path) {
+        let file = SettingsFile::in_dir(data_dir);
+        if self.contact.is_some() && file.read().is_ok() && file.is_lost() {
+            let _ = file.write(&SavedSettings {
+                contact: self.contact.clone(),
+                ..SavedSettings::default()
+            });
+        }
     }
 
     pub(crate) fn has_had_chain(&self) -> bool {

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use hypernode_core::internal::trust::{list_number, recent_hosts, stored_lists};
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{DAY_MS, Monotonic};
+use hypernode_core::types::contact::Contact;
 
 use crate::settings::Settings;
 use crate::shell::disk::key_copy::KeyFiles;
@@ -84,7 +85,7 @@ impl Safeguards {
         if let Ok(node) = engine.node() {
             let numbers = (list_number(node.network()), node.newest_seal().index);
             if std::mem::replace(&mut self.checked, numbers) != numbers || is_due {
-                self.update_way_back(now, node);
+                self.update_way_back(now, node, engine.contact());
             }
         }
         if !is_due {
@@ -105,8 +106,9 @@ impl Safeguards {
         }
     }
 
-    fn update_way_back(&mut self, now: Monotonic, node: &Node) {
+    fn update_way_back(&mut self, now: Monotonic, node: &Node, contact: Option<&Contact>) {
         let mut next = self.way_back.clone();
+        next.contact = contact.cloned();
         // Saved lists stay, since a new database has none until it has been given them.
         for signed in stored_lists(node).filter(|it| !self.way_back.lists.contains(it)) {
             let at = next.lists.partition_point(|it| it.list.number <= signed.list.number);

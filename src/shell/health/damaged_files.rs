@@ -26,7 +26,7 @@ const WATCHER_FILE: &str = "watch.json";
 /// The files of the data directory, and what the loss of each means for the owner. Caches that are
 /// made again in full, such as `ledger.summary`, are not listed.
 const FILES: [(&str, &str); 16] = [
-    ("settings.json", "Your settings are lost, so enter your contact for alerts again"),
+    ("settings.json", "Your settings are lost, so check them on the page, above all your contact"),
     ("login.json", "The password is lost, and \"Log in\" in the manual says how to set a new one"),
     ("tokens.json", "Logins from before that have ended, so give your programs new tokens"),
     ("backup.json", "The board has forgotten your last backup, so keep that file and make another"),

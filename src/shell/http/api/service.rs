@@ -194,7 +194,8 @@ impl ApiState {
 
     /// The reason about a damaged database, if a restart would offer its repair.
     pub(super) fn find_repairable_damage(&self, engine: &Engine) -> Option<Reason> {
-        health::find_database_damage(engine).filter(|_| self.change.offers_repair.get())
+        health::find_database_damage(engine, self.handle.now())
+            .filter(|_| self.change.offers_repair.get())
     }
 
     /// Like [`Self::refresh_health_problems`], unless that was done a moment ago.
