@@ -41,10 +41,11 @@ pub mod report {
 }
 
 pub mod trust {
-    pub use crate::finality::trust_lists::follow_lists;
     pub use crate::node::division::{check_list, is_left_behind, voided_restarts};
     pub use crate::node::restart::{Objection, Standstill};
-    pub use crate::node::trust::{list_input, recent_hosts, rival_list, stored_lists};
+    pub use crate::node::trust::{
+        follow_lists, list_input, recent_hosts, rival_list, stored_lists,
+    };
     pub use crate::types::network::trust_list::{
         ListMark, ListRefusal, RestartRisk, SignedList, TrustList, list_number,
     };

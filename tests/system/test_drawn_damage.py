@@ -86,7 +86,9 @@ class TrustingCoin(Coin):
     def revoke(self):
         keys = [word for file in self.key_files for word in ("--key", file)]
         change = ["--remove", self.revoked, "--add-key", self.trusted]
-        run(self.network.program, "network", "trust", *keys, *change, "--config", self.founders[0].config)
+        # The command writes a network file into its working directory.
+        program = ["env", "--chdir", self.network.directory, self.network.program]
+        run(*program, "network", "trust", *keys, *change, "--config", self.founders[0].config)
 
 
 def holders_board(network):

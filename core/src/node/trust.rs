@@ -10,6 +10,7 @@ use crate::contract::event_context::EventContext;
 use crate::contract::tables::Reader;
 use crate::finality::restarts::Restarts;
 use crate::finality::trust_lists::TrustLists;
+pub use crate::finality::trust_lists::follow_lists;
 use crate::p2p::peers::{Peer, Peers};
 use crate::report::facts::TrustFacts;
 use crate::types::clock::Now;

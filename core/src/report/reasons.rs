@@ -515,21 +515,8 @@ const REASONS: &[ReasonKind] = &[
         .link("Restart and repair", "#/settings/restart")
         .event(Disk)
         .alerts_at_once(),
-    warning("file_damaged", "The card of this board may be wearing out")
-        .when(
-            "a [small file was damaged](../operate/storage.md#when-a-small-file-is-damaged), or the \
-             board has [repaired itself](../operate/damaged-card.md)",
-        )
-        .event(Disk)
-        .alerts_at_once(),
-    warning("configuration_cut", "A part of this board's configuration is missing")
-        .when(
-            "a file of a node with `--rescue` has [vanished or lost its end](../operate/damaged-card.md#damage-or-edit)",
-        )
-        .advice("That may be damage, or an edit. Restart the board on its page, and choose.")
-        .link("Restart and choose", "#/settings/restart")
-        .event(Disk)
-        .alerts(),
+    upkeep::FILE_DAMAGED,
+    upkeep::CONFIGURATION_CUT,
     degraded("jump_disputed", "Other nodes contradict each other")
         .when(
             "peers prove seals that do not follow from each other, so the node does not \

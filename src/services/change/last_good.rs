@@ -27,8 +27,6 @@ use crate::shell::disk::directory::folder_of;
 use crate::shell::disk::small_file::identify;
 
 pub(crate) mod review;
-#[cfg(test)]
-mod tests;
 
 /// Room for the largest network file, and for the configuration.
 const FILE_BYTES_MAX: u64 = 4 * network_file::FILE_BYTES_MAX;
@@ -174,3 +172,6 @@ fn find_change(path: &Path, good: &str, before: Option<&Stamp>) -> Option<Change
 fn read_text(path: &Path) -> Result<String, Failure> {
     toml_text::read(path, FILE_BYTES_MAX, "configuration")
 }
+
+#[cfg(test)]
+mod tests;

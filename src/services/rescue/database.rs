@@ -7,7 +7,6 @@ use hypernode_core::retention::policy::Keep;
 use hypernode_core::types::clock::{DAY_MS, Timestamp};
 use hypernode_core::types::network::Source;
 
-use super::examine::identity;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::config::Layers;
@@ -15,6 +14,7 @@ use crate::base::input::secret;
 use crate::services::change::repair::find_automatic_set_asides;
 use crate::shell::disk::lmdb::raw::{StoreMetadata, read_metadata};
 use crate::shell::disk::lmdb::{self, Depth, Inspection, StoreError};
+use crate::shell::disk::sign_state_file::SignStateFile;
 use crate::shell::disk::update_status::{self, UpdateStatus};
 use crate::shell::disk::way_back::WayBack;
 use crate::shell::disk::{file_permissions, mount, sign_state_mirror};
@@ -45,7 +45,8 @@ pub(super) fn is_in_reach(layers: &Layers) -> bool {
 /// moved the whole folder away.
 pub(super) fn is_gone(layers: &Layers, way_back: &WayBack) -> bool {
     let chain = layers.data_dir().join("chain");
-    let has_voted = identity(layers).is_some_and(|it| it.state.vote.is_some());
+    let has_voted =
+        SignStateFile::look(&layers.sign_state_dir()).is_ok_and(|it| it.state.vote.is_some());
     let is_among_friends = way_back.is_alone != Some(true)
         && layers.network().is_ok_and(|it| it.source == Source::Members);
     let is_gone = match chain.join("data.mdb").metadata() {

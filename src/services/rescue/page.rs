@@ -1,12 +1,10 @@
 //! Serves the page of a node that cannot start, until there is a reason to try again.
 
-use std::time::Duration;
-
 use smol::Timer;
 use smol::future::FutureExt;
 
 use super::examine::Board;
-use super::routes::RescueRoutes;
+use super::routes::{POLL_INTERVAL, RescueRoutes};
 use super::trouble::{Damage, Trouble};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
@@ -19,7 +17,6 @@ use crate::shell::host::process::{Control, ControlSignals};
 use crate::shell::host::service_manager::ServiceManager;
 use crate::shell::net::tcp;
 
-pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// A full disk or a port in use may recover without the owner, and an update's trial ends.
 const RETRY_MS: u64 = 60_000;
 

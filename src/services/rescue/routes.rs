@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::sync::Arc;
+use std::time::Duration;
 
 use hyper::body::Incoming;
 use hyper::http::request::Parts;
@@ -14,8 +15,7 @@ use smol::lock::Mutex;
 
 use super::database::read_way_back;
 use super::examine::{self, Board};
-use super::page::POLL_INTERVAL;
-use super::trouble::{Damage, Trouble, Way};
+use super::trouble::{self, Damage, Way};
 use crate::base::failure::Failure;
 use crate::base::input::config::Layers;
 use crate::base::input::secret;
@@ -32,10 +32,12 @@ use crate::shell::host::worker::run_in_turn;
 use crate::shell::http::api::ApiError;
 use crate::shell::http::api::change_state::ChangeFiles;
 
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
 /// The route `/rescue`.
 pub(super) struct RescueRoutes<'a> {
     board: &'a Board<'a>,
-    trouble: &'a Trouble,
+    trouble: &'a trouble::Trouble,
     /// Held during a repair, so that two browsers cannot mix their repairs.
     repairing: Mutex<()>,
     /// Held while a backup file is encrypted or decrypted.
@@ -49,11 +51,11 @@ pub(super) struct RescueRoutes<'a> {
 #[derive(Serialize)]
 struct RescueDocument<'a> {
     /// Null without a token that may write.
-    trouble: Option<TroubleDocument<'a>>,
+    trouble: Option<Trouble<'a>>,
 }
 
 #[derive(Serialize)]
-struct TroubleDocument<'a> {
+struct Trouble<'a> {
     damage: Damage,
     text: &'static str,
     /// The error as the log has it.
@@ -112,7 +114,7 @@ impl Routes for RescueRoutes<'_> {
 }
 
 impl<'a> RescueRoutes<'a> {
-    pub(super) fn new(board: &'a Board<'a>, trouble: &'a Trouble) -> Self {
+    pub(super) fn new(board: &'a Board<'a>, trouble: &'a trouble::Trouble) -> Self {
         let (repairing, cipher_turn, is_done, was_visited) = Default::default();
         RescueRoutes { board, trouble, repairing, cipher_turn, is_done, was_visited }
     }
@@ -128,7 +130,7 @@ impl<'a> RescueRoutes<'a> {
             let (title, text) = way.describe();
             Offer { way, title, text }
         };
-        let trouble = is_owner.then(|| TroubleDocument {
+        let trouble = is_owner.then(|| Trouble {
             damage: self.trouble.damage,
             text: self.trouble.describe(),
             details: self.trouble.failure.message(),

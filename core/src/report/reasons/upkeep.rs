@@ -130,6 +130,26 @@ pub(super) const KEY_DAMAGED: ReasonKind =
         .alerts()
         .local();
 
+pub(super) const FILE_DAMAGED: ReasonKind = warning(
+    "file_damaged",
+    "The card of this board may be wearing out",
+)
+.when(
+    "a [small file was damaged](../operate/storage.md#when-a-small-file-is-damaged), or the \
+             board has [repaired itself](../operate/damaged-card.md)",
+)
+.event(Disk)
+.alerts_at_once();
+
+pub(super) const CONFIGURATION_CUT: ReasonKind = warning("configuration_cut", "A part of this board's configuration is missing")
+        .when(
+            "a file of a node with `--rescue` has [vanished or lost its end](../operate/damaged-card.md#damage-or-edit)",
+        )
+        .advice("That may be damage, or an edit. Restart the board on its page, and choose.")
+        .link("Restart and choose", "#/settings/restart")
+        .event(Disk)
+        .alerts();
+
 /// A holder can do nothing about a stranger's offence.
 fn evidence_hint(Facts { status, .. }: &Facts) -> Option<String> {
     let offence = status
