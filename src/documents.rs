@@ -35,6 +35,7 @@ mod names;
 mod outages;
 mod overview;
 pub(crate) mod pasted;
+pub(crate) mod payout;
 mod port;
 mod presence;
 mod reconnect;

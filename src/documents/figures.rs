@@ -18,7 +18,7 @@ use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{Network, Source};
-use hypernode_core::types::pow::PowAddress;
+use hypernode_core::types::pow::{AddressForms, PowAddress};
 use serde::{Deserialize, Serialize};
 
 /// The members' statistics over a period of rounds (`hypernode.figures/1`).
@@ -48,6 +48,9 @@ pub(crate) struct PeriodDocument {
     /// With `left`: the id of the network. Nodes up to release 0.3.0 do not send it.
     #[serde(default)]
     pub network_id: Option<Hash>,
+    /// With `left`: whether every `reward` is an address, since the network has no `Bis1` ones.
+    #[serde(default)]
+    pub has_only_hex_addresses: bool,
     /// With `left`, if the network names its coin: the address for each `reward` that is known here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub coin_addresses: Option<BTreeMap<String, String>>,
@@ -151,6 +154,7 @@ impl PeriodDocument {
             left: left.collect(),
             by_days,
             network_id: Some(network.id()),
+            has_only_hex_addresses: network.address_forms() == AddressForms::Hex,
             coin_addresses: None,
         })
     }

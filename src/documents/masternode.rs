@@ -16,6 +16,7 @@ use hypernode_core::types::hash::Hash;
 use hypernode_core::types::network::Network;
 use serde::{Deserialize, Serialize};
 
+use super::payout::PayoutDocument;
 use super::wallet::WalletDocument;
 use super::{FigureDocument, PeriodDocument, TurnsDocument};
 use crate::units::number::format_count;
@@ -57,10 +58,13 @@ pub(crate) struct GivenChange {
 
 /// This node's shares in the present UTC day, and in the last seven. A period is null if none of
 /// its rounds is sealed, or if the node has no figures of it.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct SharesDocument {
     pub today: Option<PeriodShare>,
     pub week: Option<PeriodShare>,
+    /// Null until a reader has reported a payout.
+    #[serde(default)]
+    pub last_payout: Option<PayoutDocument>,
 }
 
 /// What this node has earned and missed in some rounds, counted as `rewards` does.
@@ -136,7 +140,9 @@ impl SharesDocument {
                 Some(share)
             })
         };
-        SharesDocument { today: since(day), week: since(day.saturating_sub(6)) }
+        let (today, week) = (since(day), since(day.saturating_sub(6)));
+        let last_payout = PayoutDocument::read(db, (node, network), departures);
+        SharesDocument { today, week, last_payout }
     }
 
     /// The periods that are known, with their names.

@@ -26,6 +26,9 @@ const TOOL: &str = "python3 bitcoin_ledger.py";
 pub(crate) struct WalletDocument {
     /// Null if the network file has only `register_with`.
     pub coin: Option<String>,
+    /// What amounts are counted in, such as `BTC`.
+    #[serde(default)]
+    pub unit: String,
     /// One for each weight, while the node is to be registered and has a reward address.
     pub choices: Vec<WeightChoice>,
     /// The command that unlocks and spends the collateral.
@@ -83,6 +86,7 @@ impl WalletDocument {
         let entry = holder.registration.entry.as_ref().filter(|_| holder.transaction.is_none());
         Some(WalletDocument {
             coin: Some(coin.to_string()),
+            unit: unit_of(network).to_owned(),
             choices: (1..=WEIGHT_MAX).filter_map(choice).collect(),
             leave_command: entry
                 .map(|it| format!("{TOOL} leave {options} {}:{}:{node}", it.ip, it.port)),
@@ -132,6 +136,17 @@ pub(crate) fn describe_large_payees(
         )
     };
     LargePayee::find(registered).into_iter().map(describe).collect()
+}
+
+/// What the coin's amounts are counted in. Some wallets show thousandths of it.
+pub(crate) fn unit_of(network: &Network) -> &'static str {
+    match Coin::of(network).map(Coin::to_string).as_deref() {
+        Some("bitcoin") => "BTC",
+        Some("litecoin") => "LTC",
+        Some("dogecoin") => "DOGE",
+        Some("dash") => "DASH",
+        _ => "coins",
+    }
 }
 
 /// The options that every command of the tool takes. It finds the node of a named coin by itself.

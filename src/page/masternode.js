@@ -113,6 +113,7 @@ function Period({ id, title, shares }) {
 function Share({ shares }) {
   return html`<${Card} id="share" title="Your share of the rewards">
     <dl class="pair"><${Period} id="today" title="Today" shares=${shares.today} /><${Period} id="week" title="Last 7 days" shares=${shares.week} /></dl>
+    ${shares.last_payout && html`<p id="payout">${shares.last_payout.message}</p>`}
     ${hint("Each sealed round in which this board is heard earns as many shares as its weight. Days are in UTC.")}
   <//>`;
 }

@@ -113,8 +113,12 @@ function CoinTransaction({ wallet }) {
   return html`
     <${Switch} label="Weight" options=${options} chosen=${chosen} onChoose=${choose} />
     <p>Send one transaction with these two outputs, in any order. The coins go to a wallet of yours that you use for nothing else. The fee must not be taken from them.</p>
-    <${WalletField} id="amount" label="Exact amount" rows=${1} text=${amount} />
+    <${WalletField} id="amount" label="Exact amount, in whole ${wallet.unit}" rows=${1} text=${amount} />
     <${WalletField} id="payload" label="OP_RETURN in hex, with 0 coins" rows=${5} text=${payload} />
+    <${Fold} id="electrum" title="In Electrum"><div class="stack">
+      <${WalletField} id="lines" label="For Pay to many. Put in your address" rows=${6} text=${`ADDRESS, ${amount}\nscript(OP_RETURN ${payload}), 0`} />
+      ${hint(`First set its base unit to whole ${wallet.unit}, since it counts in thousandths.`)}
+    </div><//>
     <${Fold} id="tool" title="Or let our tool do it"><div class="stack">
       <${Command} text=${command} wallet=${wallet} />
       ${hint("For a cold or watch-only wallet, add --psbt FILE. Sign that file offline, and send it with your wallet.")}

@@ -38,8 +38,10 @@
  *   stuck: "readers_silent" | "readers_behind" | "readers_disagree" | "voters_unaware" | null, differs: boolean,
  *   readers: Array<{key: Hex32, host: string, state: "agrees" | "differs" | "unconfirmed" | "behind" | "silent", round: number | null,
  *   height: number | null, block: Hex32 | null}>, readers_needed: number, restart_keys: number}, given: {owner: string | null,
- *   reward: string | null, ip: string | null, configured: boolean}, shares: {today: Shares | null, week: Shares | null},
- *   wallet: {coin: string | null, choices: Array<{weight: number, amount: string, payload: string, command: string}>,
+ *   reward: string | null, ip: string | null, configured: boolean}, shares: {today: Shares | null, week: Shares | null,
+ *   last_payout: {from: number, to: number, amount: string, at_least: string, all_shares: number, transactions: Array<string>,
+ *   except: Array<string>, reported_at: number | null, received: string | null, shares_since: number | null, message: string} | null},
+ *   wallet: {coin: string | null, unit: string, choices: Array<{weight: number, amount: string, payload: string, command: string}>,
  *   leave_command: string | null, network_file: string | null} | null, large_payees: Array<string>}} Masternode
  * @typedef {{name: string, state: "new" | "up" | "away" | "void", unknown: boolean, silent: boolean, since: number | null, votes: boolean,
  *   own: boolean, connected: boolean, round_trip_ms: number | null}} Member

@@ -2,8 +2,8 @@
 //!
 //! `runner` creates keys, a network file and configurations (`files`) in a directory of its own
 //! (`directory`), starts the nodes (`node_processes`), polls them (`poll`), collects their answers
-//! (`observations`) and displays them (`view`). On a coin's network it also mines (`ledger`), and
-//! acts as the owner of a new board (`newcomer`).
+//! (`observations`) and displays them (`view`). On a coin's network it also mines (`ledger`), acts
+//! as the owner of a new board (`newcomer`), and pays the rewards (`payer`).
 //!
 //! May import: no other service.
 
@@ -13,6 +13,7 @@ pub(crate) mod ledger;
 mod newcomer;
 mod node_processes;
 pub(crate) mod observations;
+mod payer;
 mod poll;
 pub(crate) mod runner;
 mod view;

@@ -7,11 +7,13 @@ use std::path::Path;
 
 use hypernode_core::internal::has_lost_own_seals;
 use hypernode_core::internal::report::health::{Health, Reason};
+use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Now, Timestamp, words};
 use hypernode_core::types::text::plain;
 
 use crate::shell::archive::state::ArchiveState;
 use crate::shell::disk::file_io::is_read_only;
+use crate::shell::disk::way_back::WayBack;
 use crate::shell::engine::Engine;
 pub(crate) use damaged_files::DamagedFiles;
 pub(crate) use key_spaces::{KeySpaces, REPORT_TIMEOUT_MS};
@@ -19,6 +21,7 @@ pub(crate) use key_spaces::{KeySpaces, REPORT_TIMEOUT_MS};
 mod damaged_files;
 mod key_spaces;
 pub(crate) mod machine;
+mod payouts;
 
 /// What is wrong with the disk, with the journal, and with the last push to an archive.
 pub(crate) fn find_storage_problems(engine: &Engine, dir: Option<&Path>, now: Now) -> Vec<Reason> {
@@ -28,8 +31,18 @@ pub(crate) fn find_storage_problems(engine: &Engine, dir: Option<&Path>, now: No
 }
 
 /// Damage that the running node has met. It is only a hint while the core can do without that part.
-pub(crate) fn find_database_damage(engine: &Engine, now: Now) -> Option<Reason> {
-    if engine.node().is_ok_and(|node| has_lost_own_seals(node, now)) {
+pub(crate) fn find_database_damage(
+    engine: &Engine,
+    dir: Option<&Path>,
+    now: Now,
+) -> Option<Reason> {
+    let was_alone =
+        |dir| WayBack::read(dir, engine.network()).is_ok_and(|it| it.is_alone == Some(true));
+    let is_stuck = |node: &Node| {
+        has_lost_own_seals(node, now)
+            && (node.newest_seal().index > 0 || dir.is_some_and(was_alone))
+    };
+    if engine.node().is_ok_and(is_stuck) {
         let text = "the database has lost its newest seals, and the records in them. Restart the \
                     board on its page, which then offers the ways on";
         return Some(Reason::new("database_damaged", text));

@@ -144,6 +144,8 @@ def test_killed_before_and_after_each_call(treasury):
         treasury.wallet = f"payer-{number}"
         treasury.coin.fund(treasury.wallet, 1)
         treasury.lose_store()
+        # So would blocks that the ledger lacks.
+        treasury.coin.ask("follow", "--ledger", treasury.ledger, "--once")
         file = treasury.write(number)
         if treasury.kill(file, lambda steps, number=number: len(steps) == number)[-1] == "after sendrawtransaction":
             break
@@ -215,7 +217,7 @@ def test_stored_transaction_is_sent_again_or_replaced(treasury):
     assert bumped in treasury.refusal(file)
     treasury.coin.mine(6)
     assert bumped in treasury.refusal(file)
-    assert "use the wallet that signed it" in treasury.refusal(file, "--rpc", f"127.0.0.1:{RPC_PORT}/wallet/miner")
+    assert "paid already" in treasury.refusal(file, "--rpc", f"127.0.0.1:{RPC_PORT}/wallet/miner")
 
     _, conflicted = treasury.sign_only(file := treasury.write(2))
     treasury.spend_inputs_of(conflicted, {treasury.coin.mining_address: 0.1})

@@ -49,7 +49,7 @@ use crate::types::pow::{PowAddress, PowBlock};
 use history::{History, SavedHistory};
 
 pub use crate::types::pow::PowBlockRef;
-pub use report::LedgerExtract;
+pub use report::{LedgerExtract, nodes_without_collateral};
 
 /// How many blocks can be taken back. The cut-off lies up to `LEDGER_DEPTH_PLUS_STEP_MAX` blocks
 /// below the last one in time; there is as much room again for the blocks after that one.

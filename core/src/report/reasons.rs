@@ -591,6 +591,8 @@ const REASONS: &[ReasonKind] = &[
     upkeep::BANNED,
     upkeep::PERMISSIONS,
     upkeep::KEY_DAMAGED,
+    upkeep::PAYOUTS_STOPPED,
+    upkeep::PAYOUTS_WARNING,
     // Beside the core
     warning("space_down", "A key space is down")
         .when(

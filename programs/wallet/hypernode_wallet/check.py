@@ -10,13 +10,14 @@ from decimal import Decimal
 from functools import cached_property
 
 from .blocks import fetch_block
+from .books import require_whole_history
 from .coins import KNOWN_COINS, ask_address_form, require_same_coin
-from .collateral import find_collaterals, find_vault_obstacle
+from .collateral import find_collaterals, find_vault_obstacle, list_free_coins
 from .common import Failure, Json
+from .fees import Fees
 from .network import Network
-from .pay import require_whole_history
 from .payout import Payment, Period, split_payout
-from .payout_funding import list_free_coins, sign_part
+from .payout_funding import fund_part, sign_part
 from .payout_history import PayoutHistory
 from .payout_store import default_store_path, open_store
 from .registration import PAYLOAD_BYTES_MAX, SHORT_PAYLOAD_BYTES, find_registration
@@ -120,7 +121,8 @@ class Trials:
         if address_of(self.rpc, script) != self.address:
             raise Failure("the coin's node does not turn a reward script back into its address")
         [part] = split_payout(Period("00000000", 0, 0), [Payment(self.address, script, self.amount)], Decimal(0))
-        return self.try_sending(sign_part(self.rpc, part, list_free_coins(self.network, self.rpc), set()).signed)
+        funded = fund_part(self.rpc, part, list_free_coins(self.network, self.rpc), set(), Fees())
+        return self.try_sending(sign_part(self.rpc, part, funded).signed)
 
     def psbt(self) -> str:
         make_psbt(self.rpc, self.fund_registration())

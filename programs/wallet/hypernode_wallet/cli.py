@@ -8,16 +8,21 @@ import sys
 from pathlib import Path
 from typing import NoReturn
 
+from .autopay import add_autopay_options, autopay
 from .check import PLANNED_NETWORK, CheckFailure, check
-from .coins import locate_node
-from .common import Failure, Json, log
+from .coins import connect
+from .common import Failure, Json, log, printable
+from .fees import add_fee_options
 from .follow import follow
 from .holder import leave, lock, register
+from .holdings import holdings
+from .maintainer import add_books_options, add_pay_options, books, pay
 from .network import Network
-from .pay import add_pay_options, pay
 from .registration import WEIGHT_MAX
 
-DESCRIPTION = "Connects a hypernode network to a relative of Bitcoin, through the JSON-RPC of the coin's node."
+DESCRIPTION = "Connects a hypernode network to a relative of Bitcoin, and pays its rewards there or on Bismuth."
+# These commands work on Bismuth too, so they find the coin's node by themselves.
+PAYING_COMMANDS = {pay: add_pay_options, books: add_books_options, autopay: add_autopay_options}
 # EX_CONFIG of sysexits.h. It tells a service manager that a restart will not help.
 EXIT_NEEDS_OPERATOR = 78
 
@@ -25,7 +30,7 @@ EXIT_NEEDS_OPERATOR = 78
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=DESCRIPTION)
     commands = parser.add_subparsers(required=True)
-    for run in (register, lock, leave, follow, pay, check):
+    for run in (register, holdings, lock, leave, follow, pay, books, autopay, check):
         command = commands.add_parser(run.__name__, help=run.__doc__, description=run.__doc__)
         command.set_defaults(run=run)
         add = command.add_argument
@@ -41,12 +46,16 @@ def parse_options() -> argparse.Namespace:
             add("node", type=str.strip, help="IP:PORT:ADDRESS, as the node shows it")
             add("--to", type=str.strip, metavar="ADDRESS", help="where the collateral goes; a new address by default")
             add("--psbt", type=Path, metavar="FILE", help="send nothing, and write a PSBT for a cold wallet to sign")
+            add("--dry-run", action="store_true", help="send nothing, and show the fee")
+            add_fee_options(command)
+        if run in (leave, holdings):
+            add("--vault", metavar="WALLET", help="the wallet with the collaterals, if yours has another name by now")
         if run is register:
             add("--reward", type=str.strip, metavar="ADDRESS", help="where rewards go; not the collateral's wallet")
             add("--weight", type=int, choices=range(1, WEIGHT_MAX + 1), default=1, help="1 by default")
             add("--change", type=str.strip, metavar="ADDRESS", help="where change goes, if the wallet cannot say")
-        if run is pay:
-            add_pay_options(command)
+    for paying, add_options in PAYING_COMMANDS.items():
+        add_options(commands.choices[paying.__name__])
     return parser.parse_args()
 
 
@@ -54,15 +63,15 @@ def main() -> None:
     options = parse_options()
     try:
         network = PLANNED_NETWORK if options.network is None else Network.read(options.network)
-        rpc = locate_node(network, options.rpc, options.cookie)
-        show(options, options.run(options, network, rpc if options.wallet is None else rpc.for_wallet(options.wallet)))
+        node = [] if options.run in PAYING_COMMANDS else [connect(options, network)]
+        show(options, options.run(options, network, *node))
     except CheckFailure as failure:
         show(options, failure.report)
         fail(options, str(failure))
     except (Failure, OSError, csv.Error) as error:
         fail(options, str(error))
     except sqlite3.Error as error:
-        fail(options, f"{options.ledger}: {error}; --ledger must name the file that `follow` writes")
+        fail(options, f"{options.ledger}: {error}; --ledger must name the file that the node reads as its ledger")
     except KeyError as error:
         fail(options, f"an answer of the coin's node lacks {error}; `check` says what works with this coin")
     except KeyboardInterrupt:
@@ -71,7 +80,7 @@ def main() -> None:
 
 def show(options: argparse.Namespace, result: Json) -> None:
     lines = (f"{key:12} {value}" for key, value in result.items())
-    print(json.dumps(result) if options.json else "\n".join(lines), flush=True)
+    print(json.dumps(result) if options.json else printable("\n".join(lines)), flush=True)
 
 
 def fail(options: argparse.Namespace, text: str) -> NoReturn:

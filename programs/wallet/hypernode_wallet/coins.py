@@ -1,7 +1,7 @@
 """Finds the coin's node on this machine, and tells which coin a node runs."""
 
+import argparse
 import os
-import re
 import sys
 from dataclasses import dataclass
 from pathlib import Path
@@ -9,7 +9,7 @@ from pathlib import Path
 from .common import Failure, read_text
 from .encoding import decode_base58
 from .network import Network
-from .rpc import Rpc, parse_rpc_settings
+from .rpc import Rpc, parse_conf
 from .wallet import address_of
 
 
@@ -29,6 +29,12 @@ KNOWN_COINS = {
 }
 
 
+def connect(options: argparse.Namespace, network: Network) -> Rpc:
+    """The coin's node, with the wallet that the options name."""
+    rpc = locate_node(network, options.rpc, options.cookie)
+    return rpc if options.wallet is None else rpc.for_wallet(options.wallet)
+
+
 def locate_node(network: Network, url: str | None, cookie: Path | None) -> Rpc:
     """Fills in --rpc and --cookie if the network names its coin. Any other wallet here could hold the wrong coin."""
     if url and cookie:
@@ -39,10 +45,10 @@ def locate_node(network: Network, url: str | None, cookie: Path | None) -> Rpc:
         raise Failure(f"say where the coin's node is, and where its login is. For Litecoin that is: {example}")
     folder = cookie.expanduser().parent if cookie else find_data_folder(coin)
     file = folder / f"{network.coin}.conf"
-    # Sections such as `[test]` are for other chains.
-    settings = parse_rpc_settings(re.sub(r"(?m)^\[(?!main\])[^[]*", "", read_text(file))) if file.exists() else {}
-    port = settings.get("port", str(coin.rpc_port))
-    rpc = Rpc(url or f"127.0.0.1:{port}", cookie or (file if "password" in settings else folder / ".cookie"))
+    settings = parse_conf(read_text(file)) if file.exists() else {}
+    port, data = settings.get("rpcport", str(coin.rpc_port)), folder / settings.get("datadir", "")
+    login = file if "rpcpassword" in settings else data / settings.get("rpccookiefile", ".cookie")
+    rpc = Rpc(url or f"127.0.0.1:{port}", cookie or login)
     if not cookie and rpc.url.netloc not in (f"{host}:{port}" for host in ("127.0.0.1", "localhost", "[::1]")):
         raise Failure(f"give --cookie too: the login in {folder} is sent only to port {port} of this machine")
     return rpc

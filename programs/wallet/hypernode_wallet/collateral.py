@@ -15,7 +15,9 @@ from .common import Failure, Json, log
 from .network import Network
 from .registration import Node, find_registration
 from .rpc import RPC_INVALID_ADDRESS_OR_KEY, Rpc, RpcFailure, Unavailable
-from .wallet import has_keys, is_encrypted
+from .wallet import CoinId, has_keys, is_encrypted
+
+VAULT_SUFFIX = "hypernode-collateral"
 
 
 @dataclass(frozen=True)
@@ -63,6 +65,17 @@ def lock_collaterals(network: Network, rpc: Rpc) -> list[Collateral]:
     return collaterals
 
 
+def list_free_coins(network: Network, rpc: Rpc, *, from_strangers: bool = False) -> dict[CoinId, Decimal]:
+    """The coins that may be spent, oldest first. No collateral is among them, even if its lock has no effect.
+    Unmined coins that another wallet has sent count only `from_strangers`."""
+    listed = rpc.call("listunspent", 0, 2**31 - 1, [], from_strangers)
+    # Litecoin's confidential coins have no `vout`.
+    coins = [it for it in listed if it.get("spendable", True) and "vout" in it]
+    coins.sort(key=lambda it: (-it["confirmations"], it["txid"], it["vout"]))
+    collaterals = {(it.txid, it.vout) for it in lock_collaterals(network, rpc)}
+    return {coin: it["amount"] for it in coins if (coin := (it["txid"], it["vout"])) not in collaterals}
+
+
 def refuse_to_spend(collaterals: list[Collateral], transaction: Json) -> None:
     inputs = {(spent.get("txid"), spent.get("vout")) for spent in transaction["vin"]}
     for it in collaterals:
@@ -73,12 +86,13 @@ def refuse_to_spend(collaterals: list[Collateral], transaction: Json) -> None:
 def vault_name(rpc: Rpc) -> str:
     # A wallet's name may be empty, or a path.
     name = re.sub(r"[/\\:]", "_", rpc.call("getwalletinfo").get("walletname", ""))
-    return f"{name}-hypernode-collateral".lstrip("-")
+    return f"{name}-{VAULT_SUFFIX}".lstrip("-")
 
 
-def has_vault(rpc: Rpc) -> bool:
-    listed = rpc.call_optional("listwalletdir")
-    return bool(listed) and vault_name(rpc) in (wallet["name"] for wallet in listed["wallets"])
+def list_vaults(rpc: Rpc) -> list[str]:
+    """The vaults of all wallets on this node. A wallet that was restored under another name has not its own."""
+    listed = rpc.call_optional("listwalletdir") or {"wallets": []}
+    return sorted(it["name"] for it in listed["wallets"] if it["name"].endswith(VAULT_SUFFIX))
 
 
 def find_vault_obstacle(rpc: Rpc) -> str | None:
@@ -100,13 +114,18 @@ def pin_wallet(rpc: Rpc) -> Rpc:
 
 
 @contextmanager
-def open_wallets(network: Network, rpc: Rpc, create_vault: bool = False) -> Iterator[list[Rpc]]:
-    """Gives the holder's wallet, and then its vault if it has one."""
-    exists = network.has_rules and has_vault(rpc)
+def open_wallets(
+    network: Network, rpc: Rpc, create_vault: bool = False, name: str | None = None
+) -> Iterator[list[Rpc]]:
+    """Gives the holder's wallet, and then its vault if it has one. `name` is another vault in place of that."""
+    vaults = list_vaults(rpc) if network.has_rules else []
+    if name is not None and name not in vaults:
+        raise Failure(f"--vault: the coin's node has no wallet {name!r} with collaterals; `holdings` lists them")
+    exists = bool(vaults) and (name or vault_name(rpc)) in vaults
     if not exists and not create_vault:
         yield [rpc]
         return
-    wallet, name = pin_wallet(rpc), vault_name(rpc)
+    wallet, name = pin_wallet(rpc), name or vault_name(rpc)
     vault, was_loaded = rpc.for_wallet(name), name in rpc.call("listwallets")
     if not was_loaded:
         # A wallet that was closed for months has many blocks to read.

@@ -1,11 +1,15 @@
 """What all commands share: failures, messages, and reading text files."""
 
+import argparse
 import re
 import sys
+from decimal import Decimal
 from pathlib import Path
 from typing import Any
 
 Json = dict[str, Any]
+# The largest network file.
+TEXT_BYTES_MAX = 2 << 20
 
 
 class Failure(Exception):
@@ -13,11 +17,32 @@ class Failure(Exception):
 
 
 def log(text: str) -> None:
-    print(text, file=sys.stderr, flush=True)
+    print(printable(text), file=sys.stderr, flush=True)
 
 
-def read_text(path: Path) -> str:
+def printable(text: str) -> str:
+    """Texts come from files and from other programs, and must not steer the terminal."""
+    return "".join(it if it.isprintable() or it == "\n" else ascii(it)[1:-1] for it in text)
+
+
+def read_text(path: Path, bytes_max: int = TEXT_BYTES_MAX) -> str:
     """Reads a file, also as Windows saves it."""
-    data = path.read_bytes()
+    with path.open("rb") as file:
+        data = file.read(bytes_max + 1)
+    if len(data) > bytes_max:
+        raise Failure(f"{path} has more than {bytes_max >> 20} MiB; check its name, since this is something else")
     text = data.decode("utf-16" if data[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig", errors="replace")
     return re.sub("\r\n?", "\n", text).replace("\xa0", " ")
+
+
+def write_text(path: Path, text: str) -> None:
+    """Replaces a file, so that no reader sees a part of it."""
+    draft = path.with_name(f".{path.name}.new")
+    draft.write_text(text)
+    draft.replace(path)
+
+
+def parse_coins(text: str) -> Decimal:
+    if not re.fullmatch(r"\d{1,12}(\.\d{1,8})?", text):
+        raise argparse.ArgumentTypeError("expected coins, such as 0.0001")
+    return Decimal(text)

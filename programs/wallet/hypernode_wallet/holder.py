@@ -1,47 +1,106 @@
 """A holder's commands: `register`, `lock` and `leave`."""
 
 import argparse
+from decimal import Decimal
 
 from .coins import require_same_coin
-from .collateral import Collateral, find_vault_obstacle, lock_collaterals, open_wallets, refuse_to_spend, vault_name
+from .collateral import (
+    Collateral,
+    find_vault_obstacle,
+    list_free_coins,
+    lock_collaterals,
+    open_wallets,
+    refuse_to_spend,
+    vault_name,
+)
 from .common import Failure, Json, log
+from .fees import RAISE_ADVICE, Fees, give_up, is_in_mempool, raise_fee
+from .holdings import Sent, advise_on_other_vaults, find_sent
 from .network import Network
 from .registration import Node, Registration, encode_payload, find_registration, owner_of, reward_address_of
-from .rpc import Rpc, RpcFailure
-from .wallet import fund, has_address, require_coins, require_signer, script_of, send_or_export
+from .rpc import Rpc, RpcFailure, Unavailable
+from .wallet import CoinId, fund, has_address, require_coins, require_signer, script_of, send_or_export
 
 
 def register(options: argparse.Namespace, network: Network, rpc: Rpc) -> Json:
     """Register a node. The collateral stays yours."""
-    node, coins = Node.parse(network, options.node), options.weight * network.collateral
+    node, coins, fees = Node.parse(network, options.node), options.weight * network.collateral, Fees.of(options)
     check_register_options(options, network, rpc)
+    earlier = [it for it in find_sent(network, rpc) if not it.is_leaving]
+    unmined = [it for it in earlier if not it.is_mined and it.node.address == node.address]
+    if result := continue_attempts(options, network, unmined, rpc):
+        return result
     with open_wallets(network, rpc) as wallets:
         collaterals = [it for wallet in wallets for it in lock_collaterals(network, wallet)]
-    refuse_if_registered(network, node, collaterals)
+    refuse_if_registered(network, node, [it.node for it in collaterals] + [it.node for it in earlier if it.is_mined])
+    # The chain takes only one of two transactions that spend the same coin.
+    shared = {min(it.inputs) for it in unmined}
     require_coins(rpc, coins)
 
     # Without `[rules]` the rewards follow the collateral, so a vault would not keep them apart.
     wants_vault = network.has_rules and not options.to and not options.psbt
     obstacle = find_vault_obstacle(rpc) if wants_vault else None
     vault = vault_name(rpc) if wants_vault and not obstacle else None
-    address, reward = choose_addresses(options, network, rpc, use_vault=bool(vault))
+    address, reward = choose_addresses(options, network, rpc, use_vault=bool(vault) and not options.dry_run)
     script = script_of(rpc, reward, "--reward" if network.has_rules else "--to")
     outputs = {address: coins, "data": encode_payload(network, node, options.weight, script).hex()}
     change = {"changeAddress": options.change} if options.change else {}
-    funded = fund(rpc, [], outputs, {"changePosition": 2, "includeWatching": bool(options.psbt), **change})
+    funding = {"changePosition": 2, "includeWatching": bool(options.psbt), **change, **fees.funding_options}
+    funded = fund(rpc, [{"txid": txid, "vout": vout} for txid, vout in sorted(shared)], outputs, funding)
     refuse_to_spend(collaterals, funded)
     # Read the transaction as the readers will. For example, the change may happen to equal the collateral.
     found = find_registration(network, funded)
     if not found or found.vout is None or found != Registration(node, found.vout, script):
         raise Failure("readers could not tell the collateral from the change, so nothing is sent; add some coins first")
 
+    if not vault:
+        warn_of_shared_wallet(obstacle, shares_address=address == reward)
+    fees.approve(network, funded["fee"], Decimal(coins))
+    if options.dry_run:
+        return preview(funded, coins)
+
     result = send_or_export(rpc, funded["hex"], options.psbt) | {"address": address, "rewards_to": reward}
     if txid := result.get("transaction"):
         result |= {"output": f"{txid}:{found.vout}", "owner": owner_of(txid, found.vout)}
         relock(network, rpc)
         log("Sent. The node's page shows the registration once it is mined.")
-    advise_holder(vault, obstacle, shares_address=address == reward)
-    return result | {"reward": reward_address_of(script)} | ({"wallet": vault} if vault else {})
+    if vault:
+        log(f"The collateral is in a wallet of its own, {vault}, until you run `leave`.")
+        log("BACK UP THAT WALLET NOW: the backup of your usual wallet does not have its keys.")
+    result |= {"reward": reward_address_of(script), "fee": f"{funded['fee']:.8f}"}
+    return result | ({"wallet": vault} if vault else {})
+
+
+def preview(funded: Json, amount: Decimal | int) -> Json:
+    log("Nothing is sent. To send it, leave out --dry-run.")
+    return {"amount": f"{amount:.8f}", "fee": f"{funded['fee']:.8f}"}
+
+
+def continue_attempts(options: argparse.Namespace, network: Network, attempts: list[Sent], payer: Rpc) -> Json | None:
+    """Sends an unmined attempt again, or has `payer` raise its fee. Returns None if a new transaction is to be made,
+    which must share a coin with each of them."""
+    fees = Fees.of(options)
+    for it in (it for it in reversed(attempts) if not it.is_abandoned):
+        what = f"transaction {it.txid} {'ends the registration of' if it.is_leaving else 'has registered'} {it.node}"
+        if options.dry_run or options.psbt:
+            raise Failure(f"{what} already, and {it.describe()}; run this again without --dry-run and --psbt")
+        if is_in_mempool(it.wallet, it.txid):
+            if not fees.may_raise:
+                raise Failure(f"{what} already, and waits for a block; {RAISE_ADVICE}")
+            free = list_free_coins(network, payer, from_strangers=True)
+            return {"transaction": it.txid, "raised_by": raise_fee(network, payer, it.txid, free, fees, it.amount)}
+        if fees.may_raise:
+            give_up(it.wallet, it.txid)
+            continue
+        try:
+            it.wallet.call("sendrawtransaction", it.signed)
+        except Unavailable:
+            raise
+        except RpcFailure as failure:
+            raise Failure(f"{what}, but is not mined, and cannot be sent again: {failure}; {RAISE_ADVICE}") from None
+        log("An earlier command had signed this transaction, and it is now sent again.")
+        return {"transaction": it.txid}
+    return None
 
 
 def check_register_options(options: argparse.Namespace, network: Network, rpc: Rpc) -> None:
@@ -56,10 +115,10 @@ def check_register_options(options: argparse.Namespace, network: Network, rpc: R
     require_signer(rpc, options.psbt)
 
 
-def refuse_if_registered(network: Network, node: Node, collaterals: list[Collateral]) -> None:
-    for it in collaterals:
-        if it.node.address == node.address or (it.node.ip == node.ip and not network.has_rules):
-            raise Failure(f"this wallet has registered {it.node} already; end that with `leave` first")
+def refuse_if_registered(network: Network, node: Node, registered: list[Node]) -> None:
+    for it in registered:
+        if it.address == node.address or (it.ip == node.ip and not network.has_rules):
+            raise Failure(f"this wallet has registered {it} already; end that with `leave` first")
 
 
 def choose_addresses(options: argparse.Namespace, network: Network, rpc: Rpc, use_vault: bool) -> tuple[str, str]:
@@ -77,11 +136,7 @@ def choose_addresses(options: argparse.Namespace, network: Network, rpc: Rpc, us
         return address, options.reward
 
 
-def advise_holder(vault: str | None, obstacle: str | None, shares_address: bool) -> None:
-    if vault:
-        log(f"The collateral is in a wallet of its own, {vault}, until you run `leave`.")
-        log("BACK UP THAT WALLET NOW: the backup of your usual wallet does not have its keys.")
-        return
+def warn_of_shared_wallet(obstacle: str | None, shares_address: bool) -> None:
     if obstacle:
         log(f"The collateral stays in this wallet, because {obstacle}.")
     if shares_address:
@@ -110,23 +165,51 @@ def leave(options: argparse.Namespace, network: Network, rpc: Rpc) -> Json:
     node = Node.parse(network, options.node)
     if options.to is not None:
         script_of(rpc, options.to, "--to")
-    with open_wallets(network, rpc) as wallets:
-        for wallet in wallets:
+
+    def is_meant(other: Node) -> bool:
+        return other.address == node.address if network.has_rules else other == node
+
+    with open_wallets(network, rpc, name=options.vault) as wallets:
+        # The vault comes first, since the other wallet may be large.
+        for wallet in reversed(wallets):
+            unmined = [it for it in find_sent(network, wallet) if it.is_leaving and is_meant(it.node)]
+            if result := continue_attempts(options, network, unmined, wallets[0]):
+                return result
             held = lock_collaterals(network, wallet)
-            ending = [it for it in held if (it.node.address == node.address if network.has_rules else it.node == node)]
-            if not ending:
-                continue
-            require_signer(wallet, options.psbt)
-            address, inputs = options.to or wallets[0].call("getnewaddress"), [it.outpoint for it in ending]
-            funding = {"subtractFeeFromOutputs": [0], "includeWatching": bool(options.psbt), "changeAddress": address}
-            wallet.call("lockunspent", True, inputs)
-            try:
-                funded = fund(wallet, inputs, {address: sum(it.amount for it in ending)}, funding)
-                refuse_to_spend([it for it in held if it not in ending], funded)
-                result = send_or_export(wallet, funded["hex"], options.psbt)
-                if "transaction" in result:
-                    log("Sent. The node's vote may still be needed, so check its page before you switch it off.")
-                return result | {"address": address}
-            finally:
-                relock(network, wallet)
-    raise Failure(f"this wallet has no collateral for {options.node!r}; `lock` lists those that it has")
+            ending = [it for it in held if is_meant(it.node)]
+            # Coins that were sent to the vault later would stay in a closed wallet.
+            strays = list_free_coins(network, wallet) if wallet is not wallets[0] else {}
+            if ending or (strays and not any(is_meant(it.node) for it in lock_collaterals(network, wallets[0]))):
+                coins = {(it.txid, it.vout): it.amount for it in ending} | strays
+                address = options.to or wallets[0].call("getnewaddress")
+                return move_coins(options, network, wallet, (coins, address), held)
+    advice = "; ".join(filter(None, ["`holdings` lists those that it has", advise_on_other_vaults(rpc)]))
+    raise Failure(f"this wallet has no collateral for {options.node!r}; {advice}")
+
+
+def move_coins(
+    options: argparse.Namespace,
+    network: Network,
+    wallet: Rpc,
+    order: tuple[dict[CoinId, Decimal], str],
+    held: list[Collateral],
+) -> Json:
+    """Sends coins to an address, and takes the fee from them. No other collateral is spent."""
+    (coins, address), fees = order, Fees.of(options)
+    require_signer(wallet, options.psbt)
+    funding = {"subtractFeeFromOutputs": [0], "includeWatching": bool(options.psbt), "changeAddress": address}
+    total, inputs = sum(coins.values(), Decimal(0)), [{"txid": txid, "vout": vout} for txid, vout in coins]
+    if ending := [it.outpoint for it in held if (it.txid, it.vout) in coins]:
+        wallet.call("lockunspent", True, ending)
+    try:
+        funded = fund(wallet, inputs, {address: total}, funding | fees.funding_options)
+        refuse_to_spend([it for it in held if (it.txid, it.vout) not in coins], funded)
+        fees.approve(network, funded["fee"], total)
+        if options.dry_run:
+            return preview(funded, total)
+        result = send_or_export(wallet, funded["hex"], options.psbt)
+        if "transaction" in result:
+            log("Sent. The node's vote may still be needed, so check its page before you switch it off.")
+        return result | {"address": address, "fee": f"{funded['fee']:.8f}"}
+    finally:
+        relock(network, wallet)

@@ -56,7 +56,7 @@ def decode_base32(text: str) -> bytes:
 def read_definition(definition: ByteReader) -> Json:
     """Reads a network's definition (docs/protocol/02-networks.md) as far as its ledger rules."""
     file: Json = {"name": definition.take(definition.varint()).decode(), "ledger": {}}
-    definition.varints(5)  # The origin, and the layout of rounds.
+    file |= zip(("origin", "slot_seconds", "slots", "seal_slots", "first_round"), definition.varints(5), strict=True)
     source = definition.varint()
     if source == SOURCE_WITH_COLLATERAL:
         file["ledger"]["collateral"] = definition.varints(2)[-1]

@@ -5,6 +5,7 @@ from decimal import Decimal
 from pathlib import Path
 
 from .blocks import fetch_block
+from .chain_marks import MARKS_SCHEMA, add_marks
 from .coins import require_same_coin
 from .common import Failure, Json, log
 from .network import SAMPLE_BLOCKS, Network
@@ -37,6 +38,7 @@ class Ledger:
             self.db.executescript(SCHEMA)
         elif "reward_scripts" not in tables:
             raise Failure(f"{path} belongs to another program; name a new file")
+        self.db.executescript(MARKS_SCHEMA)
 
     def tip(self) -> tuple[int, str | None]:
         """The height and hash of the newest block."""
@@ -53,6 +55,7 @@ class Ledger:
                 raise Unavailable("the coin's node is not in sync yet")
             self.remove_orphans(chain["blocks"])
             height, tip = self.tip()
+            self.begin_marks(height)
             for next_height in range(height + 1, min(height + BLOCKS_PER_COMMIT, chain["blocks"]) + 1):
                 block = fetch_block(self.rpc, next_height)
                 if tip and block["previousblockhash"] != tip:
@@ -60,6 +63,14 @@ class Ledger:
                 self.add_block(block)
                 tip = block["hash"]
         return bool(self.tip()[0] >= chain["blocks"])
+
+    def begin_marks(self, height: int) -> None:
+        """Release 0.5.0 keeps no marks, so the range begins anew if it has written blocks."""
+        if self.db.execute("SELECT 1 FROM payout_marks_range WHERE last_height != ?", [height]).fetchone():
+            self.db.execute("DELETE FROM payout_marks_range")
+            self.db.execute("DELETE FROM payout_marks WHERE block_height > ?", [height])
+        if not self.db.execute("SELECT 1 FROM payout_marks_range").fetchone():
+            self.db.execute("INSERT INTO payout_marks_range VALUES (? + 1, ?)", [height] * 2)
 
     def remove_orphans(self, node_height: int) -> None:
         """Removes blocks only if the node has others in their place. After a crash it may just have fewer."""
@@ -73,6 +84,9 @@ class Ledger:
             raise Failure(f"the coin's node runs another chain: it has no block of {self.path}; check --rpc")
         if shared < compared:
             self.db.execute("DELETE FROM transactions WHERE block_height > ?", [shared])
+            self.db.execute("DELETE FROM payout_marks WHERE block_height > ?", [shared])
+            shorten = "SET first_height = min(first_height, ? + 1), last_height = min(last_height, ?)"
+            self.db.execute(f"UPDATE payout_marks_range {shorten}", [shared] * 2)
             log(f"blocks {shared + 1} to {height} are orphaned")
         elif node_height < height and height >= self.network.start_height:
             raise Unavailable(f"the coin's node is behind the ledger, and has yet to reach block {height}")
@@ -98,6 +112,8 @@ class Ledger:
                 self.add_registration(block, transaction, registration)
                 log(f"block {block['height']} has a registration of {registration.node}")
         self.add_row(block, "mine")
+        add_marks(self.db, "payout_marks", block)
+        self.db.execute("UPDATE payout_marks_range SET last_height = ?", [block["height"]])
 
     def add_registration(self, block: Json, transaction: Json, registration: Registration) -> None:
         """A faulty registration gets a row too, so that its holder learns why it is refused."""

@@ -3,6 +3,8 @@
 import hashlib
 import os
 from dataclasses import dataclass
+from datetime import datetime
+from decimal import Decimal
 from pathlib import Path
 
 import tomllib
@@ -12,6 +14,7 @@ from .join_line import LINE_PREFIX, read_join_line
 
 # `hypernode network check` measures the time between blocks over this many.
 SAMPLE_BLOCKS = 100
+UNITS = {"bitcoin": "BTC", "litecoin": "LTC", "dogecoin": "DOGE", "dash": "DASH"}
 
 
 @dataclass(frozen=True)
@@ -25,6 +28,9 @@ class Network:
     has_rules: bool = False
     # The value of `hypernode network new --coin`, if it was given.
     coin: str = ""
+    # When round 0 begins, in Unix seconds, and how long a round takes. Both are 0 if they are not known.
+    origin: int = 0
+    round_seconds: int = 0
 
     @staticmethod
     def read(source: str) -> "Network":
@@ -37,7 +43,7 @@ class Network:
             raise Failure(f"--network: {source[:80]!r} is neither a file nor a join line, which begins with hnet1")
         try:
             return Network.from_keys(tomllib.loads(text))
-        except (AttributeError, KeyError, TypeError, ValueError) as error:
+        except (AttributeError, KeyError, RecursionError, TypeError, ValueError) as error:
             if LINE_PREFIX in text.lower():
                 return Network.from_keys(read_join_line(text))
             cause = f"it lacks {error}" if isinstance(error, KeyError) else error
@@ -53,7 +59,17 @@ class Network:
         if collateral < 1 or prefix not in range(256):
             raise ValueError("its collateral or prefix is out of bounds")
         coin = file.get("coin", "").strip().lower()
-        return Network(file["name"], prefix, collateral, max(1, start), "rules" in file, coin)
+        if not file["name"].isprintable() or not coin.isprintable():
+            raise ValueError("its name or coin has characters that cannot be shown")
+        return Network(file["name"], prefix, collateral, max(1, start), "rules" in file, coin, *read_clock(file))
+
+    def start_of(self, round_number: int) -> int:
+        """When a round begins, in Unix seconds. No payout for it can be older."""
+        return self.origin + round_number * self.round_seconds
+
+    def show(self, coins: Decimal | int) -> str:
+        """An amount with its unit, since wallets may count in thousandths."""
+        return f"{Decimal(coins).normalize():f} {UNITS.get(self.coin, 'coins')}"
 
     @property
     def tag(self) -> bytes:
@@ -64,3 +80,13 @@ class Network:
         """All that decides the rows of a ledger. Ledger files store this text, so it must not change."""
         rules = f"prefix={self.prefix}, collateral={self.collateral}, start_height={self.start_height}"
         return f"Network(name={self.name!r}, {rules})" + (" with [rules]" if self.has_rules else "")
+
+
+def read_clock(file: Json) -> tuple[int, int]:
+    """The origin and the length of a round. They only save work, so a form that we do not know is no error."""
+    try:
+        text = str(file["origin"])
+        origin = int(text) if text.isdigit() else int(datetime.fromisoformat(text).timestamp())
+        return origin, int(file["slot_seconds"]) * (int(file["slots"]) + int(file["seal_slots"]))
+    except (KeyError, TypeError, ValueError):
+        return 0, 0

@@ -2,8 +2,10 @@
 
 import csv
 import hashlib
+import json
 import re
 import struct
+from collections import defaultdict
 from dataclasses import dataclass
 from decimal import Decimal
 from pathlib import Path
@@ -17,6 +19,9 @@ MARK_PREFIX = b"HNPY"
 # Nodes relay transactions of up to 100 kB. These outputs take at most 43 kB, which leaves room for the inputs.
 # Marks on the chain refer to parts of this size, so it must never change.
 OUTPUTS_PER_PART = 1000
+PUBLISHED_BYTES_MAX = 16 << 20
+# A file with this extension beside a payout is the maintainer's word that it was paid without this program.
+BY_HAND_EXTENSION = ".paid-by-hand"
 
 
 @dataclass(frozen=True)
@@ -42,6 +47,10 @@ class Period:
     @property
     def file_name(self) -> str:
         return f"payout-{self.network}-{self.first}-{self.last}.csv"
+
+    @property
+    def length(self) -> int:
+        return self.last - self.first + 1
 
     def precedes(self, other: "Period") -> bool:
         return self.network == other.network and self.last < other.first
@@ -91,6 +100,8 @@ class Payment:
     address: str
     script: str
     coins: Decimal
+    # The amount of the file, if `coins` is rounded up.
+    owed: Decimal | None = None
 
 
 @dataclass(frozen=True)
@@ -120,7 +131,7 @@ def split_payout(period: Period, owed: list[Payment], at_least: Decimal) -> list
     # The smallest amounts come first, so that the wallet refuses dust before any part is sent.
     owed = sorted(owed, key=lambda it: (it.coins, it.script))
     digest = hashlib.sha256("".join(f"{it.script},{it.coins:.8f}\n" for it in owed).encode()).digest()[:8]
-    payments = [Payment(it.address, it.script, max(it.coins, at_least)) for it in owed]
+    payments = [Payment(it.address, it.script, max(it.coins, at_least), it.coins) for it in owed]
     groups = [payments[start : start + OUTPUTS_PER_PART] for start in range(0, len(payments), OUTPUTS_PER_PART)]
     return [Part(Mark(period, digest, number, len(groups)), group) for number, group in enumerate(groups)]
 
@@ -130,14 +141,66 @@ def read_payout(path: Path) -> dict[str, Decimal]:
     amounts: dict[str, Decimal] = {}
     lines = re.sub("[;\t]", ",", read_text(path)).splitlines()
     for number, row in enumerate(csv.reader(lines, skipinitialspace=True), 1):
-        line = ",".join(cell.strip().lower() for cell in row).strip(",")
-        if line in ("", "reward_address,amount"):
+        line = ",".join(cell.strip() for cell in row).strip(",")
+        if line.lower() in ("", "reward_address,amount"):
             continue
-        found = re.fullmatch(r"([0-9a-f]{56}),(\d+(?:\.\d{1,8})?)", line)
-        if not found or found[1] in amounts:
+        found = re.fullmatch(r"(?:([0-9a-fA-F]{56})|(Bis1\w{20,52})),(\d+(?:\.\d{1,8})?)", line, re.ASCII)
+        if not found or (address := found[2] or found[1].lower()) in amounts:
             expected = "a new reward address, a comma and an amount such as 12.5"
             raise Failure(f"{path}, line {number}: expected {expected}, not {line[:80]!r}; use the file as written")
-        amounts[found[1]] = Decimal(found[2])
+        amounts[address] = Decimal(found[3])
     if not amounts:
         raise Failure(f"{path} has no amounts; use the .csv file of `hypernode rewards --payout`")
     return amounts
+
+
+@dataclass(frozen=True)
+class PayoutFile:
+    """A .csv file of `hypernode rewards --payout`."""
+
+    path: Path
+    period: Period
+
+    @staticmethod
+    def at(path: Path) -> "PayoutFile":
+        period = Period.parse(path.name)
+        if not period:
+            raise Failure("the file must keep its name, payout-ID-FROM-TO.csv, which says what rounds it pays")
+        return PayoutFile(path, period)
+
+    @staticmethod
+    def find_all(directory: Path) -> list["PayoutFile"]:
+        """One file for each period in a directory and its folders, the oldest period first."""
+        files = {it: PayoutFile(path, it) for path in directory.rglob("*.csv") if (it := Period.parse(path.name))}
+        return sorted(files.values(), key=lambda it: (it.period.last, it.period.first))
+
+    @staticmethod
+    def find_beside(file: "PayoutFile") -> list["PayoutFile"]:
+        return [PayoutFile(path, it) for path in file.path.parent.glob("*.csv") if (it := Period.parse(path.name))]
+
+    def beside(self, extension: str) -> Path:
+        """Another file of this payout. The .csv may be a renamed copy."""
+        same_name = self.path.with_suffix(extension)
+        return same_name if same_name.exists() else self.path.with_name(self.period.file_name).with_suffix(extension)
+
+    @property
+    def is_paid_by_hand(self) -> bool:
+        return self.beside(BY_HAND_EXTENSION).exists()
+
+    def read(self, *, is_edited: bool = False) -> dict[str, Decimal]:
+        """Fails if the amounts are not the published ones, since these rounds can be paid only once."""
+        amounts, published = read_payout(self.path), self.beside(".json")
+        if is_edited or not published.exists():
+            return amounts
+        sums: dict[str, Decimal] = defaultdict(Decimal)
+        advice = "copy both files again; if you have changed the amounts on purpose, add --edited"
+        try:
+            for reward in json.loads(read_text(published, PUBLISHED_BYTES_MAX))["rewards"]:
+                if coins := Decimal(reward["amount"]):
+                    sums[reward["reward_address"]] += coins
+        except (ArithmeticError, KeyError, RecursionError, TypeError, ValueError):
+            raise Failure(f"{published} is damaged, so the amounts cannot be checked; {advice}") from None
+        if sums != amounts:
+            ours, theirs = (f"{sum(it.values()):f} coins for {len(it)}" for it in (amounts, sums))
+            raise Failure(f"{self.path} has {ours} addresses, and differs from {published} with {theirs}; {advice}")
+        return amounts

@@ -3,18 +3,18 @@
 import math
 from collections import defaultdict
 from dataclasses import dataclass, replace
+from decimal import Decimal
 from functools import cached_property
 
+from .chain_marks import Sighting
 from .common import Json
 from .payout import Mark, Part, Period
 from .payout_store import PayoutStore
 from .rpc import Rpc
+from .wallet import CoinId, coins_spent_by, is_sent
 
 # An attempt has failed for good once a transaction that conflicts with it has this many confirmations.
 CONFLICT_DEPTH = 6
-
-# The transaction that made a coin, and the number of its output.
-CoinId = tuple[str, int]
 
 
 @dataclass(frozen=True)
@@ -27,27 +27,32 @@ class Attempt:
     is_abandoned: bool = False
 
 
-def coins_spent_by(transaction: Json) -> set[CoinId]:
-    # Litecoin's confidential inputs name no transaction.
-    return {(spent["txid"], spent["vout"]) for spent in transaction["vin"] if "txid" in spent}
-
-
 class PayoutHistory:
-    """What the wallet and the store know at one moment."""
+    """What the wallet and the store know at one moment.
 
-    def __init__(self, rpc: Rpc, store: PayoutStore) -> None:
+    A wallet that has paid for years has millions of entries. So the history may begin at the block `since`. The store
+    is then read only for the periods `after` one that is settled.
+    """
+
+    def __init__(self, rpc: Rpc, store: PayoutStore, since: str | None = None, after: Period | None = None) -> None:
         self.rpc = rpc
-        entries = sorted(rpc.call("listsinceblock")["transactions"], key=lambda entry: entry["time"])
+        listed = rpc.call("listsinceblock", *([since] if since else []))
+        entries = sorted(listed["transactions"], key=lambda entry: entry["time"])
         # A negative number counts the confirmations of a conflicting transaction.
         self.confirmations: dict[str, int] = {entry["txid"]: entry["confirmations"] for entry in entries}
         # The outputs of each transaction that spends this wallet's coins. Anybody can write a mark into the others.
         self.sent: dict[str, list[Json]] = defaultdict(list)
-        for entry in entries:
-            # Dash says "coinjoin" if the coins were mixed.
-            if entry["category"] in ("send", "coinjoin"):
-                self.sent[entry["txid"]].append(entry)
-        self.attempts = {txid: Attempt(txid, mark, signed) for txid, mark, signed in store.read()}
+        for entry in filter(is_sent, entries):
+            self.sent[entry["txid"]].append(entry)
+        stored = store.read(lambda mark: not after or after.last < mark.period.last)
+        self.attempts = {txid: Attempt(txid, mark, signed) for txid, mark, signed in stored}
         self.attempts |= {txid: attempt for txid in self.sent if (attempt := self.read_attempt(txid))}
+
+    def learn(self, sightings: list[Sighting]) -> None:
+        """Takes note of the stored attempts that are mined, although this wallet does not know them."""
+        for it in sightings:
+            if it.txid in self.attempts:
+                self.confirmations.setdefault(it.txid, it.confirmations)
 
     def read_attempt(self, txid: str) -> Attempt | None:
         outputs = self.sent[txid]
@@ -83,9 +88,7 @@ class PayoutHistory:
         if any(self.confirmations.get(txid, 0) <= -CONFLICT_DEPTH for txid in itself_and_parents):
             return True
         # The wallet reports no conflicts for a transaction that it has never seen.
-        if all(self.rpc.call("gettxout", *coin) for coin in inputs):
-            return False
-        return bool(inputs & self.coins_spent_for_good)
+        return not self.is_spendable(attempt) and bool(inputs & self.coins_spent_for_good)
 
     def find_rivals(self, mark: Mark) -> list[Attempt]:
         """The attempts that must not be mined together with a new transaction that has this mark."""
@@ -95,12 +98,16 @@ class PayoutHistory:
         return next(filter(self.is_accepted, self.find_rivals(mark)), None)
 
     def find_unfinished_periods(self) -> list[Period]:
-        """The payouts that were begun, and have a part without an accepted transaction."""
-        marks = (replace(it.mark, part=part) for it in self.attempts.values() for part in range(it.mark.part_count))
+        """The payouts that this wallet has begun, and that have a part without an accepted transaction."""
+        begun = (it for it in self.attempts.values() if it.txid in self.confirmations or self.is_spendable(it))
+        marks = (replace(it.mark, part=part) for it in begun for part in range(it.mark.part_count))
         return list(dict.fromkeys(mark.period for mark in marks if not self.find_accepted(mark)))
 
+    def is_spendable(self, attempt: Attempt) -> bool:
+        return all(self.rpc.call("gettxout", *coin) for coin in self.inputs_of(attempt.signed))
+
     def find_unmarked_twin(self, part: Part) -> str | None:
-        """A transaction that made exactly these payments, and does not say for which rounds.
+        """A transaction that does not say for which rounds it is, if such ones have made most of these payments.
 
         It may have been sent by hand, or by release 0.4.0, whose comment Dash ignores and a restored wallet has lost.
         Rounds are paid in order, so a transaction that is older than a payout of earlier rounds is no suspect.
@@ -108,8 +115,8 @@ class PayoutHistory:
         earlier = [it for it in self.attempts.values() if it.mark.period.precedes(part.mark.period)]
         depth = min((self.confirmations.get(it.txid, 0) for it in earlier if self.is_accepted(it)), default=math.inf)
         payments = {(payment.address, payment.coins) for payment in part.payments}
+        twins: dict[tuple[str, Decimal], str] = {}
         for txid, outputs in self.sent.items():
-            is_unexplained = txid not in self.attempts and 0 <= self.confirmations[txid] <= depth
-            if is_unexplained and payments <= {(output.get("address"), -output["amount"]) for output in outputs}:
-                return txid
-        return None
+            if txid not in self.attempts and 0 <= self.confirmations[txid] <= depth:
+                twins |= dict.fromkeys(payments & {(it.get("address"), -it["amount"]) for it in outputs}, txid)
+        return next(iter(twins.values())) if 2 * len(twins) > len(payments) else None

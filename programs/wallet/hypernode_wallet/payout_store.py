@@ -2,7 +2,7 @@
 
 import os
 import sqlite3
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 
@@ -23,18 +23,26 @@ class PayoutStore:
         """Returns once the transaction is on the disk."""
         self.db.execute("INSERT OR IGNORE INTO signed_payouts VALUES (?, ?, ?)", [txid, mark.encode(), signed])
 
-    def read(self) -> list[tuple[str, Mark, str]]:
-        """The id, mark and hex of each transaction, oldest first."""
-        rows = self.db.execute("SELECT txid, mark, signed FROM signed_payouts ORDER BY rowid")
-        return [(txid, Mark.decode(mark), signed) for txid, mark, signed in rows]
+    def read(self, is_wanted: Callable[[Mark], bool] = lambda _: True) -> list[tuple[str, Mark, str]]:
+        """The id, mark and hex of each wanted transaction, oldest first."""
+        rows = self.db.execute("SELECT txid, mark FROM signed_payouts ORDER BY rowid")
+        wanted = [(txid, mark) for txid, data in rows if is_wanted(mark := Mark.decode(data))]
+        return [(txid, mark, self.find(txid) or "") for txid, mark in wanted]
+
+    def find(self, txid: str) -> str | None:
+        row = self.db.execute("SELECT signed FROM signed_payouts WHERE txid = ?", [txid]).fetchone()
+        return str(row[0]) if row else None
 
 
 def default_store_path(rpc: Rpc) -> Path:
     """There is one store for each user and chain, so it is found wherever the payout file is, and from any wallet."""
-    directory = os.environ.get("XDG_STATE_HOME") or os.environ.get("LOCALAPPDATA") or "~/.local/state"
     # Block 0 would not do: all chains in regtest mode share it.
-    chain = rpc.call("getblockhash", 1)[-16:]
-    return Path(os.path.expanduser(directory), "hypernode", f"payouts-{chain}.db")
+    return store_path_for(rpc.call("getblockhash", 1)[-16:])
+
+
+def store_path_for(name: str) -> Path:
+    directory = os.environ.get("XDG_STATE_HOME") or os.environ.get("LOCALAPPDATA") or "~/.local/state"
+    return Path(os.path.expanduser(directory), "hypernode", f"payouts-{name}.db")
 
 
 @contextmanager

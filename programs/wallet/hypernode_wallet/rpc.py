@@ -4,6 +4,7 @@ import base64
 import http.client
 import json
 import re
+from collections import defaultdict
 from decimal import Decimal
 from http import HTTPStatus
 from pathlib import Path
@@ -24,6 +25,11 @@ RPC_ADVICE = {
     "wallet passphrase": "unlock the wallet with `walletpassphrase PASSPHRASE 60` in its console, and try again",
     "method not found": "if this is a wallet's call, see whether the node has a wallet",
     "no available keys": "name an address with --to",
+    "addresses available": "name an address with --to",
+    "scriptpubkey": "the node relays no OP_RETURN of this size; set datacarriersize=83 in its .conf, and restart it",
+    "transaction too large": "merge the wallet's small coins by sending some of them to yourself, and try again",
+    "tx-size": "merge the wallet's small coins by sending some of them to yourself, and try again",
+    "fee estimation failed": "name a fee with --fee-rate",
     "change-address key": "name an address for the change with --change",
     "needs a change address": "name an address for the change with --change",
 }
@@ -58,9 +64,10 @@ class Rpc:
     def read_login(self) -> str:
         """The node writes a new cookie at each start, or none if its configuration has a password."""
         text = read_text(self.cookie)
-        settings = parse_rpc_settings(text)
-        if "password" in settings:
-            return f"{settings.get('user', '')}:{settings['password']}"
+        # A file that was named may be that of a test chain, with the login only in that chain's section.
+        for settings in parse_conf(text), parse_conf(re.sub(r"(?m)^[ \t]*\[.*", "", text)):
+            if "rpcpassword" in settings:
+                return f"{settings.get('rpcuser', '')}:{settings['rpcpassword']}"
         return text.strip()
 
     def call(self, method: str, *params: object, timeout: float | None = 120) -> Any:
@@ -116,10 +123,19 @@ class Rpc:
             connection.close()
 
 
-def parse_rpc_settings(text: str) -> dict[str, str]:
-    """The values of `rpcuser`, `rpcpassword` and `rpcport` in a .conf file, without the `rpc`."""
-    lines = re.findall(r"(?m)^[ \t]*rpc(user|password|port)[ \t]*=(.*)", text)
-    return {key: re.sub(r"\s#.*", "", value).strip() for key, value in lines}
+def parse_conf(text: str) -> dict[str, str]:
+    """The settings of a .conf file for the chain that it selects. As for the coin's node, the first value of a key
+    counts, and one in the chain's section outranks the others."""
+    sections: dict[str, dict[str, str]] = defaultdict(dict)
+    section = ""
+    for line in (re.sub(r"(^|\s)#.*", "", it).strip() for it in text.splitlines()):
+        if found := re.fullmatch(r"\[(.*)\]", line):
+            section = found[1]
+        elif found := re.fullmatch(r"(?:(\w+)\.)?(\w+)\s*=\s*(.*)", line):
+            sections[found[1] or section].setdefault(found[2], found[3])
+    flags = {"testnet": "test", "regtest": "regtest", "signet": "signet", "testnet4": "testnet4"}
+    chain = next((name for flag, name in flags.items() if sections[""].get(flag) == "1"), "main")
+    return sections[""] | sections[sections[""].get("chain", chain)]
 
 
 def explain_http_failure(status: int, body: bytes) -> RpcFailure:

@@ -1,11 +1,36 @@
 """A wallet's addresses, coins and signatures, by calls that Bitcoin, Litecoin, Dogecoin and Dash all understand."""
 
+import base64
 from decimal import Decimal
 from pathlib import Path
 
 from .common import Failure, Json, log
 from .registration import PAYABLE_SCRIPT
-from .rpc import Rpc
+from .rpc import RPC_INVALID_ADDRESS_OR_KEY, Rpc, RpcFailure
+
+# The transaction that made a coin, and the number of its output.
+CoinId = tuple[str, int]
+
+
+def coins_spent_by(transaction: Json) -> set[CoinId]:
+    # Litecoin's confidential inputs name no transaction.
+    return {(spent["txid"], spent["vout"]) for spent in transaction["vin"] if "txid" in spent}
+
+
+def find_transaction(rpc: Rpc, txid: str) -> Json | None:
+    """What the wallet knows of a transaction, if anything."""
+    try:
+        return dict(rpc.call("gettransaction", txid))
+    except RpcFailure as failure:
+        if failure.code == RPC_INVALID_ADDRESS_OR_KEY:
+            return None
+        raise
+
+
+def is_sent(entry: Json) -> bool:
+    """Whether an entry of the wallet's history is an output of a transaction that spends the wallet's coins."""
+    # Dash says "coinjoin" if the coins were mixed.
+    return entry["category"] in ("send", "coinjoin")
 
 
 def address_of(rpc: Rpc, script: str) -> str | None:
@@ -79,6 +104,13 @@ def require_signer(rpc: Rpc, psbt_file: Path | None) -> None:
 def send_or_export(rpc: Rpc, unsigned: str, psbt_file: Path | None) -> Json:
     if not psbt_file:
         return {"transaction": rpc.call("sendrawtransaction", sign(rpc, unsigned))}
-    psbt_file.write_text(make_psbt(rpc, unsigned))
+    psbt, binary_file = make_psbt(rpc, unsigned), binary_psbt_path(psbt_file)
+    psbt_file.write_text(psbt)
+    binary_file.write_bytes(base64.b64decode(psbt))
     log(f"Nothing is sent yet. Sign {psbt_file} with the wallet that has the keys, and broadcast the result.")
-    return {"psbt": str(psbt_file)}
+    log(f"A desktop wallet opens {binary_file}, which has the same content.")
+    return {"psbt": str(psbt_file), "psbt_binary": str(binary_file)}
+
+
+def binary_psbt_path(psbt_file: Path) -> Path:
+    return psbt_file.with_name(f"{psbt_file.stem}-binary.psbt")

@@ -17,10 +17,12 @@ class Registering(unittest.TestCase):
         neighbour = Node(NEW_FORM.prefix, bytes(20), Node.parse(NEW_FORM, NODE).endpoint)
         earlier = transaction(40, encode_payload(NEW_FORM, neighbour, 1, SCRIPT), 25)
         self.node, self.sent, self.change, self.spends = FakeNode(), [], 14, [0]
+        self.fee = 0.01
         self.said = self.enterContext(redirect_stderr(io.StringIO()))
         self.node.methods = {
             "getwalletinfo": dict,
             "listlockunspent": list,
+            "listsinceblock": lambda: {"transactions": []},
             "lockunspent": lambda *_: True,
             "listunspent": lambda _: [{"txid": TXID, "vout": 0, "amount": 40}, {"txid": TXID, "vout": 2, "amount": 25}],
             "gettransaction": lambda *_: {"hex": earlier},
@@ -33,14 +35,16 @@ class Registering(unittest.TestCase):
             },
             "createrawtransaction": lambda _, outputs: outputs["data"],
             "fundrawtransaction": lambda data, _: {
-                "hex": transaction(bytes.fromhex(data), self.change, 25, spends=self.spends)
+                "hex": transaction(bytes.fromhex(data), self.change, 25, spends=self.spends),
+                "fee": self.fee,
             },
             "signrawtransaction": lambda it: {"hex": it, "complete": True},
             "sendrawtransaction": lambda it: self.sent.append(it) or "sent",
         }
 
-    def register(self, reward="other"):
+    def register(self, reward="other", **more):
         options = Namespace(node=NODE, weight=1, reward=reward, to=None, change=None, psbt=None)
+        vars(options).update({"dry_run": False, "fee_rate": None, "max_fee": None, "raise_fee": False} | more)
         return register(options, NEW_FORM, self.node)
 
     def assert_refused(self, cause, **options):
@@ -72,3 +76,11 @@ class Registering(unittest.TestCase):
     def test_change_that_equals_the_collateral_is_refused(self):
         self.change = 25
         self.assert_refused("from the change")
+
+    def test_dry_run_shows_the_fee_and_sends_nothing(self):
+        self.assertEqual((self.register(dry_run=True)["fee"], self.sent), ("0.01000000", []))
+
+    def test_high_fee_needs_the_users_word(self):
+        self.fee = 6
+        self.assert_refused("the fee would be 6 coins, which is 24.0 % of the amount")
+        self.assertEqual(self.register(max_fee=6)["fee"], "6.00000000")

@@ -30,7 +30,8 @@ class JoinLine(unittest.TestCase):
     def test_line_is_found_in_a_message(self):
         quoted = "\r\n> ".join(textwrap.wrap(LINE, 60))
         for text in LINE, LINE.upper(), f"It begins with hnet1:\n> {quoted}\nBye", f'"{LINE}", again: {LINE}':
-            self.assertEqual(Network.read(text), replace(NEW_FORM, coin="111,58,rltc"))
+            expected = replace(NEW_FORM, coin="111,58,rltc", origin=1798957524, round_seconds=3600)
+            self.assertEqual(Network.read(text), expected)
 
     def test_bad_line_is_refused_with_the_cause(self):
         two, typo = LINE + (SAMPLE / "line.txt").read_text(), LINE.replace("qq", "qp", 1)

@@ -7,10 +7,11 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
+from hypernode_wallet.books import require_whole_history
 from hypernode_wallet.common import Failure, Json
-from hypernode_wallet.pay import require_whole_history
+from hypernode_wallet.fees import Fees
 from hypernode_wallet.payout import Mark, Part, Payment, Period, read_payout, split_payout
-from hypernode_wallet.payout_funding import choose_coins, sign_part
+from hypernode_wallet.payout_funding import choose_coins, fund_part
 from hypernode_wallet.payout_history import PayoutHistory
 from hypernode_wallet.payout_store import open_store
 from hypernode_wallet.rpc import Rpc
@@ -132,7 +133,7 @@ class Funding(unittest.TestCase):
 
     def test_wallet_that_has_missed_a_spending_signs_nothing(self) -> None:
         with self.assertRaisesRegex(Failure, "rescan"):
-            sign_part(FixedAnswers(gettxout=None), Part(MARK, []), {("parent", 0): Decimal(1)}, set())
+            fund_part(FixedAnswers(gettxout=None), Part(MARK, []), {("parent", 0): Decimal(1)}, set(), Fees())
 
     def test_transaction_that_has_lost_its_mark_is_not_signed(self) -> None:
         rpc = FixedAnswers(
@@ -142,4 +143,4 @@ class Funding(unittest.TestCase):
             decoderawtransaction=MARKED | {"vout": []},
         )
         with self.assertRaisesRegex(Failure, "has changed"):
-            sign_part(rpc, Part(MARK, []), {("parent", 0): Decimal(1)}, set())
+            fund_part(rpc, Part(MARK, []), {("parent", 0): Decimal(1)}, set(), Fees())

@@ -6,17 +6,16 @@ import shutil
 import sqlite3
 import tempfile
 import unittest
-from argparse import Namespace
+from argparse import ArgumentParser
 from contextlib import closing
-from decimal import Decimal
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
 from hypernode_wallet.common import Failure, Json
 from hypernode_wallet.ledger import Ledger
+from hypernode_wallet.maintainer import add_pay_options, pay
 from hypernode_wallet.network import Network
-from hypernode_wallet.pay import pay
 from hypernode_wallet.payout import Mark
 from hypernode_wallet.registration import Node, encode_payload, output_script, reward_address_of
 from samples import FakeNode
@@ -50,7 +49,7 @@ class RecordedNode(FakeNode):
             "getwalletinfo": dict,
             "listunspent": lambda *_: [],
             "listlockunspent": list,
-            "listsinceblock": lambda: {"transactions": []},
+            "listsinceblock": lambda *_: {"transactions": []},
         }
 
 
@@ -64,9 +63,10 @@ class Released(unittest.TestCase):
 
     def pay_again(self) -> Json:
         [file] = self.directory.glob("payout-*.csv")
-        options = Namespace(file=file, ledger=self.directory / "ledger.db", send=True, store=None)
-        options.at_least, options.not_paid_before = Decimal(0), False
-        return pay(options, self.network, self.node)
+        add_pay_options(parser := ArgumentParser())
+        options = parser.parse_args([str(file), "--ledger", str(self.directory / "ledger.db"), "--send"])
+        with patch("hypernode_wallet.maintainer.connect", return_value=self.node):
+            return pay(options, self.network)
 
     def find_payout(self) -> Json:
         [payout] = filter(Mark.find, self.node.transactions.values())
@@ -103,7 +103,7 @@ class Released(unittest.TestCase):
         shutil.rmtree(self.directory / "state")
         txid = self.find_payout()["txid"]
         entry = {"txid": txid, "category": "send", "amount": 0, "confirmations": 2, "time": 0}
-        self.node.methods["listsinceblock"] = lambda: {"transactions": [entry]}
+        self.node.methods["listsinceblock"] = lambda *_: {"transactions": [entry]}
         self.assertRaisesRegex(Failure, f"rounds 10 to 19 are paid already, in transaction {txid}", self.pay_again)
 
     def test_transaction_in_the_store_is_sent_again_if_the_wallet_has_lost_it(self) -> None:

@@ -18,6 +18,7 @@ use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::text::output::Output;
 use crate::documents::{HeadersDocument, StatusDocument};
+use crate::shell::disk::run_mark::RunMarkFile;
 use crate::shell::disk::tokens::TokenFile;
 use crate::shell::http::api::SOCKET_PATH_MAX;
 use crate::shell::http::client::{self, Answer, ClientError, RemoteNode};
@@ -218,7 +219,10 @@ impl ApiClient {
                 "not_running",
                 format!("no node is running at {}", self.socket.display()),
             )
-            .action("start one with `hypernode run`, or name another with --config or --api"),
+            .action(match RunMarkFile::beside(&self.socket).read().trouble {
+                Some(_) => "it cannot start: its log says why, and its page offers the repair",
+                None => "start one with `hypernode run`, or name another with --config or --api",
+            }),
             ClientError::Permission => Failure::new(Exit::Permission, "permission", message)
                 .with_cause(error)
                 .action("run it as the user of the node, or as a member of its group"),

@@ -8,11 +8,11 @@
 //! In the CSV, `reward_address` is empty without a PoW ledger, for a founder that was not
 //! registered, and for a `Bis1` address on a node that has not read the ledger.
 
-use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_core::internal::registry::ledger::nodes_without_collateral;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::name::{Name, title};
@@ -26,11 +26,15 @@ use crate::base::input::period;
 use crate::base::text::output::{Output, escape_path, print_stderr, shorten_address};
 use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
-use crate::documents::{FigureDocument, FiguresDocument, PeriodDocument};
+use crate::documents::payout::split_proportionally;
+use crate::documents::{
+    FigureDocument, FiguresDocument, LedgerDocument, MasternodeDocument, PeriodDocument,
+};
 use crate::shell::host::clock::SystemClock;
 use crate::units::number::{format_count, parse_unsigned};
 use payout::PayoutDirectory;
 
+mod announce;
 mod paid;
 mod payout;
 
@@ -39,6 +43,8 @@ const DECIMALS: usize = 8;
 /// The default amount is 100, so that the shares read as percentages.
 const DEFAULT_AMOUNT: u64 = 100 * 10_u64.pow(8);
 const DAY_SECONDS: u64 = 86_400;
+/// While the list of members is not stuck, a seller is out of it after this many rounds.
+const USUAL_LEAVING_ROUNDS: u64 = 3;
 
 const PRUNED_WARNING: &str = "this time is pruned, so whole days are counted: a node that keeps all blocks may get other amounts";
 
@@ -60,6 +66,10 @@ pub(crate) struct Rewards {
     #[argh(option, from_str_fn(parse_amount))]
     pub amount: Option<u64>,
 
+    /// in place of --amount: what is shared for each round that has blocks
+    #[argh(option, from_str_fn(parse_amount))]
+    pub per_round: Option<u64>,
+
     /// write the next payout file into this directory, with one sum for each reward address
     #[argh(option)]
     pub payout: Option<PathBuf>,
@@ -67,6 +77,22 @@ pub(crate) struct Rewards {
     /// print lines with commas, for spreadsheets and programs that pay
     #[argh(switch)]
     pub csv: bool,
+
+    /// on a reader: tell all holders that the payout of this .json file is mined
+    #[argh(option)]
+    pub announce: Option<PathBuf>,
+
+    /// for --announce: the id of a transaction that has paid it; may be repeated
+    #[argh(option)]
+    pub transaction: Vec<String>,
+
+    /// for --announce: the amount to which smaller ones were rounded up
+    #[argh(option, from_str_fn(parse_amount))]
+    pub at_least: Option<u64>,
+
+    /// for --announce: a reward address that has got nothing, or another amount; may be repeated
+    #[argh(option)]
+    pub except: Vec<String>,
 }
 
 /// One end of a period. A round belongs to the day on which it begins. Times are Unix seconds.
@@ -84,6 +110,9 @@ struct Answer {
     to: Round,
     amount: String,
     rewards: Vec<Reward>,
+    /// The payees of a payout whose collateral was spent some rounds before its end.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    sold: Vec<String>,
     /// The payout file, if one was written.
     #[serde(skip_serializing_if = "Option::is_none")]
     file: Option<PathBuf>,
@@ -106,6 +135,10 @@ impl Rewards {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         self.check_options(global)?;
         let api = global.client()?;
+        if let Some(file) = &self.announce {
+            return announce::run(&self, file, &api, global.json, out);
+        }
+        let is_percent = self.amount.or(self.per_round).is_none();
         let open = |path| PayoutDirectory::open(path, self.from.is_some());
         let payouts = self.payout.as_deref().map(open).transpose()?;
         payouts.iter().for_each(PayoutDirectory::warn_of_missing_files);
@@ -123,10 +156,20 @@ impl Rewards {
         if from > to || is_quiet && rounds == 0 {
             return Err(empty_period_failure(from > to, is_quiet));
         }
-        let (network_id, amount) = (period.network_id, self.amount.unwrap_or(DEFAULT_AMOUNT));
+        let amount = self.per_round.map_or(self.amount, |it| Some(it.saturating_mul(rounds)));
+        let (network_id, amount) = (period.network_id, amount.unwrap_or(DEFAULT_AMOUNT));
         let coin_addresses = period.coin_addresses.take();
-        let rewards = share(amount, period.into_payees())?;
-        let mut answer = Answer { from, to, amount: format_amount(amount), rewards, file: None };
+        let sold =
+            payouts.as_ref().and_then(|_| find_sold(&period.figures, &api)).unwrap_or_default();
+        if !sold.is_empty() {
+            print_stderr(format_args!(
+                "warning: these payees have spent their collateral, and stayed members while the list of members was stuck: {}",
+                sold.join(", ")
+            ));
+        }
+        let rewards = share(amount, period)?;
+        let amount = format_amount(amount);
+        let mut answer = Answer { from, to, amount, rewards, sold, file: None };
         answer.file = payouts.map(|it| it.write(network_id, &answer)).transpose()?;
         if global.json {
             out.json("rewards", &answer)?;
@@ -135,25 +178,24 @@ impl Rewards {
         } else {
             let period = format_rounds(from, to);
             let counted = format_count(rounds, if is_quiet { "beat" } else { "round" });
-            let what = match self.amount {
-                Some(_) => format!("{} shared", answer.amount),
-                None => "Shares of the rewards".to_owned(),
+            let what = match is_percent {
+                false => format!("{} shared", answer.amount),
+                true => "Shares of the rewards".to_owned(),
             };
             out.line(format_args!(
                 "{what} for {period} ({counted} with blocks)\n\n{}",
-                render_table(
-                    &answer.rewards,
-                    coin_addresses.as_ref(),
-                    out.columns(),
-                    self.amount.is_none()
-                )
+                render_table(&answer.rewards, coin_addresses.as_ref(), out.columns(), is_percent)
             ))?;
-            if let Some(own) = status.filter(|_| self.amount.is_none()) {
+            if let Some(own) = status.filter(|_| is_percent) {
                 out.line(format_args!("\n{}", describe_own_share(&answer.rewards, &own.address)))?;
+                let holder = api.fetch_json::<MasternodeDocument>("/v1/masternode").ok();
+                holder
+                    .and_then(|it| it.shares.last_payout)
+                    .map_or(Ok(()), |it| out.line(it.message))?;
             }
             if let Some(file) = &answer.file {
                 let (csv, json) = (escape_path(file), escape_path(&file.with_extension("json")));
-                out.line(format_args!("\nWrote {csv}. Pay it with the coin's wallet, or on Bitcoin's relatives with `hypernode-wallet pay`."))?;
+                out.line(format_args!("\nWrote {csv}. Pay it with `hypernode-wallet pay`."))?;
                 out.line(format_args!("Wrote {json}. Publish it, so that holders can check it."))?;
             }
         }
@@ -169,7 +211,27 @@ impl Rewards {
         let mistakes = [
             (is_reversed, "--from is after --to"),
             (self.csv && global.json, "--csv and --json exclude each other"),
-            (self.payout.is_some() && self.amount.is_none(), "--payout needs the --amount to pay"),
+            (
+                self.payout.is_some() && self.amount.or(self.per_round).is_none(),
+                "--payout needs the --amount to pay",
+            ),
+            (
+                self.amount.and(self.per_round).is_some(),
+                "--amount and --per-round exclude each other",
+            ),
+            (
+                self.announce.is_some() && self.transaction.is_empty(),
+                "--announce needs the --transaction",
+            ),
+            (
+                self.announce.is_some() && self.payout.is_some(),
+                "--announce and --payout exclude each other",
+            ),
+            (
+                self.announce.is_none()
+                    && (self.at_least.is_some() || self.transaction.len() + self.except.len() > 0),
+                "--transaction, --at-least and --except need --announce",
+            ),
             (
                 self.to.is_some() && self.from.is_none() && self.payout.is_none(),
                 "--to needs --from",
@@ -197,7 +259,7 @@ impl Rewards {
         };
         // Whoever only looks gets the sealed part of a day. A program that pays by days must not,
         // because it would never pay the rest.
-        let only_looks = self.amount.is_none() && !self.csv;
+        let only_looks = self.amount.or(self.per_round).is_none() && !self.csv;
         let last = match self.to {
             Some(PeriodBound::Round(round)) => format!("&to={round}"),
             Some(PeriodBound::Time(_, until)) if until <= now || !only_looks => {
@@ -235,8 +297,20 @@ fn check_exact(period: &PeriodDocument, api: &ApiClient) -> Result<(), Failure> 
     Ok(())
 }
 
+/// The members at the end of a period whose collateral the ledger had shown as spent some rounds
+/// before. `None` if the node reads no ledger, or no longer has that part of it.
+fn find_sold(figures: &FiguresDocument, api: &ApiClient) -> Option<Vec<String>> {
+    let round = figures.to.0.checked_sub(USUAL_LEAVING_ROUNDS)?;
+    let ledger: LedgerDocument = api.fetch_json(&format!("/v1/ledger?round={round}")).ok()?;
+    let spent =
+        BTreeSet::from_iter(nodes_without_collateral(&ledger.extract).map(|it| it.to_string()));
+    let is_sold = |it: &&FigureDocument| it.shares > 0 && spent.contains(&it.address);
+    Some(figures.members.iter().filter(is_sold).map(|it| it.address.clone()).collect())
+}
+
 /// Splits an amount among the payees, and sorts them for printing.
-fn share(amount: u64, payees: Vec<FigureDocument>) -> Result<Vec<Reward>, Failure> {
+fn share(amount: u64, period: PeriodDocument) -> Result<Vec<Reward>, Failure> {
+    let (may_have_digests, payees) = (!period.has_only_hex_addresses, period.into_payees());
     let shares: Vec<u64> = payees.iter().map(|member| member.shares).collect();
     if shares.iter().all(|share| *share == 0) {
         let message = "nobody was there in these rounds, so there is nobody to share with";
@@ -252,7 +326,7 @@ fn share(amount: u64, payees: Vec<FigureDocument>) -> Result<Vec<Reward>, Failur
     });
     let mut rewards: Vec<Reward> = rewards.collect();
     rewards.compact_sort_by_key(|reward| (reward.name, reward.address.clone()));
-    warn_of_missing_addresses(&mut rewards);
+    warn_of_missing_addresses(&mut rewards, may_have_digests);
     Ok(rewards)
 }
 
@@ -329,13 +403,13 @@ fn empty_period_failure(is_sealed_together: bool, is_quiet: bool) -> Failure {
 }
 
 /// Warns about members without a usable reward address, and leaves their address empty.
-fn warn_of_missing_addresses(rewards: &mut [Reward]) {
+fn warn_of_missing_addresses(rewards: &mut [Reward], may_have_digests: bool) {
     // On a network without a PoW ledger nobody has such an address.
     let has_addresses = rewards.iter().any(|reward| reward.reward_address.is_some());
     for reward in rewards {
         let who = title(reward.name, &reward.address);
         let shown = reward.reward_address.as_deref().and_then(PowAddress::from_shown);
-        if shown.is_some_and(|it| it.is_digest()) {
+        if may_have_digests && shown.is_some_and(|it| it.is_digest()) {
             reward.reward_address = None;
             print_stderr(format_args!(
                 "{who} has a Bis1 reward address, which only the PoW ledger knows: ask a node that has read it"
@@ -356,25 +430,6 @@ fn parse_bound(text: &str) -> Result<PeriodBound, String> {
     }
     let (since, until) = period::parse_range(text).map_err(|why| format!("{why}, nor a round"))?;
     Ok(PeriodBound::Time(since.0 / 1000, until.0 / 1000))
-}
-
-/// Splits a sum in these proportions so that the parts add up to it exactly. What is left over
-/// after rounding down goes, one unit each, to those who lost most by it.
-fn split_proportionally(total: u64, shares: &[u64]) -> Vec<u64> {
-    let all: u128 = shares.iter().map(|share| u128::from(*share)).sum();
-    if all == 0 {
-        return vec![0; shares.len()];
-    }
-    let product = |share: &u64| u128::from(total) * u128::from(*share);
-    let small = |number: u128| u64::try_from(number).expect("a part of a u64");
-    let mut parts: Vec<u64> = shares.iter().map(|share| small(product(share) / all)).collect();
-    let left = total - parts.iter().sum::<u64>();
-    let mut order: Vec<usize> = (0..shares.len()).collect();
-    order.compact_sort_by_key(|at| (Reverse(product(&shares[*at]) % all), *at));
-    for at in order.into_iter().take(usize::try_from(left).unwrap_or(usize::MAX)) {
-        parts[at] += 1;
-    }
-    parts
 }
 
 /// Parses a decimal amount into its smallest units.
@@ -410,20 +465,6 @@ fn serialize_amount<S: Serializer>(units: &u64, serializer: S) -> Result<S::Ok, 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn parts_add_up_to_the_sum() {
-        assert_eq!(split_proportionally(100, &[1, 1, 1]), [34, 33, 33]);
-        assert_eq!(split_proportionally(10, &[0, 3, 1]), [0, 8, 2]);
-        for total in [1, 7, DEFAULT_AMOUNT, u64::MAX] {
-            for shares in
-                [vec![1], vec![1, 2, 3, 5, 7, 11], vec![u64::MAX, 1, u64::MAX / 3], vec![5; 499]]
-            {
-                let parts = split_proportionally(total, &shares);
-                assert_eq!(parts.iter().sum::<u64>(), total, "{shares:?}");
-            }
-        }
-    }
 
     #[test]
     fn period_ends_at_a_round_a_day_or_a_moment() {

@@ -140,7 +140,7 @@ fn write_sample_record(socket: &Path, status: &NodeStatus) -> bool {
     client::post(socket, "/v1/records", None, &body).is_ok_and(|answer| answer.status == 200)
 }
 
-fn get<T: DeserializeOwned>(socket: &Path, path: &str) -> Result<T, ClientError> {
+pub(super) fn get<T: DeserializeOwned>(socket: &Path, path: &str) -> Result<T, ClientError> {
     let answer = client::get(socket, path)?;
     serde_json::from_slice(&answer.body).map_err(|_| ClientError::Malformed)
 }

@@ -3,6 +3,7 @@
 
 use std::io;
 use std::net::TcpStream;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use async_signal::{Signal, Signals};
@@ -20,6 +21,7 @@ use super::ledger::{LEDGER_FILE, Miner};
 use super::newcomer::Newcomer;
 use super::node_processes::{NodeProcesses, ProcessState};
 use super::observations::{Observations, Summary, common_tip};
+use super::payer;
 use super::poll::{self, PollResult};
 use super::view::{DevnetView, FrameInput, pasteable_command};
 use crate::base::exit::Exit;
@@ -59,6 +61,8 @@ pub(crate) struct Runner {
     process_states: Vec<ProcessState>,
     miner: Option<Miner>,
     newcomer: Option<Newcomer>,
+    /// The socket of a reader and the ledger, if this devnet is to pay rewards.
+    payments: Option<(PathBuf, PathBuf)>,
     options: RunOptions,
     /// Whether all nodes have answered in time, so that this devnet will not be made anew.
     has_started: bool,
@@ -131,6 +135,10 @@ impl Runner {
     pub(crate) fn run(&mut self, rounds: Option<u64>) -> Result<(Summary, bool), Failure> {
         self.has_started = true;
         self.view.print_title();
+        if let Some((reader, ledger)) = self.payments.take() {
+            // The devnet shows everything else without it.
+            let _ = payer::start(reader, ledger);
+        }
         let clock = self.files.network.clock;
         let base = clock.at(self.now()).map_or(Round(0), |(round, _)| round);
         let last = rounds.map(|rounds| Round(base.0 + rounds - 1));
@@ -196,7 +204,9 @@ impl Runner {
         let victim = if is_coin { files.nodes.len() } else { files.nodes.len().min(2) } - 1;
         let hints = hints(&files, options, victim, processes.id(victim));
         let view = DevnetView::new(&files, options.json, hints).map_err(failed)?;
+        let reader = files.nodes.get(NEWCOMER + 1).filter(|_| is_coin && options.mining);
         Ok(Runner {
+            payments: reader.map(|it| (it.socket(), ledger)),
             observed: Observations::new(&files),
             view,
             process_states: vec![ProcessState::Running; files.nodes.len()],

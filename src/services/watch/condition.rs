@@ -204,9 +204,10 @@ impl PollFindings {
         } else {
             let text = "The program on your board does not answer. Open its page, or else switch the board off and on again.";
             let (subject, text) = match RunMarkFile::beside(api.socket()).read().trouble {
-                Some(it) => {
-                    ("start", format!("{} Open the board's page to repair it.", plain(&it)))
-                }
+                Some(it) => (
+                    "start",
+                    format!("Your board has stopped. {} Open its page to repair it.", plain(&it)),
+                ),
                 None => ("node", text.to_owned()),
             };
             facts.conditions.push(Condition::new(Event::Trouble, Some(subject.to_owned()), text));

@@ -9,6 +9,7 @@ use rustix::fs::{Access, access};
 use rustix::io::Errno;
 use rustix::system::sysinfo;
 
+use super::payouts;
 use crate::settings::Settings;
 use crate::shell::disk::file_permissions;
 use crate::shell::disk::key_file::{self, KeyError};
@@ -124,7 +125,8 @@ fn find_system_problems(updater_dir: &Path, now: Timestamp) -> Vec<Reason> {
     let updates = why_updates_stopped(&status, now, uptime_ms).filter(|_| are_wanted).map(|why| {
         Reason::new("updates_stopped", format!("{why}; `hypernode update status` says more"))
     });
-    [files, system, updates].into_iter().flatten().collect()
+    let payouts = payouts::find_problem(Path::new(payouts::STATUS_FILE), now, uptime_ms);
+    [files, system, updates, payouts].into_iter().flatten().collect()
 }
 
 /// The updater's own words are left out, since not every client may see them.

@@ -1,6 +1,8 @@
 //! What the follower tells people: where one node's registration stands, and what became of all
 //! rows. Nothing here reads the ledger's file.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use super::LedgerFollower;
@@ -34,6 +36,12 @@ pub struct LedgerExtract {
     address_texts: Vec<String>,
     /// The requested address with its balance in coins.
     balance: Option<(PowAddress, String)>,
+}
+
+/// The nodes that have lost their collateral, and are not registered again.
+pub fn nodes_without_collateral(extract: &LedgerExtract) -> impl Iterator<Item = Address> {
+    let registered = BTreeSet::from_iter(extract.registered.iter().map(|it| it.address));
+    extract.dropped.iter().map(|(_, it)| it.address).filter(move |it| !registered.contains(it))
 }
 
 impl LedgerExtract {

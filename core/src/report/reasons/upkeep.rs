@@ -150,6 +150,20 @@ pub(super) const CONFIGURATION_CUT: ReasonKind = warning("configuration_cut", "A
         .event(Disk)
         .alerts();
 
+pub(super) const PAYOUTS_STOPPED: ReasonKind = warning(
+    "payouts_stopped",
+    "The payouts have stopped",
+)
+.when("[unattended payouts](../use/payouts.md#pay-unattended) wait for a person, or no longer run")
+.alerts()
+.local();
+
+pub(super) const PAYOUTS_WARNING: ReasonKind =
+    warning("payouts_warning", "The payouts need attention")
+        .when("they go on, but their wallet will soon be short, or a payee needs a look")
+        .alerts()
+        .local();
+
 /// A holder can do nothing about a stranger's offence.
 fn evidence_hint(Facts { status, .. }: &Facts) -> Option<String> {
     let offence = status

@@ -32,6 +32,7 @@ pub(super) fn add_holder(
             lines.add(name, &period.message, period.missed_rounds == 0);
         }
     }
+    document.shares.last_payout.iter().for_each(|it| lines.add("paid", &it.message, true));
     lines.add("coin", &ledger.message, ledger.fresh == Some(true));
     lines.add("trust", &registry.trust_text(), true);
     for trouble in registry.stuck_text().into_iter().chain(registry.reader_troubles()) {

@@ -151,6 +151,7 @@ fn add_earnings(lines: &mut Lines, holder: &MasternodeDocument) {
     if !label.is_empty() && holder.status.registration.stage == Stage::Active {
         lines.put(label, "not known before the next seal");
     }
+    holder.shares.last_payout.iter().for_each(|it| lines.add("paid", &it.message, true));
 }
 
 fn add_network(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus) {

@@ -27,7 +27,7 @@ pub(super) const RECORD_NAME: &str = ".paid-rounds";
 const RECORD_HEAD: &str = "# These payouts count as paid, wherever their files are.\n\
     # To redo the last one, which you have not sent, delete its line and its two files.\n";
 /// A payout for a full registry is far smaller.
-const FILE_BYTES_MAX: u64 = 16 << 20;
+pub(super) const FILE_BYTES_MAX: u64 = 16 << 20;
 /// A directory with more entries is not one of payouts, and would take long to search.
 const ENTRIES_MAX: usize = 200_000;
 

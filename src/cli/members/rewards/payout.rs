@@ -183,6 +183,7 @@ mod tests {
             to: Round(to),
             amount: format_amount(1),
             rewards,
+            sold: Vec::new(),
             file: None,
         };
         PayoutDirectory::open(directory, true)?.write(Some(Hash([0xab; 32])), &answer)

@@ -91,8 +91,7 @@ pub(super) fn describe(
         });
         *cache = shares.ok().map(|shares| (key, shares));
     }
-    let unknown = SharesDocument { today: None, week: None };
-    let shares = cache.as_ref().map_or(unknown, |(_, shares)| shares.clone());
+    let shares = cache.as_ref().map(|(_, shares)| shares.clone()).unwrap_or_default();
     let settings = &request.handle.settings;
     let given = GivenDocument {
         intended: settings.registration(),

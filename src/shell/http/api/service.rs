@@ -194,7 +194,7 @@ impl ApiState {
 
     /// The reason about a damaged database, if a restart would offer its repair.
     pub(super) fn find_repairable_damage(&self, engine: &Engine) -> Option<Reason> {
-        health::find_database_damage(engine, self.handle.now())
+        health::find_database_damage(engine, self.handle.data_dir.as_deref(), self.handle.now())
             .filter(|_| self.change.offers_repair.get())
     }
 

@@ -1,0 +1,102 @@
+"""Shows, sets and raises the fees of transactions.
+
+We never replace a transaction that waits in the mempool. Litecoin 0.21 crashes in `bumpfee` if one has an OP_RETURN,
+and Dash has no replacements. So a second transaction spends its change, and pays for both.
+"""
+
+import argparse
+from dataclasses import dataclass
+from decimal import Decimal
+
+from .common import Failure, Json, log, parse_coins
+from .network import Network
+from .rpc import Rpc
+from .wallet import CoinId, sign
+
+UNIT = Decimal("1e-8")
+# A fee above both this part of the amount and this many coins is paid only if --max-fee allows it.
+USUAL_SHARE_MAX, SMALL_FEE = Decimal("0.2"), Decimal("0.001")
+RAISE_ADVICE = "to raise its fee, run this again with --raise-fee"
+
+
+@dataclass(frozen=True)
+class Fees:
+    """What the user has said about fees."""
+
+    # In coins for 1,000 bytes. None leaves it to the wallet.
+    rate: Decimal | None = None
+    limit: Decimal | None = None
+    may_raise: bool = False
+
+    @staticmethod
+    def of(options: argparse.Namespace) -> "Fees":
+        return Fees(options.fee_rate and options.fee_rate * 1000 * UNIT, options.max_fee, options.raise_fee)
+
+    @property
+    def funding_options(self) -> Json:
+        return {"feeRate": self.rate} if self.rate else {}
+
+    def approve(self, network: Network, fee: Decimal, amount: Decimal) -> None:
+        """Shows a fee before anything is sent, and refuses one that is too high."""
+        text = f"the fee would be {network.show(fee)}, which is {100 * fee / max(amount, UNIT):.1f} % of the amount"
+        if fee > (max(USUAL_SHARE_MAX * amount, SMALL_FEE) if self.limit is None else self.limit):
+            raise Failure(f"{text}; to pay that, give a higher --max-fee, or else wait until fees have fallen")
+        log(f"The fee is {network.show(fee)}, for an amount of {network.show(amount)}.")
+
+
+def add_fee_options(command: argparse.ArgumentParser) -> None:
+    add = command.add_argument
+    add("--fee-rate", type=parse_coins, metavar="N", help="satoshis for each byte; by default the wallet chooses")
+    add("--max-fee", type=parse_coins, metavar="COINS", help="the highest fee to pay; by default 20 %% of the amount")
+    add("--raise-fee", action="store_true", help="pay a higher fee for a transaction that is not mined")
+
+
+def is_in_mempool(rpc: Rpc, txid: str) -> bool:
+    return txid in rpc.call("getrawmempool")
+
+
+def count_blocks_waited(rpc: Rpc, txid: str) -> int:
+    """For how many blocks a transaction has been in the mempool since its fee was last raised."""
+    family = [txid, *rpc.call("getmempooldescendants", txid)]
+    return int(rpc.call("getblockcount") - max(rpc.call("getmempoolentry", it)["height"] for it in family))
+
+
+def give_up(rpc: Rpc, txid: str) -> None:
+    """Lets the wallet use the coins of a transaction that has left the mempool. It can still be mined, so the next
+    one must spend one of them."""
+    rpc.call("abandontransaction", txid)
+
+
+def raise_fee(network: Network, rpc: Rpc, txid: str, free: dict[CoinId, Decimal], fees: Fees, amount: Decimal) -> str:
+    """Sends a child for a transaction in the mempool, and returns its id. It spends only coins from `free`."""
+    family = {txid, *rpc.call("getmempooldescendants", txid)}
+    by_size = sorted(free, key=lambda it: -free[it])
+    change = next((it for it in by_size if it[0] in family), None)
+    if not change:
+        raise Failure(f"transaction {txid} has no change in this wallet, so its fee cannot be raised; wait for it")
+    entry = rpc.call("getmempoolentry", change[0])
+    paid = Decimal(entry["fees"]["ancestor"]) if "fees" in entry else entry["ancestorfees"] * UNIT
+    rate = fees.rate or max(2 * paid * 1000 / entry["ancestorsize"], estimate_rate(rpc))
+    address, others = rpc.call("getrawchangeaddress"), [it for it in by_size if it != change]
+
+    def make_child(coins: list[CoinId], fee: Decimal) -> str:
+        inputs = [{"txid": it[0], "vout": it[1]} for it in coins]
+        return sign(rpc, rpc.call("createrawtransaction", inputs, {address: sum(free[it] for it in coins) - fee}))
+
+    for coins in [change], [change, *others[:1]]:
+        child = rpc.call("decoderawtransaction", make_child(coins, Decimal(0)))
+        fee = (rate * (entry["ancestorsize"] + child.get("vsize", child["size"]) + 2) / 1000 - paid).quantize(UNIT)
+        if fee <= 0:
+            raise Failure(f"transaction {txid} pays that much already; give a higher --fee-rate")
+        # What is left must be worth more than it costs to spend.
+        if sum(free[it] for it in coins) > fee + rate / 2:
+            fees.approve(network, paid + fee, amount)
+            return str(rpc.call("sendrawtransaction", make_child(coins, fee)))
+    raise Failure(f"the wallet lacks the {network.show(fee)} to raise the fee of transaction {txid}; add coins first")
+
+
+def estimate_rate(rpc: Rpc) -> Decimal:
+    """The highest of the rates that the wallet, the last blocks and the mempool suggest."""
+    estimate = rpc.call_optional("estimatesmartfee", 2) or {}
+    rates = estimate.get("feerate"), rpc.call("getwalletinfo").get("paytxfee")
+    return Decimal(max(it or 0 for it in (*rates, rpc.call("getmempoolinfo").get("mempoolminfee"))))

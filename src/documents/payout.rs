@@ -1,0 +1,234 @@
+//! How a sum is shared among the members, and the record by which holders learn that it was paid.
+//!
+//! A board cannot see the coin's chain, so the record is only the maintainers' report. No guard for
+//! money rests on it.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use hypernode_core::contract::tables::Reader;
+use hypernode_core::internal::registry::leavers::Departures;
+use hypernode_core::node::Node;
+use hypernode_core::records::filter::Filter;
+use hypernode_core::types::clock::{Height, Round, Timestamp};
+use hypernode_core::types::compact::CompactSort;
+use hypernode_core::types::network::Network;
+use hypernode_core::types::pow::{coins, units_of_decimal};
+use serde::{Deserialize, Serialize};
+
+use super::record_search::{PageRequest, RecordSearch};
+use super::wallet::unit_of;
+use super::{FigureDocument, NewRecord, PeriodDocument};
+use crate::units::number::format_count;
+
+const TOPIC: &str = "payout";
+/// How many of each reader's newest reports are compared, since an old period may be paid late.
+const REPORTS_PER_READER: usize = 4;
+/// Bitcoin's ids have 64 characters, and Bismuth's 56.
+const TRANSACTION_ID_CHARS_MAX: usize = 64;
+
+/// The content of a record that says that a payout is mined. Amounts are coins.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct PayoutReport {
+    pub from: Round,
+    pub to: Round,
+    pub amount: String,
+    /// Smaller amounts for a reward address were rounded up to this.
+    pub at_least: String,
+    /// The shares of all members, by which a board checks its own figures.
+    pub all_shares: u64,
+    /// A payout on Bismuth has one for each payee, and only some are named.
+    pub transactions: Vec<String>,
+    /// The reward addresses that have got nothing, or another amount than their shares give.
+    #[serde(default)]
+    pub except: Vec<String>,
+}
+
+/// The last payout, and this node's part of it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct PayoutDocument {
+    #[serde(flatten)]
+    pub report: PayoutReport,
+    pub reported_at: Option<Timestamp>,
+    /// What our reward address has got, also for other nodes. Null without exact figures.
+    pub received: Option<String>,
+    /// Our shares in the rounds after the payout. Null if this node has no figures of them.
+    pub shares_since: Option<u64>,
+    pub message: String,
+}
+
+impl PayoutReport {
+    pub(crate) fn to_record(&self) -> NewRecord {
+        let content = serde_json::to_string(self).expect("it is plain data");
+        NewRecord { topic: TOPIC.to_owned(), content, number: None }
+    }
+
+    pub(crate) fn is_transaction_id(text: &str) -> bool {
+        (1..=TRANSACTION_ID_CHARS_MAX).contains(&text.len())
+            && text.bytes().all(|it| it.is_ascii_alphanumeric() || b"+/=-".contains(&it))
+    }
+
+    fn parse(text: &str) -> Option<PayoutReport> {
+        serde_json::from_str::<PayoutReport>(text).ok().filter(|it| {
+            it.from <= it.to
+                && [&it.amount, &it.at_least].into_iter().all(|it| parse_units(it).is_some())
+                && it.transactions.iter().all(|it| PayoutReport::is_transaction_id(it))
+        })
+    }
+
+    /// What the reward addresses of a node have got. `None` if these are not the report's figures.
+    fn received_by(&self, node: &str, payees: &[FigureDocument]) -> Option<u64> {
+        let own = payees.iter().filter(|it| it.address == node);
+        let own = BTreeSet::from_iter(own.filter_map(|it| it.reward.as_deref()));
+        let is_usual = self.except.iter().all(|it| !own.contains(it.as_str()));
+        if !is_usual || payees.iter().map(|it| it.shares).sum::<u64>() != self.all_shares {
+            return None;
+        }
+        let (sums, least) =
+            (sum_by_address(parse_units(&self.amount)?, payees), parse_units(&self.at_least)?);
+        Some(own.iter().filter_map(|it| sums.get(it)).map(|sum| least.max(*sum)).sum())
+    }
+}
+
+impl PayoutDocument {
+    /// The newest sealed report of a reader about the latest period, if there is one.
+    pub(crate) fn read(
+        db: &dyn Reader,
+        (node, network): (&Node, &Network),
+        departures: &mut Departures,
+    ) -> Option<PayoutDocument> {
+        let (newest, address) = (node.sealed_state().round, node.address().to_string());
+        let records = network.readers().iter().flat_map(|reader| {
+            let sender = Some(network.address_of(&reader.key));
+            let filter = Filter { topic: Some(TOPIC.to_owned()), prefix: None, sender };
+            let page = PageRequest { count: Some(REPORTS_PER_READER), skip: 0 };
+            let search = RecordSearch::new(db, node, &filter);
+            search.search_backward(Height(1), node.sealed_height().next(), page).document.records
+        });
+        let reports = records.filter_map(|it| Some((PayoutReport::parse(&it.content)?, it)));
+        let (report, record) = reports
+            .filter(|(report, _)| report.to <= newest)
+            .max_by_key(|(report, record)| (report.to, record.height, record.number))?;
+        let mut read = |rounds| {
+            PeriodDocument::read(db, (network, node.ledger().registry()), rounds, departures)
+        };
+        let is_exact = |it: &PeriodDocument| {
+            !it.by_days && (it.figures.from, it.figures.to) == (report.from, report.to)
+        };
+        let paid = read((report.from, report.to)).filter(is_exact);
+        let received = paid.and_then(|it| report.received_by(&address, &it.into_payees()));
+        let own_shares = |period: PeriodDocument| {
+            period.into_payees().iter().filter(|it| it.address == address).map(|it| it.shares).sum()
+        };
+        let shares_since = match report.to < newest {
+            true => read((report.to.next(), newest)).filter(|it| !it.by_days).map(own_shares),
+            false => Some(0),
+        };
+        let received = received.map(|it| coins(it.into()));
+        let message = describe(&report, received.as_deref(), shares_since, unit_of(network));
+        Some(PayoutDocument {
+            report,
+            reported_at: record.timestamp,
+            received,
+            shares_since,
+            message,
+        })
+    }
+}
+
+fn describe(
+    report: &PayoutReport,
+    received: Option<&str>,
+    since: Option<u64>,
+    unit: &str,
+) -> String {
+    let PayoutReport { from, to, amount, transactions, .. } = report;
+    let mut text = format!("The maintainers report {amount} {unit} paid for rounds {from} to {to}");
+    text += &match &transactions[..] {
+        [] => ".".to_owned(),
+        [only] => format!(", in transaction {only}."),
+        [first, ..] => format!(", in transaction {first} and others."),
+    };
+    text += &match received {
+        Some("0") => " This node had no shares in them.".to_owned(),
+        Some(part) => format!(" Your reward address got {part} {unit}."),
+        None => " This node cannot tell your part, so look into your wallet.".to_owned(),
+    };
+    text.extend(since.map(|it| format!(" It has earned {} since.", format_count(it, "share"))));
+    text
+}
+
+fn parse_units(text: &str) -> Option<u64> {
+    units_of_decimal(text)?.try_into().ok()
+}
+
+/// What each reward address gets of a total, in the smallest units. None gets zero.
+pub(crate) fn sum_by_address(total: u64, payees: &[FigureDocument]) -> BTreeMap<&str, u64> {
+    let (shares, mut sums) = (Vec::from_iter(payees.iter().map(|it| it.shares)), BTreeMap::new());
+    for (payee, part) in payees.iter().zip(split_proportionally(total, &shares)) {
+        if let Some(address) = payee.reward.as_deref().filter(|_| part > 0) {
+            *sums.entry(address).or_default() += part;
+        }
+    }
+    sums
+}
+
+/// Splits a sum in these proportions so that the parts add up to it exactly. What is left over
+/// after rounding down goes, one unit each, to those who lost most by it.
+pub(crate) fn split_proportionally(total: u64, shares: &[u64]) -> Vec<u64> {
+    let all: u128 = shares.iter().map(|share| u128::from(*share)).sum();
+    if all == 0 {
+        return vec![0; shares.len()];
+    }
+    let product = |share: &u64| u128::from(total) * u128::from(*share);
+    let small = |number: u128| u64::try_from(number).expect("a part of a u64");
+    let mut parts: Vec<u64> = shares.iter().map(|share| small(product(share) / all)).collect();
+    let left = total - parts.iter().sum::<u64>();
+    let mut order: Vec<usize> = (0..shares.len()).collect();
+    order.compact_sort_by_key(|at| (Reverse(product(&shares[*at]) % all), *at));
+    for at in order.into_iter().take(usize::try_from(left).unwrap_or(usize::MAX)) {
+        parts[at] += 1;
+    }
+    parts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parts_add_up_to_the_sum() {
+        assert_eq!(split_proportionally(100, &[1, 1, 1]), [34, 33, 33]);
+        assert_eq!(split_proportionally(10, &[0, 3, 1]), [0, 8, 2]);
+        for total in [1, 7, 10_000_000_000, u64::MAX] {
+            for shares in
+                [vec![1], vec![1, 2, 3, 5, 7, 11], vec![u64::MAX, 1, u64::MAX / 3], vec![5; 499]]
+            {
+                let parts = split_proportionally(total, &shares);
+                assert_eq!(parts.iter().sum::<u64>(), total, "{shares:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn holder_is_shown_what_the_wallet_got_and_nothing_if_the_figures_differ() {
+        let payee = |(node, reward, shares): (&str, &str, u64)| {
+            serde_json::from_value(serde_json::json!({
+                "name": null, "address": node, "reward": reward, "shares": shares, "rounds": 1,
+                "of_rounds": 1, "slots": 0, "blocks": 0, "tests_passed": 0, "tests_failed": 0,
+                "tests_disputed": 0, "tests_disputed_as_tester": 0, "median_latency_ms": null,
+            }))
+            .unwrap()
+        };
+        let payees = [("a", "x", 4), ("b", "x", 5), ("c", "y", 1), ("d", "z", 0)].map(payee);
+        let text = r#"{"from":0,"to":9,"amount":"10","at_least":"2","all_shares":10,"transactions":["ab"]}"#;
+        let report = PayoutReport::parse(text).unwrap();
+        let got =
+            ["a", "c", "d"].map(|it| report.received_by(it, &payees).map(|it| it / 100_000_000));
+        assert_eq!(got, [Some(9), Some(2), Some(0)]);
+        assert_eq!(report.received_by("a", &payees[..2]), None);
+        let except = vec!["x".to_owned()];
+        assert_eq!(PayoutReport { except, ..report }.received_by("a", &payees), None);
+        assert!(PayoutReport::parse(&text.replace("ab", "\\u001b[2J")).is_none());
+    }
+}

@@ -1,0 +1,76 @@
+//! The maintainer of a coin's devnet, who pays the members every few rounds and announces it.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use hypernode_core::types::clock::Round;
+use hypernode_core::types::pow::{COIN, coins};
+
+use super::poll::get;
+use crate::documents::payout::{PayoutReport, sum_by_address};
+use crate::documents::{MasternodeDocument, PeriodDocument};
+use crate::shell::disk::ledger::{DummyLedger, Sent};
+use crate::shell::host::clock::sleep;
+use crate::shell::http::client;
+
+const COINS_PER_ROUND: u64 = 10;
+const ROUNDS_PER_PAYOUT: u64 = 2;
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Pays in a thread of its own until the process ends. `reader` is the socket of a reader.
+pub(super) fn start(reader: PathBuf, ledger: PathBuf) -> io::Result<()> {
+    let work = move || {
+        let mut next = None;
+        loop {
+            sleep(POLL_INTERVAL);
+            next = next.or_else(|| find_first_unpaid_round(&reader));
+            next = next.map(|from| pay(&reader, &ledger, from).unwrap_or(from));
+        }
+    };
+    std::thread::Builder::new().name("payer".to_owned()).spawn(work).map(drop)
+}
+
+/// A devnet that was kept goes on after its last payout.
+fn find_first_unpaid_round(reader: &Path) -> Option<Round> {
+    let holder: MasternodeDocument = get(reader, "/v1/masternode").ok()?;
+    Some(holder.shares.last_payout.map_or(Round(0), |it| it.report.to.next()))
+}
+
+/// Returns the first round of the next payout, or `None` if it is too early for this one.
+fn pay(reader: &Path, ledger: &Path, from: Round) -> Option<Round> {
+    let period: PeriodDocument = get(reader, &format!("/v1/figures?from={from}&left=1")).ok()?;
+    let (from, to, rounds) = (period.figures.from, period.figures.to, period.figures.rounds);
+    let (amount, payees) = (i128::from(rounds * COINS_PER_ROUND) * COIN, period.into_payees());
+    let sums = sum_by_address(amount.try_into().ok()?, &payees);
+    let ledger = (rounds >= ROUNDS_PER_PAYOUT && !sums.is_empty())
+        .then(|| DummyLedger::open(ledger))?
+        .ok()?;
+    // A payment that fails is left out, so that the others are not made twice.
+    let has_failed = |(address, sum): &(&str, u64)| {
+        let (sender, recipient, data) =
+            ("maintainer".to_owned(), (*address).to_owned(), format!("{from}-{to}"));
+        let operation = "hypernode:payout".to_owned();
+        ledger
+            .send(&Sent { sender, recipient, amount: (*sum).into(), fee: 0, operation, data })
+            .is_err()
+    };
+    let report = PayoutReport {
+        from,
+        to,
+        amount: coins(amount),
+        at_least: coins(0),
+        all_shares: payees.iter().map(|it| it.shares).sum(),
+        // The ledger of a devnet has no ids.
+        transactions: Vec::new(),
+        except: sums
+            .into_iter()
+            .filter(has_failed)
+            .map(|(address, _)| address.to_owned())
+            .collect(),
+    };
+    let body = serde_json::to_vec(&report.to_record()).expect("it is plain data");
+    // A missing report is no fault.
+    let _ = client::post(reader, "/v1/records", None, &body);
+    Some(to.next())
+}
