@@ -30,7 +30,8 @@ impl Facts {
 const LONE_SEAL_STUCK_MS: u64 = 60_000;
 
 /// Whether the only member has voted on seals that its database has lost. Nobody else has them, and
-/// its sign state keeps it from making others in their place.
+/// its sign state keeps it from making others in their place. Without any seal, a founder cannot
+/// know from its database that it is the only member.
 pub fn has_lost_own_seals(node: &Node, now: Now) -> bool {
     let (replica, chain) = (&node.replica, node.replica.chain());
     let (Some(vote), adopted) = (node.signing.sign_state().vote, chain.seals().adopted().index)
@@ -41,8 +42,7 @@ pub fn has_lost_own_seals(node: &Node, now: Now) -> bool {
         let open = node.signing.consensus().status(now, chain).open;
         vote.lock.is_some() && open.is_some_and(|it| it.open_ms >= LONE_SEAL_STUCK_MS)
     };
-    adopted > 0
-        && vote.index > adopted
+    vote.index > adopted
         && replica.member_peers().next().is_none()
         && replica.sealed_state().registry.iter().all(|it| it.address == replica.own_address)
         && (vote.index > adopted + 1 || is_stuck())

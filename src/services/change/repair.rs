@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use hypernode_core::contract::event::step::RestoredKey;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::SecretKey;
-use hypernode_core::types::sign::{ProtectionState, UnprovenReason};
+use hypernode_core::types::sign::{ProtectionState, SignState, UnprovenReason};
 
 use super::last_good::LastGood;
 use super::{
@@ -21,8 +21,11 @@ use crate::base::failure::Failure;
 use crate::base::input::config::Layers;
 use crate::base::input::{file, secret, sign_state};
 use crate::shell::disk::directory::Lock;
+use crate::shell::disk::lmdb::Store;
 use crate::shell::disk::restore_file::PendingRestore;
 use crate::shell::disk::sign_state_file::SignStateFile;
+use crate::shell::disk::sign_state_mirror;
+use crate::shell::driver::RunError;
 
 /// Marks a database in a folder for old files that the board has set aside by itself.
 const AUTOMATIC_MARK_FILE: &str = "chain/set-aside-by-itself";
@@ -79,11 +82,20 @@ pub(crate) fn listen(layers: &Layers) -> Result<(), Failure> {
 }
 
 /// Like [`listen`], for an owner who has said that there is no other member to wait for. The key
-/// forgets the votes that its database does not know.
+/// forgets its votes on the seals that are lost.
 pub(crate) fn sign_alone(layers: &Layers) -> Result<(), Failure> {
     change_pending_restore(layers, |pending| {
         (pending.wait, pending.has_kept_chain) = (None, false)
     })?;
+    // The database's mirror would hand those votes back to the new sign state.
+    let (settings, key) = (layers.settings()?, secret::read(&layers.key())?.public());
+    let store = Store::open(&settings.data_dir, settings.network.id(), settings.bounds().map_bytes);
+    let forgotten = store.and_then(|mut store| {
+        store.mirror_sign_state(sign_state_mirror::encode(key, &SignState::default()));
+        store.close()
+    });
+    forgotten
+        .map_err(|it| Failure::from_run_error("the repair has failed", &RunError::Store(it)))?;
     let dir = layers.sign_state_dir();
     if SignStateFile::look(&dir).is_ok() {
         SignStateFile::put_aside(&dir).map_err(sign_state::sign_state_failure)?;

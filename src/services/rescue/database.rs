@@ -5,6 +5,7 @@ use std::path::Path;
 
 use hypernode_core::retention::policy::Keep;
 use hypernode_core::types::clock::{DAY_MS, Timestamp};
+use hypernode_core::types::hash::Hash;
 use hypernode_core::types::network::Source;
 
 use crate::base::exit::Exit;
@@ -22,7 +23,7 @@ use crate::shell::driver::RunError;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::host::service_manager::ServiceManager;
 
-pub(super) const ADVICE: &str = "move its folder `chain` away, and start again";
+pub(super) const ADVICE: &str = "`hypernode db check` says what to do without the page";
 /// More frequent damage may come from a bad release, and a new chain would not end it.
 const SET_ASIDE_INTERVAL_MS: u64 = 7 * DAY_MS;
 /// Each step of a start gets five minutes, in which the slowest card reads far more than this.
@@ -62,19 +63,7 @@ pub(super) fn check(layers: &Layers) -> Result<Option<Damage>, Failure> {
     if !dir.join("chain/data.mdb").metadata().is_ok_and(|it| it.len() > 0) {
         return Ok(None);
     }
-    let manager = ServiceManager::new();
-    let inspect = || {
-        let mut reported = None;
-        lmdb::inspect(&dir, Some(id), Depth::Records, &mut |done, all| {
-            if reported.replace(done / PAGES_PER_REPORT) != Some(done / PAGES_PER_REPORT) {
-                manager.starting(&format!(
-                    "checking the database: {} %",
-                    100 * done as u64 / all.max(1) as u64
-                ));
-            }
-        })
-    };
-    let Some(why) = find_flaw(inspect, || is_writable(&dir))
+    let Some(why) = find_flaw(|| inspect(&dir, Some(id), Depth::Records), || is_writable(&dir))
         .map_err(|it| Failure::from_run_error("the node cannot run", &RunError::Store(it)))?
     else {
         return Ok(None);
@@ -132,6 +121,23 @@ pub(super) fn read_way_back(layers: &Layers) -> WayBack {
         .unwrap_or_default()
 }
 
+/// Whether the database has any seal. Without one, the key would sign its first seal again.
+pub(super) fn has_chain(layers: &Layers) -> bool {
+    let found = inspect(&layers.data_dir(), None, Depth::Pages);
+    found.is_ok_and(|it| it.sealed.is_some_and(|(index, _)| index > 0))
+}
+
+/// Inspects the database, and extends systemd's time limit for as long as that advances.
+fn inspect(dir: &Path, network: Option<Hash>, depth: Depth) -> Result<Inspection, StoreError> {
+    let (manager, mut reported) = (ServiceManager::new(), None);
+    lmdb::inspect(dir, network, depth, &mut |done, all| {
+        if reported.replace(done / PAGES_PER_REPORT) != Some(done / PAGES_PER_REPORT) {
+            let percent = 100 * done as u64 / all.max(1) as u64;
+            manager.starting(&format!("checking the database: {percent} %"));
+        }
+    })
+}
+
 fn metadata(layers: &Layers) -> StoreMetadata {
     read_metadata(&layers.data_dir().join("chain")).unwrap_or_default()
 }
@@ -144,7 +150,7 @@ fn find_flaw(
     match inspect().or_else(|_| inspect()) {
         Ok(Inspection { flaws, .. }) => {
             let flaw = flaws.kept.iter().find(|it| it.table != "journal");
-            Ok(flaw.map(|it| format!("{}: {}", it.table, it.why)))
+            Ok(flaw.map(|it| it.why.clone()))
         }
         // A disk that has failed as a whole is another matter than one bad page.
         Err(StoreError::Io { source, .. })

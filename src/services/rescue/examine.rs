@@ -233,6 +233,9 @@ impl<'a> Board<'a> {
             {
                 return None;
             }
+            Err(failure) if own.is_some() => {
+                failure.action("put the node's own key there, or use the page")
+            }
             Err(failure) => failure,
             Ok(key)
                 if state == Some(KeyFileState::Damaged)
@@ -285,7 +288,9 @@ impl<'a> Board<'a> {
         // A lone board has no restarts, so its database is intact and has lost its end.
         let asked = || match self.way_back().is_alone {
             Some(true) => self.lone_trouble(failure("lacks the newest seals")),
-            _ => self.database_trouble(failure("is damaged, or holds a voided restart")),
+            _ => self.database_trouble(failure(
+                "is damaged, or follows a restart of the network that was voided",
+            )),
         };
         Ok(trouble.or_else(|| wants_repair.then(asked)))
     }
@@ -347,11 +352,10 @@ impl<'a> Board<'a> {
     }
 
     fn lone_trouble(&self, failure: Failure) -> Trouble {
-        // Without a chain the key would sign its first seal again.
-        let ways = [
-            (Way::SignAlone, database::has_signed(&self.layers)),
-            (Way::NewNetwork, self.may_be_alone()),
-        ];
+        if !database::has_chain(&self.layers) {
+            return Trouble::new(Damage::Database, failure, [(Way::NewNetwork, true)]);
+        }
+        let ways = [(Way::SignAlone, true), (Way::NewNetwork, self.may_be_alone())];
         Trouble::new(Damage::SignState, failure, ways)
     }
 

@@ -49,17 +49,17 @@ pub(super) struct RescueRoutes<'a> {
 
 /// The answer to `GET /rescue` and `POST /rescue` (`hypernode.rescue/1`).
 #[derive(Serialize)]
-struct RescueDocument<'a> {
+struct RescueDocument {
     /// Null without a token that may write.
-    trouble: Option<Trouble<'a>>,
+    trouble: Option<Trouble>,
 }
 
 #[derive(Serialize)]
-struct Trouble<'a> {
+struct Trouble {
     damage: Damage,
     text: &'static str,
     /// The error as the log has it.
-    details: &'a str,
+    details: String,
     ways: Vec<Offer>,
 }
 
@@ -133,7 +133,7 @@ impl<'a> RescueRoutes<'a> {
         let trouble = is_owner.then(|| Trouble {
             damage: self.trouble.damage,
             text: self.trouble.describe(),
-            details: self.trouble.failure.message(),
+            details: self.trouble.failure.message_and_advice(),
             ways: self.trouble.ways.iter().map(offer).collect(),
         });
         json("hypernode.rescue/1", &RescueDocument { trouble })
@@ -144,8 +144,13 @@ impl<'a> RescueRoutes<'a> {
         RescueOrder { way, file, password }: RescueOrder,
     ) -> Result<FullResponse, ApiError> {
         let (layers, _turn) = (&self.board.layers, self.repairing.lock().await);
-        let not_offered =
-            || ApiError::conflict("not_offered", "the board does not need this", "reload the page");
+        let not_offered = || {
+            ApiError::conflict(
+                "not_offered",
+                "the board does not offer this at present",
+                "reload the page",
+            )
+        };
         match way {
             _ if self.is_done() || !self.trouble.ways.contains(&way) => return Err(not_offered()),
             Way::Download => {

@@ -80,12 +80,11 @@ impl Trouble {
             }
             Damage::Key => {
                 "The board's key is damaged or missing. Only a backup can bring it back. Without \
-                 one, write a new card and join again. A masternode must then be registered again; \
-                 your coins are not on this board, and are safe."
+                 one, write a new card and join again. On a coin's network you must then register \
+                 again; your coins are not on this board, and are safe."
             }
             Damage::Database => {
-                "The database with the board's copy of the chain is damaged, or holds a restart of \
-                 the network that was voided."
+                "The board's database, with its copy of the chain, is damaged or cannot be used."
             }
             Damage::SignState if self.ways.contains(&Way::Listen) => {
                 "The board's record of what it has signed is damaged."
@@ -111,7 +110,10 @@ impl Way {
     /// The label of the button, and what the owner should know before pressing it.
     pub(super) fn describe(self) -> (&'static str, &'static str) {
         match self {
-            Way::LastGood => ("Put the copy back", "The board has a copy from its last start."),
+            Way::LastGood => (
+                "Put the copy back",
+                "The board has a copy from its last start. Later changes are undone, and the changed file is kept in the folder sign/old.",
+            ),
             Way::Keep => (
                 "Keep it as it is",
                 "Choose this only if somebody has removed that part on purpose.",
@@ -137,7 +139,7 @@ impl Way {
                 "Go on with what is left",
                 "Records from the last minutes before the damage may be gone, and others may take \
                  their place. Proofs and archives from those minutes then contradict this board. \
-                 Older records stay.",
+                 Older records stay. The board may need half an hour until it seals again.",
             ),
             Way::NewNetwork => (
                 "Start a new network",

@@ -54,7 +54,7 @@ impl Repair {
             Repair::Database => ("database", "The board has begun to fetch its chain again"),
             Repair::SignState => (
                 "sign-state",
-                "The board had lost its record of what it has signed, and listens before it signs",
+                "The board had lost its record of what it has signed. Its page says what it waits for before it signs again",
             ),
         }
     }

@@ -177,7 +177,8 @@ impl<'a> SmallFile<'a> {
             _ => None,
         };
         let Some((value, text)) = restored else {
-            let _ = move_remains(&self.copy_path(), &Damage::Lost.remains_of(self.path));
+            log::warn!("{} has vanished", self.path.display());
+            let _ = rename_as_remains(&self.copy_path(), &Damage::Lost.remains_of(self.path));
             return Contents::Missing;
         };
         let _ = self.keep_damaged(&[]).and_then(|()| self.write_both(&text));
@@ -212,7 +213,7 @@ impl<'a> SmallFile<'a> {
     /// The original is not renamed, since after a power cut it would then count as deleted.
     fn keep_damaged(self, bytes: &[u8]) -> io::Result<()> {
         directory::replace(&Damage::Repaired.remains_of(self.path), |it| it.write_all(bytes))?;
-        log::warn!("{} is damaged, and is restored from its copy", self.path.display());
+        log::warn!("{} is damaged or missing, and is restored from its copy", self.path.display());
         Ok(())
     }
 }
@@ -239,8 +240,13 @@ pub(super) fn has_wrong_checksum(bytes: &[u8]) -> bool {
 }
 
 fn move_remains(from: &Path, to: &Path) -> io::Result<()> {
-    fs::rename(from, to)?;
+    rename_as_remains(from, to)?;
     log::warn!("{} is damaged, and is now {}", from.display(), to.display());
+    Ok(())
+}
+
+fn rename_as_remains(from: &Path, to: &Path) -> io::Result<()> {
+    fs::rename(from, to)?;
     let now = Timespec { tv_sec: 0, tv_nsec: UTIME_NOW };
     let times = Timestamps { last_access: now, last_modification: now };
     Ok(rustix::fs::utimensat(CWD, to, &times, AtFlags::SYMLINK_NOFOLLOW)?)

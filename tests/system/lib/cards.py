@@ -22,7 +22,7 @@ class Card:
 
     def __init__(self, network, directory, ip):
         self.network, self.directory, self.ip = network, directory, ip
-        self.process = self.token = self.backup = None
+        self.process, self.token, self.backup = None, None, {}
 
     def start(self):
         quiet = ["env", "HYPERNODE_PORT_MAPPING=off", "HYPERNODE_LOCAL_DISCOVERY=off"]

@@ -122,6 +122,10 @@ fn describe(found: &Result<Layers, Failure>, cut: Option<String>, config: &Path)
     match (mistake, cut) {
         (Some(mistake), None) => mistake,
         (Some(mistake), Some(cut)) => mistake.after(&cut),
+        // Whoever deletes the copy of a configuration without its key is left with nothing.
+        (None, cut) if !found.as_ref().is_ok_and(|it| it.key().exists()) => {
+            configuration_failure(cut.unwrap_or_default()).action("put its copy back on the page")
+        }
         (None, cut) => {
             configuration_failure(cut.unwrap_or_default()).action(advice_for_an_edit(config))
         }
