@@ -154,7 +154,8 @@ fn describe(
         Some(part) => format!(" Your reward address got {part} {unit}."),
         None => " This node cannot tell your part, so look into your wallet.".to_owned(),
     };
-    text.extend(since.map(|it| format!(" It has earned {} since.", format_count(it, "share"))));
+    let since = since.map(|it| format_count(it, "share"));
+    text.extend(since.map(|it| format!(" Since then, this node has earned {it}.")));
     text
 }
 

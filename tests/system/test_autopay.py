@@ -21,7 +21,7 @@ from lib.waiting import wait
 
 # The node looks for the result of the last run here, as the service has it.
 STATE = Path("/var/lib/hypernode-pay")
-PER_ROUND, MAX_FEE, FINAL_DEPTH = "1.5", "0.05", 6
+PER_ROUND, MAX_FEE, GIFT, FINAL_DEPTH = "1.5", "0.01", "0.01", 6
 MARK = struct.Struct(">4s4sQQ8sHH")
 
 
@@ -31,7 +31,7 @@ class Maintainer:
     def __init__(self, stage, draw):
         self.coin, self.network, self.server, self.draw = stage.coin, stage.network, stage.servers[0], draw
         self.wallet, self.ledger = self.coin.wallet("treasury"), self.network.directory / "payer-ledger.db"
-        self.first_round = stage.sealed_round()
+        self.first_round, self.gifts = stage.sealed_round(), 0
         self.network_id = self.server.ask("network", "show")["id"][:8]
         self.call("keypoolrefill", 300)
         self.backup = self.network.directory / "backup.dat"
@@ -97,7 +97,7 @@ class Maintainer:
         self.add_coins(60)
 
     def rising_fees(self):
-        self.call("settxfee", 0.5)
+        self.call("settxfee", 0.09)
         self.expect_stop("--max-fee")
         self.call("settxfee", 0)
         [txid] = self.run()["transactions"]
@@ -130,6 +130,15 @@ class Maintainer:
         mark = MARK.pack(b"HNPY", bytes.fromhex(self.network_id), 0, 9999, bytes(8), 0, 1)
         self.send("miner", {self.call("getnewaddress"): 0.01, "data": mark.hex()})
 
+    def payment_by_hand(self):
+        """It is a gift, and the timer cannot know that."""
+        self.send(self.wallet, {it["rewards_to"]: GIFT for it in self.coin.registered.values()})
+        self.gifts += Decimal(GIFT)
+        self.expect_stop("--not-paid-before")
+        file = max((STATE / "payouts").rglob("*.csv"), key=lambda it: int(it.stem.split("-")[-1]))
+        words = ["--ledger", self.ledger, "--store", STATE / "signed.db", "--send", "--not-paid-before"]
+        self.coin.ask("pay", file, *words, wallet=self.wallet)
+
     def lost_server(self):
         for step in [self.run, self.coin.mine][: self.draw.randrange(3)]:
             step()
@@ -148,7 +157,7 @@ class Maintainer:
                 scripts = [(out["scriptPubKey"], out["value"]) for out in it["vout"] if "value" in out]
                 paid = {holders[to]: coins for s, coins in scripts for to in s.get("addresses", []) if to in holders}
                 marks = [bytes.fromhex(s["hex"][4:]) for s, _ in scripts if s["hex"][4:].startswith(b"HNPY".hex())]
-                if paid:
+                if paid and marks:
                     yield MARK.unpack(marks[0])[2:4], it["txid"], paid
 
 
@@ -173,7 +182,7 @@ def test_each_round_is_paid_once_under_drawn_troubles(network, size):
     it.add_coins(60)
     kinds = [it.kills, it.empty_wallet, it.rising_fees, it.eviction, it.reorganisation, it.strangers_mark]
     count, due = size or 30, it.first_round
-    troubles = ([*kinds, it.lost_server] * count)[:count]
+    troubles = ([*kinds, it.payment_by_hand, it.lost_server] * count)[:count]
     for trouble in draw.sample(troubles, count):
         wait("the round", network.rounds(3), lambda due=due: stage.sealed_round() >= due)
         network.log(f"round {due}: {trouble.__name__}")
@@ -189,11 +198,11 @@ def test_each_round_is_paid_once_under_drawn_troubles(network, size):
     for (first, last), _, paid in payouts:
         rewards = it.server.ask("rewards", "--from", str(first), "--to", str(last), "--per-round", PER_ROUND)["rewards"]
         assert first == next_round
-        assert paid == {r["reward_address"]: Decimal(r["amount"]) for r in rewards if r["shares"]}
+        assert paid == {r["reward_address"]: Decimal(r["amount"]) for r in rewards if Decimal(r["amount"])}
         next_round = last + 1
         owed.update(paid)
     assert (len(payouts), next_round) == (count, due)
-    assert {holder["reward"]: coin.received(name) for name, holder in coin.registered.items()} == owed
+    assert {holder["reward"]: coin.received(name) - it.gifts for name, holder in coin.registered.items()} == owed
 
     def last_payout():
         shown = read_shares(board)["last_payout"]

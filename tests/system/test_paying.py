@@ -144,9 +144,9 @@ def test_killed_before_and_after_each_call(treasury):
         treasury.wallet = f"payer-{number}"
         treasury.coin.fund(treasury.wallet, 1)
         treasury.lose_store()
-        # So would blocks that the ledger lacks.
+        # So would blocks that the ledger lacks, and marks for earlier rounds.
         treasury.coin.ask("follow", "--ledger", treasury.ledger, "--once")
-        file = treasury.write(number)
+        file = treasury.write(1000 - number)
         if treasury.kill(file, lambda steps, number=number: len(steps) == number)[-1] == "after sendrawtransaction":
             break
         treasury.pay(file)
@@ -158,7 +158,7 @@ def test_killed_before_and_after_each_call(treasury):
         if treasury.kill(file, lambda steps, repeat=repeat: len(steps) == repeat)[-1] == "after sendrawtransaction":
             break
     assert f"paid already, in transaction {stored}" in treasury.refusal(file)
-    treasury.assert_paid_once(*range(number + 1))
+    treasury.assert_paid_once(0, *range(1000 - number, 1000))
     print(f"killed at {number} steps, and at {repeat} steps of a repeat")
 
 
@@ -288,3 +288,9 @@ def test_large_payout_continues_after_its_last_sent_part(treasury):
     sent = [treasury.call("getrawtransaction", txid, True) for txid in treasury.call("getrawmempool")]
     paid = [it["scriptPubKey"]["hex"] for part in sent for it in part["vout"] if it["value"] == Decimal("0.001")]
     assert (len(sent), sorted(paid)) == (3, scripts)
+
+
+def test_file_that_is_cut_off_is_not_paid(treasury):
+    (file := treasury.write(0)).write_text(f"reward_address,amount\n{treasury.reward},0.0")
+    assert "cut off" in treasury.refusal(file)
+    treasury.assert_paid_once()

@@ -81,8 +81,7 @@ class Run:
             entry = Entry(file.period, State.BY_HAND) if file.is_paid_by_hand else self.payer.advance(file)
             log(f"{entry.period}: {entry.state} {entry.note}".rstrip())
             if entry.state == State.UNKNOWN:
-                advice = "`books --paid-by-hand FILE`, or with `pay --send --not-paid-before`"
-                raise Failure(f"{entry.period} may be paid: {entry.note}; settle that with {advice}")
+                raise Failure(f"{entry.period} may be paid: {entry.note}; {entry.advice}")
             self.note_troubles(file, entry)
             if entry.state != State.BY_HAND and not entry.is_final:
                 return entry.to_json()
@@ -203,4 +202,4 @@ def add_autopay_options(command: argparse.ArgumentParser) -> None:
     add("--hypernode", default="hypernode", metavar="PROGRAM", help="the node's program, if it is not on the PATH")
     add("--config", metavar="FILE", help="the node's configuration, if it is not the installed one")
     add("--api", metavar="SOCKET", help="the node's socket, in place of its configuration")
-    command.set_defaults(send=True, raise_fee=True)
+    command.set_defaults(send=True, raise_fee=True, is_unattended=True)

@@ -162,12 +162,15 @@ class BismuthPayer:
         entry = Entry(period, State.OWED, [it.txid for it in paid.values()])
         last_marked = max((it.height for it in rows if it.sender == own and it.period), default=0)
         by_hand = [it for it in rows if it.sender == own and not it.period and it.height >= last_marked]
+        # The timer's periods and amounts differ from those that were paid by hand.
+        twins = [it for it in by_hand if it.recipient in unpaid]
+        twins = [it for it in twins if self.options.is_unattended or it.coins == unpaid[it.recipient]]
         if not unpaid:
             entry.state = State.MINED
             entry.is_final = all(it.height <= self.height - FINAL_DEPTH for it in paid.values())
-        elif twin := next((it for it in by_hand if it.coins == unpaid.get(it.recipient)), None):
+        elif twin := next(iter(twins), None):
             entry.state = State.UNKNOWN
-            entry.note = f"transaction {twin.txid} has paid the same amount to {twin.recipient}, and names no rounds"
+            entry.note = f"transaction {twin.txid} has paid {twin.coins:f} BIS to {twin.recipient}, and names no rounds"
         elif unpaid.keys() <= self.find_open_attempts(period).keys():
             entry.state = State.SENT
             entry.note = f"{len(unpaid)} of {len(owed)} payments are not mined; if that lasts, run `pay` on it again"

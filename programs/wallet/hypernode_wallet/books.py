@@ -44,10 +44,15 @@ def find_own_final(rpc: Rpc, sightings: list[Sighting]) -> Sighting | None:
 
 
 class Books:
-    """The payouts of one network from the period `start` on, or all of them."""
+    """The payouts of one network from the period `start` on, or all of them.
 
-    def __init__(self, rpc: Rpc, store: PayoutStore, chain: ChainMarks, start: Period | None) -> None:
-        self.rpc, self.chain = rpc, chain
+    The timer's periods and amounts differ from those that were paid by hand, so it doubts a payment of any amount.
+    """
+
+    def __init__(
+        self, rpc: Rpc, store: PayoutStore, chain: ChainMarks, start: Period | None, *, doubts_any_amount: bool
+    ) -> None:
+        self.rpc, self.chain, self.doubts_any_amount = rpc, chain, doubts_any_amount
         # The newest payout before `start`. Nothing that is older than both it and `start` itself can matter.
         earlier = chain.newest_first(start.network, last_round=start.first - 1) if start else []
         self.last_settled = settled = find_own_final(rpc, earlier)
@@ -70,8 +75,9 @@ class Books:
     def find_doubt(self, unpaid: list[Part], parts: list[Part]) -> str | None:
         """Why these parts of a payout may have been paid all the same."""
         period, payments = parts[0].mark.period, [it for part in unpaid for it in part.payments]
-        if txid := self.history.find_unmarked_twin(unpaid[0]):
-            return f"transaction {txid} has paid the same amounts to the same addresses, and does not name its rounds"
+        if txid := self.history.find_unmarked_twin(unpaid[0], any_amount=self.doubts_any_amount):
+            amounts_too = "" if self.doubts_any_amount else "the same amounts to "
+            return f"transaction {txid} has paid {amounts_too}the same addresses, and does not name its rounds"
         paid: dict[Period, Decimal] = defaultdict(Decimal)
         for sighting, amounts in self.find_foreign(period):
             other = sighting.mark.period
@@ -87,7 +93,8 @@ class Books:
         found = [it for it in payments if it]
         entry = Entry(period, State.OWED, list(dict.fromkeys(it.txid for it in found)))
         if other := next((it.mark.period for it in found if it.mark.period != period), None):
-            entry.state, entry.note = State.UNKNOWN, f"a payout of {other} has paid some of these rounds"
+            entry.state, entry.note = State.UNKNOWN, f"a payout of {other} has paid some or all of these rounds"
+            entry.advice = "mark this file with `books --paid-by-hand FILE`, and write one for any rounds that are left"
         elif len(found) == len(parts):
             depth = min(it.confirmations for it in found)
             entry.state, entry.is_final = State.MINED if depth else State.SENT, depth >= CONFLICT_DEPTH

@@ -68,6 +68,8 @@ def main() -> None:
     except CheckFailure as failure:
         show(options, failure.report)
         fail(options, str(failure))
+    except FileNotFoundError as error:
+        fail(options, f"{error.filename}: there is no such file or directory; check the path")
     except (Failure, OSError, csv.Error) as error:
         fail(options, str(error))
     except sqlite3.Error as error:
@@ -79,7 +81,8 @@ def main() -> None:
 
 
 def show(options: argparse.Namespace, result: Json) -> None:
-    lines = (f"{key:12} {value}" for key, value in result.items())
+    values = {key: " ".join(map(str, it)) if isinstance(it, list) else it for key, it in result.items()}
+    lines = (f"{key:12} {value}" for key, value in values.items() if value is not None)
     print(json.dumps(result) if options.json else printable("\n".join(lines)), flush=True)
 
 

@@ -26,6 +26,8 @@ class Entry:
     is_final: bool = False
     # What a person should know or do.
     note: str = ""
+    # How a person settles an unknown period.
+    advice: str = "settle it with `books --paid-by-hand FILE`, or with `pay --send --not-paid-before`"
     # The reward addresses that cannot be paid.
     unpayable: list[str] = field(default_factory=list)
 

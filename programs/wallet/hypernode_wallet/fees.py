@@ -5,6 +5,7 @@ and Dash has no replacements. So a second transaction spends its change, and pay
 """
 
 import argparse
+import re
 from dataclasses import dataclass
 from decimal import Decimal
 
@@ -39,14 +40,21 @@ class Fees:
     def approve(self, network: Network, fee: Decimal, amount: Decimal) -> None:
         """Shows a fee before anything is sent, and refuses one that is too high."""
         text = f"the fee would be {network.show(fee)}, which is {100 * fee / max(amount, UNIT):.1f} % of the amount"
-        if fee > (max(USUAL_SHARE_MAX * amount, SMALL_FEE) if self.limit is None else self.limit):
-            raise Failure(f"{text}; to pay that, give a higher --max-fee, or else wait until fees have fallen")
+        if fee > (limit := max(USUAL_SHARE_MAX * amount, SMALL_FEE) if self.limit is None else self.limit):
+            advice = f"give a higher --max-fee than {network.show(limit)}, or else wait until fees have fallen"
+            raise Failure(f"{text}; to pay that, {advice}")
         log(f"The fee is {network.show(fee)}, for an amount of {network.show(amount)}.")
+
+
+def parse_rate(text: str) -> Decimal:
+    if not re.fullmatch(r"\d{1,9}(\.\d{1,3})?", text) or Decimal(text) < 1:
+        raise argparse.ArgumentTypeError("expected satoshis for each byte, such as 12.5; nodes relay nothing below 1")
+    return Decimal(text)
 
 
 def add_fee_options(command: argparse.ArgumentParser) -> None:
     add = command.add_argument
-    add("--fee-rate", type=parse_coins, metavar="N", help="satoshis for each byte; by default the wallet chooses")
+    add("--fee-rate", type=parse_rate, metavar="N", help="satoshis for each byte; by default the wallet chooses")
     add("--max-fee", type=parse_coins, metavar="COINS", help="the highest fee to pay; by default 20 %% of the amount")
     add("--raise-fee", action="store_true", help="pay a higher fee for a transaction that is not mined")
 
@@ -75,7 +83,9 @@ def raise_fee(network: Network, rpc: Rpc, txid: str, free: dict[CoinId, Decimal]
     if not change:
         raise Failure(f"transaction {txid} has no change in this wallet, so its fee cannot be raised; wait for it")
     entry = rpc.call("getmempoolentry", change[0])
-    paid = Decimal(entry["fees"]["ancestor"]) if "fees" in entry else entry["ancestorfees"] * UNIT
+    # The node's own sum includes what `prioritisetransaction` has pretended.
+    chain = [entry, *rpc.call("getmempoolancestors", change[0], True).values()]
+    paid = sum(Decimal(it["fees"]["base"] if "fees" in it else it["fee"]) for it in chain)
     rate = fees.rate or max(2 * paid * 1000 / entry["ancestorsize"], estimate_rate(rpc))
     address, others = rpc.call("getrawchangeaddress"), [it for it in by_size if it != change]
 
@@ -86,7 +96,7 @@ def raise_fee(network: Network, rpc: Rpc, txid: str, free: dict[CoinId, Decimal]
     for coins in [change], [change, *others[:1]]:
         child = rpc.call("decoderawtransaction", make_child(coins, Decimal(0)))
         fee = (rate * (entry["ancestorsize"] + child.get("vsize", child["size"]) + 2) / 1000 - paid).quantize(UNIT)
-        if fee <= 0:
+        if fee < child.get("vsize", child["size"]) * UNIT:
             raise Failure(f"transaction {txid} pays that much already; give a higher --fee-rate")
         # What is left must be worth more than it costs to spend.
         if sum(free[it] for it in coins) > fee + rate / 2:

@@ -83,7 +83,8 @@ def continue_attempts(options: argparse.Namespace, network: Network, attempts: l
     for it in (it for it in reversed(attempts) if not it.is_abandoned):
         what = f"transaction {it.txid} {'ends the registration of' if it.is_leaving else 'has registered'} {it.node}"
         if options.dry_run or options.psbt:
-            raise Failure(f"{what} already, and {it.describe()}; run this again without --dry-run and --psbt")
+            advice = f"run this again without {'--psbt' if options.psbt else '--dry-run'}; --max-fee limits the cost"
+            raise Failure(f"{what} already, and {it.describe()}; {advice}")
         if is_in_mempool(it.wallet, it.txid):
             if not fees.may_raise:
                 raise Failure(f"{what} already, and waits for a block; {RAISE_ADVICE}")

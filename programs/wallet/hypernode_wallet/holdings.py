@@ -112,4 +112,6 @@ def holdings(options: argparse.Namespace, network: Network, rpc: Rpc) -> Json:
 
 def describe_row(network: Network, row: Json) -> str:
     transaction = row["transaction"] and f"transaction {row['transaction']}"
-    return ", ".join(filter(None, [network.show(Decimal(row["amount"])), row["node"], row["state"], transaction]))
+    # A registration has no coins beside its collateral.
+    amount = None if row["kind"] == "registration" else network.show(Decimal(row["amount"]))
+    return ", ".join(filter(None, [amount, row["node"], row["state"], transaction]))

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from .bismuth_pay import BismuthPayer, open_bismuth_payer
 from .coins import connect
-from .common import Failure, Json, parse_coins
+from .common import Failure, Json, log, parse_coins
 from .entry import Entry, State
 from .fees import add_fee_options
 from .network import Network
@@ -29,7 +29,11 @@ def pay(options: argparse.Namespace, network: Network) -> Json:
     file = PayoutFile.at(options.file)
     if file.is_paid_by_hand:
         raise Failure(f"{file.period} are paid already, by hand; if not, delete {file.beside(BY_HAND_EXTENSION)}")
+    if file.path.suffix == ".json":
+        raise Failure(f"give the .csv file, {file.path.with_suffix('.csv')}")
     file.read(is_edited=options.edited)
+    if not options.edited and not (published := file.beside(".json")).exists():
+        log(f"warning: there is no {published}, so it cannot be checked that no payee is missing")
     with open_any_payer(options, network) as payer:
         return payer.pay(file)
 
@@ -50,7 +54,7 @@ def books(options: argparse.Namespace, network: Network) -> Json:
     for earlier, later in pairwise(it.period for it in files):
         if earlier.last + 1 < later.first:
             gap = Period(later.network, earlier.last + 1, later.first - 1)
-            entries.append(Entry(gap, State.UNKNOWN, note="the directory has no file for these rounds"))
+            entries.append(Entry(gap, State.UNKNOWN, note="the directory has no file for these rounds", advice=""))
     entries.sort(key=lambda it: it.period.last)
     if options.json:
         return {"payouts": [it.to_json() for it in entries]}
@@ -59,9 +63,7 @@ def books(options: argparse.Namespace, network: Network) -> Json:
 
 def describe(entry: Entry) -> str:
     shown = entry.transactions[:1] + [f"and {len(entry.transactions) - 1} more"] * (len(entry.transactions) > 1)
-    advice = ""
-    if entry.state == State.UNKNOWN:
-        advice = "settle it with `books --paid-by-hand FILE`, or with `pay --not-paid-before`"
+    advice = entry.advice if entry.state == State.UNKNOWN else ""
     return "  ".join([f"{entry.state:<7}", *shown, "; ".join(filter(None, [entry.note, advice]))]).rstrip()
 
 
@@ -72,7 +74,8 @@ def add_payer_options(command: argparse.ArgumentParser) -> None:
     add("--key", type=Path, metavar="FILE", help="on Bismuth: the paying wallet.der")
     add("--store", type=Path, help="the file for signed transactions; by default one in your home directory")
     add("--at-least", type=parse_coins, default=Decimal(0), help="round smaller amounts up to this")
-    command.set_defaults(send=False, edited=False, not_paid_before=False, fee_rate=None, max_fee=None, raise_fee=False)
+    command.set_defaults(send=False, edited=False, not_paid_before=False, is_unattended=False)
+    command.set_defaults(fee_rate=None, max_fee=None, raise_fee=False)
 
 
 def add_pay_options(command: argparse.ArgumentParser) -> None:

@@ -82,6 +82,7 @@ class Payer:
             txids.append(self.pay_part(part))
             if len(parts) > 1:
                 log(f"Part {part.mark.part + 1} of {len(parts)} is sent, in transaction {txids[-1]}.")
+        log("Sent. Once it is mined, tell the holders with `hypernode rewards --announce`.")
         result: Json = {"transaction": txids[0], "total": f"{total:.8f}"}
         result |= {"fee": f"{self.fees_paid:.8f}"} if self.fees_paid else {}
         return result | {"transactions": txids} if len(parts) > 1 else result
@@ -119,8 +120,10 @@ class Payer:
     def handle_paid(self, parts: list[Part], payments: list[Sighting]) -> Json:
         """Fails, unless the user wants a higher fee for a payout that waits."""
         waiting = [(part, it) for part, it in zip(parts, payments, strict=True) if not it.confirmations]
-        if not (waiting and self.fees.may_raise and self.options.send):
+        if not (waiting and self.fees.may_raise):
             raise paid_already(waiting[0][1] if waiting else payments[0])
+        if not self.options.send:
+            raise Failure("--raise-fee sends a transaction, so add --send; --max-fee limits what it may cost")
         children = [self.raise_fee(part, it.txid) for part, it in waiting]
         return {"transaction": waiting[0][1].txid, "raised_by": " ".join(children)}
 
@@ -138,8 +141,9 @@ class Payer:
         except Unavailable:
             raise
         except Failure as failure:
-            log(f"warning: {failure}")
-        log(f"Nothing is sent. To pay these {self.network.show(total)}, add --send.")
+            log(f"warning: nothing is sent, and --send would fail: {failure}")
+        else:
+            log(f"Nothing is sent. To pay {self.network.show(total)}, add --send.")
 
     def describe(self, files: list[PayoutFile]) -> list[Entry]:
         books = self.open_books(None)
@@ -170,7 +174,7 @@ class Payer:
         return sum(list_free_coins(self.network, self.rpc).values(), Decimal(0))
 
     def open_books(self, start: Period | None) -> Books:
-        return Books(self.rpc, self.store, self.chain, start)
+        return Books(self.rpc, self.store, self.chain, start, doubts_any_amount=self.options.is_unattended)
 
     def read_parts(self, file: PayoutFile, *, is_edited: bool = False) -> tuple[list[Part], list[str]]:
         """The parts of a payout, and the reward addresses that cannot be paid."""

@@ -146,7 +146,7 @@ def read_payout(path: Path) -> dict[str, Decimal]:
             continue
         found = re.fullmatch(r"(?:([0-9a-fA-F]{56})|(Bis1\w{20,52})),(\d+(?:\.\d{1,8})?)", line, re.ASCII)
         if not found or (address := found[2] or found[1].lower()) in amounts:
-            expected = "a new reward address, a comma and an amount such as 12.5"
+            expected = "a reward address that no earlier line has, a comma and an amount such as 12.5"
             raise Failure(f"{path}, line {number}: expected {expected}, not {line[:80]!r}; use the file as written")
         amounts[address] = Decimal(found[3])
     if not amounts:
@@ -190,10 +190,15 @@ class PayoutFile:
     def read(self, *, is_edited: bool = False) -> dict[str, Decimal]:
         """Fails if the amounts are not the published ones, since these rounds can be paid only once."""
         amounts, published = read_payout(self.path), self.beside(".json")
-        if is_edited or not published.exists():
+        advice = "copy both files again; if you have changed the amounts on purpose, add --edited"
+        if is_edited:
+            return amounts
+        if not published.exists():
+            # `hypernode rewards` writes eight decimals, and ends each line.
+            if re.search(r",\d+(\.\d{1,7})?\Z", read_text(self.path)):
+                raise Failure(f"{self.path} seems to be cut off, and there is no {published} to check it; {advice}")
             return amounts
         sums: dict[str, Decimal] = defaultdict(Decimal)
-        advice = "copy both files again; if you have changed the amounts on purpose, add --edited"
         try:
             for reward in json.loads(read_text(published, PUBLISHED_BYTES_MAX))["rewards"]:
                 if coins := Decimal(reward["amount"]):
@@ -201,6 +206,6 @@ class PayoutFile:
         except (ArithmeticError, KeyError, RecursionError, TypeError, ValueError):
             raise Failure(f"{published} is damaged, so the amounts cannot be checked; {advice}") from None
         if sums != amounts:
-            ours, theirs = (f"{sum(it.values()):f} coins for {len(it)}" for it in (amounts, sums))
-            raise Failure(f"{self.path} has {ours} addresses, and differs from {published} with {theirs}; {advice}")
+            ours, theirs = (f"a total of {sum(it.values()):f} (payees: {len(it)})" for it in (amounts, sums))
+            raise Failure(f"{self.path} has {ours}, and differs from {published} with {theirs}; {advice}")
         return amounts

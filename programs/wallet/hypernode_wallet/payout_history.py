@@ -3,7 +3,6 @@
 import math
 from collections import defaultdict
 from dataclasses import dataclass, replace
-from decimal import Decimal
 from functools import cached_property
 
 from .chain_marks import Sighting
@@ -106,7 +105,7 @@ class PayoutHistory:
     def is_spendable(self, attempt: Attempt) -> bool:
         return all(self.rpc.call("gettxout", *coin) for coin in self.inputs_of(attempt.signed))
 
-    def find_unmarked_twin(self, part: Part) -> str | None:
+    def find_unmarked_twin(self, part: Part, *, any_amount: bool = False) -> str | None:
         """A transaction that does not say for which rounds it is, if such ones have made most of these payments.
 
         It may have been sent by hand, or by release 0.4.0, whose comment Dash ignores and a restored wallet has lost.
@@ -114,9 +113,10 @@ class PayoutHistory:
         """
         earlier = [it for it in self.attempts.values() if it.mark.period.precedes(part.mark.period)]
         depth = min((self.confirmations.get(it.txid, 0) for it in earlier if self.is_accepted(it)), default=math.inf)
-        payments = {(payment.address, payment.coins) for payment in part.payments}
-        twins: dict[tuple[str, Decimal], str] = {}
+        payments = {payment.address: payment.coins for payment in part.payments}
+        twins: dict[str, str] = {}
         for txid, outputs in self.sent.items():
             if txid not in self.attempts and 0 <= self.confirmations[txid] <= depth:
-                twins |= dict.fromkeys(payments & {(it.get("address"), -it["amount"]) for it in outputs}, txid)
+                paid = {(it["address"], -it["amount"]) for it in outputs if it.get("address") in payments}
+                twins |= {address: txid for address, coins in paid if any_amount or coins == payments[address]}
         return next(iter(twins.values())) if 2 * len(twins) > len(payments) else None

@@ -17,6 +17,9 @@ use crate::base::text::output::{Output, escape_path};
 use crate::documents::payout::PayoutReport;
 use crate::documents::{MasternodeDocument, PeriodDocument};
 
+/// The length of Bismuth's ids, which are the shortest.
+const ID_CHARS_MIN: usize = 56;
+
 /// What a payout's `.json` file says about the whole of it.
 #[derive(Deserialize)]
 struct Published {
@@ -33,14 +36,15 @@ pub(super) fn run(
     is_json: bool,
     out: &mut Output,
 ) -> CommandResult {
-    if let Some(text) = options.transaction.iter().find(|it| !PayoutReport::is_transaction_id(it)) {
+    let is_id = |it: &&String| it.len() >= ID_CHARS_MIN && PayoutReport::is_transaction_id(it);
+    if let Some(text) = options.transaction.iter().find(|it| !is_id(it)) {
         return Err(Failure::usage(format!("--transaction: {text:?} is no id of a transaction")));
     }
     let not_a_payout = || {
         Failure::new(
             Exit::Configuration,
             "payout_unclear",
-            format!("{} is no payout of this network", escape_path(path)),
+            format!("{} is damaged, or no payout of this network", escape_path(path)),
         )
         .action("give the .json file that `rewards --payout` has written")
     };
