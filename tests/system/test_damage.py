@@ -8,7 +8,7 @@ import socket
 import pytest
 from lib.boards import kill
 from lib.cards import DATABASE, JOURNAL, PASSWORD, SIGN_STATE, Card, lone_board
-from lib.commands import attempt, run
+from lib.commands import attempt, released_program, run
 from lib.namespaces import PORT, address
 from lib.waiting import wait
 
@@ -205,3 +205,15 @@ def test_mistyped_edit_stays_and_the_page_names_its_line(network):
     card.start()
     assert "hypernode.toml:1" in card.trouble()["details"]
     assert config.read_text() == text
+
+
+def test_last_release_opens_the_directory_after_a_rollback(network):
+    card, programs = lone_board(network), [released_program(""), network.program]
+    key = card.do("/v1/status")["public_key"]
+    for program in programs:
+        # A kill leaves the mark of a crash behind.
+        kill(card.process)
+        network.program = program
+        card.start()
+        card.wait_for_health()
+        assert card.do("/v1/status")["public_key"] == key
