@@ -170,7 +170,9 @@ impl PeriodShare {
         let (shares, all_shares) = (own(|it| it.shares), payees.iter().map(|it| it.shares).sum());
         let percent = (1e5 * shares as f64 / u64::max(all_shares, 1) as f64).round() / 1e3;
         let (rounds, blocks) = (own(|it| it.rounds), own(|it| it.blocks));
-        let missed_rounds = own(|it| it.of_rounds).saturating_sub(rounds);
+        // A node has an entry for each of its reward addresses, and their periods overlap.
+        let as_member = payees.iter().filter(|it| it.address == address).map(|it| it.of_rounds);
+        let missed_rounds = as_member.max().unwrap_or_default().saturating_sub(rounds);
         let missed_slots = own(|it| it.slots).saturating_sub(blocks);
         let (all_rounds, all_slots) = (rounds + missed_rounds, blocks + missed_slots);
         let earned = format!("{percent} % of the rewards ({shares} of {all_shares} shares).");

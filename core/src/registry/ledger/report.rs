@@ -164,7 +164,9 @@ impl LedgerFollower {
                 Some(entry) => event.height >= entry.since,
                 None => order.kind == OrderKind::Register && Some(number) > ended,
             };
-            still_matters.then_some((event, order))
+            // A row from before the network began may be that of a Python node.
+            let is_ours = event.verdict.is_some() || order.data.contains(&node.to_string());
+            (still_matters && is_ours).then_some((event, order))
         };
         let (event, order) = owner
             .and_then(|owner| newest_refused(Subject::SentBy(owner)))

@@ -142,7 +142,7 @@ impl Lines {
     }
 
     /// Adds a text that is meant to be copied.
-    fn add_unwrapped(&mut self, label: &str, text: &str) {
+    pub(super) fn add_unwrapped(&mut self, label: &str, text: &str) {
         self.put(label, plain(text));
     }
 }

@@ -107,6 +107,9 @@ fn add_standing(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus)
         None if report.masternode => lines.put("standing", "a member"),
         None => lines.put("standing", "not a member"),
     }
+    let registration = answer.holder.as_ref().map(|it| &it.status.registration);
+    let entry = registration.filter(|it| it.stage != Stage::Ended).and_then(|it| it.entry.as_ref());
+    entry.iter().for_each(|it| lines.add_unwrapped("reward to", &it.reward));
 }
 
 fn add_turns(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus) {
