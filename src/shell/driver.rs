@@ -222,6 +222,45 @@ enum LoopEvent {
     Input(Input),
 }
 
+/// Opens the key, the database and the sign state.
+fn open_files(
+    launch: &Launch,
+    service_manager: &ServiceManager,
+) -> Result<(Parts, WayBack), RunError> {
+    let (settings, network) = (&launch.settings, &launch.settings.network);
+    let key = key_file::read_key(&settings.key).map_err(RunError::Key)?;
+    mount::check(&settings.sign_dir, &settings.data_dir).map_err(RunError::Unmounted)?;
+    service_manager.starting("opening the database");
+    let mut store = Store::open(&settings.data_dir, network.id(), launch.bounds.map_bytes)
+        .map_err(RunError::Store)?;
+    let guard = SignStateFile::open(&settings.sign_dir, network.id(), key.public())
+        .map_err(RunError::SignStateFile)?;
+    let way_back = WayBack::read(&settings.data_dir, network).map_err(RunError::System)?;
+    way_back.restore_contact(&settings.data_dir);
+    let mut entry_points = settings.peers.clone();
+    // An older database has its own addresses of the members.
+    if store.mirrored_sign_state().map_err(RunError::Store)?.is_none() {
+        entry_points
+            .extend(way_back.hosts.iter().filter(|it| !settings.peers.contains(it)).cloned());
+    }
+    lost_history::mirror_into_new_database(&mut store, key.public(), &guard.state())?;
+    mount::remember(&settings.sign_dir, &settings.data_dir);
+    let parts = Parts {
+        network: Rc::clone(network),
+        key,
+        built: launch.built,
+        store,
+        guard,
+        limits: launch.bounds.limits,
+        listen: settings.listen,
+        public: settings.public.clone(),
+        entry_points,
+        contact: settings.contact.clone(),
+        is_metered: settings.is_metered,
+    };
+    Ok((parts, way_back))
+}
+
 impl Driver {
     fn start(
         launch: &mut Launch,
@@ -231,42 +270,13 @@ impl Driver {
     ) -> Result<Driver, RunError> {
         let (service_manager, tasks) = (ServiceManager::new(), JobSupervisor::default());
         let (settings, network) = (&launch.settings, &launch.settings.network);
-        let key = key_file::read_key(&settings.key).map_err(RunError::Key)?;
-        mount::check(&settings.sign_dir, &settings.data_dir).map_err(RunError::Unmounted)?;
-        service_manager.starting("opening the database");
-        let mut store = Store::open(&settings.data_dir, network.id(), launch.bounds.map_bytes)
-            .map_err(RunError::Store)?;
-        let guard = SignStateFile::open(&settings.sign_dir, network.id(), key.public())
-            .map_err(RunError::SignStateFile)?;
-        let signed = guard.state();
-        let way_back = WayBack::read(&settings.data_dir, network).map_err(RunError::System)?;
-        way_back.restore_contact(&settings.data_dir);
-        let mut entry_points = settings.peers.clone();
-        // An older database has its own addresses of the members.
-        if store.mirrored_sign_state().map_err(RunError::Store)?.is_none() {
-            entry_points
-                .extend(way_back.hosts.iter().filter(|it| !settings.peers.contains(it)).cloned());
-        }
-        lost_history::mirror_into_new_database(&mut store, key.public(), &signed)?;
-        mount::remember(&settings.sign_dir, &settings.data_dir);
+        let (parts, way_back) = open_files(launch, &service_manager)?;
+        let signed = parts.guard.state();
         let listener = listen(settings.listen)?;
         let socket = api::bind(&settings.api_socket).map_err(RunError::Socket)?;
         let clock = Rc::new(SystemClock::start());
-        let own @ (_, _, public_key) = (settings.listen, network.id(), key.public());
+        let own @ (_, _, public_key) = (settings.listen, network.id(), parts.key.public());
         let discoverer = Discoverer::start_with(executor, &tasks, discovery_options(settings), own);
-        let parts = Parts {
-            network: Rc::clone(network),
-            key,
-            built: launch.built,
-            store,
-            guard,
-            limits: launch.bounds.limits,
-            listen: settings.listen,
-            public: settings.public.clone(),
-            entry_points,
-            contact: settings.contact.clone(),
-            is_metered: settings.is_metered,
-        };
         service_manager.starting("reading the chain");
         let opened = Engine::open_with(parts, clock.now(), random_seed(), launch.recorder.take());
         let engine = Rc::new(RefCell::new(opened.map_err(RunError::Engine)?));

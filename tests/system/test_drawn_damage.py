@@ -156,6 +156,8 @@ def test_board_works_again_or_says_what_is_lost(network, kind, seed, size):
     rng, taps = random.Random(f"{kind} {seed}"), []
     card, coin = holders_board(network) if kind == "holder" else (lone_board(network), None)
     prepare(card, is_alone=not coin)
+    # Damage to a page that the node does not read shows only at the next check.
+    unnoticed = set()
     for case in range(size or CASES):
         if not coin:
             run(*card.command("write", "--wait", record := f"record {case}"))
@@ -172,7 +174,8 @@ def test_board_works_again_or_says_what_is_lost(network, kind, seed, size):
             card.process.terminate()
             card.process.wait(60)
         card.start()
-        pressed = recover(card, harms, coin)
+        pressed = recover(card, {*harms, *unnoticed}, coin)
+        unnoticed = set() if "new_network" in pressed else unnoticed | ({DATABASE} & harms.keys())
         network.log(f"case {case} needed {pressed or 'no tap'}")
         taps += pressed[:1]
 

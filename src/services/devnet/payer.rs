@@ -19,6 +19,7 @@ const ROUNDS_PER_PAYOUT: u64 = 2;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Pays in a thread of its own until the process ends. `reader` is the socket of a reader.
+#[allow(clippy::disallowed_methods, reason = "the client and the ledger block")]
 pub(super) fn start(reader: PathBuf, ledger: PathBuf) -> io::Result<()> {
     let work = move || {
         let mut next = None;

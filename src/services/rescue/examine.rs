@@ -32,7 +32,7 @@ use crate::shell::driver::Rescue;
 /// After so many deaths in a row, the next start serves the page.
 const EARLY_DEATHS_MAX: u32 = 2;
 /// One repair for each part. A card that needs more does not keep what is written to it.
-const REPAIRS_MAX: u32 = Repair::ALL.len() as u32;
+const REPAIRS_MAX: usize = Repair::ALL.len();
 
 /// The files of a node that does not run.
 pub(super) struct Board<'a> {
@@ -110,7 +110,7 @@ impl<'a> Board<'a> {
     /// Makes the repair if it needs no owner, and returns whether it has.
     pub(super) fn repair_by_itself(&self, trouble: &Trouble) -> bool {
         let Some(repair) = trouble.repair else { return false };
-        let may_repair = self.mark.read().repairs < REPAIRS_MAX
+        let may_repair = (self.mark.read().repairs as usize) < REPAIRS_MAX
             && (repair != Repair::Database || database::may_fetch_by_itself(&self.layers));
         if !may_repair {
             return false;

@@ -22,8 +22,10 @@ const IDENTITY: [SettingKey; 5] = {
     use SettingKey::{ApiSocket, DataDir, Network, Secret, SignDir};
     [Network, Secret, DataDir, SignDir, ApiSocket]
 };
-/// The settings that guard a node, each with how much its value leaves open.
-const GUARDS: [(SettingKey, fn(Settings) -> u8); 9] = [
+/// How much the value of one setting leaves open.
+type Openness = fn(Settings) -> u8;
+/// The settings that guard a node.
+const GUARDS: [(SettingKey, Openness); 9] = [
     (SettingKey::RequireToken, |it| u8::from(!it.requires_token)),
     (SettingKey::Listen, |it| reach_of(Some(it.listen))),
     (SettingKey::Http, |it| reach_of_page(it.http)),
