@@ -182,6 +182,7 @@ def leave(options: argparse.Namespace, network: Network, rpc: Rpc) -> Json:
             strays = list_free_coins(network, wallet) if wallet is not wallets[0] else {}
             if ending or (strays and not any(is_meant(it.node) for it in lock_collaterals(network, wallets[0]))):
                 coins = {(it.txid, it.vout): it.amount for it in ending} | strays
+                require_signer(wallet, options.psbt)
                 address = options.to or wallets[0].call("getnewaddress")
                 return move_coins(options, network, wallet, (coins, address), held)
     advice = "; ".join(filter(None, ["`holdings` lists those that it has", advise_on_other_vaults(rpc)]))
@@ -197,7 +198,6 @@ def move_coins(
 ) -> Json:
     """Sends coins to an address, and takes the fee from them. No other collateral is spent."""
     (coins, address), fees = order, Fees.of(options)
-    require_signer(wallet, options.psbt)
     funding = {"subtractFeeFromOutputs": [0], "includeWatching": bool(options.psbt), "changeAddress": address}
     total, inputs = sum(coins.values(), Decimal(0)), [{"txid": txid, "vout": vout} for txid, vout in coins]
     if ending := [it.outpoint for it in held if (it.txid, it.vout) in coins]:

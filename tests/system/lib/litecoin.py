@@ -78,7 +78,7 @@ class Litecoin:
 
     def refusal(self, *words, **options):
         error = run(*self.command(*words, **options), fails=True)
-        assert error.startswith("error: "), error
+        assert error.splitlines()[-1].startswith("error: "), error
         return error
 
     # What the stage needs
