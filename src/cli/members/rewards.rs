@@ -25,6 +25,7 @@ use crate::base::input::api::ApiClient;
 use crate::base::input::period;
 use crate::base::text::output::{Output, escape_path, print_stderr, shorten_address};
 use crate::base::text::table::Table;
+use crate::base::text::wrap::wrap;
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::payout::split_proportionally;
 use crate::documents::{
@@ -47,6 +48,7 @@ const DAY_SECONDS: u64 = 86_400;
 const USUAL_LEAVING_ROUNDS: u64 = 3;
 
 const PRUNED_WARNING: &str = "this time is pruned, so whole days are counted: a node that keeps all blocks may get other amounts";
+const PROSE_COLUMNS: usize = 80;
 
 /// Show what each member has earned, or share a sum: by weight, and by the rounds in which each was
 /// there. All nodes compute the same amounts.
@@ -191,7 +193,7 @@ impl Rewards {
                 let holder = api.fetch_json::<MasternodeDocument>("/v1/masternode").ok();
                 holder
                     .and_then(|it| it.shares.last_payout)
-                    .map_or(Ok(()), |it| out.line(it.message))?;
+                    .map_or(Ok(()), |it| out.line(wrap(&it.message, PROSE_COLUMNS)))?;
             }
             if let Some(file) = &answer.file {
                 let (csv, json) = (escape_path(file), escape_path(&file.with_extension("json")));
