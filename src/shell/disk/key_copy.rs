@@ -21,7 +21,7 @@ use crate::settings::Settings;
 
 /// The file's name in the directory of the sign state.
 pub(crate) const FILE: &str = "key.copy";
-/// Where a running node keeps a key file that it has mended.
+/// Holds the damaged bytes of a key file after its repair.
 const REMAINS_FILE: &str = "key.replaced";
 /// Two keys that were made separately differ in nearly all of their 43 characters.
 const FLIPPED_CHARACTERS_MAX: usize = 8;
@@ -68,8 +68,8 @@ impl KeyFiles {
         Some((key, state))
     }
 
-    /// Makes both files hold the key with which a node runs, as far as it may. Returns whether it has
-    /// mended the key file.
+    /// Makes both files hold the key with which a node runs, as far as it may. Returns true if it
+    /// rewrites the key file.
     pub(crate) fn maintain(&self, key: &SecretKey) -> io::Result<bool> {
         let copied = self.read_copy().filter(|(it, _)| it.public() == key.public());
         let has_copy = copied.is_some();

@@ -98,7 +98,7 @@ impl Safeguards {
             && RepairRequest::Check.leave(&self.data_dir).is_ok()
     }
 
-    /// A key file that we cannot mend is reported by the node's health, and mended by the next start.
+    /// Ignores a failure, since the node's health reports a bad key file.
     pub(super) fn maintain_key(&self, engine: &Engine) {
         if let Some(Ok(true)) = self.key_files.as_ref().map(|it| it.maintain(engine.secret_key())) {
             log::warn!("the key file was damaged, and is repaired");

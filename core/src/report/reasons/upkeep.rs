@@ -124,7 +124,7 @@ pub(super) const PERMISSIONS: ReasonKind =
 
 pub(super) const KEY_DAMAGED: ReasonKind =
     warning("key_damaged", "The key on this board's card is damaged")
-        .when("the key file of the running node is missing, holds another key, or cannot be mended")
+        .when("the key file of the running node is missing, holds another key, or is beyond repair")
         .advice("The board still has its key. Download a backup, and then restart it on its page.")
         .event(Disk)
         .alerts()
