@@ -29,6 +29,7 @@ mod global_options;
 mod health;
 pub mod input;
 pub mod maintain;
+mod member_names;
 mod members;
 mod records;
 mod start;
@@ -129,6 +130,12 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
         words = [&["--config", fallback::DEVNET_NODE], &words[..]].concat();
         line = CommandLine::read(Arguments::get_args_info(), &words);
     }
+    let names = member_names::read(&line, out.is_terminal());
+    if !line.wants_json {
+        out.write_for_people(names.clone());
+    }
+    let words = member_names::replace_by_addresses(&words, &line, &names);
+    let line = CommandLine::read(Arguments::get_args_info(), &words);
     let parse = |words: &[&str]| Arguments::from_args(&["hypernode"], words);
     // The words are reordered only if argh does not accept them as typed.
     let parsed = parse(&words).or_else(|early| match early.status {
@@ -276,7 +283,7 @@ fn report_failure(failure: &Failure, json: bool, out: &mut Output) -> Exit {
     }
     if json {
         // A reader that has gone does not change how the command ended.
-        let _ = out.line(failure.json()).and_then(|()| out.flush());
+        let _ = out.verbatim(failure.json()).and_then(|()| out.flush());
     } else {
         let _ = out.flush();
         print_stderr(failure.line());

@@ -20,6 +20,7 @@ use hypernode_core::types::point::{Point, SealRef};
 use hypernode_core::types::tx::{Body, Tx};
 use serde::{Deserialize, Serialize};
 
+mod bis_link;
 mod figures;
 mod halt;
 mod history;
@@ -38,6 +39,7 @@ pub(crate) mod pasted;
 pub(crate) mod payout;
 mod port;
 mod presence;
+pub(crate) mod public_list;
 mod reconnect;
 mod record;
 mod record_search;
@@ -53,6 +55,7 @@ mod vote;
 pub(crate) mod wallet;
 mod watch;
 
+pub(crate) use bis_link::bis_link;
 pub(crate) use figures::PeriodDocument;
 pub use figures::{FigureDocument, FiguresDocument};
 pub use halt::{Evidence, HaltDocument};
@@ -73,7 +76,7 @@ pub use members::{
     ColdKeyDocument, DecisionDocument, MemberDocument, MemberState, MembersDocument,
     RequestDocument,
 };
-pub(crate) use names::display_name;
+pub(crate) use names::{MemberNames, display_name};
 pub(crate) use outages::{OutageDocument, OutagesDocument, UnattributedOutageDocument};
 pub(crate) use overview::{OverviewDocument, TrafficEvent, TrafficKind, redact_for_public};
 pub(crate) use port::PortDocument;

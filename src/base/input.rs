@@ -15,6 +15,7 @@ pub(crate) mod network_file;
 pub(crate) mod parent;
 pub(crate) mod peer_client;
 pub(crate) mod period;
+mod python_node;
 pub(crate) mod secret;
 pub(crate) mod sign_state;
 pub(crate) mod toml_text;

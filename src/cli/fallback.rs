@@ -71,10 +71,19 @@ pub(crate) fn point_to_devnet(failure: Failure, line: &CommandLine<'_>) -> Failu
 /// Says how to start the node that `--config` names, since a bare `run` would start another one.
 pub(crate) fn name_start_command(failure: Failure, config: Option<&Path>) -> Failure {
     match config.filter(|it| failure.is_not_running() && !it.starts_with("/etc")) {
+        Some(config) if has_devnet_ended(config) => failure.action(
+            "its devnet has ended: start that again with `hypernode devnet --keep`, or a new one",
+        ),
         Some(config) => failure
             .action(format!("start it with `hypernode run --config {}`", shell_quote(config))),
         None => failure,
     }
+}
+
+fn has_devnet_ended(config: &Path) -> bool {
+    let settings = Layers::read(Some(config)).and_then(|it| it.settings());
+    let devnet = settings.ok().and_then(|it| it.lives_with);
+    devnet.is_some_and(|id| !Path::new(&format!("/proc/{id}")).exists())
 }
 
 /// Whether a command only shows or adds something. One that runs a node, votes, pays, deletes or

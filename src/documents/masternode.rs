@@ -2,6 +2,7 @@
 //! database.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
 use hypernode_core::contract::event::step::IntendedRegistration;
 use hypernode_core::contract::tables::Reader;
@@ -14,11 +15,12 @@ use hypernode_core::types::clock::{DAY_MS, Round, Timestamp};
 use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::network::Network;
+use hypernode_core::types::pow::PowAddress;
 use serde::{Deserialize, Serialize};
 
 use super::payout::PayoutDocument;
-use super::wallet::WalletDocument;
-use super::{FigureDocument, PeriodDocument, TurnsDocument};
+use super::wallet::{UNKNOWN_PAYEE, WalletDocument, describe_large_payees, wallet_text};
+use super::{FigureDocument, PeriodDocument, TurnsDocument, bis_link};
 use crate::units::number::format_count;
 
 const NOTHING_MISSED: &str = "It missed nothing.";
@@ -36,6 +38,10 @@ pub(crate) struct MasternodeDocument {
     /// A sentence about each reward address with more than a third of the registered weight.
     #[serde(default)]
     pub large_payees: Vec<String>,
+    /// The `bis://` link of `transaction`, or else of `leave`, for Bismuth's wallets. Null on other
+    /// coins, and until the owner is given.
+    #[serde(default)]
+    pub link: Option<String>,
 }
 
 /// What the operator has said that the registration should contain.
@@ -85,6 +91,10 @@ pub(crate) struct PeriodShare {
     /// rounds that have no block or no seal.
     #[serde(default)]
     pub failed_turns: u64,
+    /// The reward addresses that get these shares. There are several if the node has registered
+    /// again.
+    #[serde(default)]
+    pub paid_to: Vec<String>,
     pub message: String,
 }
 
@@ -97,6 +107,39 @@ pub(crate) struct LedgerDocument {
 }
 
 impl MasternodeDocument {
+    /// Puts the holder's answers together. `shares` has reward addresses as the registry holds them.
+    pub(crate) fn new(
+        (node, network): (&Node, &Network),
+        status: HolderStatus,
+        given: GivenDocument,
+        mut shares: SharesDocument,
+    ) -> MasternodeDocument {
+        let ledger = node.ledger().registry();
+        let reward = given.intended.reward.as_deref().unwrap_or_default();
+        let registered = status.registration.entry.as_ref().map_or("", |it| &it.reward);
+        let guesses = [registered, reward, given.intended.owner.as_deref().unwrap_or_default()];
+        for shown in shares.today.iter_mut().chain(&mut shares.week).flat_map(|it| &mut it.paid_to)
+        {
+            if let Some(address) = PowAddress::from_shown(shown) {
+                let text = wallet_text((network, ledger), &address, &guesses);
+                *shown = text.unwrap_or_else(|| UNKNOWN_PAYEE.to_owned());
+            }
+        }
+        let register = status
+            .transaction
+            .as_ref()
+            .and_then(|it| Some(bis_link(it.from.as_ref()?, &it.operation, it.data.as_ref()?)));
+        let leave = status.leave.as_ref().map(|it| bis_link(&it.from, &it.operation, &it.data));
+        MasternodeDocument {
+            wallet: WalletDocument::new(network, (&node.address(), &status), reward),
+            large_payees: describe_large_payees(network, &node.sealed_state().registry, ledger),
+            link: register.or(leave),
+            status,
+            given,
+            shares,
+        }
+    }
+
     /// Adds what the sealed chain says about the node's last turns.
     pub(crate) fn add_turns(&mut self, turns: &TurnsDocument, now: Timestamp) {
         let turn = &mut self.status.turn;
@@ -124,25 +167,22 @@ impl SharesDocument {
         day: u64,
         departures: &mut Departures,
     ) -> Self {
-        let start_of = |day: u64| {
-            network.clock.first_round_from(Timestamp(day * DAY_MS)).max(network.first_round)
-        };
-        let mut read = |from| PeriodShare::read(db, (node, network), from, departures);
-        let joined = node.sealed_state().figures.of(&node.address()).map(|it| it.since.next());
         let mut since = |first_day: u64| {
-            read(start_of(first_day)).or_else(|| {
-                // A node that has jumped to a recent seal has no figures from before that.
-                let later: BTreeSet<Round> =
-                    (first_day..=day).map(start_of).chain(joined).collect_tree();
-                let mut share =
-                    later.range(start_of(first_day).next()..).copied().find_map(&mut read)?;
+            let (period, is_whole) = read_days(db, (node, network), first_day..=day, departures)?;
+            let mut share = PeriodShare::new(period, &node.address().to_string());
+            if !is_whole {
                 share.message += &format!(" This counts only from round {}.", share.from);
-                Some(share)
-            })
+            }
+            Some(share)
         };
         let (today, week) = (since(day), since(day.saturating_sub(6)));
         let last_payout = PayoutDocument::read(db, (node, network), departures);
         SharesDocument { today, week, last_payout }
+    }
+
+    /// The reward addresses that get any of these shares.
+    pub(crate) fn payees(&self) -> BTreeSet<&String> {
+        self.periods().flat_map(|(_, it)| &it.paid_to).collect_tree()
     }
 
     /// The periods that are known, with their names.
@@ -152,18 +192,30 @@ impl SharesDocument {
     }
 }
 
+/// The figures from the first of these days to the newest seal, and whether they begin with that
+/// day. A node that has jumped to a recent seal has none from before that.
+pub(super) fn read_days(
+    db: &dyn Reader,
+    (node, network): (&Node, &Network),
+    days: RangeInclusive<u64>,
+    departures: &mut Departures,
+) -> Option<(PeriodDocument, bool)> {
+    let (state, ledger) = (node.sealed_state(), node.ledger().registry());
+    let start_of =
+        |day: u64| network.clock.first_round_from(Timestamp(day * DAY_MS)).max(network.first_round);
+    let first = start_of(*days.start());
+    let joined = state.figures.of(&node.address()).map(|it| it.since.next());
+    let starts: BTreeSet<Round> = days.map(start_of).chain(joined).collect_tree();
+    starts.range(first..).take_while(|from| **from <= state.round).find_map(|from| {
+        let period = PeriodDocument::read(db, (network, ledger), (*from, state.round), departures)?;
+        (period.figures.from <= state.round).then_some((period, *from == first))
+    })
+}
+
 impl PeriodShare {
-    fn read(
-        db: &dyn Reader,
-        (node, network): (&Node, &Network),
-        from: Round,
-        departures: &mut Departures,
-    ) -> Option<PeriodShare> {
-        let to = Some(node.sealed_state().round).filter(|to| from <= *to)?;
-        let ledger = node.ledger().registry();
-        let period = PeriodDocument::read(db, (network, ledger), (from, to), departures)?;
-        let from = Some(period.figures.from).filter(|from| *from <= to)?;
-        let (payees, address) = (period.into_payees(), node.address().to_string());
+    fn new(period: PeriodDocument, address: &str) -> PeriodShare {
+        let (from, to) = (period.figures.from, period.figures.to);
+        let payees = period.into_payees();
         let own = |count: fn(&FigureDocument) -> u64| -> u64 {
             payees.iter().filter(|it| it.address == address).map(count).sum()
         };
@@ -174,6 +226,7 @@ impl PeriodShare {
         let as_member = payees.iter().filter(|it| it.address == address).map(|it| it.of_rounds);
         let missed_rounds = as_member.max().unwrap_or_default().saturating_sub(rounds);
         let missed_slots = own(|it| it.slots).saturating_sub(blocks);
+        let paid = payees.iter().filter(|it| it.address == address && it.shares > 0);
         let (all_rounds, all_slots) = (rounds + missed_rounds, blocks + missed_slots);
         let earned = format!("{percent} % of the rewards ({shares} of {all_shares} shares).");
         let message = match missed_rounds + missed_slots {
@@ -184,7 +237,7 @@ impl PeriodShare {
                  {all_slots} turns."
             ),
         };
-        Some(PeriodShare {
+        PeriodShare {
             from,
             to,
             shares,
@@ -195,7 +248,8 @@ impl PeriodShare {
             blocks,
             missed_slots,
             failed_turns: 0,
+            paid_to: paid.filter_map(|it| it.reward.clone()).collect(),
             message,
-        })
+        }
     }
 }

@@ -27,6 +27,7 @@ use super::figures::FiguresDocument;
 use super::members::{
     DecisionDocument, MemberDocument, MemberState, MembersDocument, RequestDocument,
 };
+use super::names::MemberNames;
 use super::outages::fraction;
 use super::presence::uptime_fraction;
 use super::vote::WantedDecision;
@@ -76,6 +77,9 @@ pub(crate) struct ListedMember {
     /// Whether the owner gets alerts about this member. Among friends, that is so for all.
     #[serde(default)]
     pub followed: bool,
+    /// What screens call it: its name, also one that it had as a founder, or the start of its address.
+    #[serde(default)]
+    shown_as: String,
     /// What the member has registered on the ledger. Null among friends, for founders, and where
     /// this node knows only a hash of the coin's address.
     owner: Option<String>,
@@ -164,10 +168,12 @@ impl MemberList {
         let is_member = |who: &str| members.iter().any(|it| is_called(it.name, &it.address, who));
         let follow_missing =
             follow.iter().filter(|who| public && !is_member(who)).cloned().collect();
+        let names = MemberNames::of(network);
         let extend = |(member, entry): (MemberDocument, &Registered)| {
             let entry = Some(entry).filter(|it| public && it.owner != PowAddress([0; 28]));
             ListedMember {
                 followed: !public || is_followed(follow, member.name, &member.address),
+                shown_as: names.name_or_start(member.name, &member.address),
                 owner: entry.map(|it| node.ledger().registry().text_of(&it.owner)),
                 reward: entry.map(|it| node.ledger().registry().text_of(&it.reward)),
                 registered_ip: entry.map(|it| it.endpoint().ip).filter(|ip| !ip.is_unspecified()),
@@ -256,11 +262,11 @@ impl MemberList {
 impl ListedMember {
     /// Whether the name or any address of this member contains `search`, which is in lower case.
     fn matches(&self, search: &str) -> bool {
-        let MemberDocument { name, address, ips, .. } = &self.member;
+        let MemberDocument { address, ips, .. } = &self.member;
         let addresses = [address].into_iter().chain(&self.owner).chain(&self.reward);
         let mut texts = addresses
             .map(|it| it.to_lowercase())
-            .chain(name.map(|it| it.to_string()))
+            .chain([self.shown_as.to_lowercase()])
             .chain(ips.iter().map(IpAddr::to_string));
         let short = ShortForm::parse(search);
         texts

@@ -13,19 +13,18 @@ use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Height, Now, Round, Slot, Timestamp};
 use hypernode_core::types::compact::{CollectTree, CompactSort};
-use hypernode_core::types::name::{Name, title};
+use hypernode_core::types::name::title;
 use hypernode_core::types::network::{Network, Source};
 use hypernode_core::types::record::{CONTENT_MAX, LONG_CONTENT_MAX};
 use serde::Serialize;
 
 use super::members::{MemberState, MembersDocument};
+use super::names::MemberNames;
 use super::round::{RoundWithOutcomes, SlotOutcome, SlotState};
 use super::seal::SealDocument;
 
 /// The most members that are shown.
 pub(super) const SHOWN_MEMBERS_MAX: usize = 64;
-/// How many characters of its address are shown for a member without a name.
-const SHORT_ADDRESS_CHARS: usize = 8;
 /// A longer word in a text is taken for an address or a key, and hidden from the public.
 const UNREDACTED_WORD_LENGTH_MAX: usize = 24;
 
@@ -156,7 +155,8 @@ impl OverviewDocument {
         traffic: &[TrafficEvent],
     ) -> OverviewDocument {
         let (network, peers) = (&**node.network(), node.peers(now));
-        let name = name_or_short_address(status.name, &status.address);
+        let names = &MemberNames::of(network);
+        let name = names.name_or_start(status.name, &status.address);
         let mut members = MembersDocument::new(node, network, now).members;
         let (member_count, reach) = (members.len(), OutageView::new(node, line).connectivity(now));
         let unknown: BTreeSet<&String> = reach.unknown.iter().collect_tree();
@@ -176,9 +176,9 @@ impl OverviewDocument {
             (it.address != status.address, peer_of(&it.address).is_none())
         });
         members.truncate(SHOWN_MEMBERS_MAX);
-        members.compact_sort_by_key(|it| name_or_short_address(it.name, &it.address));
+        members.compact_sort_by_key(|it| names.name_or_start(it.name, &it.address));
         let members = members.into_iter().map(|member| MemberView {
-            name: name_or_short_address(member.name, &member.address),
+            name: names.name_or_start(member.name, &member.address),
             state: member.state,
             unknown: unknown.contains(&title(member.name, &member.address)),
             since: member.since,
@@ -209,20 +209,23 @@ impl OverviewDocument {
             members_up,
             members_away,
             members: members.collect(),
-            round: round.map(RoundView::from),
+            round: round.map(|it| RoundView::new(it, names)),
             signers: signers
                 .take(SHOWN_MEMBERS_MAX)
-                .map(|it| name_or_short_address(it.name, &it.address))
+                .map(|it| names.name_or_start(it.name, &it.address))
                 .collect(),
-            traffic: traffic.iter().filter_map(|it| TrafficView::new(it, &name, &peers)).collect(),
+            traffic: traffic
+                .iter()
+                .filter_map(|it| TrafficView::new(it, &name, &peers, names))
+                .collect(),
             name,
             ..OverviewDocument::without_database(network, now)
         }
     }
 }
 
-impl From<RoundWithOutcomes> for RoundView {
-    fn from(judged: RoundWithOutcomes) -> RoundView {
+impl RoundView {
+    fn new(judged: RoundWithOutcomes, names: &MemberNames) -> RoundView {
         let slots = judged.slots.into_iter().map(|slot| SlotView {
             outcome: slot.outcome(),
             slot: slot.facts.slot,
@@ -231,7 +234,7 @@ impl From<RoundWithOutcomes> for RoundView {
             juror: slot
                 .facts
                 .juror
-                .map(|address| name_or_short_address(slot.facts.juror_name, &address)),
+                .map(|address| names.name_or_start(slot.facts.juror_name, &address)),
             own: slot.facts.own,
             height: slot.facts.height,
             messages: slot.facts.messages,
@@ -251,21 +254,17 @@ impl From<RoundWithOutcomes> for RoundView {
 
 impl TrafficView {
     /// Returns `None` unless the peer is a member that is still connected.
-    fn new(seen: &TrafficEvent, own: &str, peers: &[PeerStatus]) -> Option<TrafficView> {
+    fn new(
+        seen: &TrafficEvent,
+        own: &str,
+        peers: &[PeerStatus],
+        names: &MemberNames,
+    ) -> Option<TrafficView> {
         let peer = peers.iter().find(|it| it.peer == seen.peer && it.masternode)?;
-        let (own, other) =
-            (own.to_owned(), name_or_short_address(peer.name, peer.address.as_ref()?));
+        let (own, other) = (own.to_owned(), names.name_or_start(peer.name, peer.address.as_ref()?));
         let (from, to) = if seen.is_sent { (own, other) } else { (other, own) };
         Some(TrafficView { id: seen.id, at: seen.at, kind: seen.kind, from, to })
     }
-}
-
-/// A member's name, or the start of its address if it has none.
-pub(super) fn name_or_short_address(name: Option<Name>, address: &str) -> String {
-    name.map_or_else(
-        || address.chars().take(SHORT_ADDRESS_CHARS).collect(),
-        |name| name.to_string(),
-    )
 }
 
 /// Redacts a health verdict for the public: hides words that may be hosts, addresses or paths.

@@ -10,6 +10,7 @@ use hypernode_core::contract::tables::Reader;
 use hypernode_core::internal::registry::leavers::Departures;
 use hypernode_core::node::Node;
 use hypernode_core::records::filter::Filter;
+use hypernode_core::rules::registry::Registry;
 use hypernode_core::types::clock::{Height, Round, Timestamp};
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::network::Network;
@@ -76,17 +77,61 @@ impl PayoutReport {
         })
     }
 
-    /// What the reward addresses of a node have got. `None` if these are not the report's figures.
+    /// The sealed reports of the readers, each with its time. The first is the newest about the
+    /// latest period.
+    pub(super) fn read_all(
+        db: &dyn Reader,
+        (node, network): (&Node, &Network),
+    ) -> Vec<(PayoutReport, Option<Timestamp>)> {
+        let records = network.readers().iter().flat_map(|reader| {
+            let sender = Some(network.address_of(&reader.key));
+            let filter = Filter { topic: Some(TOPIC.to_owned()), prefix: None, sender };
+            let page = PageRequest { count: Some(REPORTS_PER_READER), skip: 0 };
+            let search = RecordSearch::new(db, node, &filter);
+            search.search_backward(Height(1), node.sealed_height().next(), page).document.records
+        });
+        let reports = records.filter_map(|it| Some((PayoutReport::parse(&it.content)?, it)));
+        let mut reports = Vec::from_iter(reports.filter(|it| it.0.to <= node.sealed_state().round));
+        reports.compact_sort_by_key(|(it, record)| Reverse((it.to, record.height, record.number)));
+        reports.into_iter().map(|(report, record)| (report, record.timestamp)).collect()
+    }
+
+    /// Those among whom this payout was shared. `None` without exact figures of its rounds.
+    pub(super) fn read_payees(
+        &self,
+        db: &dyn Reader,
+        known: (&Network, &Registry),
+        departures: &mut Departures,
+    ) -> Option<Vec<FigureDocument>> {
+        let rounds = (self.from, self.to);
+        let period = PeriodDocument::read(db, known, rounds, departures)?;
+        let is_exact = !period.by_days && (period.figures.from, period.figures.to) == rounds;
+        is_exact.then(|| period.into_payees())
+    }
+
+    /// What each reward address has got, unless the report makes an exception of it. `None` if these
+    /// are not the report's figures.
+    pub(super) fn amounts<'a>(
+        &self,
+        payees: &'a [FigureDocument],
+    ) -> Option<BTreeMap<&'a str, u64>> {
+        if payees.iter().map(|it| it.shares).sum::<u64>() != self.all_shares {
+            return None;
+        }
+        let (mut sums, least) =
+            (sum_by_address(parse_units(&self.amount)?, payees), parse_units(&self.at_least)?);
+        sums.retain(|address, _| !self.except.iter().any(|it| it == address));
+        sums.values_mut().for_each(|sum| *sum = least.max(*sum));
+        Some(sums)
+    }
+
+    /// What the reward addresses of a node have got. `None` if that cannot be told.
     fn received_by(&self, node: &str, payees: &[FigureDocument]) -> Option<u64> {
         let own = payees.iter().filter(|it| it.address == node);
         let own = BTreeSet::from_iter(own.filter_map(|it| it.reward.as_deref()));
         let is_usual = self.except.iter().all(|it| !own.contains(it.as_str()));
-        if !is_usual || payees.iter().map(|it| it.shares).sum::<u64>() != self.all_shares {
-            return None;
-        }
-        let (sums, least) =
-            (sum_by_address(parse_units(&self.amount)?, payees), parse_units(&self.at_least)?);
-        Some(own.iter().filter_map(|it| sums.get(it)).map(|sum| least.max(*sum)).sum())
+        let amounts = self.amounts(payees).filter(|_| is_usual)?;
+        Some(own.iter().filter_map(|it| amounts.get(it)).sum())
     }
 }
 
@@ -98,25 +143,12 @@ impl PayoutDocument {
         departures: &mut Departures,
     ) -> Option<PayoutDocument> {
         let (newest, address) = (node.sealed_state().round, node.address().to_string());
-        let records = network.readers().iter().flat_map(|reader| {
-            let sender = Some(network.address_of(&reader.key));
-            let filter = Filter { topic: Some(TOPIC.to_owned()), prefix: None, sender };
-            let page = PageRequest { count: Some(REPORTS_PER_READER), skip: 0 };
-            let search = RecordSearch::new(db, node, &filter);
-            search.search_backward(Height(1), node.sealed_height().next(), page).document.records
-        });
-        let reports = records.filter_map(|it| Some((PayoutReport::parse(&it.content)?, it)));
-        let (report, record) = reports
-            .filter(|(report, _)| report.to <= newest)
-            .max_by_key(|(report, record)| (report.to, record.height, record.number))?;
-        let mut read = |rounds| {
-            PeriodDocument::read(db, (network, node.ledger().registry()), rounds, departures)
-        };
-        let is_exact = |it: &PeriodDocument| {
-            !it.by_days && (it.figures.from, it.figures.to) == (report.from, report.to)
-        };
-        let paid = read((report.from, report.to)).filter(is_exact);
-        let received = paid.and_then(|it| report.received_by(&address, &it.into_payees()));
+        let (report, reported_at) =
+            PayoutReport::read_all(db, (node, network)).into_iter().next()?;
+        let known = (network, node.ledger().registry());
+        let paid = report.read_payees(db, known, departures);
+        let received = paid.and_then(|it| report.received_by(&address, &it));
+        let mut read = |rounds| PeriodDocument::read(db, known, rounds, departures);
         let own_shares = |period: PeriodDocument| {
             period.into_payees().iter().filter(|it| it.address == address).map(|it| it.shares).sum()
         };
@@ -126,13 +158,7 @@ impl PayoutDocument {
         };
         let received = received.map(|it| coins(it.into()));
         let message = describe(&report, received.as_deref(), shares_since, unit_of(network));
-        Some(PayoutDocument {
-            report,
-            reported_at: record.timestamp,
-            received,
-            shares_since,
-            message,
-        })
+        Some(PayoutDocument { report, reported_at, received, shares_since, message })
     }
 }
 

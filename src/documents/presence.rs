@@ -17,8 +17,9 @@ use hypernode_core::types::network::Network;
 use serde::Serialize;
 
 use super::figures::{FiguresDocument, FiguresOfFew};
+use super::names::MemberNames;
 use super::outages::fraction;
-use super::overview::{SHOWN_MEMBERS_MAX, name_or_short_address};
+use super::overview::SHOWN_MEMBERS_MAX;
 
 const SHOWN_DAYS: u64 = 30;
 /// The most outages that are shown for one member.
@@ -100,7 +101,7 @@ impl DaysDocument {
         let month = figures(days[0], now.wall);
         let shown = state.figures.members.len().clamp(1, SHOWN_MEMBERS_MAX);
         let lookups = COUNTER_READS_PER_SEARCH_MAX / shown / state.figures.members.len().max(1);
-        let view = OutageView::new(node, line);
+        let (view, names) = (OutageView::new(node, line), MemberNames::of(network));
         let members = view.histories(now, listed()).map(|(member, history)| {
             let address = member.address.to_string();
             let of = |figures: &Option<FiguresDocument>| {
@@ -122,7 +123,7 @@ impl DaysDocument {
             let older = sealed_outages(db, network, state, &member.address, days[0], lookups);
             let outages = newer.chain(older.filter(|it| it.to <= known_since));
             MemberDays {
-                name: name_or_short_address(member.name, &address),
+                name: names.name_or_start(member.name, &address),
                 present: present.collect(),
                 present_month: recorded(days[0], now.wall),
                 outages: outages

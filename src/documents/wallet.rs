@@ -18,6 +18,8 @@ use sha2::{Digest, Sha256};
 
 use super::join_line;
 
+/// Stands for a reward address of which this node has only the hash.
+pub(crate) const UNKNOWN_PAYEE: &str = "an address that this node does not know";
 /// How a holder runs the file that the page offers.
 const TOOL: &str = "python3 bitcoin_ledger.py";
 
@@ -126,16 +128,36 @@ pub(crate) fn describe_large_payees(
     ledger: &Registry,
 ) -> Vec<String> {
     let describe = |payee: LargePayee| {
-        let text = match Coin::of(network) {
-            Some(coin) => coin.look_up(ledger, &payee.reward),
-            None => Some(ledger.text_of(&payee.reward))
-                .filter(|it| network.address_forms().read(it) == Some(payee.reward)),
-        };
+        let text = wallet_text((network, ledger), &payee.reward, &[]);
         payee.describe(
             &text.unwrap_or_else(|| format!("the reward address of {}", payee.first_node)),
         )
     };
     LargePayee::find(registered).into_iter().map(describe).collect()
+}
+
+/// Reads an owner or a reward address, also in the form of the network's coin.
+pub(crate) fn read_wallet_text(network: &Network, text: &str) -> Option<PowAddress> {
+    network.address_forms().read(text).or_else(|| Coin::of(network)?.read(text))
+}
+
+/// An address of the registry as a wallet writes it. The registry may hold only a hash, which can be
+/// turned back only if our ledger or one of the `guesses` has its text.
+pub(crate) fn wallet_text(
+    (network, ledger): (&Network, &Registry),
+    address: &PowAddress,
+    guesses: &[&str],
+) -> Option<String> {
+    let read = |text: &str| match Coin::of(network) {
+        Some(coin) => coin.read(text),
+        None => network.address_forms().read(text),
+    };
+    let known = match Coin::of(network) {
+        Some(coin) => coin.look_up(ledger, address),
+        None => Some(ledger.text_of(address)).filter(|it| read(it) == Some(*address)),
+    };
+    known
+        .or_else(|| guesses.iter().find(|it| read(it) == Some(*address)).map(|it| (*it).to_owned()))
 }
 
 /// What the coin's amounts are counted in. Some wallets show thousandths of it.

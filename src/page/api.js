@@ -4,18 +4,7 @@ const STORED = "hypernode.token";
 const READ_TIMEOUT_MS = 5000;
 const WRITE_TIMEOUT_MS = 15000;
 /** These routes hash a password or read a network file, which takes long on a slow board. */
-const SLOW_ROUTES = [
-  "claim",
-  "login",
-  "rescue",
-  "setup",
-  "setup/preview",
-  "setup/restore",
-  "v1/backup",
-  "v1/node",
-  "v1/node/preview",
-  "v1/password",
-];
+const SLOW_ROUTES = /^(claim|login|rescue|setup|v1\/(backup|node|password))/;
 const SLOW_TIMEOUT_MS = 60000;
 
 /** A request that has failed. `status` is 0 if the node did not answer. */
@@ -92,7 +81,7 @@ addEventListener("storage", () => {
 export async function ask(path, body, headers = {}) {
   const { token } = session;
   const timeout = new AbortController();
-  const writeTimeoutMs = SLOW_ROUTES.includes(path) ? SLOW_TIMEOUT_MS : WRITE_TIMEOUT_MS;
+  const writeTimeoutMs = SLOW_ROUTES.test(path) ? SLOW_TIMEOUT_MS : WRITE_TIMEOUT_MS;
   const timer = setTimeout(() => timeout.abort(), body ? writeTimeoutMs : READ_TIMEOUT_MS);
   let response, answer;
   try {

@@ -1,11 +1,11 @@
 // Changes after which the node restarts: how one is begun and followed, and the cards for starting over and restarting.
 
 import { ask, session } from "./api.js";
-import { every, useAction, useAnswer } from "./live.js";
+import { useAction, useAnswer, usePolled } from "./live.js";
 import { SetupForm, explain } from "./setup-form.js";
 import { RestoreForm } from "./setup-restore.js";
 import { Field, IfWriting, submitting } from "./tools.js";
-import { Card, Problem, html, sentence, useState } from "./ui.js";
+import { Card, Problem, caution, html, sentence, useState } from "./ui.js";
 
 /** @import { Overview } from "./types.js" */
 
@@ -19,7 +19,7 @@ export async function change(order) {
 /** The change that is under way, or has failed. @param {{overview: Overview}} props */
 export function Changing({ overview }) {
   const { isBusy, error, run } = useAction();
-  const { answer } = useAnswer(overview.access === "write" ? "v1/node" : null, `${every(overview, 2)} ${isBusy}`);
+  const { answer } = usePolled(overview.access === "write" ? "v1/node" : null, 2, isBusy);
   const { state = "idle", code, message } = answer ?? {};
   if (state === "idle") return null;
   const hasFailed = state === "failed";
@@ -88,7 +88,7 @@ export function StartOver({ overview, tab, isForLine }) {
     : html`<p>This board ${order.new_key ? "gets a new key once you paste the join line" : "leaves its network, and joins another, starts a new one, or restores a backup"}. <b>Your password, alerts and monitors stay.</b></p>
       <p class="soft">Records, stored keys and all history stay behind, in old files that the board keeps. Your monitors rest until you are admitted. Make a new backup afterwards.</p>`;
   const question = html`<${LastQuestion} order=${order} yes=${keepsKey ? "Yes, trust this line" : "Yes, start over"} onCancel=${() => setChoice({})}>
-    ${warning && html`<p class="note warn">${warning}</p>`}
+    ${caution(warning)}
   <//>`;
   const choice = html`<div hidden=${Boolean(wish)}>
     <${SetupForm} tab=${tab} host=${overview.members.find((it) => it.own)?.name} ...${form} restoreForm=${html`<${RestoreForm} ...${form} />`} />
@@ -107,7 +107,7 @@ export function Restart({ overview }) {
   if (overview.access === "write" && overview.reasons.some((it) => it.code === "sign_state"))
     return html`<${Card} id="restart" title="Let this board vote again">
       <${LastQuestion} order=${{ action: "sign_again" }} yes="No other board has this key" onCancel=${() => history.back()}>
-        <p>Two boards with one key can break the network. If this card is a copy, erase the other one first.</p>
+        <p>Two boards with one key can break the network. If this one is a copy, erase the other one first.</p>
         <p>The board then asks all other members what it has signed. If none is left, <a href="#/settings/start-over">start over</a> instead.</p>
       <//>
     <//>`;

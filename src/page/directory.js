@@ -35,15 +35,9 @@ const FILTERS = {
 function toRows({ members, leaving, own, reach }) {
   const unknown = new Set(reach?.unknown);
   return [...members, ...leaving].map((member, index) => {
-    const title = member.name ?? member.address;
-    const state = member.state === "away" && unknown.has(title) ? "unknown" : member.state;
-    return {
-      ...member,
-      state,
-      name: shortName(title),
-      isOwn: member.address === own,
-      isLeaving: index >= members.length,
-    };
+    const { name, address, shown_as = name ?? shortName(address) } = member;
+    const state = member.state === "away" && unknown.has(name ?? address) ? "unknown" : member.state;
+    return { ...member, state, name: shown_as, isOwn: address === own, isLeaving: index >= members.length };
   });
 }
 
@@ -56,14 +50,12 @@ function matches({ name, address, owner, reward, registered_ip }, search) {
     .every((word) => text.includes(word));
 }
 
-/** @param {{row: Row, onFollow: (() => void) | false}} props */
-function Member({ row, onFollow }) {
-  const now = useOverview().time;
-  const { name, state, since, present } = row;
-  const record =
-    state === "new" || typeof present !== "number"
-      ? []
-      : [`${percent(present)} present`, count(row.blocks ?? 0, "block")];
+/**
+ * `record` follows the weight, and `more` the addresses.
+ * @param {{row: Row, record: string[], more?: object, absence?: string | false, onFollow?: (() => void) | false}} props
+ */
+export function Member({ row, record, more, absence, onFollow }) {
+  const { name, state } = row;
   const tags = [
     row.isOwn && "yours",
     row.isLeaving && "not registered",
@@ -75,12 +67,13 @@ function Member({ row, onFollow }) {
     [row.owner?.includes(":") ? "Collateral" : "Owner"]: row.owner,
     "Rewards to": row.reward,
     IP: row.registered_ip,
+    ...more,
   });
   return html`<li class="item" data-address=${row.address}>
     <details>
       <summary>
         <b>${name}</b> ${tags.map((it) => it && html`<span class="tag">${it}</span> `)}
-        <span class="state ${state}">${STATES[state]}${state === "away" && since !== null && ` for ${duration(now - since * 1000)}`}</span>
+        <span class="state ${state}">${STATES[state] ?? state}${absence}</span>
         <span class="record soft small">${[`weight ${row.weight}`, ...record].join(" · ")}</span>
       </summary>
       <dl class="small">${facts.map(([label, value]) => value && html`<dt>${label}</dt><dd><code>${value}</code></dd>`)}</dl>
@@ -110,7 +103,7 @@ function useFollowing() {
 }
 
 export function Directory() {
-  const { member_count } = useOverview();
+  const { member_count, time } = useOverview();
   const [view, setView] = useState({ search: "", filter: "All", order: "Name", limit: PAGE_ROWS });
   const { settings, canChange, change, changes, error: unsaved } = useFollowing();
   const { answer, error } = usePolled("v1/members", 20, member_count, changes);
@@ -126,7 +119,14 @@ export function Directory() {
   /** @param {string} label @param {string} name @param {object} choices */
   const select = (label, name, choices) =>
     html`<label>${label}<select name=${name} onChange=${choose}>${Object.keys(choices).map((it) => html`<option value=${it}>${it}</option>`)}</select></label>`;
-  const toggle = (/** @type {Row} */ row) => () => change([row.name, row.address], row.followed ? [] : [row.address]);
+  /** @param {Row} row */
+  function member(row) {
+    const { name, address, state, since, present } = row;
+    const toggle = () => change([name, address], row.followed ? [] : [address]);
+    return html`<${Member} key=${address} row=${row} onFollow=${canChange && !row.isOwn && toggle}
+      record=${state === "new" || typeof present !== "number" ? [] : [`${percent(present)} present`, count(row.blocks ?? 0, "block")]}
+      absence=${state === "away" && since !== null && ` for ${duration(time - since * 1000)}`} />`;
+  }
   const aside = answer && `${number(all.filter((it) => it.state === "up").length)} of ${number(all.length)} up`;
   return html`<${Card} id="directory" title="Members" aside=${aside}>
     <p class="soft small">
@@ -142,9 +142,7 @@ export function Directory() {
     <p class="soft small" id="found" role="status">
       ${answer && (found.length === 0 ? "No member matches." : `${count(found.length, "member")}. Presence and blocks are those of the last 30 days.`)}
     </p>
-    <ul class="rows">
-      ${found.slice(0, view.limit).map((row) => html`<${Member} key=${row.address} row=${row} onFollow=${canChange && !row.isOwn && toggle(row)} />`)}
-    </ul>
+    <ul class="rows">${found.slice(0, view.limit).map(member)}</ul>
     ${found.length > view.limit && html`<button id="more" onClick=${() => setView({ ...view, limit: view.limit * 3 })}>Show more</button>`}
     ${canChange && gone.length > 0 && html`<button id="forget" onClick=${() => change(gone, [])}>Stop following ${count(gone.length, "former member")}</button>`}
   <//>`;

@@ -2,8 +2,8 @@
 
 import { advise } from "./advice.js";
 import { session } from "./api.js";
-import { count, isOrAre, list, when } from "./format.js";
-import { Fold, Icon, html, sentence, softText } from "./ui.js";
+import { count, isOrAre, list, number, when } from "./format.js";
+import { Fold, Icon, html, legend, sentence, softText } from "./ui.js";
 import { Ways, isEverybodyUp } from "./ways.js";
 
 /** @import { Live } from "./live.js" */
@@ -107,10 +107,9 @@ function ownTrouble(overview) {
   };
 }
 
-/** @param {Overview} overview @param {Monitor[] | undefined} monitors @returns {Summary} */
+/** Among friends. @param {Overview} overview @param {Monitor[] | undefined} monitors @returns {Summary} */
 function surroundings(overview, monitors) {
-  // That a stranger is away is no trouble of this board's owner.
-  const members = overview.public ? [] : overview.members;
+  const { members } = overview;
   const [down, unwatched, up] = ["down", "unknown", "up"].map(
     (state) => monitors?.filter((it) => it.own && it.state === state).map((it) => it.name) ?? [],
   );
@@ -132,11 +131,6 @@ function surroundings(overview, monitors) {
   if (away.length > 0) {
     const owners = away.length === 1 ? "the owner" : "their owners";
     return say("warn", whoIsAway, `This board is well. Ask ${owners} to check power and internet.`);
-  }
-  if (overview.public) {
-    const running = `Nodes that are up: ${overview.members_up} of ${overview.member_count}.`;
-    const isMember = overview.members.some((it) => it.own);
-    return isMember ? say("good", "All is well", running) : say("idle", "This board is not a member", running);
   }
   const title = monitors ? "All is well" : "The network is well";
   if (monitors && members.length === 1 && up.length === 0)
@@ -187,4 +181,12 @@ export function Banner({ tone, title, lines, details = [], link, children }) {
       ${children}
     </div>
   </section>`;
+}
+
+/** @param {{weight: number, heard_weight: number}} props */
+export function Heard({ weight, heard_weight }) {
+  return html`<div class="heard">
+    <div class="tally" aria-hidden="true"><span style=${{ width: `${(100 * heard_weight) / weight}%` }} /><i /></div>
+    ${legend(`Weight ${number(heard_weight)} of ${number(weight)} heard`, `Seals need ${number(Math.floor((2 * weight) / 3) + 1)}`)}
+  </div>`;
 }

@@ -10,6 +10,7 @@ import { createContext, useContext, useEffect, useRef, useState } from "./ui.js"
 /** @import { Overview } from "./types.js" */
 
 export const POLL_MS = 1000;
+export const PUBLIC_POLL_MS = 10000;
 /** An overview of this age says nothing about the present, for example after the computer has slept. */
 const OLD_MS = 4000;
 /** Gives the last overview to all views. @type {ReturnType<typeof createContext<Overview & {canWrite: boolean}>>} */
@@ -25,16 +26,35 @@ export const useOverview = () => useContext(OverviewContext);
  * @property {string | null} [token] with which the overview was fetched
  */
 
+/**
+ * Calls what `start` returns: at once, every `ms`, and when the tab is shown. It starts anew when `key` changes.
+ * @param {number} ms @param {unknown} key @param {(hasEnded: () => boolean) => () => void} start
+ */
+function useRepeated(ms, key, start) {
+  useEffect(() => {
+    let hasEnded = false;
+    const poll = start(() => hasEnded);
+    poll();
+    const timer = setInterval(poll, ms);
+    document.addEventListener("visibilitychange", poll);
+    return () => {
+      hasEnded = true;
+      clearInterval(timer);
+      document.removeEventListener("visibilitychange", poll);
+    };
+  }, [key]);
+}
+
 /** @param {string | null} token @returns {Live} */
 export function useLive(token) {
   const [live, setLive] = useState(
     /** @type {Live} */ ({ overview: null, receivedAt: 0, isFresh: false, error: null }),
   );
-  useEffect(() => {
+  useRepeated(POLL_MS, token, (hasEnded) => {
     /** @type {number | null} */
     let after = null;
-    let [isAsking, hasEnded] = [false, false];
-    async function poll() {
+    let isAsking = false;
+    return async () => {
       setLive((old) => {
         const isOld = document.hidden || Date.now() - old.receivedAt > OLD_MS;
         return old.isFresh && isOld ? { ...old, isFresh: false } : old;
@@ -47,24 +67,16 @@ export function useLive(token) {
         /** @type {Overview} */
         const overview = await ask(after === null ? "overview" : `overview?after=${after}`);
         after = overview.last_id;
-        if (!hasEnded) setLive({ overview, receivedAt: Date.now(), isFresh: true, error: null, token });
+        if (!hasEnded()) setLive({ overview, receivedAt: Date.now(), isFresh: true, error: null, token });
       } catch (error) {
         after = null;
-        if (!hasEnded && token === session.token) {
+        if (!hasEnded() && token === session.token) {
           setLive((old) => ({ ...old, isFresh: false, error: /** @type {Failure} */ (error) }));
         }
       }
       isAsking = false;
-    }
-    poll();
-    const timer = setInterval(poll, POLL_MS);
-    document.addEventListener("visibilitychange", poll);
-    return () => {
-      hasEnded = true;
-      clearInterval(timer);
-      document.removeEventListener("visibilitychange", poll);
     };
-  }, [token]);
+  });
   return live;
 }
 
@@ -109,6 +121,21 @@ export function usePolled(path, seconds, ...inputs) {
   const [refreshes, setRefreshes] = useState(0);
   const version = [every(useOverview(), seconds), refreshes, ...inputs].join();
   return { ...useAnswer(path, version), refreshes, refresh: () => setRefreshes((it) => it + 1) };
+}
+
+/** The newest answer to a GET, for a page that has no overview. @param {string} path */
+export function usePublic(path) {
+  const [state, setState] = useState({ answer: /** @type {any} */ (null), error: null, receivedAt: 0 });
+  useRepeated(PUBLIC_POLL_MS, path, (hasEnded) => () => {
+    // Drawing again shows that an answer has grown old.
+    setState((old) => ({ ...old }));
+    if (document.hidden) return;
+    ask(path).then(
+      (answer) => hasEnded() || setState({ answer, error: null, receivedAt: Date.now() }),
+      (error) => hasEnded() || setState((old) => ({ ...old, error })),
+    );
+  });
+  return state;
 }
 
 /** The answer to a GET, which is repeated with each block and each seal. @param {string | null} path */

@@ -39,16 +39,18 @@ function PasswordForm({ path, button, onDone, children }) {
   <//>`;
 }
 
-function HowToClaim() {
-  return html`<p class="soft">
+/** @param {Login} props */
+function HowToClaim({ is_card }) {
+  const card = html`<p class="soft">
       To set a new one, switch the board off, and put its card into a computer. Write this into the
       file <code>rpi-preseed.toml</code> on the card, and create that file if it is not there:
     </p>
     <pre class="note idle">${"[hypernode]\nreset_password = true"}</pre>
-    ${softText("Start the board, and choose a password here within an hour.")}
+    ${softText("Start the board, and choose a password here within an hour.")}`;
+  return html`${is_card && card}
     <p class="soft">
-      In a terminal, <code>sudo hypernode page --reset-password</code> does the same,
-      and <code>hypernode page</code> prints a link that logs you in.
+      In a terminal, <code>hypernode page</code> prints a link that logs you in,
+      and <code>sudo hypernode page --reset-password</code> lets you choose a password here.
     </p>`;
 }
 
@@ -56,19 +58,18 @@ function HowToClaim() {
  * Claims the board or logs in. One form does both, so that its error stays if somebody else has claimed the board first.
  * @param {{login: Login}} props
  */
-function LoginForm({ login: { has_password, claim_seconds_left: seconds } }) {
+function LoginForm({ login }) {
+  const { has_password, claim_seconds_left: seconds } = login;
   const isClaim = seconds !== null;
   if (!isClaim && !has_password) {
-    return html`<p>
-        This board has no password yet. It accepts one only for an hour, and only from its own wifi or router.
-      </p>
-      <${HowToClaim} />`;
+    return html`<p>This board has no password yet. It accepts one only for an hour, and only from its own wifi or router.</p>
+      <${HowToClaim} ...${login} />`;
   }
   return html`<${PasswordForm} path=${isClaim ? "claim" : "login"} button=${isClaim ? "Set the password" : "Log in"}>
       ${isClaim && softText(`Whoever sets the password first owns this board. You have ${duration(seconds * 1000)} for that.`)}
       <${PasswordField} name="password" label=${isClaim ? "New password" : "Password of this board"} isNew=${isClaim} />
     <//>
-    ${!isClaim && html`<${Fold} class="small" title="Forgot the password?"><${HowToClaim} /><//>`}`;
+    ${!isClaim && html`<${Fold} class="small" title="Forgot the password?"><${HowToClaim} ...${login} /><//>`}`;
 }
 
 /** @param {{login: Login | null}} props */

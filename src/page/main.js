@@ -50,9 +50,9 @@ const PUBLIC_TABS = [
 
 /** @param {Overview | null} overview */
 function chooseTabs(overview) {
-  const tabs = overview?.public ? PUBLIC_TABS : TABS;
+  if (overview?.public) return PUBLIC_TABS;
   // Whoever starts a devnet has come to see the rounds.
-  return overview?.network === "devnet" ? [NETWORK, ...tabs.filter((tab) => tab !== NETWORK)] : tabs;
+  return overview?.network === "devnet" ? [NETWORK, ...TABS.filter((tab) => tab !== NETWORK)] : TABS;
 }
 
 /** The views that need a login. @type {Record<string, Function>} */
@@ -111,7 +111,7 @@ function Page({ route, token }) {
               ${overview && html`<${View} tab=${tab} view=${view} route=${rest} live=${live} />`}`
       }
     <//>
-    ${overview && html`<footer>hypernode ${overview.version}${overview.access === "read" && " · this login can only look"}</footer>`}
+    ${overview && html`<footer>hypernode ${overview.version}${overview.access === "read" && " · this login can only look"}${overview.has_public_list && html` · <a href="masternodes">Public list</a>`}</footer>`}
   <//>`;
 }
 

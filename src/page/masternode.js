@@ -3,12 +3,12 @@
 
 import { advise } from "./advice.js";
 import { count, duration, expected, number, when } from "./format.js";
-import { Banner, Health } from "./health.js";
+import { Banner, Health, Heard } from "./health.js";
 import { useFacts } from "./home.js";
 import { LogIn } from "./login.js";
 import { Needs, findNeeds } from "./needs.js";
 import { Registered, Registering, useMasternode } from "./registration.js";
-import { Card, Problem, hint, html, legend, useState } from "./ui.js";
+import { Card, Problem, hint, html, useState } from "./ui.js";
 
 /** @import { Summary } from "./health.js" */
 /** @import { Masternode, Monitor, Overview, Reason, Shares } from "./types.js" */
@@ -41,7 +41,7 @@ const REGISTRATION_REASONS = [
 const isAboutRegistration = (/** @type {Reason} */ reason) => REGISTRATION_REASONS.includes(reason.code);
 
 /** @param {Overview} overview @param {Masternode} masternode @param {Monitor[]} monitors @returns {Summary} */
-function summarize(overview, { registration, warnings, turn, quorum, ledger }, monitors) {
+function summarize(overview, { registration, warnings, turn, quorum, ledger, why_no_earnings }, monitors) {
   const { stage, title, message, next, next_at } = registration;
   // The IP address of a home changes often. That costs nothing, so it is only among the tips.
   // An active board that is not heard has a reason with a title of its own.
@@ -70,6 +70,7 @@ function summarize(overview, { registration, warnings, turn, quorum, ledger }, m
   if (overview.tasks.some((it) => it.down !== null))
     return { tone: "warn", title: "A part of this board is down", lines: ["If this lasts, restart the board."] };
   const doubts = [...(quorum.state === "safe" ? [] : [quorum.message]), ...(ledger.fresh ? [] : [ledger.message])];
+  if (why_no_earnings) return { tone: "warn", title: "This board earns nothing", lines: [why_no_earnings, ...doubts] };
   if (turn.blocks === 0) return { tone: "idle", title: "Waiting for your first block", lines: [message, ...doubts] };
   return doubts.length > 0
     ? { tone: "idle", title, lines: [message, ...doubts] }
@@ -81,11 +82,7 @@ function summarizeForGuest({ reasons, members, access }) {
   const lines = access === "none" ? ["Log in to see its registration and its share."] : [];
   const reason = reasons.find(isAboutRegistration) ?? reasons.find((it) => advise(it).kind === "warning");
   if (reason) return { tone: "warn", title: advise(reason).title, lines };
-  return {
-    tone: "idle",
-    title: members.some((it) => it.own) ? "This board is a member" : "This board is not a member",
-    lines,
-  };
+  return { tone: "idle", title: `This board is ${members.some((it) => it.own) ? "a" : "not a"} member`, lines };
 }
 
 /** @param {{state: string[]}} props a tone and its words */
@@ -113,6 +110,7 @@ function Period({ id, title, shares }) {
 function Share({ shares }) {
   return html`<${Card} id="share" title="Your share of the rewards">
     <dl class="pair"><${Period} id="today" title="Today" shares=${shares.today} /><${Period} id="week" title="Last 7 days" shares=${shares.week} /></dl>
+    ${shares.week?.paid_to.map((it) => html`<p class="payee">Earned for <code>${it}</code></p>`)}
     ${shares.last_payout && html`<p id="payout">${shares.last_payout.message}</p>`}
     ${hint("Each sealed round in which this board is heard earns as many shares as its weight. Days are in UTC.")}
   <//>`;
@@ -139,15 +137,9 @@ function Turn({ turn: { at, last_block_at, blocks, message }, now }) {
 
 /** @param {{masternode: Masternode}} props */
 function Quorum({ masternode: { quorum, registry } }) {
-  const { state, weight, heard_weight, message } = quorum;
+  const { state, heard_weight, message } = quorum;
   return html`<${Card} id="quorum" title="The network" aside=${html`<${Badge} state=${QUORUM_STATES[state]} />`}>
-    ${
-      heard_weight !== null &&
-      html`<div>
-        <div class="tally ${QUORUM_STATES[state][0]}" aria-hidden="true"><span style=${{ width: `${(100 * heard_weight) / weight}%` }} /><i /></div>
-        ${legend(`Weight ${number(heard_weight)} of ${number(weight)} heard`, `Seals need ${number(Math.floor((2 * weight) / 3) + 1)}`)}
-      </div>`
-    }
+    ${heard_weight !== null && html`<div class=${QUORUM_STATES[state][0]}><${Heard} ...${quorum} /></div>`}
     <p>${message}</p>
     ${registry.restart_keys > 0 && hint("After a standstill, the holders of its restart keys can start the network again. They could also take it over.")}
   <//>`;
@@ -155,13 +147,8 @@ function Quorum({ masternode: { quorum, registry } }) {
 
 /** @param {{masternode: Masternode}} props */
 function Ledger({ masternode: { ledger, registry } }) {
-  const state = registry.stuck
-    ? ["bad", "list of members stuck"]
-    : ledger.fresh
-      ? ["good", "up to date"]
-      : ledger.fresh === null
-        ? ["idle", "unknown"]
-        : ["warn", "old"];
+  const age = { true: ["good", "up to date"], false: ["warn", "old"], null: ["idle", "unknown"] };
+  const state = registry.stuck ? ["bad", "list of members stuck"] : age[`${ledger.fresh}`];
   const readers = registry.source === "ledger" ? [] : registry.readers;
   return html`<${Card} id="ledger" title="PoW ledger" aside=${html`<${Badge} state=${state} />`}>
     <p>${ledger.message}</p>

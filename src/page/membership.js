@@ -35,8 +35,8 @@ function GoOn({ absent, isNew }) {
   const button = html`<div class="fields"><button class="asks" onClick=${() => setAsking(true)}>Go on without ${names}…</button></div>`;
   return html`
     <p>Without ${list(absent.map(title))}, nothing new can be saved, and nobody can join or be removed.</p>
-    ${softText("After a power cut or a dead line, just wait. If a card has died, its owner can restore their backup. Otherwise this board can go on, with all its monitors and records.")}
-    ${absent.length > 1 && absent.map((it) => html`<label class="flag"><input type="checkbox" value=${title(it)} checked=${gone.includes(it.address)} onChange=${() => toggle(it.address)} /> ${title(it)} is gone for good</label>`)}
+    ${softText("After a power cut or a dead line, just wait. If a board has died, its owner can restore their backup. Otherwise this board can go on, with all its monitors and records.")}
+    ${absent.length > 1 && absent.map((it) => html`<label class="choice"><input type="checkbox" value=${title(it)} checked=${gone.includes(it.address)} onChange=${() => toggle(it.address)} /> ${title(it)} is gone for good</label>`)}
     ${chosen.length > 0 && (isAsking ? question : button)}`;
 }
 

@@ -44,13 +44,13 @@ export function MonitorFile() {
   return html`<a class="back" href="#/monitors">← All monitors</a>
     <${Card} id="monitor-form" title="Your monitors as a file">
       <${Form} action=${save}>
-        <label class="flag"><input type="checkbox" name="secrets" />Include the secret URLs of jobs</label>
+        <label class="choice"><input type="checkbox" name="secrets" />Include the secret URLs of jobs</label>
         <div class="fields"><button name="export">Export</button></div>
       <//>
       <${Form} action=${send}>
         <label>Edit them here, or choose a file
           <textarea name="text" rows="14" autocapitalize="none" spellcheck=${false} value=${text} onInput=${typed(setEdited)} /></label>
-        <label class="flag"><input type="checkbox" name="remove_others" />Remove my monitors that the file lacks</label>
+        <label class="choice"><input type="checkbox" name="remove_others" />Remove my monitors that the file lacks</label>
         <${Problem} error=${error ?? present.error} />
         ${wrongLine && html`<code class="content">${wrongLine}</code>`}
         <${Result} monitors=${imported} />

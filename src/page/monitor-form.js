@@ -52,7 +52,7 @@ function controls(values, set) {
     text: (key, label, attributes = {}) =>
       html`<${Field} label=${label} name=${key} value=${values[key] ?? ""} onInput=${on(key, (it) => it.value)} ...${attributes} />`,
     /** @param {string} key @param {string} label */
-    flag: (key, label) => html`<label class="flag">
+    flag: (key, label) => html`<label class="choice">
       <input type="checkbox" name=${key} checked=${!!values[key]} onChange=${on(key, (it) => it.checked)} />${label}</label>`,
     /** @param {string} key @param {string} label @param {any[]} options @param {(option: any) => string} format */
     choice: (key, label, options, format = interval) => html`<label>${label}

@@ -56,7 +56,7 @@ function backupNeeds(backup, asksForFirst) {
   const need = needAt("backup", "Download a backup");
   if (backup?.outdated.length) return need("Your backup is out of date", describeChanges(backup));
   if (!backup || backup.made_at || !asksForFirst) return [];
-  return need("You have no backup", "If the card dies, you have to start again.", TIP);
+  return need("You have no backup", "If the board dies, you have to start again.", TIP);
 }
 
 /**
@@ -65,11 +65,9 @@ function backupNeeds(backup, asksForFirst) {
  */
 export function findNeeds(overview, { status, update, membership, backup }, asksForContact) {
   const hints = overview.reasons.filter((it) => it.health === "healthy").map(advise);
+  const haveStopped = hints.some((it) => it.code === "updates_stopped");
   const all = [
-    ...updateNeeds(
-      update,
-      hints.some((it) => it.code === "updates_stopped"),
-    ),
+    ...updateNeeds(update, haveStopped),
     ...alertNeeds(status, asksForContact),
     ...backupNeeds(backup, asksForContact),
     ...hints.filter((it) => it.kind !== "progress" && it.kind !== "cause" && it.kind !== "silent"),

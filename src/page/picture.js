@@ -63,7 +63,8 @@ export function Picture() {
   const isNamed = others.length <= NAMED_MAX;
   /** @param {string} name @param {Point} at @param {string} marks @param {number} radius */
   function disc(name, at, marks, radius) {
-    const initials = name.match(/\d{1,2}$/)?.[0] ?? name[0].toUpperCase();
+    // All addresses of a network begin with the same letter.
+    const initials = /[A-Z]/.test(name) ? name.slice(1, 3) : (name.match(/\d{1,2}$/)?.[0] ?? name[0].toUpperCase());
     const hasSigned = round?.final && signers.includes(name);
     const labels = html`<text class="initials" dy="0.35em">${initials}</text>
       <text class="name" y=${at.y < -1 ? -radius - 10 : radius + 19}>${shorten(name, 14)}</text>

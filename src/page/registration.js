@@ -4,7 +4,7 @@
 
 import { ask } from "./api.js";
 import { coins, expected } from "./format.js";
-import { every, useAnswer, useOverview } from "./live.js";
+import { useOverview, usePolled } from "./live.js";
 import { Checklist } from "./steps.js";
 import { Field, IfWriting, Outcome, Switch, download, useControls } from "./tools.js";
 import { Card, Copyable, Fold, Problem, caption, hint, html, useRef, useState } from "./ui.js";
@@ -20,13 +20,8 @@ const UNJUDGED = ["unchecked", "no_owner"];
  * @returns {{masternode: Masternode | null, error: import("./api.js").Failure | null, refresh: () => void}}
  */
 export function useMasternode() {
-  const overview = useOverview();
-  const [saves, setSaves] = useState(0);
-  const { answer, error } = useAnswer(
-    overview.access === "none" ? null : "v1/masternode",
-    `${every(overview, 3)} ${saves}`,
-  );
-  return { masternode: answer, error, refresh: () => setSaves((it) => it + 1) };
+  const { answer, error, refresh } = usePolled(useOverview().access === "none" ? null : "v1/masternode", 3);
+  return { masternode: answer, error, refresh };
 }
 
 /** @param {Props & {id: string, children: unknown}} props */
@@ -85,11 +80,12 @@ function WalletField({ id, label, rows, text }) {
   return html`<div class="wallet-field" id=${id}>${caption(label)}<${Copyable} key=${text} label=${label} rows=${rows} text=${text} /></div>`;
 }
 
-/** @param {{operation: string, data: string}} props */
-function WalletFields({ operation, data }) {
+/** @param {{operation: string, data: string, link: string | null}} props */
+function WalletFields({ operation, data, link }) {
   return html`
     <${WalletField} id="operation" label="Operation" rows=${1} text=${operation} />
     <${WalletField} id="data" label="Data" rows=${data.length > 70 ? 5 : 3} text=${data} />
+    ${link && html`<${WalletField} id="link" label="Or both as a link for Bismuth's wallets" rows=${5} text=${link} />`}
   `;
 }
 
@@ -127,7 +123,7 @@ function CoinTransaction({ wallet }) {
 }
 
 /** @param {Props & {transaction: Transaction}} props */
-function Send({ transaction, masternode: { wallet }, onSaved }) {
+function Send({ transaction, masternode: { wallet, link }, onSaved }) {
   const { verdict, message, command, data, collateral, missing, ip } = transaction;
   // With coins missing, a registration may still be accepted, but with less weight.
   const tone = verdict === "ok" && !missing ? "good" : UNJUDGED.includes(verdict) ? "idle" : "warn";
@@ -135,7 +131,7 @@ function Send({ transaction, masternode: { wallet }, onSaved }) {
     ? html`<${CoinTransaction} wallet=${wallet} />`
     : command
       ? html`<${Command} text=${command} wallet=${wallet} />`
-      : html`<p>With your wallet, send 0 coins from that address to itself, with these two fields:</p><${WalletFields} ...${transaction} />`;
+      : html`<p>With your wallet, send 0 coins from that address to itself, with these two fields:</p><${WalletFields} ...${transaction} link=${link} />`;
   return html`<div id="transaction" class="stack" data-verdict=${verdict}>
     <${Outcome} tone=${tone} text=${!(wallet && verdict === "ok" && ip !== "0.0.0.0") && message} />
     ${
@@ -212,14 +208,14 @@ export function Registered(props) {
 export function Unregister() {
   const { masternode, error } = useMasternode();
   /** @param {Masternode} it */
-  function steps({ registration, leave, wallet }) {
+  function steps({ registration, leave, wallet, link }) {
     if (!["seen", "counted", "active"].includes(registration.stage))
       return html`<p>${registration.message} ${registration.next}</p>`;
     return html`
       ${
         leave
           ? html`<p>With your wallet, send 0 coins from <code>${leave.from}</code> to itself, with these two fields. Spending the collateral has the same effect.</p>
-              <${WalletFields} ...${leave} />`
+              <${WalletFields} ...${leave} link=${link} />`
           : html`<p>Spend the collateral with your wallet. That ends the registration.</p>
               <p>If it is locked, or our tool has put it into a wallet of its own, use the tool's <code>leave</code>. For a cold wallet, add --psbt FILE.</p>
               ${wallet?.leave_command && html`<${Command} text=${wallet.leave_command} wallet=${wallet} />`}`

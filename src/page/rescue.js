@@ -1,24 +1,19 @@
-// The page of a node that cannot start. When the node answers again, it loads the node's page.
+// The page of a node that cannot start.
 
-import { ask, session, takeTokenFromAddress } from "./api.js";
-import { LoginCard } from "./login.js";
+import { ask } from "./api.js";
+import { Connection, follow } from "./before-node.js";
 import { FileButton } from "./setup-form.js";
 import { Field, download, useControls } from "./tools.js";
 import { Card, Fold, Header, Main, Problem, caution, hint, html, renderPage, softText, useState } from "./ui.js";
 
-/** @import { Failure } from "./api.js" */
 /** @import { Refusal } from "./setup-form.js" */
 /** @typedef {{way: string, title: string, text: string}} Offer */
-
-const POLL_MS = 1000;
-/** How a running node refuses `GET /rescue`, since it has no such route. */
-const NODE_REFUSALS = ["not_found", "no_token", "bad_token"];
 
 /** What the board has last said. `trouble` is null until the visitor has logged in. */
 const board = {
   trouble: /** @type {{text: string, details: string, ways: Offer[]} | null} */ (null),
-  login: /** @type {import("./types.js").Login | null} */ (null),
-  error: /** @type {Failure | null} */ (null),
+  login: null,
+  error: null,
 };
 
 /** @param {Offer} props */
@@ -48,17 +43,14 @@ function Way({ way, title, text }) {
 
 /** @param {typeof board} props */
 function RescuePage({ trouble, login, error }) {
-  const isSilent = error?.status === 0;
   return html`<${Header} title="This board cannot start" />
     <${Main} view=${trouble ? "trouble" : "login"}>
-      ${caution(isSilent && "The board does not answer. If it is starting, this page goes on by itself.")}
-      <${Problem} error=${isSilent ? null : error} />
-      <${LoginCard} login=${login} />
+      <${Connection} login=${login} error=${error} />
       ${
         trouble &&
         html`<${Card} id="trouble" title="What happened">
           <p role="status">${trouble.text}</p>
-          ${hint("A repair keeps the damaged files. The card may be wearing out, so make a backup afterwards.")}
+          ${hint("A repair keeps the damaged files. The card or disk may be wearing out, so make a backup afterwards.")}
           <${Fold} class="small" title="Details">${softText(trouble.details)}<//>
         <//>`
       }
@@ -66,22 +58,9 @@ function RescuePage({ trouble, login, error }) {
     <//>`;
 }
 
-async function refresh() {
-  try {
-    const { trouble } = await ask("rescue");
-    Object.assign(board, { trouble, login: trouble ? null : await ask("login"), error: null });
-  } catch (error) {
-    board.error = /** @type {Failure} */ (error);
-    if (NODE_REFUSALS.includes(board.error.code)) return location.reload();
-  }
-  renderPage(html`<${RescuePage} ...${board} />`);
+async function update() {
+  const { trouble } = await ask("rescue");
+  Object.assign(board, { trouble, login: trouble ? null : await ask("login") });
 }
 
-async function poll() {
-  await refresh();
-  setTimeout(poll, POLL_MS);
-}
-
-takeTokenFromAddress();
-session.onChange = refresh;
-poll();
+follow(board, update, () => renderPage(html`<${RescuePage} ...${board} />`));

@@ -15,7 +15,7 @@ import { useControls } from "./tools.js";
 import { caption, html } from "./ui.js";
 import { Update } from "./update.js";
 
-const BACKUP = { id: "backup", title: "Backup", about: "One file for the day the card dies", card: Backup };
+const BACKUP = { id: "backup", title: "Backup", about: "One file for the day the board dies", card: Backup };
 const LAST_RESORTS = [
   { id: "restart", title: "Restart", about: "If something is stuck", card: Restart },
   { id: "start-over", title: "Start over", about: "Join another network, or start a new one", card: StartOver },

@@ -3,7 +3,7 @@
 import { ask } from "./api.js";
 import { BROWSER_ZONE, count } from "./format.js";
 import { Field, Switch, typed, useControls } from "./tools.js";
-import { Card, Problem, caption, hint, html, useEffect, useRef, useState } from "./ui.js";
+import { Card, Problem, caption, caution, hint, html, useEffect, useRef, useState } from "./ui.js";
 
 /** @typedef {{code?: string, message?: string, action?: string}} Refusal */
 /** @typedef {{join?: string, network?: string, name?: string, local_clock?: boolean, mailbox?: boolean, time_zone?: string} & Restore} Wish */
@@ -131,7 +131,7 @@ function NetworkPreview({ network, id, collateral, trust, warnings, isOwn }) {
         ${keys.map((key) => html`<code>${key}</code>`)}
       </details>`,
     )}
-    ${warnings.length > 0 && html`<p class="note warn">${warnings.join(" ")}</p>`}
+    ${caution(warnings.join(" "))}
     ${!isOwn && hint(`A node needs a collateral of ${count(collateral, "coin")}. Joining moves no coins. The next page shows how to register.`)}
   </section>`;
 }

@@ -22,8 +22,8 @@ function waysFor({ is_public, others, has_cold_key }) {
   ];
   const same = [
     "same_key",
-    `${isAlone ? "Others have joined since, and the" : "The"} old card will never run again`,
-    "This board takes its place. Destroy the old card, or erase it: the two must never both run.",
+    `${isAlone ? "Others have joined since, and the" : "The"} old board will never run again`,
+    "This board takes its place. Erase the old one: the two must never both run.",
   ];
   const cold = [
     "cold_key",

@@ -1,26 +1,22 @@
 // The setup page. It asks the board for its state twice a second, and shows the one step that fits.
-// When the node answers in place of the setup, it loads the node's page, which finds the same token.
 
-import { ask, session, takeTokenFromAddress } from "./api.js";
-import { LoginCard } from "./login.js";
+import { ask, session } from "./api.js";
+import { Connection, follow } from "./before-node.js";
 import { Publishers } from "./publishers.js";
 import { SetupForm } from "./setup-form.js";
 import { RestoreForm } from "./setup-restore.js";
 import { useControls } from "./tools.js";
-import { Card, Fold, Header, Main, Problem, hint, html, renderPage, sentence, softText, useState } from "./ui.js";
+import { Card, Fold, Header, Main, hint, html, renderPage, sentence, softText, useState } from "./ui.js";
 
 /** @import { Failure } from "./api.js" */
 /** @import { Wish } from "./setup-form.js" */
-/** @import { Login, Updates } from "./types.js" */
+/** @import { Updates } from "./types.js" */
 /** @typedef {{state: "new" | "working" | "waiting" | "failed", code?: string, message?: string}} Progress */
 
-const POLL_MS = 500;
 /** How long the board may be silent while the node takes over, before we say so. */
 const HANDOVER_MS = 60000;
 /** How far the board's clock may be from ours, for a network without a time server. */
 const CLOCK_DIFFERENCE_MAX_MS = 5000;
-/** How a running node refuses `GET /setup`, since it has no such route. */
-const NODE_REFUSALS = ["not_found", "no_token", "bad_token"];
 /** The title and the text of each reason to wait. @type {Record<string, string[]>} */
 const WAITS = {
   unreachable: [
@@ -38,7 +34,7 @@ const WAITS = {
 /** What the board has last said. `progress` is null until the visitor has logged in. */
 const board = {
   host: /** @type {string | null} */ (null),
-  login: /** @type {Login | null} */ (null),
+  login: null,
   progress: /** @type {Progress | null} */ (null),
   publishers: /** @type {Updates["publishers"] | null} */ (null),
   error: /** @type {Failure | null} */ (null),
@@ -48,22 +44,14 @@ const board = {
 /** The last wish that this tab has sent. @type {Wish | null} */
 let sent = null;
 
-async function refresh() {
+async function update() {
   const before = { sent, token: session.token };
-  try {
-    const { host, now, progress, publishers } = await ask("setup");
-    const login = progress ? null : await ask("login");
-    // An answer from before the visitor's last action would undo that action.
-    if (before.sent !== sent || before.token !== session.token) return;
-    const isClockRight = Math.abs(now - Date.now()) < CLOCK_DIFFERENCE_MAX_MS;
-    const answeredAt = performance.now();
-    Object.assign(board, { host, login, progress, publishers, error: null, isClockRight, answeredAt });
-  } catch (error) {
-    const failure = /** @type {Failure} */ (error);
-    if (NODE_REFUSALS.includes(failure.code)) return location.reload();
-    board.error = failure;
-  }
-  draw();
+  const { host, now, progress, publishers } = await ask("setup");
+  const login = progress ? null : await ask("login");
+  // An answer from before the visitor's last action would undo that action.
+  if (before.sent !== sent || before.token !== session.token) return;
+  const isClockRight = Math.abs(now - Date.now()) < CLOCK_DIFFERENCE_MAX_MS;
+  Object.assign(board, { host, login, progress, publishers, isClockRight, answeredAt: performance.now() });
 }
 
 /** @param {Wish} wish */
@@ -118,23 +106,14 @@ function ProgressCard({ progress, isHandover, onChange }) {
 function SetupPage({ host, login, progress, publishers, error, answeredAt }) {
   const [isChanging, setChanging] = useState(false);
   const step = !progress ? "login" : isChanging || ["new", "failed"].includes(progress.state) ? "form" : "progress";
-  const isSilent = error?.status === 0;
-  const isHandover = isSilent && step === "progress" && performance.now() - answeredAt < HANDOVER_MS;
+  const isHandover = error?.status === 0 && step === "progress" && performance.now() - answeredAt < HANDOVER_MS;
   const onSend = (/** @type {Wish} */ wish) => send(wish).then(() => setChanging(false));
   const failure = progress?.state === "failed" ? progress : null;
   const restoreForm = html`<${RestoreForm} failure=${failure} onSend=${onSend} />`;
   // While the board works, the form is only hidden, so that it keeps what was typed.
   return html`<${Header} title="Set up ${host ?? "this board"}" />
     <${Main} view=${step}>
-      ${
-        isSilent &&
-        !isHandover &&
-        html`<p class="note warn" role="status">
-          The board does not answer. If it is starting, this page goes on by itself.
-        </p>`
-      }
-      <${Problem} error=${isSilent ? null : error} />
-      <${LoginCard} login=${login} />
+      <${Connection} ...${{ login, error, isHandover }} />
       ${
         progress &&
         html`<div id="wish" hidden=${step !== "form"}>
@@ -156,13 +135,4 @@ function draw() {
   renderPage(html`<${SetupPage} ...${board} />`);
 }
 
-async function poll() {
-  await refresh();
-  setTimeout(poll, POLL_MS);
-}
-
-takeTokenFromAddress();
-addEventListener("hashchange", takeTokenFromAddress);
-session.onChange = refresh;
-draw();
-poll();
+follow(board, update, draw);

@@ -1,23 +1,16 @@
 // The status page: the public monitors, for visitors without a login.
 
-import { ask } from "./api.js";
 import { count, isOrAre, when } from "./format.js";
 import { Banner, say } from "./health.js";
+import { PUBLIC_POLL_MS, usePublic } from "./live.js";
 import { MonitorList, countStates } from "./monitor-list.js";
 import { Card, Header, html, renderPage } from "./ui.js";
 
-const POLL_MS = 10000;
-
-/** @type {{network: string, monitors: import("./types.js").MonitorSummary[]} | null} */
-let answer = null;
-let [receivedAt, hasFailed] = [0, false];
-
-/** @param {boolean} isOld */
-function summarize(isOld) {
+/** @param {import("./types.js").MonitorSummary[]} monitors @param {boolean} hasFailed @param {boolean} isOld */
+function summarize(monitors, hasFailed, isOld) {
   if (hasFailed)
     return say("warn", "This page has lost its connection", "The present state is unknown. The page keeps trying.");
-  if (!answer || isOld) return say("idle", "Loading…");
-  const { monitors } = answer;
+  if (isOld) return say("idle", "Loading…");
   const [down, unknown, up] = ["down", "unknown", "up"].map(
     (state) => monitors.filter((it) => it.state === state).length,
   );
@@ -27,14 +20,16 @@ function summarize(isOld) {
   return say("idle", monitors.length ? "All monitors are paused" : "No monitor is public");
 }
 
-function draw() {
-  const isOld = hasFailed || Date.now() - receivedAt > 2 * POLL_MS;
-  const monitors =
-    answer?.monitors.map((it) => (isOld ? { ...it, state: /** @type {const} */ ("unknown") } : it)) ?? [];
+function Status() {
+  const { answer, error, receivedAt } = usePublic("overview/monitors");
+  const isOld = error !== null || Date.now() - receivedAt > 2 * PUBLIC_POLL_MS;
+  /** @type {import("./types.js").MonitorSummary[]} */
+  const known = answer?.monitors ?? [];
+  const monitors = known.map((it) => (isOld ? { ...it, state: /** @type {const} */ ("unknown") } : it));
   document.title = answer ? `Status of ${answer.network}` : "Status";
-  const summary = summarize(isOld);
+  const summary = summarize(known, error !== null, isOld);
   if (answer) summary.lines.push(`Last updated: ${when(receivedAt)}`);
-  const page = html`<${Header} title=${document.title} />
+  return html`<${Header} title=${document.title} />
     <main>
       <${Banner} ...${summary} />
       ${
@@ -47,21 +42,6 @@ function draw() {
       }
     </main>
     <footer>${monitors.length > 0 && "Each column is a day in UTC, or one result on a first day. Green is up, red is down, and grey was not watched."}</footer>`;
-  renderPage(page);
 }
 
-async function poll() {
-  draw();
-  if (document.hidden) return;
-  try {
-    answer = await ask("overview/monitors");
-    [receivedAt, hasFailed] = [Date.now(), false];
-  } catch {
-    hasFailed = true;
-  }
-  draw();
-}
-
-setInterval(poll, POLL_MS);
-document.addEventListener("visibilitychange", poll);
-poll();
+renderPage(html`<${Status} />`);

@@ -105,7 +105,7 @@ export function nextSteps(overview, { status, membership, monitors, backup }) {
       "#/settings/backup",
       Boolean(backup?.made_at),
       "Download a backup",
-      "It brings back your place and your monitors if the card dies.",
+      "It brings back your place and your monitors if the board dies.",
     ),
   ];
   return steps.every((it) => it.isDone) ? [] : steps;

@@ -21,20 +21,21 @@
  *   value_base64?: string, version?: number}} Key
  * @typedef {{name: string | null, address: string, public_key: Hex32 | null, weight: number, votes: boolean,
  *   state: "new" | "up" | "away" | "void", since: number | null, version: string | null, ips: Array<string>, cold_key: {public_key: Hex32,
- *   orders: number, wanted: Hex32 | null} | null, followed: boolean, owner: string | null, reward: string | null,
+ *   orders: number, wanted: Hex32 | null} | null, followed: boolean, shown_as: string, owner: string | null, reward: string | null,
  *   registered_ip: string | null, present: number | null, blocks: number | null, slots: number | null}} Listed
- * @typedef {{has_password: boolean, claim_seconds_left: number | null}} Login
+ * @typedef {{has_password: boolean, claim_seconds_left: number | null, is_card: boolean}} Login
  * @typedef {{address: string,
  *   registration: {stage: "unknown" | "not_sent" | "refused" | "seen" | "counted" | "active" | "ending" | "ended" | "founder",
  *   title: string, message: string, next: string | null, next_at: number | null, cause: string | null, height: number | null,
  *   missing: string | null, data: string | null, voting: boolean, source: "seal" | "ledger" | "readers" | "none", entry: {owner: string,
  *   reward: string, ip: string, port: number, weight: number} | null}, register_with: string | null, transaction: Transaction | null,
  *   leave: {from: string, operation: string, data: string} | null, warnings: Array<{code: string, message: string, action: string}>,
- *   turn: {at: number | null, round: number | null, slot: number | null, every_ms: number | null, last_block_at: number | null,
- *   blocks: number, message: string}, ledger: {source: "seal" | "ledger" | "readers" | "none", height: number | null,
- *   mined_at: number | null, fresh: boolean | null, message: string}, quorum: {state: "safe" | "thin" | "stalled" | "unknown",
- *   weight: number, heard_weight: number | null, spare_weight: number | null, voters: number, heard_voters: number | null,
- *   missing_weight: number | null, message: string}, registry: {source: "ledger" | "readers" | "none", known_round: number | null,
+ *   why_no_earnings: string | null, turn: {at: number | null, round: number | null, slot: number | null, every_ms: number | null,
+ *   last_block_at: number | null, blocks: number, message: string}, ledger: {source: "seal" | "ledger" | "readers" | "none",
+ *   height: number | null, mined_at: number | null, fresh: boolean | null, message: string},
+ *   quorum: {state: "safe" | "thin" | "stalled" | "unknown", weight: number, heard_weight: number | null, spare_weight: number | null,
+ *   voters: number, heard_voters: number | null, missing_weight: number | null, message: string},
+ *   registry: {source: "ledger" | "readers" | "none", known_round: number | null,
  *   stuck: "readers_silent" | "readers_behind" | "readers_disagree" | "voters_unaware" | null, differs: boolean,
  *   readers: Array<{key: Hex32, host: string, state: "agrees" | "differs" | "unconfirmed" | "behind" | "silent", round: number | null,
  *   height: number | null, block: Hex32 | null}>, readers_needed: number, restart_keys: number}, given: {owner: string | null,
@@ -42,7 +43,7 @@
  *   last_payout: {from: number, to: number, amount: string, at_least: string, all_shares: number, transactions: Array<string>,
  *   except: Array<string>, reported_at: number | null, received: string | null, shares_since: number | null, message: string} | null},
  *   wallet: {coin: string | null, unit: string, choices: Array<{weight: number, amount: string, payload: string, command: string}>,
- *   leave_command: string | null, network_file: string | null} | null, large_payees: Array<string>}} Masternode
+ *   leave_command: string | null, network_file: string | null} | null, large_payees: Array<string>, link: string | null}} Masternode
  * @typedef {{name: string, state: "new" | "up" | "away" | "void", unknown: boolean, silent: boolean, since: number | null, votes: boolean,
  *   own: boolean, connected: boolean, round_trip_ms: number | null}} Member
  * @typedef {{members: Array<Listed>, public: boolean, total: number, matching: number, follow_missing: Array<string>,
@@ -74,12 +75,17 @@
  *   seal: {index: number, round: number, height: number, delay_ms: number | null} | null, idle_ms: number | null, member_count: number,
  *   members_up: number, members_away: number, members: Array<Member>, round: Round | null, signers: Array<string>,
  *   traffic: Array<Traffic>, leaving: "asked" | "still_needed" | "left" | null, tasks: Array<{name: string, restarts: number,
- *   down: string | null}>, last_id: number}} Overview
+ *   down: string | null}>, last_id: number, has_public_list: boolean}} Overview
  * @typedef {{name: string, present: Array<number | null>, present_month: number | null, outages: Array<{from: number, to: number,
  *   cause: "off" | "stopped" | "cut_off" | "unknown",
  *   verdict: "power_off" | "line_down" | "stopped" | "unreachable" | "moved" | "unknown" | null, is_ongoing: boolean, is_exact: boolean,
  *   confirmed: boolean}>, undecided: number, median_latency_ms: number | null}} Past
  * @typedef {{from: number, up_seconds: number, down_seconds: number, time_ms: number | null}} Period
+ * @typedef {{network: string, unit: string, round: number | null, sealed_at: number | null, total: number, active: number, locked: string,
+ *   weight: number, heard_weight: number, all_shares: number, shares_from: number | null, payouts: Array<{from: number, to: number,
+ *   amount: string, reported_at: number | null, transaction: string | null}>, is_overdue: boolean, matching: number,
+ *   masternodes: Array<{name: string, address: string, owner: string | null, reward: string | null, weight: number,
+ *   standing: "active" | "away" | "new" | "leaving" | "void", votes: boolean, shares: number, paid: string | null}>}} PublicList
  * @typedef {{code: string, health: "healthy" | "starting" | "syncing" | "degraded" | "halted" | "storage_failed", text: string,
  *   title: string, advice: string | null, link: [string, string] | null,
  *   kind: "warning" | "task" | "tip" | "progress" | "cause" | "joining" | "rejected" | "silent"}} Reason
@@ -95,7 +101,7 @@
  *   signed: boolean | null}>, next_voters: Array<{address: string, name: string | null, public_key: Hex32, weight: number,
  *   signed: boolean | null}>}} Seal
  * @typedef {{from: number, to: number, shares: number, all_shares: number, percent: number, rounds: number, missed_rounds: number,
- *   blocks: number, missed_slots: number, failed_turns: number, message: string}} Shares
+ *   blocks: number, missed_slots: number, failed_turns: number, paid_to: Array<string>, message: string}} Shares
  * @typedef {{slot: number, starts_at: number, state: "forged" | "missed" | "now" | "to_come",
  *   outcome: "forged" | "missed" | "idle" | "unknown" | "now" | "to_come", juror: string | null, own: boolean, height: number | null,
  *   messages: number | null}} Slot

@@ -124,6 +124,8 @@ settings! {
     /// Whether clients on loopback need a token like all others.
     RequireToken => requires_token: bool = from_text(parse_bool),
         key("require_token", Switch).default("off");
+    PublicList => has_public_list: bool = from_text(parse_bool),
+        key("public_list", Switch).default("off").aliases(&["explorer", "masternodes"]);
 }
 
 fn from_text<T>(parse: fn(&str) -> Result<T, String>) -> impl Fn(&Given) -> Result<T, String> {

@@ -156,7 +156,10 @@ pub(crate) async fn drive_node(
     let mut driver = Driver::start(&mut launch, reload, &executor, control)?;
     let unless =
         launch.settings.ledger.as_ref().map_or("", |_| ", unless its health says ledger_large");
-    log::info!("uses at most {} MiB of memory{unless}", launch.bounds.bytes() >> 20);
+    log::info!(
+        "even a flood from peers cannot make it use more than {} MiB of memory{unless}",
+        launch.bounds.bytes() >> 20
+    );
     launch.settings.http_port().map_or(Ok(()), |port| driver.open_http_port(port))?;
     driver.service_manager.ready();
     driver.apps.start(&executor, &driver.api.service.handle, launch.store, launch.fallback_worker);

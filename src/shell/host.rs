@@ -3,6 +3,7 @@
 //!
 //! May import: nothing else of the program.
 
+pub(crate) mod card;
 pub(super) mod child;
 pub mod clock;
 pub(crate) mod container;

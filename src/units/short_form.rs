@@ -11,6 +11,10 @@ use hypernode_core::types::name::{Name, is_called};
 
 use super::number::parse_unsigned;
 
+/// Names the newest block or seal.
+pub(crate) const LATEST: &str = "latest";
+/// The words by which an owner may name their own node. `members` shows it as `(you)`.
+pub(crate) const OWN_NODE: [&str; 3] = ["me", "you", "(you)"];
 /// The fewest characters that count as a short form.
 const CHARS_MIN: usize = 4;
 /// How many characters screens show at least.
@@ -97,8 +101,16 @@ impl fmt::Display for ShortForm {
     }
 }
 
+/// The first characters of an address, which tell it from others on a screen.
+pub(crate) fn address_start(address: &str) -> &str {
+    address.char_indices().nth(PRINTED_CHARS).map_or(address, |(end, _)| &address[..end])
+}
+
 /// Checks the number or the hash of a block or a seal, and returns it as a segment of a URL.
 pub(crate) fn parse_number_or_hash(text: &str) -> Result<String, String> {
+    if text.eq_ignore_ascii_case(LATEST) {
+        return Ok(LATEST.to_owned());
+    }
     // The page groups digits, as in 12,345.
     let is_grouped = text.split(',').skip(1).all(|group| group.len() == 3);
     let digits = text.replace(',', "");

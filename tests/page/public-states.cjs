@@ -107,6 +107,7 @@ function earning(node) {
         missed_rounds: 3,
         blocks: 3,
         missed_slots: 1,
+        paid_to: [owner],
       },
     },
     ledger: {

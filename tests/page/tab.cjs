@@ -12,15 +12,32 @@ const { until } = require("./devnet.cjs");
 const PAGE = path.join(__dirname, "../../src/page");
 const POLICY = "default-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 /** @type {Record<string, string>} */
-const TYPES = { ".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml" };
+const TYPES = { ".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml" };
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: { "from-disk": { type: "boolean" }, pictures: { type: "string" } },
 });
 
+/** The script and the styles of each page, as `src/shell/http/page.rs` has them. @type {Record<string, string>} */
+const FRAMES = {
+  "/": "main cards tools masternode",
+  "/status": "status cards",
+  "/masternodes": "list cards masternode",
+  "/page/setup.html": "setup setup",
+};
+
 /** The file of the checkout that a node would serve at this path, if any. @param {string} pathname */
 function pageFile(pathname) {
-  const name = { "/": "index.html", "/status": "status.html" }[pathname] ?? pathname.match(/^\/page\/(.+)/)?.[1];
+  if (FRAMES[pathname]) {
+    const [script, ...styles] = FRAMES[pathname].split(" ");
+    const links = ["base", ...styles].map((it) => `<link rel="stylesheet" href="page/${it}.css" />`);
+    const frame = fs.readFileSync(path.join(PAGE, "frame.html"), "utf8");
+    return {
+      contentType: "text/html",
+      body: frame.replace("<!-- styles -->", links.join("")).replaceAll("$name", script),
+    };
+  }
+  const name = pathname.match(/^\/page\/(.+)/)?.[1];
   return name && fs.existsSync(path.join(PAGE, name))
     ? { contentType: TYPES[path.extname(name)], body: fs.readFileSync(path.join(PAGE, name)) }
     : null;

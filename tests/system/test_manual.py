@@ -10,9 +10,10 @@ import re
 import time
 
 import pytest
-from lib.commands import REPOSITORY, attempt
+from lib.commands import REPOSITORY, attempt, run
 from lib.computer import Computer
 from lib.manual import Example, Page, hypernode_arguments
+from lib.namespaces import PORT
 from lib.waiting import wait
 
 PAGES = ["README.md", *sorted(f"docs/start/{it.name}" for it in REPOSITORY.glob("docs/start/*.md"))]
@@ -51,6 +52,11 @@ EXEMPT = {
 }
 INVITATION, PUBLIC_KEY = r"hn1\S+", r"\b[0-9a-f]{64}\b"
 NETWORK_FILE, LEDGER = "/etc/hypernode/network.toml", "/srv/coin/ledger.db"
+OLD_NODE = "BrSKrY3mUyf9Cd9KYZqJmTgBnuT4Pt8xfn"
+BISMUTH_PYTHON = REPOSITORY / "target/bismuthclient/bin/python"
+DECODE_LINK = (
+    "import json, sys; from bismuthclient.bismuthutil import BismuthUtil as B; print(json.dumps(B.read_url(sys.argv[1])))"
+)
 
 
 class Computers:
@@ -114,6 +120,19 @@ def readme(page, computers):
 
 def devnet(page, computers):
     pc = computers.with_program("pc")
+    nodes = pc.start(Example("hypernode devnet --coin"))
+    nodes.wait_for("ready")
+    own = pc.start(page.take("hypernode join"))
+    pc.wait_for("Not registered", "hypernode status --config mine || true")
+    pc.type(page.take("OWNER="))
+    pc.type(page.take("pow-ledger pay"))
+    wait("the coins", 60, lambda: "accepted" in pc.sh("hypernode registry register --config mine --owner $OWNER"))
+    data = re.search(r"data +(\S+)", pc.type(page.take("registry register")))[1]
+    pc.type(page.take("pow-ledger register"), ("DATA", data))
+    pc.wait_for("Active", page.take("status --config mine").command)
+    own.press_ctrl_c()
+    nodes.press_ctrl_c()
+
     nodes = pc.start(Example("hypernode devnet"))
     nodes.wait_for("ready")
     pc.type(page.take("hypernode status"))
@@ -223,6 +242,70 @@ def launch(page, computers):
     assert len(list(one.home.glob("payouts/payout-*.csv"))) == 2
 
 
+def from_python(page, computers):
+    """The old node keeps its port and its registration, which is from before the network began."""
+    server, old = computers.with_package("server"), computers.with_package("old")
+    founder, owner, now = "a" * 56, "b" * 56, int(time.time())
+    old.start(Example(f"exec python3 -m http.server {PORT}"))
+    for words in (
+        f"new --at {now - 700}",
+        *(f"pay --to {it} --amount 10001" for it in (founder, owner)),
+        f"mine --at {now - 650}",
+        f"register --owner {owner} --data 203.0.113.2:{PORT}:{OLD_NODE},source={owner}",
+        f"mine --blocks 20 --at {now - 600} --spacing 1s",
+    ):
+        write_ledgers([server], words)
+    options = f"--ledger {LEDGER} --first-height 20 --depth 1 --step 1 --slot 1s --slots 3 --start 3s"
+    made = server.sh(f"sudo hypernode network new --name coin --as one --public 203.0.113.1 {options}")
+    write_ledgers([server], f"register --owner {founder} --data {re.search(r'register, data (.+)', made)[1]}")
+    server.start(Example(f"while sleep 1; do sudo hypernode pow-ledger mine {LEDGER}; done"))
+    server.sh("test -e /run/service.pid || sudo systemctl start hypernode")
+    line = re.search(r"hnet1\w+", server.sh("hypernode network line"))[0]
+
+    (old.home / "config.txt").write_text("POW_LEDGER_DB=../../Bismuth/static/ledger.db\n")
+    (old.home / "poswallet.json").write_text(json.dumps({"address": OLD_NODE, "privkey": "c2VjcmV0", "pubkey": "AA=="}))
+    for words in "join FILE", "run --config FILE", "init --dir new --network FILE", "key show FILE":
+        for file in "config.txt", "poswallet.json":
+            said = old.type(Example(f"! hypernode {words}"), ("FILE", file))
+            assert page.path in said and "c2VjcmV0" not in said, said
+    assert "--listen" in old.sh(f"! sudo hypernode join {line}")
+
+    old.type(page.take("hypernode join"), ("LINE", line))
+    old.wait_for("Not registered", "hypernode status || true")
+    shown = old.type(page.take("registry register"), ("POW-ADDRESS", owner))
+    assert "would be accepted" in shown and "refused" not in old.sh("hypernode status || true").lower()
+    sent = json.loads(run(BISMUTH_PYTHON, "-c", DECODE_LINK, re.search(r"bis://\S+", shown)[0]))
+    data = re.search(r"data +(\S+)", shown)[1]
+    assert sent == {"recipient": owner, "amount": "0", "operation": "hypernode:register", "openfield": data}
+    write_ledgers([server], f"register --owner {owner} --data {data}")
+    old.wait_for("Active", "hypernode status || true")
+    type_tables(page, server, old)
+
+
+def type_tables(page, server, board):
+    """Types each command in the right-hand columns. Those that need a ledger run on the server."""
+    status = json.loads(board.sh("hypernode status --json"))
+    blocks = json.loads(board.sh("hypernode blocks --json"))["blocks"]
+    values = {"HOST": "203.0.113.1", "ROUND": "2", "HEIGHT": "1", "ADDRESS": status["address"], "TEXT": "hello"}
+    values["ID"] = next(message["id"] for block in blocks for message in block["messages"])
+    cells = re.findall(r"^\|[^|]+\|(.+)\|$", page.text, re.MULTILINE)
+    quoted = [it.removeprefix("hypernode ") for cell in cells for it in re.findall(r"`([^`]+)`", cell)]
+    commands = [it for it in quoted if it not in ("hypernode", "hypernode.toml", "ledger", "key.pem")]
+    assert len(commands) > 15
+    for command in commands:
+        words = re.sub("|".join(values), lambda it: values[it[0]], command)
+        computer = server if command.startswith("registry") else board
+        expected = {"run": "in use", "update apply": "no publisher", "check": "registration"}.get(command)
+        if expected:
+            assert expected in computer.sh(f"sudo hypernode {words} || true")
+        elif command == "registry feed":
+            feed = computer.start(Example(f"hypernode {words}"))
+            feed.wait_for("block")
+            feed.press_ctrl_c()
+        else:
+            computer.sh(f"hypernode {words}")
+
+
 def write_ledgers(servers, words):
     """Stands in for the coin's node on each server."""
     for server in servers:
@@ -234,6 +317,7 @@ STORIES = {
     "docs/start/card.md": card,
     "docs/start/devnet.md": devnet,
     "docs/start/friends.md": friends,
+    "docs/start/from-python.md": from_python,
     "docs/start/install.md": install,
     "docs/start/launch.md": launch,
 }

@@ -42,6 +42,8 @@ pub use transaction::{
     registration_fee,
 };
 
+const READER_NOTE: &str = " A node that is only to be a reader needs no registration.";
+
 /// The answers for the holder of a node. In JSON, what is not known is null.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -55,6 +57,10 @@ pub struct HolderStatus {
     /// What to send to end the registration.
     pub leave: Option<LeaveTransaction>,
     pub warnings: Vec<Warning>,
+    /// Why the node earns nothing for its owner at present, in a few words. Null if it earns, or if
+    /// that is not known. This is no part of its health, by which the updater judges a new version.
+    #[serde(default)]
+    pub why_no_earnings: Option<String>,
     pub turn: Turn,
     pub ledger: LedgerFreshness,
     pub quorum: QuorumMargin,
@@ -109,9 +115,26 @@ impl HolderStatus {
         let transaction = is_to_send.then(|| inputs.register_transaction());
         let would_be_refused =
             transaction.as_ref().is_some_and(RegisterTransaction::would_be_refused);
-        if would_be_refused && registration.stage == Stage::NotSent {
-            let next = "Do not send the transaction yet: a refused one still costs the fee.";
-            registration.next = Some(next.to_owned());
+        let before_sending = match transaction.as_ref().map(|it| it.verdict.as_str()) {
+            _ if would_be_refused => {
+                Some("Do not send the transaction yet: a refused one still costs the fee.")
+            }
+            Some("no_owner") => Some(
+                "Give this node its owner before you send anything: the address that holds your \
+                 coins. Otherwise somebody could copy your transaction, and keep your rewards.",
+            ),
+            Some("no_reward") => Some(
+                "Give this node your address for rewards before you send anything. Otherwise \
+                 somebody could copy your transaction, and keep your rewards.",
+            ),
+            Some(_) | None => None,
+        };
+        let may_be_on_its_way = registration.cause.is_some() && !would_be_refused;
+        if registration.stage == Stage::NotSent && !may_be_on_its_way {
+            let as_reader =
+                inputs.own_tip.filter(|_| !would_be_refused).map_or("", |_| READER_NOTE);
+            registration.next =
+                before_sending.map(|it| format!("{it}{as_reader}")).or(registration.next);
         }
         if inputs.is_full(0) && transaction.is_some() {
             let next = registration.next.take().filter(|_| registration.stage != Stage::NotSent);
@@ -123,6 +146,7 @@ impl HolderStatus {
             register_with: inputs.network.register_command().map(str::to_owned),
             leave: entry.and_then(|entry| inputs.leave_transaction(entry)),
             warnings: inputs.warnings(entry, transaction.as_ref()),
+            why_no_earnings: None,
             turn: inputs.turn(),
             ledger: inputs.ledger_freshness(),
             quorum: inputs.quorum_margin(),
@@ -131,6 +155,7 @@ impl HolderStatus {
             transaction,
         };
         inputs.explain_earnings(&mut status, entry);
+        status.why_no_earnings = inputs.why_no_earnings(&status).map(str::to_owned);
         status
     }
 

@@ -207,7 +207,7 @@ const REASONS: &[ReasonKind] = &[
              nothing",
         )
         .advice(
-            "Its card may be a copy, or restored from a backup. Make sure that no second board \
+            "Its files may be a copy, or restored from a backup. Make sure that no second board \
              runs with the same key.",
         )
         .follows_from_restore(),

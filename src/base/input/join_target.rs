@@ -7,7 +7,7 @@ use std::path::Path;
 use hypernode_core::types::network::Network;
 
 use super::invitation::Invitation;
-use super::{file, network_file, toml_text};
+use super::{file, network_file, python_node, toml_text};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::documents::join_line::{self, LineError};
@@ -47,6 +47,9 @@ impl JoinTarget {
 
     /// Reads a text as it was pasted.
     pub(crate) fn parse(text: &str) -> Result<JoinTarget, Failure> {
+        if python_node::recognise(text).is_some() {
+            return Err(unrecognised(text));
+        }
         let unquoted = toml_text::unquote_pasted_file(text);
         let has_mark = |line: &str| NETWORK_FILE_MARKS.iter().any(|it| line.starts_with(it));
         let network = if unquoted.lines().any(has_mark) && !is_formatted(text) {
@@ -127,5 +130,5 @@ fn unrecognised(text: &str) -> Failure {
             "a friend's invitation begins with hn1, and the line of a public network with hnet1",
         )
     };
-    Failure::new(Exit::Usage, "invitation", why).action(action)
+    python_node::explain(Failure::new(Exit::Usage, "invitation", why).action(action), "this", text)
 }

@@ -59,9 +59,13 @@ pub(crate) fn parse(text: &str) -> Result<Network, NetworkError> {
     Network::parse(text).map_err(|error| match error {
         NetworkError::Syntax { line, why } => {
             let line = line.map(|line| toml_text::error_line_to_report(text, line));
-            let why = match why.starts_with("unknown field `revision`") {
-                true => "the key \"revision\" belongs in the table [rules]".to_owned(),
-                false => toml_text::explain_parse_error(text, line.unwrap_or(1), &why),
+            let why = match why.strip_prefix("unknown field `").and_then(|it| it.split('`').next())
+            {
+                Some("revision") => "the key \"revision\" belongs in the table [rules]".to_owned(),
+                Some(key @ ("peers" | "readers" | "restart_keys")) if !why.contains("`origin`") => {
+                    format!("the key {key:?} belongs at the top of the file, above all tables")
+                }
+                Some(_) | None => toml_text::explain_parse_error(text, line.unwrap_or(1), &why),
             };
             NetworkError::Syntax { line, why }
         }

@@ -7,11 +7,11 @@ use std::path::Path;
 use hypernode_core::types::key::SecretKey;
 use rustix::fs::{FileType, Mode, fchmod, fstat};
 
-use super::file;
+use super::{file, python_node};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
-use crate::base::text::output::print_stderr;
-use crate::shell::disk::key_file;
+use crate::base::text::output::{escape_path, print_stderr};
+use crate::shell::disk::key_file::{self, KEY_FILE_BYTES_MAX};
 
 /// Owner reads and writes, nobody else anything.
 const KEY_FILE_MODE: u32 = 0o600;
@@ -38,7 +38,10 @@ pub(crate) fn create(path: &Path, key: &SecretKey) -> Result<(), Failure> {
 pub(crate) fn read(path: &Path) -> Result<SecretKey, Failure> {
     key_file::read_key(path).map_err(|error| {
         let exit = Exit::from_code(error.exit_code());
-        Failure::new(exit, error.code(), error.to_string()).action(error.action())
+        let failure = Failure::new(exit, error.code(), error.to_string()).action(error.action());
+        let is_file = path.metadata().is_ok_and(|it| it.is_file());
+        let text = is_file.then(|| file::read(path, KEY_FILE_BYTES_MAX, "key file").ok()).flatten();
+        python_node::explain(failure, &escape_path(path), &text.unwrap_or_default())
     })
 }
 
@@ -63,8 +66,9 @@ pub(crate) fn restrict_to_owner(to: impl AsFd) {
 pub(crate) fn parse(text: &str, what: &str) -> Result<SecretKey, Failure> {
     SecretKey::from_pem(text).map_err(|error| {
         let message = format!("{what} holds no key");
-        Failure::new(Exit::Configuration, "key_format", message)
+        let failure = Failure::new(Exit::Configuration, "key_format", message)
             .with_cause(&error)
-            .action("it has to be what `hypernode key export --secret` prints; a cold key is for `join --cold-key`")
+            .action("it has to be what `hypernode key export --secret` prints; a cold key is for `join --cold-key`");
+        python_node::explain(failure, what, text)
     })
 }

@@ -9,7 +9,7 @@ use std::path::Path;
 use hypernode_core::types::text::is_invisible;
 use toml::de::DeTable;
 
-use super::file;
+use super::{file, python_node};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 pub(crate) use crate::shell::disk::toml_syntax::{
@@ -31,6 +31,9 @@ pub(crate) fn read(path: &Path, most: u64, what: &str) -> Result<String, Failure
         return Err(refused(
             "is no plain text in UTF-8, but a formatted document or something else".to_owned(),
         ));
+    }
+    if let Some((is, action)) = python_node::recognise(&text) {
+        return Err(refused(is.to_owned()).action(action));
     }
     // In a comment any encoding does no harm.
     let is_foreign = |line: &str| {

@@ -1,26 +1,30 @@
-//! Standard output of a command. A closed pipe (`| head`) ends the command quietly, a full disk
-//! loudly; nothing panics.
+//! Standard output of a command. Lines are wrapped for a terminal, and only there. A closed pipe
+//! (`| head`) ends the command quietly, a full disk loudly; nothing panics.
 
 use std::fmt::Display;
 use std::io::{self, BufWriter, ErrorKind, IsTerminal, StdoutLock, Write};
+use std::os::fd::AsFd;
 use std::path::Path;
 use std::time::Duration;
 
+use hypernode_core::types::hash::Hash;
 use hypernode_core::types::name::{Name, title};
 use hypernode_core::types::text::{is_active, plain};
 use rustix::termios::tcgetwinsize;
 use serde::Serialize;
 
 use super::style::Style;
+use super::table::Table;
+use super::wrap::{restore_spaces, wrap};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::documents::MemberNames;
 use crate::shell::telemetry::logging;
 use crate::shell::telemetry::nonblocking_writer::has_room;
+use crate::units::short_form::address_start;
 
 /// A terminal with at least this many columns shows addresses in full.
 const WIDE_TERMINAL_COLUMNS: usize = 120;
-/// How many characters a shortened address keeps.
-const SHORT_ADDRESS_CHARS: usize = 8;
 
 /// How long to wait for a blocked pipe or terminal before a message is dropped.
 pub(crate) const BLOCKED_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -30,6 +34,9 @@ pub struct Output {
     writer: BufWriter<StdoutLock<'static>>,
     is_terminal: bool,
     style: Style,
+    /// Whether a person reads the lines on a terminal. Otherwise they are data, and stay as they are.
+    is_for_people: bool,
+    names: MemberNames,
 }
 
 /// A JSON object with the name of its schema as the first key.
@@ -49,7 +56,20 @@ impl Output {
             writer: BufWriter::new(stdout),
             is_terminal,
             style: Style::for_terminal(is_terminal),
+            is_for_people: false,
+            names: MemberNames::default(),
         }
+    }
+
+    /// From now on, a terminal gets wrapped lines, and members by these names.
+    pub(crate) fn write_for_people(&mut self, names: MemberNames) {
+        if self.is_terminal {
+            (self.is_for_people, self.names) = (true, names);
+        }
+    }
+
+    pub(crate) fn names(&self) -> &MemberNames {
+        &self.names
     }
 
     pub(crate) fn is_terminal(&self) -> bool {
@@ -68,8 +88,7 @@ impl Output {
 
     /// The width of the terminal, or `usize::MAX` if the output is not a terminal.
     pub fn columns(&self) -> usize {
-        let size = self.is_terminal.then(|| tcgetwinsize(io::stdout()).ok()).flatten();
-        size.map(|size| usize::from(size.ws_col)).filter(|it| *it > 0).unwrap_or(usize::MAX)
+        terminal_columns(io::stdout())
     }
 
     /// Formats an address for a table, shortened if the terminal is narrow.
@@ -79,12 +98,27 @@ impl Output {
 
     /// A member in a table: by its name, or by its address if it has none.
     pub fn member(&self, name: Option<Name>, address: &str) -> String {
-        title(name, &self.address(address))
+        title(self.names.name(name, address), &self.address(address))
+    }
+
+    /// Formats a hash for a table, shortened if the terminal is narrow.
+    pub(crate) fn hash(&self, hash: &Hash) -> String {
+        if self.is_narrow() { hash.short() } else { hash.to_string() }
     }
 
     /// Writes text and a newline.
     pub fn line(&mut self, text: impl Display) -> Result<(), Failure> {
+        let columns = if self.is_for_people { self.columns() } else { usize::MAX };
+        self.verbatim(restore_spaces(&wrap(&text.to_string(), columns)))
+    }
+
+    /// Writes a line that is never wrapped, since it is the user's data or a part of a file.
+    pub(crate) fn verbatim(&mut self, text: impl Display) -> Result<(), Failure> {
         self.text(format_args!("{text}\n"))
+    }
+
+    pub(crate) fn table(&mut self, table: &Table) -> Result<(), Failure> {
+        self.line(table.render_to_width(self.columns()))
     }
 
     /// Writes text without adding a newline. Control characters are escaped.
@@ -109,7 +143,7 @@ impl Output {
     pub fn json<T: Serialize>(&mut self, command: &str, body: &T) -> Result<(), Failure> {
         let document = Document { schema: format!("hypernode.{command}/1"), body };
         let text = serde_json::to_string(&document).expect("our output types are plain data");
-        self.line(text)
+        self.verbatim(text)
     }
 
     /// Prints the result of a command: `body` with `--json`, or else `text`.
@@ -128,20 +162,23 @@ impl Output {
     }
 }
 
-/// The first characters of an address, which tell it from others on a screen.
+/// The start of an address, with a mark that says that it goes on.
 pub(crate) fn shorten_address(address: &str) -> String {
-    format!("{}…", address.chars().take(SHORT_ADDRESS_CHARS).collect::<String>())
+    format!("{}…", address_start(address))
+}
+
+/// The width of a terminal, or `usize::MAX` for anything else.
+fn terminal_columns(stream: impl AsFd) -> usize {
+    let columns = tcgetwinsize(stream).ok().map(|size| usize::from(size.ws_col));
+    columns.filter(|it| *it > 0).unwrap_or(usize::MAX)
 }
 
 /// Writes a line to standard error. The line is dropped if writing fails or stays blocked, so that
 /// the process can always exit.
 pub(crate) fn print_stderr(text: impl Display) {
     if has_room(io::stderr(), BLOCKED_WRITE_TIMEOUT) {
-        let _ = writeln!(
-            io::stderr(),
-            "{}",
-            escape_controls(&text.to_string(), Style::for_terminal(false))
-        );
+        let text = restore_spaces(&wrap(&text.to_string(), terminal_columns(io::stderr())));
+        let _ = writeln!(io::stderr(), "{}", escape_controls(&text, Style::for_terminal(false)));
     }
 }
 

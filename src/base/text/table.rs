@@ -2,6 +2,8 @@
 
 use hypernode_core::types::text::plain;
 
+use super::wrap::width;
+
 /// A table: a head and rows. The last column takes what space it needs.
 #[derive(Debug)]
 pub(crate) struct Table {
@@ -29,12 +31,30 @@ impl Table {
         self.render_to_width(usize::MAX)
     }
 
+    /// Leaves out the columns with these headings, in this order, until a row fits into `room`.
+    pub(crate) fn drop_columns_to_fit(&mut self, heads: &[&str], room: usize) {
+        for head in heads {
+            let column = self.rows[0].iter().position(|it| it == head);
+            if let Some(column) = column.filter(|_| !self.fits(room)) {
+                self.right_aligned.remove(column);
+                self.rows.iter_mut().for_each(|row| drop(row.remove(column)));
+            }
+        }
+    }
+
+    fn widths(&self) -> Vec<usize> {
+        let width_of = |column: usize| self.rows.iter().map(|row| width(&row[column])).max();
+        (0..self.right_aligned.len()).filter_map(width_of).collect()
+    }
+
+    pub(crate) fn fits(&self, room: usize) -> bool {
+        self.widths().iter().map(|width| width + 2).sum::<usize>() <= room.saturating_add(2)
+    }
+
     /// Renders the table for a terminal that is `room` columns wide. If it does not fit, empty
     /// columns are left out and rows wrap between cells.
     pub(crate) fn render_to_width(&self, room: usize) -> String {
-        let width_of = |column: usize| self.rows.iter().map(|row| width(&row[column])).max();
-        let widths: Vec<usize> = (0..self.right_aligned.len()).filter_map(width_of).collect();
-        let fits = widths.iter().map(|width| width + 2).sum::<usize>() <= room.saturating_add(2);
+        let (widths, fits) = (self.widths(), self.fits(room));
         let is_shown =
             |column: &usize| fits || self.rows[1..].iter().any(|row| !row[*column].is_empty());
         let shown: Vec<usize> = (0..widths.len()).filter(is_shown).collect();
@@ -59,25 +79,9 @@ impl Table {
     }
 }
 
-/// The columns that a terminal gives a text. This knows the common accents, East Asian scripts and
-/// emoji, and counts one for all else.
-fn width(text: &str) -> usize {
-    let columns = |it: char| match u32::from(it) {
-        0x300..=0x36f | 0x200b..=0x200d | 0xfe00..=0xfe0f => 0,
-        0x2e80..=0xa4cf | 0xac00..=0xd7a3 | 0xff01..=0xff60 | 0x1f300..=0x1faff => 2,
-        _ => 1,
-    };
-    text.chars().map(columns).sum()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn wide_characters_take_two_columns_and_accents_none() {
-        assert_eq!(["監視", "🎬 a", "u\u{308}"].map(width), [4, 4, 1]);
-    }
 
     #[test]
     fn columns_are_aligned_and_lines_have_no_trailing_space() {
@@ -89,5 +93,7 @@ mod tests {
             table.render_to_width(18),
             "name     height\n  hash\nnode-1        7\n  ab\nü       1234567\n"
         );
+        table.drop_columns_to_fit(&["height", "hash"], 18);
+        assert_eq!(table.render(), "name    hash\nnode-1  ab\nü");
     }
 }

@@ -190,7 +190,7 @@ fn print(account: &AccountDocument, out: &mut Output) -> Result<(), Failure> {
     }
     if blocks + messages > 0 {
         out.line("")?;
-        out.line(table.render())?;
+        out.table(&table)?;
     }
     Ok(())
 }

@@ -1,7 +1,6 @@
 //! `block`, `blocks` and `headers`: the chain as a node holds it.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::types::name::title;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
@@ -18,7 +17,7 @@ use crate::units::short_form::parse_number_or_hash;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "block")]
 pub(crate) struct Block {
-    /// height of the block, or its hash or the start of that; genesis has height 0
+    /// height of the block, its hash or the start of that, or latest; genesis has height 0
     #[argh(positional, from_str_fn(parse_number_or_hash))]
     pub height: String,
 }
@@ -67,12 +66,12 @@ impl Block {
         if !block.messages.is_empty() {
             let mut table = Table::new(&["id", "kind", ">round", "sender"]);
             for message in block.messages {
-                let (id, round) = (message.id.to_string(), message.round.to_string());
-                let sender = title(message.sender_name, &message.sender_address);
+                let (id, round) = (out.hash(&message.id.0), message.round.to_string());
+                let sender = out.member(message.sender_name, &message.sender_address);
                 table.add_row(vec![id, message.kind, round, sender]);
             }
             out.line("")?;
-            out.line(table.render())?;
+            out.table(&table)?;
         }
         Ok(Exit::Done)
     }
@@ -98,10 +97,10 @@ impl Blocks {
                 header.slot.map(|slot| slot.to_string()).unwrap_or_default(),
                 header.hash.map(|hash| hash.0.short()).unwrap_or_default(),
                 messages.len().to_string(),
-                forger(&header).unwrap_or_else(|| "genesis".to_owned()),
+                forger(&header, out).unwrap_or_else(|| "genesis".to_owned()),
             ]);
         }
-        out.line(table.render())?;
+        out.table(&table)?;
         if let Some(next) = answer.next {
             out.line(format!("These blocks are large. For the rest: hypernode blocks {next}"))?;
         }
@@ -158,23 +157,24 @@ impl Headers {
         for header in answer.headers {
             table.add_row(vec![
                 header.height.to_string(),
-                header.hash.map(|hash| hash.to_string()).unwrap_or_default(),
+                header.hash.map(|hash| out.hash(&hash.0)).unwrap_or_default(),
                 header.round.map(|round| round.to_string()).unwrap_or_default(),
                 header.slot.map(|slot| slot.to_string()).unwrap_or_default(),
-                forger(&header).unwrap_or_else(|| "genesis".to_owned()),
+                forger(&header, out).unwrap_or_else(|| "genesis".to_owned()),
             ]);
         }
-        out.line(table.render())?;
+        out.table(&table)?;
         Ok(Exit::Done)
     }
 }
 
 /// Who forged a block. Nobody has forged genesis.
-fn forger(header: &HeaderDocument) -> Option<String> {
-    header.forger_address.as_ref().map(|address| title(header.forger_name, address))
+fn forger(header: &HeaderDocument, out: &Output) -> Option<String> {
+    header.forger_address.as_ref().map(|address| out.member(header.forger_name, address))
 }
 
 fn print_header(header: &HeaderDocument, out: &mut Output) -> Result<(), Failure> {
+    let forger = forger(header, out);
     let mut put = |name: &str, value: Option<String>| match value {
         Some(value) => out.line(format_args!("{name:<14} {value}")),
         None => Ok(()),
@@ -185,6 +185,6 @@ fn print_header(header: &HeaderDocument, out: &mut Output) -> Result<(), Failure
     put("round", header.round.map(|round| round.to_string()))?;
     put("slot", header.slot.map(|slot| slot.to_string()))?;
     put("timestamp", header.timestamp.map(format_to_second))?;
-    put("forger", forger(header))?;
+    put("forger", forger)?;
     put("messages root", header.messages_root.map(|root| root.to_string()))
 }

@@ -1,7 +1,6 @@
 //! `mempool`: the messages that wait for a block.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::types::name::title;
 
 use crate::base::exit::Exit;
 use crate::base::failure::CommandResult;
@@ -25,10 +24,10 @@ impl Mempool {
         let mut table = Table::new(&["id", "kind", ">round", "sender"]);
         for entry in answer.messages {
             let round = entry.round.to_string();
-            let sender = title(entry.sender_name, &entry.sender);
-            table.add_row(vec![entry.id.to_string(), entry.kind, round, sender]);
+            let sender = out.member(entry.sender_name, &entry.sender);
+            table.add_row(vec![out.hash(&entry.id.0), entry.kind, round, sender]);
         }
-        out.line(table.render())?;
+        out.table(&table)?;
         Ok(Exit::Done)
     }
 }

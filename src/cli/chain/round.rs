@@ -10,7 +10,6 @@ use crate::base::failure::CommandResult;
 use crate::base::input::api::ApiClient;
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
-use crate::base::text::wrap::wrap;
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::{
     ADVICE_TO_WRITE, RoundWithOutcomes, SlotDocument, SlotOutcome, SlotWithOutcome, StatusDocument,
@@ -53,7 +52,7 @@ impl Round {
             Some(why) => headline_without_quorum(&document, now, &why),
             None => headline(&document, now),
         };
-        out.line(wrap(&head, out.columns()))?;
+        out.line(head)?;
         out.line(format_args!(
             "from {} to {}\n",
             format_to_second(document.starts_at),
@@ -62,7 +61,7 @@ impl Round {
         let text = slots_table(&document, out);
         out.line(text)?;
         for turn in document.all_slots().filter_map(describe_own_failure) {
-            out.line(wrap(&turn, out.columns()))?;
+            out.line(turn)?;
         }
         if document.all_slots().any(|slot| slot.outcome() == SlotOutcome::Unknown) {
             out.line(

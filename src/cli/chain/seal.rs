@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::types::name::{Name, title};
+use hypernode_core::types::name::Name;
 
 use crate::base::exit::Exit;
 use crate::base::failure::CommandResult;
@@ -54,7 +54,7 @@ impl Seal {
             put("voters", changed_label(seal.voters_changed))?;
         }
         out.line("")?;
-        out.line(voters_table(&seal))?;
+        out.table(&voters_table(&seal, out))?;
         Ok(Exit::Done)
     }
 }
@@ -78,7 +78,7 @@ fn changed_label(changed: bool) -> &'static str {
 }
 
 /// Who voted and who votes next, in one table by name and address.
-fn voters_table(seal: &SealDocument) -> String {
+fn voters_table(seal: &SealDocument, out: &Output) -> Table {
     let mut rows: BTreeMap<(Option<Name>, &str), [String; 3]> = BTreeMap::new();
     for VoterDocument { address, name, weight, signed, .. } in &seal.voters {
         let signed = match signed {
@@ -94,7 +94,7 @@ fn voters_table(seal: &SealDocument) -> String {
     }
     let mut table = Table::new(&["voter", ">weight", "signed", ">next weight"]);
     for ((name, address), [weight, signed, next]) in rows {
-        table.add_row(vec![title(name, address), weight, signed, next]);
+        table.add_row(vec![out.member(name, address), weight, signed, next]);
     }
-    table.render()
+    table
 }

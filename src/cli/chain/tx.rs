@@ -3,7 +3,6 @@
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::hash::Hash;
-use hypernode_core::types::name::title;
 use hypernode_core::types::text::plain;
 use serde::{Deserialize, Serialize};
 
@@ -12,6 +11,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::ApiClient;
 use crate::base::text::output::Output;
 use crate::base::text::progress::Progress;
+use crate::base::text::wrap::keep_whole;
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::{FoundDocument, SentDocument};
 use crate::shell::engine::trace::{Stage, TraceStep};
@@ -165,8 +165,8 @@ fn print_message(sent: &SentDocument, out: &mut Output) -> Result<(), Failure> {
         ("where", place),
         ("kind", message.kind.clone()),
         ("round", message.round.to_string()),
-        ("sender", title(message.sender_name, &message.sender_address)),
-        ("says", plain(&body).into_owned()),
+        ("sender", out.member(message.sender_name, &message.sender_address)),
+        ("says", keep_whole(&plain(&body))),
     ] {
         out.line(format_args!("{name:<7} {value}"))?;
     }

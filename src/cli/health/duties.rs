@@ -18,7 +18,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::ApiClient;
 use crate::base::text::output::Output;
 use crate::base::text::style::Style;
-use crate::base::text::wrap::wrap;
+use crate::base::text::wrap::{COLUMNS, wrap};
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::{RoundWithOutcomes, SlotOutcome, StatusDocument, TurnsDocument};
 use crate::shell::host::clock::sleep;
@@ -33,7 +33,6 @@ const PAST_ROUNDS_SEARCHED: u64 = 2;
 const WAIT_SLOTS_MAX: u64 = 2;
 /// A terminal shows this many turns of each kind: to come, failed, and others.
 const SHOWN_OF_A_KIND: usize = 5;
-const COLUMNS: usize = 80;
 
 /// Show the slots of a node: which it will forge, which it forged, lost or missed, and why.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -94,13 +94,13 @@ fn list(
     }
     let all: MonitorsDocument = api::parse(&text)?;
     if list.csv {
-        return out.line(tables::monitors_csv(&all.monitors));
+        return out.verbatim(tables::monitors_csv(&all.monitors));
     }
     if all.monitors.is_empty() {
         print_stderr("there are no monitors: `hypernode monitor add NAME TARGET` adds one");
         return Ok(());
     }
-    out.line(tables::monitors_table(&all.monitors).render_to_width(out.columns()))?;
+    out.table(&tables::monitors_table(&all.monitors))?;
     let troubled = all.monitors.iter().filter(|it| it.own && it.reason.is_some());
     let sentences: Vec<String> = troubled.map(describe::state_sentence).collect();
     if !sentences.is_empty() {
@@ -127,17 +127,20 @@ fn show(
     }
     let monitor: MonitorDocument = api::parse(&text)?;
     if show.csv {
-        return out.line(tables::incidents_csv(&monitor.summary));
+        return out.verbatim(tables::incidents_csv(&monitor.summary));
     }
     out.line(describe::headline(&monitor, SystemClock::start().now().wall))?;
     print_job_call(global, api, &monitor, out)?;
     out.line(format_args!("\n{}", describe::details(&monitor)))?;
     let (homes, incidents) = (&monitor.homes, &monitor.summary.incidents);
     if !homes.is_empty() {
-        out.line(format_args!("\n{}", tables::homes_table(homes).render()))?;
+        out.line(format_args!("\n{}", tables::homes_table(homes).render_to_width(out.columns())))?;
     }
     if !incidents.is_empty() {
-        out.line(format_args!("\n{}", tables::incidents_table(incidents).render()))?;
+        out.line(format_args!(
+            "\n{}",
+            tables::incidents_table(incidents).render_to_width(out.columns())
+        ))?;
     }
     Ok(())
 }

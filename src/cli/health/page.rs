@@ -116,7 +116,7 @@ impl Page {
             report.name
         ));
         let code = QrCode::encode_text(&report.link, QrCodeEcc::Low).ok();
-        code.iter().flat_map(qr_lines).try_for_each(|row| out.line(row))?;
+        code.iter().flat_map(qr_lines).try_for_each(|row| out.verbatim(row))?;
         out.line(report.link).map(|()| Exit::Done)
     }
 

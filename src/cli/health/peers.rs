@@ -6,10 +6,9 @@ use hypernode_core::types::text::plain;
 
 use super::status::reach;
 use crate::base::exit::Exit;
-use crate::base::failure::CommandResult;
+use crate::base::failure::{CommandResult, Failure};
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
-use crate::base::text::wrap::wrap;
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::{PeersDocument, WithReachability};
 use crate::units::duration::words;
@@ -18,11 +17,17 @@ const LEGEND: &str =
     "out, in: who dialled (we, the peer); ms: round trip; clock: how far it is ahead";
 const COUNTERS_LEGEND: &str = "owes: our requests for messages that it has not answered yet\n\
     early: its blocks that came over a slot too soon, as when a clock is wrong";
+/// A terminal shows this many ended connections, so that the live ones stay in sight.
+const ENDED_SHOWN: usize = 2;
 
 /// List the connections of a node, and why others ended.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "peers")]
-pub(crate) struct Peers {}
+pub(crate) struct Peers {
+    /// list all connections that have ended, as in a pipe, and not only the newest
+    #[argh(switch)]
+    all: bool,
+}
 
 impl Peers {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
@@ -72,7 +77,7 @@ impl Peers {
             ];
             table.add_row(only_shown(row, shown));
         }
-        out.line(table.render_to_width(out.columns()))?;
+        out.table(&table)?;
         if has_peers {
             out.line(format_args!("\n{}", out.style().dim(LEGEND)))?;
             if has_counters {
@@ -82,9 +87,7 @@ impl Peers {
         if !answer.unreached.is_empty() {
             out.line(format_args!("\n{}", describe_unreached(&answer.unreached, out)))?;
         }
-        if !answer.ended.is_empty() {
-            out.line(format_args!("\n{}", closed_connections_table(&answer.ended, out)))?;
-        }
+        print_ended(&answer.ended, self.all || !out.is_terminal(), out)?;
         if !answer.banned.is_empty() {
             out.line(format_args!("\n{}", banned_peers_table(&answer.banned, out)))?;
         }
@@ -104,16 +107,15 @@ fn describe_unreached(list: &[UnreachedMember], out: &Output) -> String {
             table.add_row(vec![out.member(member.name, &member.address), reason]);
         }
     }
-    wrap(&table.render_to_width(out.columns()), out.columns())
+    table.render_to_width(out.columns())
 }
 
-/// A table of closed connections, with the reason for each.
-fn closed_connections_table(list: &[EndedPeer], out: &Output) -> String {
-    let titles = ["ended", "", "who", ">times", ">ago", "by", "why"];
-    let columns = titles.len() - usize::from(out.is_narrow());
-    let mut table = Table::new(&titles[..columns]);
-    for end in list {
-        let row = [
+/// Prints the closed connections, each with its reason. The list has the newest first.
+fn print_ended(list: &[EndedPeer], shows_all: bool, out: &mut Output) -> Result<(), Failure> {
+    let shown = if shows_all { list.len() } else { list.len().min(ENDED_SHOWN) };
+    let mut table = Table::new(&["ended", "", "who", ">times", ">ago", "by", "why"]);
+    for end in &list[..shown] {
+        table.add_row(vec![
             end.endpoint.clone(),
             if end.dialled { "out" } else { "in" }.to_owned(),
             end.address.as_ref().map_or_else(|| "-".to_owned(), |it| out.member(end.name, it)),
@@ -121,26 +123,18 @@ fn closed_connections_table(list: &[EndedPeer], out: &Output) -> String {
             words(end.ended_ms),
             if end.by_us { "us" } else { "them" }.to_owned(),
             end.message.clone(),
-        ];
-        table.add_row(row[..columns].to_vec());
+        ]);
     }
-    let mut lines: Vec<String> =
-        table.render_to_width(out.columns()).lines().map(str::to_owned).collect();
-    // A narrow terminal has the reason below its row.
-    for (line, end) in lines.iter_mut().skip(1).zip(list).filter(|_| out.is_narrow()) {
-        *line += &format!(
-            "
-  {}",
-            plain(&end.message)
-        );
+    if shown > 0 {
+        out.line("")?;
+        out.table(&table)?;
     }
-    wrap(
-        &lines.join(
-            "
-",
-        ),
-        out.columns(),
-    )
+    match list.len() - shown {
+        0 => Ok(()),
+        more => {
+            out.line(out.style().dim(format_args!("`hypernode peers --all` shows {more} more.")))
+        }
+    }
 }
 
 /// A table of banned peers, with the reason for each.
@@ -150,5 +144,5 @@ fn banned_peers_table(list: &[BannedPeer], out: &Output) -> String {
         let (endpoint, who) = (peer.endpoint.clone(), out.member(peer.name, &peer.address));
         table.add_row(vec![endpoint, who, words(peer.left_ms), peer.message.clone()]);
     }
-    wrap(&table.render_to_width(out.columns()), out.columns())
+    table.render_to_width(out.columns())
 }

@@ -12,7 +12,7 @@ use hypernode_core::internal::report::health::{Health, Verdict};
 use hypernode_core::internal::report::progress::{idle_ms_until_next_beat, seal_age};
 use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::types::clock::Timestamp;
-use hypernode_core::types::name::title;
+use hypernode_core::types::name::{Name, title};
 use hypernode_core::types::text::plain;
 
 use super::duties::{describe_counts, list_turns};
@@ -28,9 +28,9 @@ use crate::base::text::repeat::print_every_second;
 use crate::base::text::rules;
 use crate::base::text::seal::{describe_late, describe_missing_voters};
 use crate::base::text::style::Style;
-use crate::base::text::wrap::wrap;
+use crate::base::text::wrap::{COLUMNS, wrap};
 use crate::cli::global_options::GlobalOptions;
-use crate::documents::{StatusDocument, TurnsDocument};
+use crate::documents::{MemberNames, StatusDocument, TurnsDocument};
 use crate::units::date;
 use crate::units::duration::{format_precise, words};
 use crate::units::number::format_count;
@@ -50,8 +50,8 @@ const MISSING_SHOWN: usize = 4;
 /// The most offences that are listed.
 const OFFENCES_SHOWN_MAX: usize = 5;
 const HOUR_MS: u64 = 3_600_000;
-/// The width of the text after the labels, so that a line has at most 80 columns.
-const TEXT_WIDTH: usize = 70;
+/// The width of the text after the labels.
+const TEXT_WIDTH: usize = COLUMNS - 10;
 
 /// Show how a node is: health, standing, next turn, earnings, seal, peers.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -80,6 +80,7 @@ pub(crate) struct Status {
 pub(crate) struct Lines {
     paragraphs: Vec<Paragraph>,
     style: Style,
+    names: MemberNames,
 }
 
 /// The lines under one label.
@@ -93,7 +94,11 @@ struct Paragraph {
 
 impl Lines {
     pub(crate) fn new(style: Style) -> Lines {
-        Lines { paragraphs: Vec::new(), style }
+        Lines { paragraphs: Vec::new(), style, names: MemberNames::default() }
+    }
+
+    fn member(&self, name: Option<Name>, address: &str) -> String {
+        title(self.names.name(name, address), &shorten_address(address))
     }
 
     /// Adds a line as it is.
@@ -147,10 +152,10 @@ impl Status {
         let is_short = out.is_terminal() && !self.all;
         if self.watch {
             return print_every_second(out, global.json, |out| {
-                Ok(render(global, &api, is_short, out.style())?.0)
+                Ok(render(global, &api, is_short, out)?.0)
             });
         }
-        let (text, exit) = render(global, &api, is_short, out.style())?;
+        let (text, exit) = render(global, &api, is_short, out)?;
         out.line(text)?;
         Ok(exit)
     }
@@ -160,7 +165,7 @@ fn render(
     global: &GlobalOptions,
     api: &ApiClient,
     is_short: bool,
-    style: Style,
+    out: &Output,
 ) -> Result<(String, Exit), Failure> {
     let text = api.fetch_text("/v1/status").map_err(|failure| match failure.exit() {
         Exit::Unreachable if failure.is_not_running() => failure.with_exit(Exit::NotRunning),
@@ -171,7 +176,7 @@ fn render(
     if global.json {
         return Ok((text, exit));
     }
-    let mut lines = Lines::new(style);
+    let mut lines = Lines { names: out.names().clone(), ..Lines::new(out.style()) };
     answer.verdict.reasons.retain(|it| !REASONS_WITH_OWN_LINES.contains(&it.code.as_str()));
     if let (Some(document), Some(status)) = (&answer.holder, &answer.status) {
         holder::add_holder(&mut lines, document, status.time, global.config());
@@ -230,7 +235,7 @@ pub(super) fn add_status(lines: &mut Lines, answer: &StatusDocument) {
         lines.add("late", &describe_late(open), false);
         let voters = open.missing_members().take(MISSING_SHOWN);
         let voters: Vec<String> =
-            voters.map(|(name, address)| title(name, &shorten_address(address))).collect();
+            voters.map(|(name, address)| lines.member(name, address)).collect();
         describe_missing_voters(open, &voters).iter().for_each(|text| lines.add("", text, false));
     }
     if let Some(rules) = &report.rules {
@@ -303,7 +308,7 @@ fn add_connections(lines: &mut Lines, report: &NodeStatus) {
         lines.add("", &text, true);
     }
     for member in reach::notable_unreached(report) {
-        let who = title(member.name, &shorten_address(&member.address));
+        let who = lines.member(member.name, &member.address);
         let why = reach::unreached_reasons(member).join("; ");
         lines.add("unreached", &format!("{who}: {why}"), false);
     }
@@ -487,7 +492,6 @@ mod tests {
     use hypernode_core::types::clock::{Height, Round};
     use hypernode_core::types::evidence::OffenceKind;
     use hypernode_core::types::hash::Hash;
-    use hypernode_core::types::name::Name;
 
     use super::*;
 

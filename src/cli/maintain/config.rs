@@ -140,11 +140,16 @@ fn show(out: &mut Output, json: bool, file: Option<&Path>) -> CommandResult {
         out.json("config.show", &ShownConfig { file, files, settings })?;
         return Ok(Exit::Done);
     }
-    let mut table = Table::new(&["key", "value", "from"]);
+    let is_narrow = out.is_narrow();
+    let mut table = Table::new(&["key", "value", "from"][..if is_narrow { 2 } else { 3 }]);
     for key in SettingKey::all() {
         let (value, source) = layers.text_and_source(key);
-        let from = source.map_or("built in".to_owned(), Source::to_string);
-        table.add_row(vec![key.name().to_owned(), value.unwrap_or("none".to_owned()), from]);
+        let (key, value) = (key.name().to_owned(), value.unwrap_or("none".to_owned()));
+        table.add_row(match source.map(Source::to_string) {
+            Some(from) if is_narrow => vec![key, format!("{value} (from {from})")],
+            None if is_narrow => vec![key, value],
+            from => vec![key, value, from.unwrap_or("built in".to_owned())],
+        });
     }
     out.line(table.render())?;
     for file in layers.raw.files() {

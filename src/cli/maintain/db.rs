@@ -310,7 +310,7 @@ fn print(report: &DatabaseReport, out: &mut Output) -> Result<(), Failure> {
     for Row { table: name, entries, bytes } in &report.tables {
         table.add_row(vec![(*name).to_owned(), entries.to_string(), bytes.to_string()]);
     }
-    out.line(table.render())?;
+    out.table(&table)?;
     out.line("")?;
     let mebibytes =
         |bytes: u64| format!("{}.{:02} MiB", bytes >> 20, ((bytes & 0xf_ffff) * 100) >> 20);

@@ -251,7 +251,7 @@ fn print(list: &TokensDocument, out: &mut Output) -> Result<(), Failure> {
             list.hashes.get(&token.name).map_or("-".to_owned(), |hash| format!("{hash:.12}")),
         ]);
     }
-    out.line(table.render())
+    out.table(&table)
 }
 
 fn failure(error: &TokenError) -> Failure {

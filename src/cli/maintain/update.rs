@@ -266,7 +266,7 @@ impl Download {
             out.json("update.download", &report(&found, true, Some(path)))?;
             return Ok(Exit::Done);
         }
-        out.line(path.display())?;
+        out.verbatim(path.display())?;
         out.flush()?;
         print_stderr(how_to_install(self.config.as_deref(), Some(&Source::Directory(self.dir))));
         Ok(Exit::Done)

@@ -216,7 +216,7 @@ impl Members {
                     "--hosts stands alone; `members --json` has the same addresses",
                 ));
             }
-            out.line(list::hosts_file(&api.fetch_json(&path)?))?;
+            out.verbatim(list::hosts_file(&api.fetch_json(&path)?))?;
             return Ok(Exit::Done);
         }
         let Some(vote) = self.vote else {

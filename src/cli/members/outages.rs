@@ -68,8 +68,8 @@ impl Outages {
             ));
         }
         answer.members.compact_sort_by_key(|member| member.name);
-        let text = if self.csv { csv(&answer) } else { report(&answer, out.columns()) };
-        out.line(text).map(|()| Exit::Done)
+        if self.csv { out.verbatim(csv(&answer)) } else { out.line(report(&answer, out)) }
+            .map(|()| Exit::Done)
     }
 }
 
@@ -97,7 +97,7 @@ fn parse_since(text: &str) -> Result<Since, String> {
     period::parse_time(text).map(|at| Since::UnixTime(at.0 / 1000))
 }
 
-fn report(answer: &OutagesDocument, columns: usize) -> String {
+fn report(answer: &OutagesDocument, out: &Output) -> String {
     if answer.members.iter().all(|it| it.present_ms + it.out_ms + it.unknown_ms == 0) {
         return "This node knows nothing about that time. Only members keep a record of outages."
             .to_owned();
@@ -107,7 +107,7 @@ fn report(answer: &OutagesDocument, columns: usize) -> String {
         let bound = |is_known: bool, word: &'static str| if is_known { "" } else { word };
         let to = outage.to.map_or_else(|| "not back yet".to_owned(), format_to_second);
         outages.add_row(vec![
-            title(*name, address),
+            out.member(*name, address),
             format!("{}{}", format_to_second(outage.from), bound(outage.from_known, "?")),
             format!("{to}{}", bound(outage.to_known, "?")),
             format_duration(outage.to.unwrap_or(answer.time).since(outage.from)),
@@ -117,7 +117,7 @@ fn report(answer: &OutagesDocument, columns: usize) -> String {
     let mut text = match answer.outages.is_empty() {
         true => "No outage is known. `hypernode duties` also lists turns missed in a short break."
             .to_owned(),
-        false => outages.render_to_width(columns),
+        false => outages.render_to_width(out.columns()),
     };
     if answer.outages.iter().any(|it| !it.outage.from_known || !it.outage.to_known) {
         text += "\n\n? No member saw this moment. It is the nearest one that is known.";
@@ -130,12 +130,12 @@ fn report(answer: &OutagesDocument, columns: usize) -> String {
         answer.members.iter().partition(|it| it.name.is_some() || it.present.is_some());
     for member in known {
         let present = member.present.map_or_else(|| "unknown".to_owned(), percent);
-        let mut row = vec![title(member.name, &member.address), present];
+        let mut row = vec![out.member(member.name, &member.address), present];
         let sums = [member.present_ms, member.out_ms, member.unknown_ms];
         row.extend(sums.map(|ms| if ms == 0 { "-".to_owned() } else { format_duration(ms) }));
         members.add_row(row);
     }
-    text += &format!("\n\n{}", members.render_to_width(columns));
+    text += &format!("\n\n{}", members.render_to_width(out.columns()));
     if !unseen.is_empty() {
         text += &format!("\n\nNothing is known of {} more.", unseen.len());
     }
@@ -228,7 +228,7 @@ anna    1970-01-01 00:00:01Z   1970-01-01 00:06:12Z  6 min 11 s  off: no power, 
 
 member  present        there         out  unknown
 anna     62.9 %  10 min 29 s  6 min 11 s        -";
-        assert_eq!(report(&answer(), usize::MAX), expected);
+        assert_eq!(report(&answer(), &Output::stdout()), expected);
     }
 
     #[test]

@@ -25,9 +25,9 @@ use crate::base::input::api::ApiClient;
 use crate::base::input::period;
 use crate::base::text::output::{Output, escape_path, print_stderr, shorten_address};
 use crate::base::text::table::Table;
-use crate::base::text::wrap::wrap;
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::payout::split_proportionally;
+use crate::documents::wallet::UNKNOWN_PAYEE;
 use crate::documents::{
     FigureDocument, FiguresDocument, LedgerDocument, MasternodeDocument, PeriodDocument,
 };
@@ -48,7 +48,6 @@ const DAY_SECONDS: u64 = 86_400;
 const USUAL_LEAVING_ROUNDS: u64 = 3;
 
 const PRUNED_WARNING: &str = "this time is pruned, so whole days are counted: a node that keeps all blocks may get other amounts";
-const PROSE_COLUMNS: usize = 80;
 
 /// Show what each member has earned, or share a sum: by weight, and by the rounds in which each was
 /// there. All nodes compute the same amounts.
@@ -186,14 +185,16 @@ impl Rewards {
             };
             out.line(format_args!(
                 "{what} for {period} ({counted} with blocks)\n\n{}",
-                render_table(&answer.rewards, coin_addresses.as_ref(), out.columns(), is_percent)
+                render_table(&answer.rewards, coin_addresses.as_ref(), out, is_percent)
             ))?;
             if let Some(own) = status.filter(|_| is_percent) {
-                out.line(format_args!("\n{}", describe_own_share(&answer.rewards, &own.address)))?;
+                let own =
+                    describe_own_share(&answer.rewards, &own.address, coin_addresses.as_ref());
+                out.line(format_args!("\n{own}"))?;
                 let holder = api.fetch_json::<MasternodeDocument>("/v1/masternode").ok();
                 holder
                     .and_then(|it| it.shares.last_payout)
-                    .map_or(Ok(()), |it| out.line(wrap(&it.message, PROSE_COLUMNS)))?;
+                    .map_or(Ok(()), |it| out.line(&it.message))?;
             }
             if let Some(file) = &answer.file {
                 let (csv, json) = (escape_path(file), escape_path(&file.with_extension("json")));
@@ -333,21 +334,21 @@ fn share(amount: u64, period: PeriodDocument) -> Result<Vec<Reward>, Failure> {
 }
 
 fn print_csv(rewards: &[Reward], out: &mut Output) -> Result<(), Failure> {
-    out.line("name,address,reward_address,rounds,amount")?;
+    out.verbatim("name,address,reward_address,rounds,amount")?;
     for Reward { name, address, reward_address, rounds, amount } in rewards {
         let name = name.map(|name| name.to_string()).unwrap_or_default();
         let to = reward_address.as_deref().unwrap_or_default();
-        out.line(format_args!("{name},{address},{to},{rounds},{}", format_amount(*amount)))?;
+        out.verbatim(format_args!("{name},{address},{to},{rounds},{}", format_amount(*amount)))?;
     }
     Ok(())
 }
 
-/// A table that is wider than `columns` gets short addresses, but only if it shows percentages:
+/// A table that is wider than the terminal gets short addresses, but only if it shows percentages:
 /// whoever pays amounts needs the whole addresses. Those of the coin stay whole, to be searched for.
 fn render_table(
     rewards: &[Reward],
     coin_addresses: Option<&BTreeMap<String, String>>,
-    columns: usize,
+    out: &Output,
     is_percent: bool,
 ) -> String {
     let render = |show: fn(&str) -> String| {
@@ -362,27 +363,36 @@ fn render_table(
                 (Some(address), None) => show(address),
             };
             table.add_row(vec![
-                title(*name, &show(address)),
+                title(out.names().name(*name, address), &show(address)),
                 rounds.to_string(),
                 format_amount(*amount),
                 to,
             ]);
         }
-        table.render()
+        table
     };
     let whole = render(str::to_owned);
-    let is_too_wide = whole.lines().any(|line| line.len() > columns);
-    if is_percent && is_too_wide { render(shorten_address) } else { whole }
+    let is_short = is_percent && !whole.fits(out.columns());
+    if is_short { render(shorten_address) } else { whole }.render_to_width(out.columns())
 }
 
 /// This node's part in percent, which is hard to find in a table of hundreds.
-fn describe_own_share(rewards: &[Reward], address: &str) -> String {
+fn describe_own_share(
+    rewards: &[Reward],
+    address: &str,
+    coin_addresses: Option<&BTreeMap<String, String>>,
+) -> String {
     // A member that has changed its reward address has several rows.
     let own = || rewards.iter().filter(|it| it.address == address);
+    let payees = own().filter(|it| it.amount > 0).filter_map(|it| it.reward_address.as_ref());
+    let payees = payees.map(|it| coin_addresses.map_or(Some(it), |known| known.get(it)));
+    let payees = Vec::from_iter(payees.map(|it| it.map_or(UNKNOWN_PAYEE, String::as_str)));
+    let paid_to =
+        if payees.is_empty() { String::new() } else { format!(", for {}", payees.join(" and ")) };
     match own().map(|it| it.rounds).sum() {
         0 => "This node earned nothing in these rounds: see `hypernode status`.".to_owned(),
         rounds => format!(
-            "This node earned {} percent, in {}.",
+            "This node earned {} percent, in {}{paid_to}.",
             format_amount(own().map(|it| it.amount).sum())
                 .trim_end_matches('0')
                 .trim_end_matches('.'),

@@ -172,9 +172,9 @@ impl Get {
         };
         match field_bytes(key, "value") {
             _ if global.json => out.json("key", key)?,
-            value if out.is_terminal() => {
-                out.line(String::from_utf8(value).unwrap_or_else(|_| format_field(key, "value")))?
-            }
+            value if out.is_terminal() => out.verbatim(
+                String::from_utf8(value).unwrap_or_else(|_| format_field(key, "value")),
+            )?,
             value => out.bytes(&value)?,
         }
         Ok(Exit::Done)
@@ -200,7 +200,7 @@ impl List {
             for key in page["keys"].as_array().into_iter().flatten() {
                 match global.json {
                     true => all.push(key.clone()),
-                    false => out.line(format_args!(
+                    false => out.verbatim(format_args!(
                         "{} = {}",
                         format_field(key, "key"),
                         format_field(key, "value")
@@ -247,8 +247,8 @@ impl Watch {
                 let (revision, key) = (&change["revision"], format_field(change, "key"));
                 match change["deleted"] == true {
                     _ if global.json => out.json("change", change)?,
-                    true => out.line(format_args!("{revision} {key} is deleted"))?,
-                    false => out.line(format_args!(
+                    true => out.verbatim(format_args!("{revision} {key} is deleted"))?,
+                    false => out.verbatim(format_args!(
                         "{revision} {key} = {}",
                         format_field(change, "value")
                     ))?,

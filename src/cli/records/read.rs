@@ -6,7 +6,6 @@ use std::time::Duration;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::records::filter::is_program_topic;
 use hypernode_core::types::clock::Height;
-use hypernode_core::types::name::title;
 use hypernode_core::types::record::is_topic_of_rules_2;
 use hypernode_core::types::text::plain;
 
@@ -15,6 +14,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::ApiClient;
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::progress::Progress;
+use crate::base::text::wrap::keep_whole;
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::{RecordDocument, RecordsDocument, RecordsPage};
 use crate::shell::host::clock::sleep;
@@ -260,7 +260,7 @@ impl Read {
             if global.json {
                 out.json("record", &record)?;
             } else {
-                out.line(line(&record))?;
+                out.line(line(&record, out))?;
             }
         }
         out.flush()?;
@@ -270,11 +270,11 @@ impl Read {
     }
 }
 
-fn line(record: &RecordDocument) -> String {
+fn line(record: &RecordDocument, out: &Output) -> String {
     let time = record.timestamp.map(date::format_to_second).unwrap_or_default();
-    let sender = title(record.sender_name, &record.sender_address);
+    let sender = out.member(record.sender_name, &record.sender_address);
     let topic = if record.topic.is_empty() { "-" } else { &record.topic };
-    let text = plain(&record.content);
+    let text = keep_whole(&plain(&record.content));
     let state = if record.sealed { "" } else { "  (not sealed yet)" };
     format!("{time}  {sender} {}  {topic}  {text}{state}", record.number)
 }

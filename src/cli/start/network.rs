@@ -330,7 +330,7 @@ fn print(network: &Definition, out: &mut Output) -> Result<(), Failure> {
     }
     Coin::of(network).iter().try_for_each(|coin| out.line(format_args!("coin         {coin}")))?;
     if let Some(command) = network.register_command() {
-        out.line(format_args!("to register  {command}"))?;
+        out.verbatim(format_args!("to register  {command}"))?;
     }
     for row in network.checkpoints.iter().map(checkpoint_row) {
         let ListedRow { index, round, height, block, id, electorate } = row;
@@ -382,8 +382,8 @@ impl Checkpoint {
         let listing: ListingDocument = api.fetch_json(&path)?;
         let ListingDocument { index, id, electorate, toml, .. } = listing;
         let voters = electorate.len();
-        out.line(format_args!("# seal {index}, id {id}, voters: {voters}"))?;
-        out.line(toml.trim_end())?;
+        out.verbatim(format_args!("# seal {index}, id {id}, voters: {voters}"))?;
+        out.verbatim(toml.trim_end())?;
         Ok(Exit::Done)
     }
 }

@@ -12,6 +12,7 @@ use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hex;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{LedgerReader, Network, Profile, Source};
 
 use super::directory::Directory;
@@ -22,6 +23,7 @@ use crate::base::input::config::{CONFIG_FILE_NAME, PORT};
 use crate::base::input::file::write_failure;
 use crate::base::input::{network_file, secret, sign_state};
 use crate::settings::value::ETCD_PORT;
+use crate::shell::disk::directory::folder_of;
 
 pub(crate) const NETWORK_FILE: &str = "network.toml";
 const KEY_FILE: &str = "key.pem";
@@ -124,10 +126,21 @@ impl DevnetNode {
         self.dir.join("node.log")
     }
 
+    pub(crate) fn data_dir(&self) -> PathBuf {
+        self.dir.join("data")
+    }
+
     /// The directory with the node's database and its lock.
     pub(crate) fn database(&self) -> PathBuf {
-        self.dir.join("data/chain")
+        self.data_dir().join("chain")
     }
+}
+
+/// The name and the key of the new board, if `config` is that of a node in a coin's devnet.
+pub(crate) fn find_newcomer(network: &Network, config: &Path) -> Option<(Name, PublicKey)> {
+    let name = Some(node_name(NEWCOMER)).filter(|_| Kind::of(network) == Kind::Coin)?;
+    let key = secret::read(&folder_of(config).join("..").join(&name).join(KEY_FILE)).ok()?;
+    Some((Name::parse(&name).ok()?, key.public()))
 }
 
 fn node_name(number: usize) -> String {
@@ -303,6 +316,7 @@ fn config_text(member: &DevnetNode, kind: Kind, number: usize) -> String {
         }
         Kind::Coin | Kind::Ledger => format!("ledger = \"../{LEDGER_FILE}\"\n"),
     };
+    let list = if kind == Kind::Members { "" } else { "public_list = \"on\"\n" };
     format!(
         r#"# {name} of a devnet, made by `hypernode devnet`.
 network = "../{NETWORK_FILE}"
@@ -311,7 +325,7 @@ key = "{KEY_FILE}"
 data_dir = "data"
 sign_dir = "sign"
 api_socket = "api.sock"
-{ledger}lives_with = {process}
+{ledger}{list}lives_with = {process}
 "#,
         name = member.name,
         endpoint = member.endpoint,

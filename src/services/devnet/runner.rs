@@ -27,6 +27,7 @@ use super::view::{DevnetView, FrameInput, pasteable_command};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::documents::HeaderDocument;
+use crate::shell::disk::tokens::TokenFile;
 use crate::shell::host::clock::SystemClock;
 
 /// The time that nodes get to start before round 0, to which `STARTUP_MS_PER_NODE` is added for
@@ -135,6 +136,7 @@ impl Runner {
     pub(crate) fn run(&mut self, rounds: Option<u64>) -> Result<(Summary, bool), Failure> {
         self.has_started = true;
         self.view.print_title();
+        self.view.add_hints(&self.page_hints());
         if let Some((reader, ledger)) = self.payments.take() {
             // The devnet shows everything else without it.
             let _ = payer::start(reader, ledger);
@@ -222,6 +224,20 @@ impl Runner {
             is_ready: false,
             is_interrupted: false,
         })
+    }
+
+    /// How to open the page. These hints come last, so that they stay in sight on a small terminal.
+    fn page_hints(&self) -> String {
+        let node = &self.files.nodes[0];
+        let page = format!("the page: http://{}/", node.http());
+        let log_in = || TokenFile::in_dir(&node.data_dir()).add_login(self.now()).ok();
+        match (self.files.kind == Kind::Coin).then(log_in).flatten() {
+            Some(token) => format!("{page}#token={token}\n"),
+            None => {
+                let command = pasteable_command("page --api", &node.socket());
+                format!("{page}\nlog in there: {command}\n")
+            }
+        }
     }
 
     /// Says when the devnet is ready, and prints the commands to try as soon as they work. The members
@@ -415,9 +431,6 @@ fn hints(files: &DevnetFiles, options: RunOptions, victim: usize, process_id: u3
             .then(|| format!("put a key: etcdctl --endpoints {} put door open", node.etcd())),
         // A pattern for `pkill` would also match an editor, or the nodes of another devnet.
         Some(format!("end a node: kill -9 {process_id}  # {}", files.nodes[victim].name)),
-        // The page comes last, so that it stays in sight on a small terminal.
-        Some(format!("the page: http://{}/", node.http())),
-        has_room.then(|| format!("log in there: {}", command("page"))),
     ];
     hints.into_iter().flatten().map(|line| line + "\n").collect()
 }

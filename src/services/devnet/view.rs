@@ -14,9 +14,9 @@ use super::newcomer::STEPS;
 use super::node_processes::ProcessState;
 use super::observations::{NewBlocksAndSeal, Observations, SeenSeal, SeenSlot};
 use crate::base::text::output::shell_quote;
-use crate::base::text::seal;
 use crate::base::text::style::Style;
 use crate::base::text::table::Table;
+use crate::base::text::{seal, wrap};
 use crate::documents::RecentBlock;
 use crate::shell::telemetry::nonblocking_writer::{LineWriter, NonblockingWriter};
 use crate::units::duration::{format_precise, words};
@@ -129,6 +129,10 @@ impl DevnetView {
         if !self.is_terminal {
             self.write(&format!("{}\n", self.title));
         }
+    }
+
+    pub(crate) fn add_hints(&mut self, lines: &str) {
+        self.hints += lines;
     }
 
     pub(crate) fn print_hints_once(&mut self) {
@@ -267,7 +271,8 @@ impl DevnetView {
 
         // The nodes and the slots share what the hints, a gap, the last line and the cursor leave.
         let width = self.terminal_size.0;
-        let hint_lines: usize = self.hints.lines().map(|line| line.len().div_ceil(width)).sum();
+        let hint_lines: usize =
+            self.hints.lines().map(|line| wrap::width(line).div_ceil(width)).sum();
         let room = height.saturating_sub(hint_lines + lines.len() + 3);
         let table = self.table(snapshot, observed, room.saturating_sub(2).max(NODES_SHOWN_MIN));
         let room = SLOTS_SHOWN.min(room.saturating_sub(table.len()));
@@ -447,13 +452,12 @@ fn holder_row(
     observed: &Observations,
 ) -> Vec<String> {
     let (name, state) = (observed.name(node).to_owned(), snapshot.process_states[node]);
-    // Registered members have no names, so commands show them by these addresses.
     let address = observed.short_address(node);
     let answer = observed.status(node).zip(observed.holder(node));
     let Some((status, holder)) = answer.filter(|_| state != ProcessState::Stopped) else {
         return [vec![name, address], vec![String::new(); 4], vec![state.to_string()]].concat();
     };
-    let registration = &holder.status.registration;
+    let (registration, week) = (&holder.status.registration, holder.shares.week.as_ref());
     let entry = registration.entry.as_ref().filter(|_| registration.stage != Stage::Ended);
     let stake = entry.map_or(0, |it| collateral.saturating_mul(u64::from(it.weight)));
     let standing = match observed.health[node].filter(|health| *health > Health::Starting) {
@@ -466,8 +470,11 @@ fn holder_row(
         name,
         address,
         stake.to_string(),
-        describe_recent_turns(status),
-        holder.shares.week.as_ref().map_or(String::new(), |it| it.shares.to_string()),
+        // The node's own counters begin again when it is restarted.
+        week.map_or(String::new(), |it| {
+            format!("{} of {}", it.blocks, it.blocks + it.missed_slots)
+        }),
+        week.map_or(String::new(), |it| it.shares.to_string()),
         status.duties.next.map_or(String::new(), |it| describe_wait(it.starts_at, snapshot.now)),
         standing,
     ]
@@ -481,12 +488,6 @@ fn ledger_line(observed: &Observations) -> String {
         }
         None => "ledger of a make-believe coin: not read yet".to_owned(),
     }
-}
-
-/// Counts the recent turns, since the node's own counters begin again when it is restarted.
-fn describe_recent_turns(status: &NodeStatus) -> String {
-    let turns = &status.duties.recent;
-    format!("{} of {}", turns.iter().filter(|it| it.forged.is_some()).count(), turns.len())
 }
 
 fn describe_wait(until: Timestamp, now: Timestamp) -> String {

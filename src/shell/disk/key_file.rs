@@ -11,7 +11,7 @@ use super::{file_permissions, text_encoding};
 use crate::shell::disk::file_io::read_up_to;
 
 /// The most bytes that are read of a key file. A valid one has about 120.
-const KEY_FILE_BYTES_MAX: u64 = 4096;
+pub(crate) const KEY_FILE_BYTES_MAX: u64 = 4096;
 
 /// Why the key file cannot be used.
 #[derive(Debug, thiserror::Error)]

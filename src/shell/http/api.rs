@@ -58,6 +58,7 @@ mod node_handle;
 mod overview;
 mod past;
 mod port;
+mod public_list;
 mod records;
 mod request;
 mod restart;
@@ -96,6 +97,7 @@ pub const MEMORY_BYTES: usize = 2
     + stream::ALL_STREAMS_MEMORY_BYTES
     + service::sealed_answers::READ_AHEAD_BYTES_MAX
     + hypernode_core::internal::registry::leavers::DEPARTURES_BYTES
+    + crate::documents::public_list::MEMORY_BYTES
     + APPS_MEMORY_BYTES
     + login::MEMORY_BYTES;
 /// The part of [`MEMORY_BYTES`] that all applications share.

@@ -1,10 +1,14 @@
 //! The files of the front end in `src/page`, which are compiled into the program.
 
+use std::sync::LazyLock;
+
 macro_rules! include_files {
     ($($name:literal,)*) => {
         &[$(($name, include_str!(concat!("../../page/", $name)))),*]
     };
 }
+
+pub(crate) const PUBLIC_LIST_PATH: &str = "/masternodes";
 
 /// The name and the content of each file that is served.
 static FILES: &[(&str, &str)] = include_files![
@@ -13,6 +17,7 @@ static FILES: &[(&str, &str)] = include_files![
     "api.js",
     "backup.js",
     "base.css",
+    "before-node.js",
     "blake2b.js",
     "cards.css",
     "chain.js",
@@ -24,10 +29,10 @@ static FILES: &[(&str, &str)] = include_files![
     "history.js",
     "home.js",
     "icon.svg",
-    "index.html",
     "invite.js",
     "keys.js",
     "leave.js",
+    "list.js",
     "live.js",
     "login.js",
     "main.js",
@@ -47,17 +52,14 @@ static FILES: &[(&str, &str)] = include_files![
     "reconnect.js",
     "records.js",
     "registration.js",
-    "rescue.html",
     "rescue.js",
     "round.js",
     "settings.js",
     "setup-form.js",
     "setup-restore.js",
     "setup.css",
-    "setup.html",
     "setup.js",
     "stamp.js",
-    "status.html",
     "status.js",
     "steps.js",
     "tools.css",
@@ -68,19 +70,43 @@ static FILES: &[(&str, &str)] = include_files![
     "ways.js",
 ];
 
+/// The pages, each with the name of its HTML file.
+static PAGES: LazyLock<[(&str, String); 5]> = LazyLock::new(|| {
+    let json = |path| format!(r#"The same figures are available <a href="{path}">as JSON</a>."#);
+    let health = r#"Without it, <a href="health">health</a> says whether the node is well."#;
+    let list = json("overview/masternodes");
+    [
+        ("index.html", frame("main", "hypernode", "cards tools masternode", health)),
+        ("status.html", frame("status", "Status", "cards", &json("overview/monitors"))),
+        ("list.html", frame("list", "Masternodes", "cards masternode", &list)),
+        ("setup.html", frame("setup", "Set up hypernode", "setup", "")),
+        ("rescue.html", frame("rescue", "Repair hypernode", "setup", "")),
+    ]
+});
+
 /// The package in `programs/wallet` as one file, which `build.rs` makes.
 static WALLET_TOOL: &str = include_str!(concat!(env!("OUT_DIR"), "/bitcoin_ledger.py"));
+
+/// The HTML that loads the script `name`. `fallback` is for browsers without JavaScript.
+fn frame(name: &str, title: &str, styles: &str, fallback: &str) -> String {
+    let link = |it| format!(r#"<link rel="stylesheet" href="page/{it}.css" />"#);
+    let links: String = ["base"].into_iter().chain(styles.split(' ')).map(link).collect();
+    let html = include_str!("../../page/frame.html").replace("<!-- styles -->", &links);
+    html.replace("$name", name).replace("$title", title).replace("$fallback", fallback)
+}
 
 /// The media type and the text of the file at a path.
 pub(crate) fn file(path: &str) -> Option<(&'static str, &'static str)> {
     let name = match path {
         "/" => "index.html",
         "/status" => "status.html",
+        PUBLIC_LIST_PATH => "list.html",
         // As `text/plain`, some browsers would save it with the ending `.txt`.
         "/page/bitcoin_ledger.py" => return Some(("text/x-python; charset=utf-8", WALLET_TOOL)),
         _ => path.strip_prefix("/page/")?,
     };
-    let (_, text) = FILES.iter().find(|(it, _)| *it == name)?;
+    let pages = PAGES.iter().map(|(name, html)| (*name, html.as_str()));
+    let (_, text) = FILES.iter().copied().chain(pages).find(|(it, _)| *it == name)?;
     let kind = match name.rsplit_once('.').map(|(_, ending)| ending) {
         Some("html") => "text/html; charset=utf-8",
         Some("css") => "text/css; charset=utf-8",

@@ -12,6 +12,7 @@ use hypernode_core::types::clock::Monotonic;
 use hypernode_core::types::evidence::Offence;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::{Name, title};
+use hypernode_core::types::network::Source;
 use hypernode_core::types::point::Point;
 use hypernode_core::types::sign::{ProtectionState, SignRecord};
 use hypernode_core::types::text::plain;
@@ -160,7 +161,7 @@ fn journal_line(record: &Record<'_>) -> String {
 /// Logs a note of the core. Notes that peers can trigger at will are throttled.
 pub fn note(note: &Note, names: Names<'_>, log_throttle: &mut LogThrottle, now: Monotonic) {
     let target = log_target(note);
-    if comes_with_each_write(note) && !log::log_enabled!(target: target, Level::Debug) {
+    if comes_with_each_write(note, names) && !log::log_enabled!(target: target, Level::Debug) {
         debug_assert_eq!(note_line(note, names).0, Level::Debug);
         return;
     }
@@ -174,12 +175,15 @@ pub fn note(note: &Note, names: Names<'_>, log_throttle: &mut LogThrottle, now: 
 
 /// Whether a note is one of those that each write causes. Their level is `debug`, so it pays to
 /// look at the log's level before their text is made.
-fn comes_with_each_write(note: &Note) -> bool {
+fn comes_with_each_write(note: &Note, names: Names<'_>) -> bool {
+    if let Note::Forged { .. } = note {
+        // With a ledger, a node forges only in its turns, and its owner wants to see those.
+        return names.network.source != Source::Ledger;
+    }
     matches!(
         note,
         Note::MessageAccepted { .. }
             | Note::MessagesMoved { .. }
-            | Note::Forged { .. }
             | Note::BlockStored { .. }
             | Note::TipChanged { undone: 0, .. }
             | Note::ViewEntered { view: 0 | 1, .. }
@@ -242,7 +246,8 @@ pub fn note_line(note: &Note, names: Names<'_>) -> (Level, String) {
         }
         Note::Forged { point, round, slot, messages } => {
             let what = format!("for round {round} slot {slot} with {messages} messages");
-            (Level::Debug, format!("forged block {} {what}", block_label(point)))
+            let level = if comes_with_each_write(note, names) { Level::Debug } else { Level::Info };
+            (level, format!("forged block {} {what}", block_label(point)))
         }
         Note::SlotMissed { round, slot, why } => {
             (Level::Warn, format!("missed our slot {slot} of round {round}: {why}"))

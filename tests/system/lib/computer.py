@@ -4,17 +4,16 @@ It has a network namespace, and a throwaway copy of this machine's files. So use
 `/etc/hypernode` are real. systemd does not run: `tests/package/booted-update` tests the units under it.
 """
 
-import contextlib
 import itertools
 import os
 import re
 import shutil
 import signal
-import termios
 
 from . import internet
 from .commands import REPOSITORY, run
 from .manual import Example
+from .terminal import on_screen
 from .waiting import wait
 
 PATH = "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -111,17 +110,8 @@ class Computer:
 
     def type_on_screen(self, example, *replacements):
         """Like `type`, on a pseudo-terminal of 80 by 24, which the output must fit."""
-        ours, theirs = os.openpty()
-        termios.tcsetwinsize(theirs, (24, 80))
-        terminal = self.start(example, *replacements, stdout=theirs, stderr=theirs)
-        os.close(theirs)
-        printed = b""
-        # Reading fails when the command has closed its end.
-        with open(ours, "rb", buffering=0) as file, contextlib.suppress(OSError):
-            while part := file.read(4096):
-                printed += part
-        screen = re.sub(r"\x1b\[[\d;]*m|\r", "", printed.decode())
-        assert terminal.process.wait(COMMAND_SECONDS_MAX) == 0, screen
+        code, screen = on_screen(lambda **streams: self.start(example, *replacements, **streams).process)
+        assert code == 0, screen
         assert screen.count("\n") < 24 and max(map(len, screen.splitlines())) <= 80, screen
         example.assert_screen(screen)
         return screen

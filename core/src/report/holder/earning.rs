@@ -31,6 +31,25 @@ impl HolderInputs<'_> {
         }
         advise_on_other_address(answers, is_refused);
     }
+
+    pub(super) fn why_no_earnings(&self, answers: &HolderStatus) -> Option<&'static str> {
+        let warns = |code: &str| answers.warnings.iter().any(|it| it.code == code);
+        let registration = &answers.registration;
+        Some(match registration.stage {
+            _ if warns("owner_differs") || warns("reward_differs") => {
+                "it is registered for another address"
+            }
+            _ if registration.cause.as_deref() == Some("registry_full") => "it waits for a place",
+            Stage::NotSent | Stage::Refused => "it is not registered",
+            Stage::Ended => "its registration has ended",
+            Stage::Seen => "its registration does not count yet",
+            Stage::Counted => "the network has not heard it lately",
+            Stage::Active if signing::why_unsigned(self.status).is_some() => "it signs nothing",
+            Stage::Active if warns("not_heard") => "its heartbeats do not arrive",
+            Stage::Active if answers.quorum.state == QuorumState::Stalled => "seals have stopped",
+            Stage::Active | Stage::Ending | Stage::Founder | Stage::Unknown => return None,
+        })
+    }
 }
 
 /// Says what to do about a registration with another owner or reward address than the given one.

@@ -229,10 +229,10 @@ impl HolderInputs<'_> {
             heard.iter().any(|it| *it > spare) || 100 * spare < THIN_MARGIN_PERCENT * weight;
         let outlook = match spare {
             0 => "Seals and rewards can stop with the next one that fails.".to_owned(),
-            _ if is_thin => {
-                format!("Only a further weight of {spare} out of {weight} may fail.")
-            }
-            _ => format!("A further weight of {spare} out of {weight} may fail before seals stop."),
+            _ => format!(
+                "Seals need a weight of {}, and those voters have {heard_weight}.",
+                heard_weight - spare
+            ),
         };
         let mute = match mute.len() {
             0 => String::new(),

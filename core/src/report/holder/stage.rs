@@ -228,7 +228,7 @@ impl HolderInputs<'_> {
         let mut next =
             "Send the transaction, unless you have. It shows here once it is mined.".to_owned();
         if self.own_tip.is_some() {
-            next += " A node that is only to be a reader needs none.";
+            next += super::READER_NOTE;
         }
         self.answer(Stage::NotSent, "The ledger has no registration of this node.", None)
             .with_next(next, None)

@@ -1,4 +1,4 @@
-//! What a board without a ledger is told when the registry is full.
+//! What a board without a ledger is told before its registration counts.
 
 use super::*;
 use crate::contract::registry_status::RegistrySource;
@@ -12,6 +12,10 @@ const BOARD: Address = Address([255; 25]);
 /// The answers while a seal has so many members from block 10, and the readers know a registration
 /// of the board in the block `own`.
 fn answers(members: usize, own: Option<u64>) -> HolderStatus {
+    answers_with_owner(members, own, Some("ab".repeat(28)))
+}
+
+fn answers_with_owner(members: usize, own: Option<u64>, owner: Option<String>) -> HolderStatus {
     let network = Network::main();
     let entry = |address, since| Registered { since, ..Registered::member(address, None, 1) };
     let registry = vec![entry(Address([1; 25]), 10); members];
@@ -32,7 +36,7 @@ fn answers(members: usize, own: Option<u64>) -> HolderStatus {
         is_mute: &|_| false,
         is_refused: &|_| false,
         are_heartbeats_lost: false,
-        intended: &IntendedRegistration { owner: Some("ab".repeat(28)), ..Default::default() },
+        intended: &IntendedRegistration { owner, ..Default::default() },
         view: Some(LedgerView { report, is_from_readers, is_fresh, is_balance_agreed }),
         own_tip: None,
         is_own_ledger_fresh: None,
@@ -70,4 +74,21 @@ fn registration_waits_for_a_place_only_behind_a_full_registry() {
     assert!(waits(REGISTRY_MAX, 11));
     assert!(!waits(REGISTRY_MAX - 1, 11));
     assert!(!waits(REGISTRY_MAX, 9), "it ranks before the members");
+}
+
+#[test]
+fn owner_is_asked_for_before_the_transaction() {
+    let next = |status: HolderStatus| status.registration.next.unwrap();
+    assert!(next(answers_with_owner(4, None, None)).starts_with("Give this node its owner"));
+    assert!(next(answers(4, None)).starts_with("Send the transaction"));
+}
+
+#[test]
+fn node_that_earns_nothing_says_why() {
+    let why = |status: HolderStatus| status.why_no_earnings.unwrap();
+    assert_eq!(why(answers(4, None)), "it is not registered");
+    assert_eq!(why(answers_with_owner(4, Some(11), None)), "its registration does not count yet");
+    assert_eq!(why(answers_with_owner(REGISTRY_MAX, Some(11), None)), "it waits for a place");
+    // The entry's owner is not the one that was given.
+    assert_eq!(why(answers(4, Some(11))), "it is registered for another address");
 }

@@ -233,14 +233,14 @@ impl HolderInputs<'_> {
                            collateral's, or spending a reward may spend the collateral.";
             return ("no_reward", message.to_owned());
         }
+        if is_by_wallet && from.is_none() {
+            return ("no_owner", "Give the owner's PoW address, to have it checked.".to_owned());
+        }
         let Some(ip) = *ip else {
             let message = "This node does not know its public IPv4 address yet. Wait until it has \
                            peers, or give the one that your router shows.";
             return ("no_ip", message.to_owned());
         };
-        if is_by_wallet && from.is_none() {
-            return ("no_owner", "Give the owner's PoW address, to have it checked.".to_owned());
-        }
         if self.network.is_main() && !is_public(ip.into()) && !self.is_left_out(ip) {
             return ("bad_ip", format!("It would be refused: {ip} is not a public address."));
         }

@@ -28,7 +28,7 @@ pub(super) const TEMPERATURE: ReasonKind = warning("temperature", "This board is
 
 pub(super) const POWER: ReasonKind = warning("power", "The power supply of this board is too weak")
     .when("the voltage is too low, or has been since the machine started")
-    .advice("That can damage its card. Use the power supply that was made for the board.")
+    .advice("That can damage its card or disk. Use the power supply that was made for the board.")
     .alerts()
     .local();
 
@@ -47,7 +47,7 @@ pub(super) const OPEN_FILES: ReasonKind =
 
 pub(super) const SYSTEM: ReasonKind = task("system", "The system of this board is getting old")
     .when("the security updates of the operating system end within a year, or have ended")
-    .advice("To keep getting security updates, restore a backup on a newly written card.")
+    .advice("To keep getting security updates, restore a backup on a new card or a newer system.")
     .event(Update)
     .alerts()
     .local();
@@ -123,7 +123,7 @@ pub(super) const PERMISSIONS: ReasonKind =
         .local();
 
 pub(super) const KEY_DAMAGED: ReasonKind =
-    warning("key_damaged", "The key on this board's card is damaged")
+    warning("key_damaged", "The key of this board is damaged")
         .when("the key file of the running node is missing, holds another key, or is beyond repair")
         .advice("The board still has its key. Download a backup, and then restart it on its page.")
         .event(Disk)
@@ -132,7 +132,7 @@ pub(super) const KEY_DAMAGED: ReasonKind =
 
 pub(super) const FILE_DAMAGED: ReasonKind = warning(
     "file_damaged",
-    "The card of this board may be wearing out",
+    "The card or disk of this board may be wearing out",
 )
 .when(
     "a [small file was damaged](../operate/storage.md#when-a-small-file-is-damaged), or the \

@@ -81,7 +81,7 @@ pub(crate) fn show(
         cells.drain(hidden.clone());
         table.add_row(cells);
     }
-    out.line(table.render_to_width(out.columns())).map(|()| Exit::Done)
+    out.table(&table).map(|()| Exit::Done)
 }
 
 fn percent(part: u64, all: u64) -> String {

@@ -11,6 +11,7 @@ use hypernode_core::types::text::plain;
 
 use super::Lines;
 use crate::base::text::output::shell_quote;
+use crate::base::text::wrap::keep_whole;
 use crate::documents::MasternodeDocument;
 use crate::documents::wallet::WeightChoice;
 use crate::units::duration::words;
@@ -32,6 +33,7 @@ pub(super) fn add_holder(
             lines.add(name, &period.message, period.missed_rounds == 0);
         }
     }
+    add_earlier_payees(lines, document);
     document.shares.last_payout.iter().for_each(|it| lines.add("paid", &it.message, true));
     lines.add("coin", &ledger.message, ledger.fresh == Some(true));
     lines.add("trust", &registry.trust_text(), true);
@@ -40,6 +42,20 @@ pub(super) fn add_holder(
     }
     lines.add("quorum", &quorum.message, quorum.state == QuorumState::Safe);
     document.large_payees.iter().for_each(|it| lines.add("payee", &format!("{it}."), true));
+}
+
+/// The address that gets what the node earns from now on.
+pub(super) fn present_payee(holder: &HolderStatus) -> Option<&String> {
+    let registration = Some(&holder.registration).filter(|it| it.stage != Stage::Ended)?;
+    registration.entry.as_ref().map(|it| &it.reward)
+}
+
+/// Names those who get shares of a registration that has ended, unless they get the new ones too.
+pub(super) fn add_earlier_payees(lines: &mut Lines, document: &MasternodeDocument) {
+    let present = present_payee(&document.status);
+    for payee in document.shares.payees().into_iter().filter(|it| Some(*it) != present) {
+        lines.add("", &format!("The shares of an earlier registration go to {payee}."), true);
+    }
 }
 
 /// Adds where the registration stands, and what to send. `weight` counts only where the
@@ -71,7 +87,9 @@ pub(crate) fn add_registration(
         };
         lines.add("next", &format!("{next}{when}"), true);
     }
-    if let Some(entry) = &registration.entry {
+    // Beside a new transaction, the addresses of an ended registration would mislead.
+    if let Some(entry) = registration.entry.as_ref().filter(|_| registration.stage != Stage::Ended)
+    {
         lines.add_unwrapped(if coin.is_some() { "output" } else { "owner" }, &entry.owner);
         lines.add_unwrapped("reward to", &entry.reward);
     }
@@ -81,6 +99,7 @@ pub(crate) fn add_registration(
             Some(None) => {}
             None => lines.add_transaction(transaction),
         }
+        document.link.iter().for_each(|link| lines.add_unwrapped("or link", link));
         lines.add_verdict(transaction, config);
     }
     holder.warnings.iter().for_each(|warning| lines.add("warning", &warning.text(), false));
@@ -138,11 +157,11 @@ impl Lines {
             _ => return,
         };
         let config = config.map(|it| format!(" --config {}", shell_quote(it))).unwrap_or_default();
-        self.add_unwrapped("", &format!("`hypernode registry register{config} {option}`"));
+        self.add_unwrapped("first run", &format!("hypernode registry register{config} {option}"));
     }
 
     /// Adds a text that is meant to be copied.
     pub(super) fn add_unwrapped(&mut self, label: &str, text: &str) {
-        self.put(label, plain(text));
+        self.put(label, keep_whole(&plain(text)));
     }
 }

@@ -8,27 +8,42 @@ use hypernode_core::internal::report::holder::Stage;
 use hypernode_core::internal::report::progress::seal_age;
 use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::types::compact::CompactSort;
+use hypernode_core::types::text::plain;
 
+use super::holder::{add_earlier_payees, present_payee};
 use super::{Lines, Paragraph, describe_seal, describe_sync, paint, round_and_slot, wrapped};
-use crate::base::text::style::Style;
+use crate::base::text::wrap::{COLUMNS, width, wrap};
 use crate::cli::health::duties::{describe_counts, may_draw_change};
 use crate::documents::{MasternodeDocument, StatusDocument};
 use crate::units::date::format_to_second;
 use crate::units::duration::words;
 use crate::units::number::format_count;
 
-const COLUMNS: usize = 80;
 /// The typed command and the next prompt take the other two rows.
 const ROWS: usize = 22;
 /// The most rows of one daily answer.
-const ANSWER_ROWS_MAX: usize = 3;
+const ANSWER_ROWS_MAX: usize = 4;
 /// The lines that say how to register. A part of them would mislead, so all or none are shown.
-const TRANSACTION_LABELS: [&str; 6] = ["run", "send from", "operation", "data", "needs", "verdict"];
+const TRANSACTION_LABELS: [&str; 11] = [
+    "weight",
+    "send",
+    "payload",
+    "or run",
+    "run",
+    "send from",
+    "operation",
+    "data",
+    "or link",
+    "needs",
+    "verdict",
+];
+/// The command that gives the node what it needs before a transaction is sent.
+const FIRST_STEP_LABEL: &str = "first run";
 
 /// Makes the short status. `full` is the long one, from which problems and advice are taken.
 pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
     let (style, health) = (full.style, answer.verdict.health);
-    let mut daily = Lines::new(style);
+    let mut daily = Lines { names: full.names.clone(), ..Lines::new(style) };
     if let Some(report) = &answer.status {
         add_standing(&mut daily, answer, report);
         add_turns(&mut daily, answer, report);
@@ -40,28 +55,29 @@ pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
         &format!("{}, running for {}", answer.version, words(answer.process_ms)),
         true,
     );
-    let daily = daily.paragraphs.iter().map(|it| cut(&it.text, ANSWER_ROWS_MAX, style));
+    let daily = daily.paragraphs.iter().map(|it| cut(&it.text, ANSWER_ROWS_MAX));
     let daily = daily.collect::<Vec<_>>().join("\n");
 
-    // The health and the last line take a row each.
-    let (mut room, mut left_out) = (ROWS.saturating_sub(rows(&daily, style) + 2), 0);
+    let idle = answer.holder.as_ref().and_then(|it| it.status.why_no_earnings.as_ref());
+    let idle = idle.map(|why| style.warn(format_args!("nothing at present: {}", plain(why))));
+    let mut screen = Vec::from_iter(idle.map(|it| format!("earning   {it}")));
+    screen.push(format!("health    {}", paint(health, health.name(), style)));
+
+    // The last line takes a row too.
+    let spare_rows = ROWS.saturating_sub(screen.len() + rows(&daily) + 1);
+    let (mut room, mut left_out) = (spare_rows, 0);
     let mut fit = |text: String| {
-        let rest = room.checked_sub(rows(&text, style));
+        let rest = room.checked_sub(rows(&text));
         (room, left_out) = (rest.unwrap_or(room), left_out + u64::from(rest.is_none()));
         rest.map(|_| text)
     };
-    let mut screen = vec![format!("health    {}", paint(health, health.name(), style))];
     let mut reasons: Vec<_> = answer.verdict.reasons.iter().collect();
     reasons.compact_sort_by_key(|it| (it.health != health, it.health == Health::Healthy));
     for reason in reasons {
         let lines = wrapped(&reason.text).into_iter();
         let lines: Vec<_> =
             lines.map(|it| format!("{:10}{}", "", paint(reason.health, &it, style))).collect();
-        screen.extend(fit(cut(
-            &lines.join("\n"),
-            ROWS.saturating_sub(rows(&daily, style) + 2),
-            style,
-        )));
+        screen.extend(fit(cut(&lines.join("\n"), spare_rows)));
     }
     screen.push(daily);
     screen.extend(notes(full).into_iter().filter_map(fit));
@@ -81,7 +97,9 @@ fn notes(full: &Lines) -> Vec<String> {
         let found = full.paragraphs.iter().filter(move |it| labels.contains(&it.label.as_str()));
         found.map(|it| it.text.clone())
     };
-    let transaction = labelled(&TRANSACTION_LABELS).collect::<Vec<_>>().join("\n");
+    let first_step = labelled(&[FIRST_STEP_LABEL]).next();
+    let transaction =
+        first_step.unwrap_or_else(|| labelled(&TRANSACTION_LABELS).collect::<Vec<_>>().join("\n"));
     let is_said = |it: &Paragraph| {
         ["warning", "verdict", "today", "week", "away"].contains(&it.label.as_str())
     };
@@ -94,8 +112,9 @@ fn notes(full: &Lines) -> Vec<String> {
 }
 
 fn add_standing(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus) {
-    let who = report
-        .name
+    let who = lines
+        .names
+        .name(report.name, &report.address)
         .map_or_else(|| report.address.clone(), |it| format!("{it}, {}", report.address));
     lines.add("node", &format!("{who} on {}", report.network), true);
     match answer.holder.as_ref().map(|it| &it.status.registration) {
@@ -107,9 +126,6 @@ fn add_standing(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus)
         None if report.masternode => lines.put("standing", "a member"),
         None => lines.put("standing", "not a member"),
     }
-    let registration = answer.holder.as_ref().map(|it| &it.status.registration);
-    let entry = registration.filter(|it| it.stage != Stage::Ended).and_then(|it| it.entry.as_ref());
-    entry.iter().for_each(|it| lines.add_unwrapped("reward to", &it.reward));
 }
 
 fn add_turns(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus) {
@@ -154,6 +170,8 @@ fn add_earnings(lines: &mut Lines, holder: &MasternodeDocument) {
     if !label.is_empty() && holder.status.registration.stage == Stage::Active {
         lines.put(label, "not known before the next seal");
     }
+    add_earlier_payees(lines, holder);
+    present_payee(&holder.status).iter().for_each(|it| lines.add_unwrapped("reward to", it));
     holder.shares.last_payout.iter().for_each(|it| lines.add("paid", &it.message, true));
 }
 
@@ -186,20 +204,15 @@ fn add_network(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus) 
     }
 }
 
-/// How many rows a terminal needs for a text. It wraps long lines, and colours take no room.
-fn rows(text: &str, style: Style) -> usize {
-    let width = |line: &str| {
-        let codes =
-            line.match_indices('\x1b').filter_map(|(at, _)| style.leading_colour_code(&line[at..]));
-        line.chars().count() - codes.map(str::len).sum::<usize>()
-    };
-    text.lines().map(|line| width(line).div_ceil(COLUMNS).max(1)).sum()
+/// How many rows a terminal needs for a text, once that is wrapped.
+fn rows(text: &str) -> usize {
+    wrap(text, COLUMNS).lines().map(|line| width(line).div_ceil(COLUMNS).max(1)).sum()
 }
 
 /// Shortens a text to at most this many rows, and marks the place.
-fn cut(text: &str, rows_max: usize, style: Style) -> String {
+fn cut(text: &str, rows_max: usize) -> String {
     let mut text = text.to_owned();
-    while let Some(end) = text.rfind('\n').filter(|_| rows(&text, style) > rows_max) {
+    while let Some(end) = text.rfind('\n').filter(|_| rows(&text) > rows_max) {
         text.replace_range(end.., "…");
     }
     text
@@ -210,6 +223,7 @@ mod tests {
     use hypernode_core::internal::report::health::{Reason, Verdict};
 
     use super::*;
+    use crate::base::text::style::Style;
 
     #[test]
     fn problems_that_find_no_room_are_counted_and_the_worst_is_shown() {
@@ -220,7 +234,7 @@ mod tests {
         let mut full = Lines::new(style);
         (0..9).for_each(|_| full.add("task", &"x".repeat(200), false));
         let screen = render(&StatusDocument::of_core(verdict, None), &full);
-        assert!(rows(&screen, style) <= ROWS, "{screen}");
+        assert!(rows(&screen) <= ROWS, "{screen}");
         for part in ["the card is gone", "version", "more notes"] {
             assert!(screen.contains(part), "{screen}");
         }

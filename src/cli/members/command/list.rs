@@ -38,7 +38,10 @@ pub(crate) fn render_member_list(
         api::parse::<WithReachability<MemberList>>(json)?;
     let cold_keys = describe_cold_keys(answer.iter().collect(), out);
     if !is_sorted {
-        answer.members.compact_sort_by_key(|it| (it.member.name.is_none(), it.member.name));
+        answer.members.compact_sort_by_key(|ListedMember { member, .. }| {
+            let name = out.names().name(member.name, &member.address);
+            (name.is_none(), name)
+        });
     }
     // Only a node of release 0.3.0 or older leaves the members' presence out.
     let month = work::MonthlyMemberStats::read(api, answer.total == 0);
@@ -138,7 +141,10 @@ fn members_table(
         let who = title(*name, address);
         let is_silent = *state == MemberState::Up && silent.contains(&who);
         table.add_row(vec![
-            name.map_or_else(|| unnamed.to_owned(), |name| name.to_string()),
+            match out.names().name(*name, address) {
+                Some(added) if name.is_none() && unnamed != "-" => format!("{added} {unnamed}"),
+                shown => shown.map_or_else(|| unnamed.to_owned(), |it| it.to_string()),
+            },
             // Whoever has searched for a stranger needs its whole address to follow it.
             if answer.public && answer.matching < answer.total {
                 address.clone()
@@ -165,6 +171,8 @@ fn members_table(
             version.clone().unwrap_or_else(|| "-".to_owned()),
         ]);
     }
+    // `members NAME` has the details.
+    table.drop_columns_to_fit(&["ping", "tests", "version", "blocks", "votes"], out.columns());
     table.render_to_width(out.columns())
 }
 

@@ -16,7 +16,7 @@ use crate::base::input::api::ApiClient;
 use crate::base::text::output::Output;
 use crate::cli::members::outages::{self, Since};
 use crate::documents::{FigureDocument, FiguresDocument, OutagesDocument};
-use crate::units::short_form::{Purpose, expand_address};
+use crate::units::short_form::{OWN_NODE, Purpose, expand_address};
 
 const DAYS_SHOWN: u64 = 30;
 const A_MONTH_AGO: Since = Since::Ago(DAYS_SHOWN * DAY_MS / 1000);
@@ -145,6 +145,8 @@ pub(crate) fn print(api: &ApiClient, who: &str, json: bool, out: &mut Output) ->
             .action("wait until the first one is: `hypernode status` says when"));
     };
     let mut known = month.members.iter().map(|it| (it.name, it.address.clone()));
+    let is_own = OWN_NODE.contains(&who) && !known.clone().any(|it| is_called(it.0, &it.1, who));
+    let who = if is_own { &status.address } else { who };
     let who = &expand_address(who, &mut known, Purpose::Show)?;
     let is_meant = |member: &&FigureDocument| is_called(member.name, &member.address, who);
     let Some(member) = month.members.iter().find(is_meant) else {
@@ -172,7 +174,7 @@ pub(crate) fn print(api: &ApiClient, who: &str, json: bool, out: &mut Output) ->
     let marks: String = marks.into_iter().collect();
     let presence =
         describe_presence(api, &member.address).filter(|_| is_among_friends).unwrap_or_default();
-    let called = title(member.name, &member.address);
+    let called = title(out.names().name(member.name, &member.address), &member.address);
     let FigureDocument { rounds, blocks, slots, .. } = member;
     let all = member.of_rounds;
     out.line(format_args!(

@@ -107,7 +107,7 @@ impl Colors {
         }
         match (&self.out, global.json) {
             (_, true) => out.json("registry.colors", &ColorsReport { colors })?,
-            (None, false) => out.line(text)?,
+            (None, false) => out.verbatim(text)?,
             (Some(path), false) => out.line(format_args!("wrote {}", path.display()))?,
         }
         out.flush()

@@ -155,7 +155,7 @@ fn print(
                 truncate_and_escape(&row.data, DATA_CHARS_SHOWN),
             ]);
         }
-        out.line(table.render())?;
+        out.table(&table)?;
     }
     for dropped in &report.dropped {
         let Dropped { height, sender, .. } = dropped;
@@ -170,7 +170,7 @@ fn print(
         out.line(style.warn(NETWORK_IS_FULL))?;
     }
     if !report.registry.is_empty() {
-        out.line(super::list::table(&report.registry).render())?;
+        out.table(&super::list::table(&report.registry))?;
     }
     Ok(())
 }

@@ -177,7 +177,7 @@ impl Printer {
             let data: String = data.chars().take(100).flat_map(char::escape_debug).collect();
             let words = [asks, *code, why, &data].into_iter().filter(|word| !word.is_empty());
             let words: Vec<&str> = words.collect();
-            out.line(format_args!("block {height}  {}", words.join("  ")))?;
+            out.verbatim(format_args!("block {height}  {}", words.join("  ")))?;
         }
         out.flush()
     }

@@ -85,7 +85,7 @@ impl List {
             return Ok(Exit::Done);
         }
         if !registry.is_empty() {
-            out.line(table(&registry).render())?;
+            out.table(&table(&registry))?;
         }
         let of = round.map_or(String::new(), |round| format!(" of round {round}"));
         let registered = format_count(registry.len() as u64, "member");

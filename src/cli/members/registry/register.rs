@@ -26,8 +26,8 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::network_file;
 use crate::base::text::output::Output;
 use crate::cli::global_options::GlobalOptions;
-use crate::documents::GivenChange;
 use crate::documents::wallet::tool_options;
+use crate::documents::{GivenChange, bis_link};
 use crate::settings::pow_address::has_bad_checksum;
 use crate::units::number::parse_unsigned;
 
@@ -84,6 +84,8 @@ struct RegisterReport {
     sender: String,
     operation: &'static str,
     data: String,
+    /// The same as a link for Bismuth's wallets. Null on a coin that registers with a command.
+    link: Option<String>,
     /// Coins to hold for weight 1, 2 and 3 after the fee of the transaction that registers.
     collateral: Vec<String>,
     /// What Bismuth takes for this transaction, in coins.
@@ -163,6 +165,8 @@ impl Register {
             sender: owner.clone(),
             operation: order.kind.operation(),
             data: order.data.clone(),
+            link: Some(bis_link(owner, order.kind.operation(), &order.data))
+                .filter(|_| network.register_command().is_none()),
             collateral: (1..=WEIGHT_MAX).map(collateral).collect(),
             fee: coins(registration_fee(&order.data)),
             code: "ok",
@@ -311,6 +315,9 @@ fn print(report: &RegisterReport, out: &mut Output) -> Result<(), Failure> {
     out.line(format_args!("send from    {}", report.sender))?;
     out.line(format_args!("operation    {}", report.operation))?;
     out.line(format_args!("data         {}", report.data))?;
+    if let Some(link) = report.link.as_ref().filter(|_| report.code == "ok") {
+        out.line(format_args!("or link      {link}"))?;
+    }
     let collateral = report.collateral.join(", ");
     out.line(format_args!(
         "collateral   hold {collateral} coins for weight 1, 2, 3, after the fee of this transaction"

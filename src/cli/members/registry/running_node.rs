@@ -121,12 +121,15 @@ pub(super) fn prepare_registration(
         out.line(lines.render().trim_end())?;
         if let Some(command) = coin.and_then(|it| it.leave_command.as_ref()) {
             out.line("to leave  spend that output; if your wallet has locked it, run")?;
-            out.line(format_args!("          {}", plain(command)))?;
+            out.verbatim(format_args!("          {}", plain(command)))?;
         }
         if let Some(leave) = &holder.leave {
             let [operation, data] = [&leave.operation, &leave.data].map(|it| plain(it));
             out.line(format_args!("to leave  send {operation} from the owner, with the data"))?;
-            out.line(format_args!("          {data}"))?;
+            out.verbatim(format_args!("          {data}"))?;
+            if let Some(link) = &document.link {
+                out.line(format_args!("or link   {}", plain(link)))?;
+            }
         }
     }
     let is_well = match &holder.transaction {

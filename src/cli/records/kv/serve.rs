@@ -25,6 +25,7 @@ use crate::cli::global_options::GlobalOptions;
 use crate::settings::memory::MemoryClass;
 use crate::settings::value::{self, CompactAfter, parse_compact_after};
 use crate::shell::disk::tokens::TokenFile;
+use crate::shell::host::card::runs_card_image;
 use crate::shell::host::process;
 use crate::shell::http::api::DEFAULT_KEY_SPACE;
 use crate::shell::net::tcp;
@@ -33,8 +34,6 @@ use crate::shell::net::tcp;
 const RESERVED_FILES: usize = 768;
 /// For how long a new key space on a card keeps its history, unless the owner says otherwise.
 const CARD_RETENTION: Duration = Duration::from_secs(12 * 3_600);
-/// A file that only our card image has.
-const CARD_IMAGE_FILE: &str = "/etc/systemd/system/hypernode.service.d/card.conf";
 /// The major number that Linux gives the devices of SD cards and eMMC.
 const MMC_BLOCK_MAJOR: u32 = 179;
 
@@ -137,7 +136,7 @@ fn retention(setting: CompactAfter, is_on_card: bool) -> Retention {
 /// Whether this machine runs our card image, or has `dir` on a card.
 fn is_on_card(dir: &Path) -> bool {
     let device = dir.metadata().map(|it| rustix::fs::major(it.dev()));
-    Path::new(CARD_IMAGE_FILE).exists() || device.is_ok_and(|major| major == MMC_BLOCK_MAJOR)
+    runs_card_image() || device.is_ok_and(|major| major == MMC_BLOCK_MAJOR)
 }
 
 /// Waits for SIGTERM or Ctrl-C. The key space is then dropped, and tells the node that it was
@@ -200,7 +199,5 @@ mod tests {
         assert_eq!([on("auto", false), on("off", true)], [const { Ok(Retention::Forever) }; 2]);
         assert_eq!(on("5m", false), Ok(Retention::For(Duration::from_secs(300))));
         assert!(["1", "0s", "soon"].iter().all(|text| on(text, false).is_err()));
-        let image = Path::new(env!("CARGO_MANIFEST_DIR")).join("boards/image.d/all");
-        assert!(image.join(&CARD_IMAGE_FILE[1..]).exists());
     }
 }

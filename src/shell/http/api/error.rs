@@ -281,3 +281,8 @@ impl From<Ambiguous> for ApiError {
         ApiError::bad_request(Ambiguous::CODE, error.0).with_advice(Ambiguous::ADVICE)
     }
 }
+
+/// Replaces the message of a storage error, which may name a path, for a client without a token.
+pub(super) fn redact_storage_error(error: impl Into<ApiError>) -> ApiError {
+    ApiError { message: "the node cannot read its database".to_owned(), ..error.into() }
+}

@@ -27,7 +27,7 @@ use super::request::{ApiRequest, Query};
 use super::route::{self, Handler, JSON};
 use super::service::ApiState;
 use super::stream::{self, RecordStream};
-use super::writing;
+use super::{public_list, writing};
 use crate::shell::http::page;
 
 /// The longest head of a request.
@@ -198,6 +198,9 @@ impl HttpExchange<'_> {
                 return Ok(Reply::Whole(status, media_type, answer));
             }
             Handler::PageFile => {
+                if route.path == page::PUBLIC_LIST_PATH {
+                    public_list::require_on(service)?;
+                }
                 let file = self.throttle(|| page::file(head.uri.path())).await;
                 let (media_type, text) = file.expect("the route matches only files that exist");
                 return Ok(Reply::Whole(StatusCode::OK, media_type, text.into()));

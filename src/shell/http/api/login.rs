@@ -20,7 +20,7 @@ pub(crate) use crate::shell::disk::login_file::LoginFile;
 use crate::shell::disk::login_file::LoginRecord;
 use crate::shell::disk::tokens::TokenFile;
 use crate::shell::host::clock::SystemClock;
-use crate::shell::host::random;
+use crate::shell::host::{card, random};
 use attempts::AttemptLimiter;
 use password::Hasher;
 pub(crate) use password::MEMORY_BYTES;
@@ -66,6 +66,8 @@ pub(crate) struct LoginDocument {
     pub has_password: bool,
     /// Null if this visitor cannot claim the node.
     pub claim_seconds_left: Option<u64>,
+    /// Whether the node runs our card image, on which a file can reset the password.
+    pub is_card: bool,
 }
 
 /// The token of a visitor who has logged in (`hypernode.session/1`).
@@ -127,6 +129,7 @@ impl Login {
         Ok(LoginDocument {
             has_password: record.password_hash.is_some(),
             claim_seconds_left: Some(seconds).filter(|it| *it > 0 && visitor.is_at_home),
+            is_card: card::runs_card_image(),
         })
     }
 

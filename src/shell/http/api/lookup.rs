@@ -16,9 +16,9 @@ use hypernode_core::types::network::Network;
 
 use super::ApiError;
 use super::request::{ApiRequest, parse_number};
-use crate::documents::{SealDocument, scan_message_ids, tip_height};
+use crate::documents::{MemberNames, SealDocument, find_member, scan_message_ids, tip_height};
 use crate::shell::engine::Engine;
-use crate::units::short_form::{self, PRINTED_CHARS, Purpose, ShortForm};
+use crate::units::short_form::{self, LATEST, OWN_NODE, PRINTED_CHARS, Purpose, ShortForm};
 
 /// Things that have both a number and a hash.
 struct Series {
@@ -33,7 +33,7 @@ struct Series {
 const BLOCKS: Series = Series {
     noun: "block",
     searched_max: 16_384,
-    malformed: ("bad_height", "a block is named by its height or its hash"),
+    malformed: ("bad_height", "a block is named by its height or its hash, or is the latest"),
     advice: "name an older block by its height; a block that was lost is not in the chain",
 };
 
@@ -45,8 +45,16 @@ const SEALS: Series = Series {
     advice: "name an older seal by its number",
 };
 
-/// Expands the short address of a member or of this node. Any other text comes back unchanged.
+/// Expands the short address of a member or of this node, and the name of a founder. Any other text
+/// comes back unchanged.
 pub(crate) fn expand_member(node: &Node, who: &str, purpose: Purpose) -> Result<String, ApiError> {
+    if let Some(address) = MemberNames::of(node.network()).address_of(who) {
+        return Ok(address.to_owned());
+    }
+    let is_own = purpose == Purpose::Show && OWN_NODE.contains(&who);
+    if is_own && find_member(node.sealed_state().members(), who).is_none() {
+        return Ok(node.address().to_string());
+    }
     let members = node.sealed_state().members().map(|it| (it.name, it.address));
     let mut known =
         members.chain([(None, node.address())]).map(|(name, it)| (name, it.to_string()));
@@ -139,6 +147,9 @@ impl Series {
         newest: u64,
         hash_at: &dyn Fn(u64) -> Option<Hash>,
     ) -> Result<u64, ApiError> {
+        if text == LATEST {
+            return Ok(newest);
+        }
         let malformed = || ApiError::bad_request(self.malformed.0, self.malformed.1);
         // One short hash in 43 has only digits. Such a text is tried as a hash if it begins with a
         // zero or lies far beyond the chain, where no client waits for the next number.

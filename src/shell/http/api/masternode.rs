@@ -13,7 +13,6 @@ use hypernode_core::types::network::Source;
 use super::ApiError;
 use super::answer::{ApiResult, ask_core, ok};
 use super::request::ApiRequest;
-use crate::documents::wallet::{WalletDocument, describe_large_payees};
 use crate::documents::{
     GivenChange, GivenDocument, LedgerDocument, MasternodeDocument, SharesDocument,
 };
@@ -97,14 +96,7 @@ pub(super) fn describe(
         intended: settings.registration(),
         configured: settings.configured.has_registration(),
     };
-    let reward = given.intended.reward.as_deref().unwrap_or_default();
-    let wallet = WalletDocument::new(engine.network(), (&node.address(), &holder), reward);
-    let large_payees = describe_large_payees(
-        engine.network(),
-        &node.sealed_state().registry,
-        node.ledger().registry(),
-    );
-    let mut document = MasternodeDocument { status: holder, given, shares, wallet, large_payees };
+    let mut document = MasternodeDocument::new((node, engine.network()), holder, given, shares);
     if let Some(turns) = engine.turns(request.now().wall) {
         document.add_turns(&turns, request.now().wall);
     }

@@ -15,9 +15,9 @@ use serde::Serialize;
 
 use super::access::Access;
 use super::answer::{ApiResult, ok, status_code};
-use super::error::ApiError;
+use super::error::redact_storage_error;
 use super::request::ApiRequest;
-use super::{masternode, spaces};
+use super::{masternode, public_list, spaces};
 use crate::documents::{
     AwayDocument, DaysDocument, HaltDocument, OverviewDocument, PeersDocument, StatusDocument,
     TaskReport, WatchDocument, WithReachability, find_member, redact_for_public,
@@ -43,6 +43,8 @@ struct Overview {
     tasks: Vec<TaskReport>,
     /// The id of the newest entry of the traffic, which the page sends back as `after`.
     last_id: u64,
+    /// Whether `/masternodes` shows the members to everybody.
+    has_public_list: bool,
 }
 
 /// A health verdict with the words that the page shows for each reason.
@@ -118,8 +120,9 @@ pub(crate) fn serve_overview(request: &ApiRequest<'_>) -> ApiResult {
     if let Some(name) = former_name.filter(|_| leaving != Some(Leaving::Asked)) {
         known.name = name.to_string();
     }
+    let (last_id, has_public_list) = (traffic.last_id(), public_list::is_on(request.service));
     let document =
-        Overview { version, access, verdict, known, leaving, tasks, last_id: traffic.last_id() };
+        Overview { version, access, verdict, known, leaving, tasks, last_id, has_public_list };
     ok("hypernode.overview/1", document)
 }
 
@@ -212,9 +215,4 @@ pub(crate) fn serve_status_history(request: &ApiRequest<'_>) -> ApiResult {
 
 fn visible_health(verdict: Verdict, access: Access) -> Verdict {
     if access == Access::None { redact_for_public(verdict) } else { verdict }
-}
-
-/// Replaces the message of a storage error, which may name a path.
-fn redact_storage_error(error: impl Into<ApiError>) -> ApiError {
-    ApiError { message: "the node cannot read its database".to_owned(), ..error.into() }
 }

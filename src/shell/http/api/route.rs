@@ -18,8 +18,8 @@ use super::answer::{ApiResult, RawResult};
 use super::request::ApiRequest;
 use super::{
     ApiError, AppRoutes, HttpExchange, chain, cold_key, figures, invitations, masternode, members,
-    metrics, node_change, overview, records, restart, session, settings, spaces, stamps, stream,
-    tokens, trust, updates,
+    metrics, node_change, overview, public_list, records, restart, session, settings, spaces,
+    stamps, stream, tokens, trust, updates,
 };
 use crate::shell::http::page;
 use Handler::{Async, LongBody, PageFile, Raw, Stream, Sync, WriteRecords};
@@ -190,12 +190,18 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
             .summary("Whether a trust list should be signed"),
         get("/", Access::None, PageFile).summary("The page"),
         get("/status", Access::None, PageFile).summary("The status page of the public monitors"),
+        get(page::PUBLIC_LIST_PATH, Access::None, PageFile)
+            .summary("The public list of masternodes"),
         get("/page/{file}", Access::None, PageFile).summary("A file of the page"),
         get("/overview", Access::None, Sync(overview::serve_overview))
             .summary("Health, members and the round, as the page shows them")
             .numeric_options(&["after"]),
         get("/overview/days", Access::None, Sync(overview::serve_daily_uptime))
             .summary("The members' last 30 days"),
+        get("/overview/masternodes", Access::None, Sync(public_list::serve))
+            .summary("The masternodes as of the newest seal, if `public_list` is on")
+            .numeric_options(&["offset", "limit"])
+            .text_options(&["search"]),
     ]
 });
 

@@ -21,6 +21,7 @@ use super::history::StatusHistory;
 use super::login::Login;
 use super::{ApiContext, AppRoutes, NodeHandle};
 use crate::documents::SharesDocument;
+use crate::documents::public_list::PublicList;
 use crate::settings::value::HttpPortConfig;
 use crate::shell::disk::lmdb::StoreError;
 use crate::shell::disk::tokens::TokenFile;
@@ -54,6 +55,7 @@ pub(crate) struct ApiState {
     pub sealed_answers: RefCell<SealedAnswers>,
     /// Our shares, with the seal and the day for which they were read.
     pub shares: RefCell<Option<((SealRef, u64), SharesDocument)>>,
+    pub public_list: RefCell<Option<PublicList>>,
     departures: RefCell<Departures>,
     pub change: NodeChange,
     pub long_body_permits: Semaphore,
@@ -92,6 +94,7 @@ impl ApiState {
             blocks: RefCell::default(),
             sealed_answers: RefCell::default(),
             shares: RefCell::default(),
+            public_list: RefCell::default(),
             departures: RefCell::default(),
             change: NodeChange::new(),
             long_body_permits: Semaphore::new(CONCURRENT_LONG_BODIES_MAX),

@@ -167,7 +167,7 @@ fn print_registrations(network: &Network, path: &str, out: &mut Output) -> Resul
     ))?;
     for founder in &network.founders {
         let (who, data) = (founder_title(network, founder), registration_data(network, founder));
-        out.line(format_args!("     {who}: {how} {data}"))?;
+        out.verbatim(format_args!("     {who}: {how} {data}"))?;
     }
     if Coin::of(network).is_some() {
         out.line("   ADDRESS gets the rewards, and must be of another wallet. For a cold wallet, add --psbt FILE.")?;

@@ -1,0 +1,56 @@
+//! The names by which a command shows members, and takes them back as arguments.
+//!
+//! May import: `command_line`.
+
+use std::path::Path;
+
+use super::command_line::CommandLine;
+use crate::base::input::config::Layers;
+use crate::documents::MemberNames;
+use crate::services::devnet::files::find_newcomer;
+
+/// The commands whose arguments can name a member.
+const TAKE_MEMBERS: [&str; 3] = ["members", "outages", "address"];
+/// The other commands that show members.
+const SHOW_MEMBERS: [&str; 11] = [
+    "status", "peers", "rewards", "read", "round", "seal", "block", "blocks", "headers", "tx",
+    "mempool",
+];
+
+/// The names that the node's configuration knows. A node that `--api` names may be of another
+/// network, and so gets none.
+pub(crate) fn read(line: &CommandLine<'_>, is_terminal: bool) -> MemberNames {
+    let command = line.command_words().first().copied().unwrap_or_default();
+    let is_wanted = TAKE_MEMBERS.contains(&command)
+        || line.has("--sender")
+        || is_terminal && SHOW_MEMBERS.contains(&command);
+    let read = || {
+        let layers = Layers::read(line.value("--config").map(Path::new)).ok()?;
+        let network = layers.network().ok()?;
+        let mut names = MemberNames::of(&network);
+        if let Some((name, key)) = find_newcomer(&network, layers.file.as_deref()?) {
+            names.add(name, &network, &key);
+        }
+        Some(names)
+    };
+    (is_wanted && !line.has("--api")).then(read).flatten().unwrap_or_default()
+}
+
+/// Replaces those names by addresses, since the node may not know them.
+pub(crate) fn replace_by_addresses<'a>(
+    words: &[&'a str],
+    line: &CommandLine<'_>,
+    names: &'a MemberNames,
+) -> Vec<&'a str> {
+    let command = line.command_words();
+    let takes_members = command.first().is_some_and(|it| TAKE_MEMBERS.contains(it));
+    let replace = |(at, word): (usize, &&'a str)| {
+        let is_member = match at.checked_sub(1).map(|before| words[before]) {
+            Some("--sender" | "--search") => true,
+            Some("--config" | "--network" | "--sort") => false,
+            _ => takes_members && !command.contains(word),
+        };
+        names.address_of(word).filter(|_| is_member).unwrap_or(word)
+    };
+    words.iter().enumerate().map(replace).collect()
+}

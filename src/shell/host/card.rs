@@ -1,0 +1,21 @@
+//! Whether this machine runs our card image.
+
+use std::path::Path;
+
+/// Only the image has this file.
+const MARK: &str = "/etc/systemd/system/hypernode.service.d/card.conf";
+
+pub(crate) fn runs_card_image() -> bool {
+    Path::new(MARK).exists()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn image_has_the_mark() {
+        let image = Path::new(env!("CARGO_MANIFEST_DIR")).join("boards/image.d/all");
+        assert!(image.join(&MARK[1..]).exists());
+    }
+}
