@@ -8,7 +8,7 @@ PATH=$PATH:/usr/sbin:/sbin # chroot is there, and a Debian user has not got it
 cache=${HYPERNODE_TOOLCHAIN:-${XDG_CACHE_HOME:-$HOME/.cache}/hypernode/toolchain}
 suite=trixie
 keyring=/usr/share/keyrings/debian-archive-keyring.gpg
-# Tests of updates name a file with keys of their own.
+# boards/coin and the tests name a file with keys of their own.
 publishers=${HYPERNODE_PUBLISHERS:-$repo/config/publishers.toml}
 
 say() { printf '%s: %s\n' "boards/${0##*/}" "$*" >&2; }

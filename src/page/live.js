@@ -106,20 +106,12 @@ export function useAnswer(path, version) {
 }
 
 /**
- * A `version` for `useAnswer` that changes every so many seconds while the node answers.
- * @param {Overview} overview @param {number} seconds
- */
-export function every(overview, seconds) {
-  return Math.floor(overview.time / 1000 / seconds);
-}
-
-/**
  * The answer to a GET, which is repeated every so many seconds, when one of `inputs` changes, and on `refresh`.
  * @param {string | null} path @param {number} seconds @param {unknown[]} inputs
  */
 export function usePolled(path, seconds, ...inputs) {
   const [refreshes, setRefreshes] = useState(0);
-  const version = [every(useOverview(), seconds), refreshes, ...inputs].join();
+  const version = [Math.floor(useOverview().time / 1000 / seconds), refreshes, ...inputs].join();
   return { ...useAnswer(path, version), refreshes, refresh: () => setRefreshes((it) => it + 1) };
 }
 

@@ -24,10 +24,7 @@ const WAITS = {
     "Ask your friend whether their board is on, and its port is open. If you used an invitation, it must be one that was made for another home. " +
       "This board keeps trying, also if you close this page.",
   ],
-  clock: [
-    "Waiting for the time",
-    "The board's clock is not set yet. It needs the internet for that, and then goes on by itself.",
-  ],
+  clock: ["Waiting for the time", "No time server has answered yet. If this lasts, your router may block them."],
   full: ["Too many want to join", "Ask your friend to answer the other requests. This board keeps trying."],
 };
 

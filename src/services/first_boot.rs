@@ -56,7 +56,7 @@ mod wlan;
 const FILE_BYTES_MAX: u64 = 64 * 1024;
 /// The report for the owner, which is written beside the preseed file.
 const REPORT_FILE: &str = "hypernode-board.txt";
-/// The unit of the setup page. Only a card image has it, so no update makes a card claimable.
+/// The unit of the setup page. Only a card has it, so no update makes a card claimable.
 const SETUP_UNIT: &str = "/etc/systemd/system/hypernode-setup.service";
 /// Where an Imager before 2.0.11 puts the owner's answers, for cloud-init or Raspberry Pi OS.
 /// Nothing on our card reads them. The script `light` has this list too.

@@ -9,7 +9,7 @@
 //! description gives.
 //!
 //! An unattended board installs a release (`apply`) when it is its turn among the members (`turn`),
-//! and keeps it only if the node is healthy with it (`trial`).
+//! and keeps it only if the node is healthy with it (`trial`). Keys and addresses change by `bridge`.
 //!
 //! A signed apt repository would not do, since one online key would be enough to take over all
 //! boards. With whole images, as in RAUC, each Debian fix would need one. TUF takes 60 to 80
@@ -39,7 +39,9 @@ use settings::{Policy, Settings};
 use source::Source;
 
 pub(crate) mod apply;
+pub(crate) mod bridge;
 pub(crate) mod enable;
+mod guards;
 pub(crate) mod install;
 mod machine;
 pub(crate) mod memory;

@@ -19,6 +19,7 @@ pub(crate) use damaged_files::DamagedFiles;
 pub(crate) use key_spaces::{KeySpaces, REPORT_TIMEOUT_MS};
 
 mod damaged_files;
+mod debian_updates;
 mod key_spaces;
 pub(crate) mod machine;
 mod payouts;

@@ -229,8 +229,8 @@ const REASONS: &[ReasonKind] = &[
              begins, the node is only `starting`",
         )
         .advice(
-            "It needs the internet to set its clock. Check its cable, and whether your internet \
-             works.",
+            "No time server has set it, or it has jumped since. If this lasts, your router or your \
+             provider may block time servers: let UDP port 123 through.",
         )
         .while_starting("It waits for its clock, or for the first round.")
         .event(Clock)
@@ -583,6 +583,7 @@ const REASONS: &[ReasonKind] = &[
     upkeep::OPEN_FILES,
     upkeep::SYSTEM,
     upkeep::UPDATES_STOPPED,
+    upkeep::SYSTEM_UPDATES_STOPPED,
     upkeep::CLOCK_DIFFERS,
     upkeep::UNWATCHED,
     upkeep::SIGNATURE_REFUSED,

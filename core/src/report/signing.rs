@@ -6,6 +6,9 @@ use crate::contract::note::ClockDistrust;
 use crate::types::clock::words;
 use crate::types::sign::UnprovenReason;
 
+const NO_TIME_SERVER: &str = "no time server has answered. Let UDP port 123 through your router, \
+    and check that a time service runs: `sudo timedatectl set-ntp true`";
+
 /// Why a masternode signs nothing at present. `None` if it signs, or if it is an observer.
 pub fn why_unsigned(status: &NodeStatus) -> Option<String> {
     if !status.masternode {
@@ -118,9 +121,7 @@ pub(super) fn check_clock(status: &NodeStatus) -> Option<Reason> {
         // The other reasons matter only to a node that signs.
         _ if !status.masternode => return None,
         ClockDistrust::Stepped => (Health::Degraded, "it signs again a slot later, by itself"),
-        ClockDistrust::Unsynchronised => {
-            (Health::Degraded, "start a time service: `sudo timedatectl set-ntp true`")
-        }
+        ClockDistrust::Unsynchronised => (Health::Degraded, NO_TIME_SERVER),
         ClockDistrust::BeforeLastSignature => (
             Health::Degraded,
             "set it if it is behind, or wait if it was ahead when that was signed",

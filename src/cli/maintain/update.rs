@@ -8,6 +8,7 @@ use serde::Serialize;
 use crate::base::exit::Exit;
 use crate::base::failure::CommandResult;
 use crate::base::text::output::{Output, print_stderr, shell_quote};
+use crate::services::update::bridge::PIN_FILE;
 use crate::services::update::memory::{Memory, Rejected};
 use crate::services::update::release::{Release, Urgency};
 use crate::services::update::settings::{Policy, Settings};
@@ -341,6 +342,12 @@ fn status_text(report: &status::UpdaterReport) -> String {
                 None => "not yet; the timer looks every quarter of an hour".to_owned(),
             },
         ));
+    }
+    if let Some(source) = report.moved_to.as_ref().filter(|_| report.trial.is_none()) {
+        let text = format!(
+            "the publishers are now at {source}. This machine follows them unless {PIN_FILE} exists"
+        );
+        lines.push(("moved", text));
     }
     let waiting = report.waiting.as_ref().filter(|_| report.trial.is_none());
     if let Some((version, why)) = waiting.and_then(|it| it.if_newer_than(report.installed)) {

@@ -152,8 +152,7 @@ impl NodeMaker {
             }
             // The network's start time is taken from our clock, and can never be changed.
             if !wish.local_clock && !SystemClock::start().now().synchronised {
-                let message =
-                    "the clock of this board is not set yet: it needs the internet for that";
+                let message = "no time server has set the clock of this board yet; if your internet works, let UDP port 123 through your router";
                 return Err(Failure::new(Exit::Later, "clock", message));
             }
             words.extend_from_slice(&self.arguments.network_new);

@@ -7,9 +7,10 @@ use super::settings::{self, Policy, Settings};
 use super::source::Source;
 use super::trial::{HEALTH_CHECKS_MAX, Health};
 use super::version::Version;
-use super::{VerifiedRelease, install, node_link, status, system, turn};
+use super::{VerifiedRelease, bridge, guards, install, node_link, status, system, turn};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
+use crate::base::input::file;
 use crate::base::text::output::print_stderr;
 use crate::units::duration::words;
 
@@ -20,9 +21,19 @@ pub(crate) fn run(
     unattended: bool,
 ) -> Result<String, Failure> {
     let _lock = memory::lock()?;
-    let settings = Settings::read(config);
-    let policy = settings.as_ref().ok().map(|settings| settings.policy);
-    let result = install_if_due(settings, source, unattended);
+    if config.is_none() {
+        keep_settings_whole()?;
+    }
+    let policy = Settings::read(config).ok().map(|settings| settings.policy);
+    let result = match config.map_or_else(cross_bridge, |_| Ok(None)) {
+        // What the timer has fetched is from the old place.
+        Ok(Some(message)) if source.is_some() => Ok(message),
+        Ok(message) => {
+            message.iter().for_each(print_stderr);
+            install_if_due(Settings::read(config), source, unattended)
+        }
+        Err(failure) => Err(failure),
+    };
     let problem = match &result {
         // The timer reads only what was fetched before, and that directory means nothing to the owner.
         Err(failure) if unattended && failure.exit() == Exit::Unreachable => {
@@ -33,6 +44,29 @@ pub(crate) fn run(
     };
     node_link::publish(policy, problem);
     result
+}
+
+/// Remembers the settings, and puts them back if their file has become empty, as after a power cut
+/// in an editor.
+fn keep_settings_whole() -> Result<(), Failure> {
+    let (path, memory) = (Path::new(settings::FILE), Memory::read().ok());
+    let Some((bytes, memory)) = std::fs::read(path).ok().zip(memory) else { return Ok(()) };
+    if let Some(kept) = memory.settings.as_ref().filter(|_| bytes.iter().all(|it| *it == 0)) {
+        print_stderr(format_args!("{} was empty, and is restored", settings::FILE));
+        return file::replace_keeping_mode(path, kept);
+    }
+    let text = String::from_utf8(bytes).ok().filter(|it| Settings::parse(it).is_ok());
+    if text.is_some() && text != memory.settings {
+        // A trial must go on when the disk is full.
+        let _ = Memory { settings: text, ..memory }.write();
+    }
+    Ok(())
+}
+
+/// A bridge counts only once it has passed its trial.
+fn cross_bridge() -> Result<Option<String>, Failure> {
+    let memory = Memory::read().ok().filter(|it| it.trial.is_none());
+    memory.map_or(Ok(None), |mut it| bridge::cross(&mut it))
 }
 
 fn install_if_due(
@@ -65,11 +99,22 @@ fn install_if_due(
         if found.package()?.is_none() || is_there {
             return Ok(found.up_to_date_message());
         }
+        let is_pausing = |it: &&mut Waiting| it.pause > 0 && it.version == Some(version);
+        if let Some(waiting) = memory.waiting.as_mut().filter(is_pausing).filter(|_| unattended) {
+            waiting.pause -= 1;
+            let failure = Failure::new(Exit::Later, "update_refused", waiting.why.clone());
+            return memory.write().and(Err(failure));
+        }
         let why =
             if unattended { reason_to_postpone(&found, &mut memory, choice.allowed) } else { None };
         if let Some(why) = why {
             memory.write()?;
             return Ok(format!("hypernode {version} is not installed now: {why}"));
+        }
+        if let Some(why) = guards::find_obstacle() {
+            memory.waiting.iter_mut().for_each(|it| it.set_reason(&why));
+            let message = format!("hypernode {version} is not installed now: {why}");
+            return memory.write().and(Err(Failure::new(Exit::Later, "update_blocked", message)));
         }
         if !unattended {
             let minutes = words(u64::try_from(trial.as_millis()).unwrap_or(u64::MAX));
@@ -79,7 +124,7 @@ fn install_if_due(
         }
         install::prepare_trial(&found, &mut memory).inspect_err(|failure| {
             if let Some(waiting) = &mut memory.waiting {
-                waiting.set_reason(failure.message());
+                waiting.record_failure(failure.message());
                 // Only `update status` shows the reason, so a failed write can be ignored.
                 let _ = memory.write();
             }
@@ -136,6 +181,10 @@ fn reason_to_postpone(
 /// longer.
 fn reason_not_our_turn(found: &VerifiedRelease, waiting: &mut Waiting) -> Option<String> {
     let health = system::health(&system::node_status_json(), found.machine.version, false);
+    // An outdated node takes no part, so nobody would miss it.
+    if health == Health::Outdated {
+        return None;
+    }
     let members = if health == Health::Healthy { system::members() } else { None };
     let Some(members) = members else {
         waiting.unwell += 1;

@@ -12,8 +12,8 @@ use crate::shell::disk::publishers::{FILE_BYTES_MAX, PACKAGED_FILE, Publishers};
 const HEADER: &str =
     "# Whose releases this machine installs. The manual explains this file, below \"Updates\".\n";
 
-/// Copies the package's publishers into the settings, so that a later package does not change
-/// them. Settings that exist are kept. Returns the result in words.
+/// Copies the package's publishers into the settings, where only a bridge changes them.
+/// Settings that exist are kept. Returns the result in words.
 pub(crate) fn run() -> Result<String, Failure> {
     let path = Path::new(settings::FILE);
     let mut lines = Vec::new();
@@ -46,7 +46,9 @@ fn packaged_settings(path: &Path) -> Result<String, Failure> {
     }
     let text = toml_text::read(path, FILE_BYTES_MAX, "publishers")?;
     let is_setting = |line: &&str| !line.trim().is_empty() && !line.trim().starts_with('#');
-    let lines: Vec<&str> = text.lines().filter(is_setting).collect();
+    // The replaced publishers follow in tables, which older versions would refuse.
+    let own = text.lines().take_while(|line| !line.trim().starts_with("[["));
+    let lines: Vec<&str> = own.filter(is_setting).collect();
     if lines.is_empty() {
         return Err(none("whoever made this package has named no publishers")
             .action(settings::SEE_MANUAL_ADVICE));
@@ -79,6 +81,8 @@ mod tests {
     fn only_valid_publishers_are_copied() {
         let text = copied(&format!("{NAMED}names = ['Anna']")).unwrap();
         assert!(Settings::parse(&text).is_ok() && text.contains("Anna"), "{text}");
+        let bridge = copied(&format!("{NAMED}[[replaces]]\n{}", NAMED.replace("stick", "old")));
+        assert_eq!(bridge, copied(NAMED));
         assert_eq!(copied("# nobody\n\n"), Err(Exit::Missing));
         assert_eq!(copied(&NAMED.replace("/stick", "example.org")), Err(Exit::Configuration));
         for names in ["['Anna', 'Berta']", "[' ']", r#"["\u001b[2J"]"#] {

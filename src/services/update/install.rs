@@ -10,9 +10,9 @@ use std::fs;
 use std::time::Duration;
 
 use super::memory::{self, Memory, Rejected, Waiting};
-use super::trial::{Step, Trial, TrialResult};
+use super::trial::{Health, Step, Trial, TrialResult};
 use super::version::Version;
-use super::{VerifiedRelease, package, system};
+use super::{VerifiedRelease, bridge, guards, package, system};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::file::write_failure;
@@ -25,8 +25,9 @@ const OLD_PACKAGE: &str = "before.deb";
 const OLD_PROGRAM: &str = "hypernode";
 /// After so many trials without a clear result a release is rejected.
 const TRIALS_PER_RELEASE_MAX: u32 = 3;
-/// The time between two attempts of a manual rollback.
+/// The first pause after a failed attempt of a manual rollback, and the longest after any attempt.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(3600);
 
 /// Deletes what a power cut has left of an update that is over. Above all the copy of the old
 /// program, which the timer would start for ever.
@@ -60,6 +61,9 @@ pub(crate) fn prepare_trial(found: &VerifiedRelease, memory: &mut Memory) -> Res
     let new = memory::path(NEW_PACKAGE);
     let file = |error| write_failure(&new, &error);
     fs::rename(path, &new).map_err(file)?;
+    if let Some(why) = guards::find_unfinished_dependency(&new).or_else(|| guards::ask_apt(&new)) {
+        return Err(failed(why));
+    }
     if let Some(why) = system::find_defect(&new, version).map_err(failed)? {
         memory.reject(Rejected { sequence, version, why: why.clone() });
         memory.waiting = None;
@@ -72,9 +76,11 @@ pub(crate) fn prepare_trial(found: &VerifiedRelease, memory: &mut Memory) -> Res
     system::repack_installed(&memory::path(OLD_PACKAGE)).map_err(failed)?;
     let program = fs::read("/proc/self/exe").map_err(file)?;
     memory::write_file(OLD_PROGRAM, 0o755, &program)?;
-    let needs_others = system::has_connected_member(&system::node_status_json());
+    let status = system::node_status_json();
     let before = system::installed_version().unwrap_or(found.machine.version);
-    memory.trial = Some(Trial::new(sequence, version, before, needs_others));
+    let mut trial = Trial::new(sequence, version, before, system::has_connected_member(&status));
+    trial.was_outdated = system::health(&status, before, false) == Health::Outdated;
+    memory.trial = Some(trial);
     memory.replaced_by = Some(version);
     memory.write()
 }
@@ -82,6 +88,7 @@ pub(crate) fn prepare_trial(found: &VerifiedRelease, memory: &mut Memory) -> Res
 /// Runs the current trial to its end, saving the state after each step. Returns the result in
 /// words.
 pub(crate) fn run_trial(mut memory: Memory, every: Duration) -> Result<String, Failure> {
+    let mut pause = every;
     loop {
         let trial = memory.trial.as_mut().expect("a trial has begun");
         let installed = system::installed_version();
@@ -89,12 +96,16 @@ pub(crate) fn run_trial(mut memory: Memory, every: Duration) -> Result<String, F
             return finish_trial(memory, TrialResult::Superseded);
         }
         match trial.step {
-            Step::GoBack => install(trial, every),
+            Step::GoBack => {
+                check_dependencies(trial)?;
+                install(trial, &mut pause);
+            }
             Step::Install => {
+                check_dependencies(trial)?;
                 trial.count_install_attempt();
                 save_or_warn(&memory);
                 if let Some(trial) = &mut memory.trial {
-                    install(trial, every);
+                    install(trial, &mut pause);
                 }
             }
             Step::Watch | Step::Compare => {
@@ -115,20 +126,35 @@ fn save_or_warn(memory: &Memory) {
     }
 }
 
-/// Installs the new version, or the one from before. After an error there is nothing better to do
-/// than to try again: another program may be installing something just now.
-fn install(trial: &mut Trial, every: Duration) {
-    let (package, version) = match trial.step {
+/// The package that the trial has to install next, and its version.
+fn next_package(trial: &Trial) -> (&'static str, Version) {
+    match trial.step {
         Step::Install | Step::Watch => (NEW_PACKAGE, trial.version),
         Step::GoBack | Step::Compare => (OLD_PACKAGE, trial.before),
-    };
+    }
+}
+
+/// Fails while dpkg could not finish the next installation. The timer's next run goes on from here.
+fn check_dependencies(trial: &Trial) -> Result<(), Failure> {
+    let (package, version) = next_package(trial);
+    guards::find_unfinished_dependency(&memory::path(package)).map_or(Ok(()), |why| {
+        let message = format!("hypernode {version} is not installed now: {why}");
+        Err(Failure::new(Exit::Later, "update_blocked", message))
+    })
+}
+
+/// Installs the new version, or the one from before. After an error there is nothing better to do
+/// than to try again: another program may be installing something just now. `pause` grows each time.
+fn install(trial: &mut Trial, pause: &mut Duration) {
+    let (package, version) = next_package(trial);
     let why = trial.why.as_ref().map(|why| format!(" again: {why}")).unwrap_or_default();
     print_stderr(format_args!("installing hypernode {version}{why}"));
     match system::install(&memory::path(package)) {
         Ok(()) => trial.mark_installed(),
         Err(why) => {
             print_stderr(format_args!("it could not be installed, and is tried again: {why}"));
-            sleep(every);
+            sleep(*pause);
+            *pause = RETRY_DELAY_MAX.min(*pause * 2);
         }
     }
 }
@@ -155,7 +181,7 @@ fn finish_trial(mut memory: Memory, result: TrialResult) -> Result<String, Failu
         }
         TrialResult::Superseded => Ok("another version was installed in the meantime".to_owned()),
         TrialResult::Inconclusive(why) if tries < TRIALS_PER_RELEASE_MAX => {
-            memory.waiting = Some(Waiting { tries, looks: 0, unwell: 0, ..waiting });
+            memory.waiting = Some(Waiting { tries, looks: 0, unwell: 0, pause: 0, ..waiting });
             let message =
                 format!("hypernode {version} was taken back: {why}. The cause may be another one");
             Err(Failure::new(Exit::Later, "update_unknown", message)
@@ -195,6 +221,7 @@ pub(crate) fn roll_back() -> Result<Version, Failure> {
             "warning: the network has switched to the rules of version 0.3, so with {before} this node takes no part until it is updated again"
         ));
     }
+    bridge::undo(&mut memory, now)?;
     let why = "you went back with `update rollback`";
     // By hand a release can be installed that was rejected before.
     let rejected = memory.rejected.as_ref().filter(|it| Some(it.version) == now);
@@ -207,8 +234,10 @@ pub(crate) fn roll_back() -> Result<Version, Failure> {
     memory.reject(Rejected { sequence, version, why: why.to_owned() });
     (memory.trial, memory.waiting) = (Some(trial.clone()), None);
     memory.write()?;
+    let mut pause = RETRY_DELAY;
     while trial.step == Step::GoBack {
-        install(&mut trial, RETRY_DELAY);
+        check_dependencies(&trial)?;
+        install(&mut trial, &mut pause);
     }
     memory.trial = None;
     memory.write()?;

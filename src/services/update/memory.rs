@@ -19,6 +19,8 @@ use crate::shell::disk::update_status::{self, DIRECTORY};
 
 const FILE: &str = "memory.toml";
 const LOCK_FILE: &str = "lock";
+/// Half a day.
+const PAUSE_RUNS_MAX: u32 = 48;
 const REPAIR_ADVICE: &str = "`sudo hypernode update apply` repairs it. It may go back to the \
                              version before, or install a new one";
 
@@ -42,10 +44,31 @@ pub(crate) struct Memory {
     /// The version that the last update installed. The package kept for a rollback is valid only
     /// while this version is installed.
     pub replaced_by: Option<Version>,
+    /// The last valid text of the settings, which replaces a file that has lost its contents.
+    pub settings: Option<String>,
+    /// The last change of the publishers.
+    pub crossing: Option<Crossing>,
     /// A release that waits for its turn.
     pub waiting: Option<Waiting>,
     /// The release that is being installed or tested.
     pub trial: Option<Trial>,
+}
+
+/// The part of the settings that a bridge changes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct PublisherSet {
+    pub source: String,
+    pub keys: Vec<String>,
+    pub names: Option<Vec<String>>,
+}
+
+/// What a bridge has changed, so that `update rollback` can undo it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Crossing {
+    pub version: Option<Version>,
+    pub sequence: u64,
+    pub from: PublisherSet,
+    pub to: PublisherSet,
 }
 
 /// A release that failed its checks or was rolled back.
@@ -69,6 +92,11 @@ pub(crate) struct Waiting {
     pub unwell: u32,
     /// How many trials of the release were inconclusive.
     pub tries: u32,
+    /// How often a trial could not be begun, and how many runs of the timer pass before the next try.
+    #[serde(default)]
+    pub failures: u32,
+    #[serde(default)]
+    pub pause: u32,
     /// Why the release is waiting, for `update status`.
     pub why: String,
 }
@@ -80,6 +108,13 @@ impl Waiting {
             let version = Some(release.version);
             *self = Waiting { sequence: release.sequence, version, ..Waiting::default() };
         }
+    }
+
+    /// Each try writes the package to the card again, so the pause doubles with each failure.
+    pub(crate) fn record_failure(&mut self, why: &str) {
+        self.pause = 2_u32.saturating_pow(self.failures).min(PAUSE_RUNS_MAX) - 1;
+        self.failures = self.failures.saturating_add(1);
+        self.set_reason(why);
     }
 
     /// The version and why it waits, if it is newer than the installed one.

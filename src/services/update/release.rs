@@ -241,8 +241,9 @@ impl Refusal {
             Refusal::Older { .. } => {
                 "look for a newer one: somebody may be showing you old files".to_owned()
             }
-            Refusal::TooNew { oldest, .. } => format!("install hypernode {oldest} first"),
-            Refusal::Format { .. } => "install the versions in between first".to_owned(),
+            Refusal::TooNew { .. } | Refusal::Format { .. } => {
+                "ask its publishers for a bridge from your version, or restore a backup on a new card or package".to_owned()
+            }
         }
     }
 }

@@ -9,6 +9,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use minisign_verify::PublicKey;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 use super::source::Source;
@@ -79,6 +80,9 @@ struct RawSettings {
     policy: Option<Policy>,
     window: Option<Window>,
     trial: Option<String>,
+    /// Only a package's file of publishers has this, and `bridge` reads it there.
+    #[serde(rename = "replaces")]
+    _replaces: Option<IgnoredAny>,
 }
 
 impl TryFrom<String> for Window {
@@ -149,7 +153,7 @@ impl Settings {
     pub fn parse(text: &str) -> Result<Settings, String> {
         let written: RawSettings =
             toml::from_str(text).map_err(|error| toml_text::describe_parse_error(text, &error))?;
-        let RawSettings { source, keys, names, channel, policy, window, trial } = written;
+        let RawSettings { source, keys, names, channel, policy, window, trial, .. } = written;
         let trial = trial.map_or(Ok(TRIAL), |trial| duration::parse(&trial));
         let trial = trial.map_err(|why| format!("trial: {why}"))?;
         if trial < TRIAL_DURATION_MIN {

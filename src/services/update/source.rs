@@ -23,6 +23,8 @@ use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::file::io_failure;
 
+/// The directory of the last fetched release (`systemd/hypernode-update-fetch.service`).
+pub(super) const FETCH_DIR: &str = "/var/lib/hypernode-update-fetch";
 const APT_HELPER: &str = "/usr/lib/apt/apt-helper";
 /// The base time limit of a download. It grows by a second for every `DOWNLOAD_BYTES_PER_SEC_MIN`
 /// bytes.

@@ -8,17 +8,15 @@ use serde::Serialize;
 
 use super::memory::{Memory, Rejected, Waiting};
 use super::settings::{self, Policy, Settings};
-use super::source::Source;
+use super::source::{FETCH_DIR, Source};
 use super::trial::Trial;
 use super::version::Version;
-use super::{VerifiedRelease, is_switched_off, release, system};
+use super::{VerifiedRelease, bridge, is_switched_off, release, system};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::api::ApiClient;
 use crate::units::duration::words;
 
-/// The directory of the last fetched release (`systemd/hypernode-update-fetch.service`).
-const FETCH_DIR: &str = "/var/lib/hypernode-update-fetch";
 /// A release source that has not answered for this long is reported as a problem.
 pub(crate) const SOURCE_STALE_AFTER_MS: u64 = 2 * DAY_MS;
 
@@ -45,6 +43,8 @@ pub(crate) struct UpdaterReport {
     /// For how many milliseconds the source has not answered. If it never did, they count from the
     /// last change of the settings or the start of the machine, whichever is later.
     pub silent_ms: Option<u64>,
+    /// Where the publishers have moved, while this machine has not followed them.
+    pub moved_to: Option<String>,
     /// A fault in the settings, or in the release that was fetched last.
     pub problem: Option<Failure>,
 }
@@ -82,6 +82,7 @@ impl UpdaterReport {
             rejected,
             fetched_ms,
             silent_ms: fetched_ms.or(trusted_ms.map(|ms| ms.min(uptime_ms))),
+            moved_to: bridge::successors().filter(|_| config.is_none()).map(|(_, to)| to.source),
             problem,
         })
     }

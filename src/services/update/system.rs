@@ -3,7 +3,8 @@
 //!
 //! The node is always asked through the installed program, never through our own code: we may be
 //! the version from before, and the two may not understand each other. What we read of the answer
-//! must keep its name in all versions: `version`, `health`, `uptime_ms` and `peers.masternodes`.
+//! must keep its name in all versions: `version`, `health`, `uptime_ms`, `peers.masternodes`,
+//! and the reason `update_needed`.
 
 use std::fs::File;
 use std::io::{self, Read, Seek};
@@ -24,7 +25,7 @@ const SERVICE: &str = "hypernode.service";
 const TIMER: &str = "usr/lib/systemd/system/hypernode-update.timer";
 /// Time limits for a query and for an installation. An installation takes long because it waits for
 /// a gap between the node's slots.
-const QUERY_TIMEOUT_SECONDS: u32 = 60;
+pub(super) const QUERY_TIMEOUT_SECONDS: u32 = 60;
 const INSTALL_TIMEOUT_SECONDS: u32 = 3600;
 /// The most that is read of what a program prints.
 const OUTPUT_BYTES_MAX: u64 = 16 << 20;
@@ -114,6 +115,7 @@ pub(crate) fn health(status: &Value, version: Version, needs_others: bool) -> He
         Some("degraded") if is_well && !needs_others && only_misses_inactive_members(status) => {
             Health::Healthy
         }
+        Some("degraded") if is_well && is_outdated(status) => Health::Outdated,
         Some(_) => Health::Unhealthy,
         // On a slow card a large database takes minutes to open. systemd counts how often it has
         // restarted a node after a crash, so one that is still starting for the first time is only
@@ -125,6 +127,15 @@ pub(crate) fn health(status: &Value, version: Version, needs_others: bool) -> He
         }
         None => Health::Down,
     }
+}
+
+/// Whether the members have decided on rules that the node does not know. It then follows no blocks,
+/// so its other complaints say nothing more.
+fn is_outdated(status: &Value) -> bool {
+    let is_it = |it: &Value| it["code"] == "update_needed" && it["health"] == "degraded";
+    let has_begun =
+        status["update"]["since"].as_u64().is_some_and(|it| Some(it) <= status["time"].as_u64());
+    has_begun && status["reasons"].as_array().is_some_and(|all| all.iter().any(is_it))
 }
 
 /// Whether the node's only fault is that the others have been gone for long, and it seals alone. A
@@ -148,12 +159,14 @@ pub(crate) fn installed_version() -> Option<Version> {
 
 /// The version of a Debian package.
 pub(crate) fn version_of(deb: &Path) -> Result<Version, String> {
-    let said = run(with_timeout(QUERY_TIMEOUT_SECONDS, "dpkg-deb")
-        .arg("--field")
-        .arg(deb)
-        .arg("Version"))?;
     // The part after the dash is the Debian revision.
-    said.split('-').next().unwrap_or_default().parse()
+    package_fields(deb, "${Version}")?.split('-').next().unwrap_or_default().parse()
+}
+
+/// Fills the fields of a Debian package into `format`.
+pub(super) fn package_fields(deb: &Path, format: &str) -> Result<String, String> {
+    let mut command = with_timeout(QUERY_TIMEOUT_SECONDS, "dpkg-deb");
+    run(command.args(["--showformat", format, "--show"]).arg(deb))
 }
 
 /// The time of day where the machine is: `0215`.
@@ -162,7 +175,7 @@ pub(crate) fn time_of_day() -> Result<String, String> {
 }
 
 /// Builds a command that is killed after `seconds`.
-fn with_timeout(seconds: u32, program: impl AsRef<std::ffi::OsStr>) -> Command {
+pub(super) fn with_timeout(seconds: u32, program: impl AsRef<std::ffi::OsStr>) -> Command {
     let mut command = Command::new("timeout");
     command.arg("--kill-after=10").arg(seconds.to_string()).arg(program);
     command.env("LC_ALL", "C.UTF-8").env("DEBIAN_FRONTEND", "noninteractive").stdin(Stdio::null());
@@ -173,7 +186,7 @@ fn with_timeout(seconds: u32, program: impl AsRef<std::ffi::OsStr>) -> Command {
 ///
 /// It prints into files. A pipe would stay open as long as any process below the command lives, and
 /// we would wait for that.
-fn run(command: &mut Command) -> Result<String, String> {
+pub(super) fn run(command: &mut Command) -> Result<String, String> {
     let (status, stdout, stderr) = capture_output(command).map_err(|error| error.to_string())?;
     if status.success() {
         return Ok(stdout.trim_end().to_owned());
@@ -186,7 +199,7 @@ fn run(command: &mut Command) -> Result<String, String> {
         .map_or_else(|| format!("{:?}: {status}", command.get_program()), str::to_owned))
 }
 
-fn capture_output(command: &mut Command) -> io::Result<(ExitStatus, String, String)> {
+pub(super) fn capture_output(command: &mut Command) -> io::Result<(ExitStatus, String, String)> {
     let [stdout, stderr] = [tempfile::tempfile()?, tempfile::tempfile()?];
     let status = command.stdout(stdout.try_clone()?).stderr(stderr.try_clone()?).status()?;
     let text = |mut file: File| {

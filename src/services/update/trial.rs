@@ -37,6 +37,10 @@ pub(crate) struct Trial {
     /// Whether other members were connected before the update. If so, the node counts as healthy
     /// only while one is connected.
     pub needs_others: bool,
+    /// Whether the node was too old for its network before the update. A bridge may be too old as
+    /// well, and must pass all the same, or the node would never reach a newer version.
+    #[serde(default)]
+    pub was_outdated: bool,
     pub step: Step,
     /// The number of health checks or installation attempts in the current step.
     pub count: u32,
@@ -70,6 +74,8 @@ pub(crate) enum Health {
     Healthy,
     /// The node runs, but is starting, syncing, or cut off from the others.
     Unhealthy,
+    /// The node runs, but its version is too old for its network.
+    Outdated,
     /// The node does not answer.
     Down,
 }
@@ -100,6 +106,7 @@ impl Trial {
             version,
             before,
             needs_others,
+            was_outdated: false,
             step,
             count: 0,
             healthy: 0,
@@ -145,6 +152,8 @@ impl Trial {
         every_ms: u64,
     ) -> Option<TrialResult> {
         self.count += 1;
+        let found =
+            if found == Health::Outdated && self.was_outdated { Health::Healthy } else { found };
         // If the uptime has not grown since the last check, the node has restarted.
         let least = if self.uptime_ms == 0 { 0 } else { self.uptime_ms + every_ms / 2 };
         let has_crashed = found == Health::Healthy && uptime_ms < least;
@@ -226,6 +235,13 @@ mod tests {
             let (_, result) = watch(&mut trial, |_| Health::Healthy);
             assert!(matches!(result, Some(TrialResult::Bad(_))), "{result:?}");
         }
+    }
+
+    #[test]
+    fn outdated_version_passes_only_if_the_one_before_was_outdated_too() {
+        let mut bridge = Trial { was_outdated: true, ..trial() };
+        assert_eq!(watch(&mut bridge, |_| Health::Outdated), (10, Some(TrialResult::Good)));
+        assert_eq!(watch(&mut trial(), |_| Health::Outdated), (30, None));
     }
 
     #[test]

@@ -5,8 +5,9 @@
 //! enough of those before it have run the release for an hour.
 //!
 //! A member before us may never install it, because it is offline or has updates turned off. So we
-//! wait one day for each member before us, and a week at most. Otherwise one member could keep all
-//! others from getting a fix.
+//! wait only for a while, or one member could keep all others from getting a fix. In a small network
+//! that is a day for each member before us, and about a week at most. A large one is spread evenly
+//! over a week, or over two days for a security release.
 //!
 //! A member that has to roll back may be missing for half an hour. So it also waits until the
 //! others can seal without it. In a network of three or fewer they never can, and it waits one more
@@ -15,7 +16,7 @@
 use hypernode_core::types::hash::{Hash, hash};
 
 use super::memory::Waiting;
-use super::release::Release;
+use super::release::{Release, Urgency};
 use super::version::Version;
 use crate::documents::{MemberDocument, MemberState, MembersDocument};
 
@@ -23,6 +24,8 @@ use crate::documents::{MemberDocument, MemberState, MembersDocument};
 const TIMER_RUNS_PER_HOUR: u32 = 4;
 pub(crate) const TIMER_RUNS_PER_DAY: u32 = 24 * TIMER_RUNS_PER_HOUR;
 const WAIT_DAYS_MAX: u32 = 7;
+const SECURITY_WAIT_DAYS_MAX: u32 = 2;
+const SMALL_NETWORK_MEMBERS_MAX: u32 = 12;
 
 /// Counts one run of the timer, and returns why the release must still wait. `None` means that it
 /// is this node's turn.
@@ -32,38 +35,60 @@ pub(crate) fn reason_to_wait(
     known: &MembersDocument,
 ) -> Option<String> {
     waiting.looks += 1;
-    let rank = |address: &str| install_order_rank(release.sequence, address);
     // If this node is no member, or the only one, nobody depends on it.
-    let is_member = |member: &MemberDocument| member.address == known.own;
-    if !known.members.iter().any(is_member) || known.members.len() == 1 {
-        return None;
-    }
+    let own = known.members.iter().find(|it| it.address == known.own);
+    let own_rank = rank_of(release, own.filter(|_| known.members.len() > 1)?);
     let others = || known.members.iter().filter(|member| member.address != known.own);
-    let before = count(others().filter(|member| rank(&member.address) < rank(&known.own)));
-    // In a large network we know the versions of some members only. If half of all members come
-    // before us, half of those that we know must run it. One is too few to judge by.
     let versions: Vec<Version> =
         others().filter_map(|member| member.version.as_ref()?.parse().ok()).collect();
-    let (seen, all) = (count(versions.iter()), count(others()));
-    let due = if seen < all.min(2) { before } else { (before * seen).div_ceil(all) };
-    let running = count(versions.iter().filter(|version| **version >= release.version));
-    waiting.ahead = if running >= due { waiting.ahead + 1 } else { 0 };
-    // An extra hour for each position staggers the members that all wait the full week.
-    let patience = before.min(WAIT_DAYS_MAX) * TIMER_RUNS_PER_DAY + before * TIMER_RUNS_PER_HOUR;
-    let is_patient = waiting.looks <= patience;
-    if due > 0 && waiting.ahead <= TIMER_RUNS_PER_HOUR && is_patient {
-        return Some(format!(
-            "{due} of the other members install it first, and run it for an hour; {running} have it now"
-        ));
+    let view = View {
+        before: count(others().filter(|it| rank_of(release, it) < own_rank)),
+        others: count(others()),
+        seen: count(versions.iter()),
+        running: count(versions.iter().filter(|version| **version >= release.version)),
+        have_quorum: others_have_quorum(others(), &known.members),
+    };
+    view.reason_to_wait(waiting, release)
+}
+
+/// What a member knows about the others.
+struct View {
+    others: u32,
+    /// How many of them install the release before it.
+    before: u32,
+    /// Of how many it knows the version, and how many of those run the release.
+    seen: u32,
+    running: u32,
+    /// Whether they can seal without it.
+    have_quorum: bool,
+}
+
+impl View {
+    fn reason_to_wait(&self, waiting: &mut Waiting, release: &Release) -> Option<String> {
+        let View { others, before, seen, running, have_quorum } = *self;
+        // In a large network we know the versions of some members only. If half of all members come
+        // before us, half of those that we know must run it. One is too few to judge by.
+        let due = if seen < others.min(2) { before } else { (before * seen).div_ceil(others) };
+        waiting.ahead = if running >= due { waiting.ahead + 1 } else { 0 };
+        let patience = patience(before, others + 1, release.urgency);
+        if due > 0 && waiting.ahead <= TIMER_RUNS_PER_HOUR && waiting.looks <= patience {
+            return Some(format!(
+                "{due} of the other members install it first, and run it for an hour; {running} have it now"
+            ));
+        }
+        let message = "without this node the others could not seal, so it waits for a day longer";
+        (!have_quorum && waiting.looks <= patience + TIMER_RUNS_PER_DAY).then(|| message.to_owned())
     }
-    if !others_have_quorum(others(), &known.members)
-        && waiting.looks <= patience + TIMER_RUNS_PER_DAY
-    {
-        return Some(
-            "without this node the others could not seal, so it waits for a day longer".to_owned(),
-        );
+}
+
+/// For how many runs of the timer a member waits for those who come `before` it.
+fn patience(before: u32, members: u32, urgency: Urgency) -> u32 {
+    if members <= SMALL_NETWORK_MEMBERS_MAX {
+        // An extra hour for each position staggers the members that all wait the full week.
+        return before.min(WAIT_DAYS_MAX) * TIMER_RUNS_PER_DAY + before * TIMER_RUNS_PER_HOUR;
     }
-    None
+    let days = if urgency == Urgency::Security { SECURITY_WAIT_DAYS_MAX } else { WAIT_DAYS_MAX };
+    (days * TIMER_RUNS_PER_DAY * before).div_ceil(members)
 }
 
 /// Whether the running members among `others` have more than two thirds of the voting weight.
@@ -77,8 +102,8 @@ fn others_have_quorum<'a>(
 }
 
 /// A member's pseudo-random rank for a release. The lowest rank installs first.
-fn install_order_rank(sequence: u64, address: &str) -> Hash {
-    hash("update", &[&sequence.to_be_bytes(), address.as_bytes()])
+fn rank_of(release: &Release, member: &MemberDocument) -> Hash {
+    hash("update", &[&release.sequence.to_be_bytes(), member.address.as_bytes()])
 }
 
 fn count<T>(of: impl Iterator<Item = T>) -> u32 {
@@ -151,6 +176,63 @@ packages = []"#;
             requests: Vec::new(),
             decisions: Vec::new(),
         }
+    }
+
+    /// Simulates a security release among 500 members of unequal weight, of whom every second never
+    /// updates. Each knows the versions of 16 neighbours. Returns the last timer run in which one
+    /// began, and the largest part of the weight that was installing at once.
+    fn security_rollout(is_good: bool) -> (u32, f64) {
+        const MEMBERS: usize = 500;
+        // A failed trial and the comparison after it take an hour.
+        const INSTALLING_RUNS: u32 = TIMER_RUNS_PER_HOUR + 1;
+        let release = Release::parse(&RELEASE.replace("normal", "security")).expect("a release");
+        let weight = |member: usize| [1, 1, 1, 2, 3][member % 5];
+        let mut known = document(0, &["0.1.0"; MEMBERS]);
+        (0..MEMBERS).for_each(|it| known.members[it].weight = weight(it));
+        let ranks = Vec::from_iter(known.members.iter().map(|it| rank_of(&release, it)));
+        let (mut waiting, mut began) = (vec![Waiting::default(); MEMBERS], [None; MEMBERS]);
+        let mut most_weight = 0;
+        for run in 0..3 * TIMER_RUNS_PER_DAY {
+            for own in (0..MEMBERS).step_by(2) {
+                if began[own].is_some() {
+                    continue;
+                }
+                let neighbours = (1..=16).map(|step| (own + 31 * step) % MEMBERS);
+                let view = View {
+                    before: count(ranks.iter().filter(|it| **it < ranks[own])),
+                    others: MEMBERS as u32 - 1,
+                    seen: 16,
+                    running: count(neighbours.filter(|it| is_good && began[*it].is_some())),
+                    have_quorum: true,
+                };
+                waiting[own].looks += 1;
+                began[own] =
+                    view.reason_to_wait(&mut waiting[own], &release).is_none().then_some(run);
+            }
+            let is_installing =
+                |it: &usize| began[*it].is_some_and(|at| run < at + INSTALLING_RUNS);
+            let installing = (0..MEMBERS).filter(is_installing).map(|it| u32::from(weight(it)));
+            most_weight = most_weight.max(installing.sum());
+        }
+        let last =
+            began.iter().step_by(2).map(|it| it.expect("it has begun within three days")).max();
+        let all: u32 = (0..MEMBERS).map(|it| u32::from(weight(it))).sum();
+        (last.unwrap_or_default(), f64::from(most_weight) / f64::from(all))
+    }
+
+    #[test]
+    fn security_release_reaches_500_members_in_two_days_and_never_many_at_once() {
+        for is_good in [true, false] {
+            let (last_run, most_at_once) = security_rollout(is_good);
+            assert!(last_run <= 2 * TIMER_RUNS_PER_DAY, "{last_run}");
+            assert!(most_at_once < 0.1, "{most_at_once}");
+        }
+    }
+
+    #[test]
+    fn last_of_a_large_network_waits_a_week_for_a_normal_release() {
+        assert_eq!(patience(4095, 4096, Urgency::Normal), 7 * TIMER_RUNS_PER_DAY);
+        assert_eq!(patience(0, 4096, Urgency::Normal), 0);
     }
 
     fn gaps(starts: &[(u32, usize)]) -> Vec<u32> {

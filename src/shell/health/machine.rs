@@ -9,12 +9,13 @@ use rustix::fs::{Access, access};
 use rustix::io::Errno;
 use rustix::system::sysinfo;
 
-use super::payouts;
+use super::{debian_updates, payouts};
 use crate::settings::Settings;
 use crate::shell::disk::file_permissions;
 use crate::shell::disk::key_file::{self, KeyError};
 use crate::shell::disk::publishers::TRUSTED_FILE;
 use crate::shell::disk::update_status::UpdateStatus;
+use crate::shell::host::card::runs_card_image;
 use crate::shell::host::gauges::{self, Voltage};
 use crate::shell::host::process;
 use crate::shell::host::system_support::OsSupport;
@@ -126,7 +127,9 @@ fn find_system_problems(updater_dir: &Path, now: Timestamp) -> Vec<Reason> {
         Reason::new("updates_stopped", format!("{why}; `hypernode update status` says more"))
     });
     let payouts = payouts::find_problem(Path::new(payouts::STATUS_FILE), now, uptime_ms);
-    [files, system, updates, payouts].into_iter().flatten().collect()
+    let debian = runs_card_image()
+        .then(|| debian_updates::find_problem(Path::new(debian_updates::APT_DIR), now, uptime_ms));
+    [files, system, updates, debian.flatten(), payouts].into_iter().flatten().collect()
 }
 
 /// The updater's own words are left out, since not every client may see them.

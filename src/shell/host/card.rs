@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-/// Only the image has this file.
+/// Only a card has this file, or a link of this name.
 const MARK: &str = "/etc/systemd/system/hypernode.service.d/card.conf";
 
 pub(crate) fn runs_card_image() -> bool {
@@ -15,7 +15,7 @@ mod tests {
 
     #[test]
     fn image_has_the_mark() {
-        let image = Path::new(env!("CARGO_MANIFEST_DIR")).join("boards/image.d/all");
+        let image = Path::new(env!("CARGO_MANIFEST_DIR")).join("boards/card.d");
         assert!(image.join(&MARK[1..]).exists());
     }
 }

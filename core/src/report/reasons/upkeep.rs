@@ -61,6 +61,17 @@ pub(super) const UPDATES_STOPPED: ReasonKind =
         .alerts()
         .local();
 
+pub(super) const SYSTEM_UPDATES_STOPPED: ReasonKind =
+    warning("system_updates_stopped", "This board gets no security updates from Debian")
+        .when("on a card, Debian's daily update has failed for three days, or has no newer lists")
+        .advice(
+            "It tries again each day. Check that your router lets it reach debian.org. If this \
+             lasts, restore a backup on a new card.",
+        )
+        .event(Update)
+        .alerts()
+        .local();
+
 pub(super) const CLOCK_DIFFERS: ReasonKind =
     task("clock_differs", "The clock of this board differs from the others'")
         .when("no server has set the clock, and it is more than 2 s from those of the peers")

@@ -18,9 +18,11 @@ use rustix::fs::{Access, access};
 use crate::base::check::{Finding, Level, MIB, check_disk_space, sensors};
 use crate::base::failure::Failure;
 use crate::documents::StatusDocument;
+use crate::services::update::settings::how_to_trust_publishers;
 use crate::settings::Settings;
 use crate::shell::disk::key_file::{self, KeyError};
 use crate::shell::disk::ledger::LedgerFile;
+use crate::shell::disk::publishers::{Publishers, PublishersState};
 use crate::shell::disk::sign_state_file::{SignStateError, SignStateFile};
 use crate::shell::disk::{file_permissions, mount};
 use crate::shell::host::clock::SystemClock;
@@ -58,6 +60,7 @@ pub(crate) fn check(config: &Settings, status: &Result<StatusDocument, Failure>)
     }
     findings.extend(sensors::check(Path::new(SYSFS_PATH)));
     findings.extend(check_os_support());
+    findings.extend(check_publishers());
     findings
 }
 
@@ -265,6 +268,21 @@ fn check_ledger(path: Option<&Path>, round_ms: u64) -> Finding {
                 false => Finding::warning("ledger", message, action),
             }
         }
+    }
+}
+
+/// A program that is not from a package is updated by whoever has installed it.
+fn check_publishers() -> Option<Finding> {
+    let nobody = "this package names no publishers, so the node never updates itself";
+    match Publishers::of_this_machine().state {
+        PublishersState::Unnamed => {
+            Some(Finding::warning("updates", nobody, how_to_trust_publishers()))
+        }
+        PublishersState::Offered => {
+            let finding = Finding::note("updates", "the node does not update itself");
+            Some(finding.with_action(how_to_trust_publishers()))
+        }
+        PublishersState::Trusted | PublishersState::NoPackage => None,
     }
 }
 
