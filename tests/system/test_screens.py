@@ -22,7 +22,7 @@ token list; sign-state show; halt show; db stat; network show; network check; ne
 reconnect --config devnet/node-1; kv list; members nobody; help --all; watch --help; rewards --help
 """
 # The other commands write, run until Ctrl-C, read the user's own files, or print a file for another program.
-NOT_READING = """devnet invite join setup init run page watch replay write stamp verify gateway follow archive first-boot
+NOT_READING = """devnet invite join setup init run page replay write stamp verify gateway follow archive first-boot
 sim pow-ledger man completions"""
 # After a label at most, it is one word, or a command.
 VALUE_TO_COPY = re.compile(r"(\w+( \w+)? +| *)(\S+|`?hypernode .*)")

@@ -22,10 +22,10 @@ pub(crate) fn recognise(text: &str) -> Option<(&'static str, String)> {
         && ["\"privkey\"", "\"pubkey\""].iter().all(|it| text.contains(it));
     if is_wallet {
         let action = format!("keep it secret; this node makes a key of its own, and {GUIDE}");
-        return Some(("is the poswallet.json of the Python Hypernode", action));
+        return Some(("holds the key of a Python Hypernode", action));
     }
-    let action = format!("this node needs none of its settings; {GUIDE}");
-    text.lines().any(is_setting).then_some(("is the config.txt of the Python Hypernode", action))
+    let action = format!("this node needs none of them; {GUIDE}");
+    text.lines().any(is_setting).then_some(("holds the settings of a Python Hypernode", action))
 }
 
 /// Turns the failure to read `text` into one that says what it is, if it is one of those files.
@@ -43,9 +43,9 @@ mod tests {
     #[test]
     fn both_files_are_recognised_and_ours_are_not() {
         let what = |text| recognise(text).map(|it| it.0);
-        assert!(what("# mine\r\nPOW_LEDGER_DB=../ledger.db\r\n").unwrap().contains("config.txt"));
+        assert!(what("# mine\r\nPOW_LEDGER_DB=../ledger.db\r\n").unwrap().contains("settings"));
         let wallet = r#" {"address": "B1", "privkey": "AA==", "pubkey": "AA=="}"#;
-        assert!(what(wallet).unwrap().contains("poswallet.json"));
+        assert!(what(wallet).unwrap().contains("key"));
         assert_eq!(what("# POW_LEDGER_DB=old.db\nledger = \"new.db\""), None);
     }
 }

@@ -214,6 +214,9 @@ impl Join {
             print_stderr("the name is not used: a public network knows its members by address");
         }
         let node = NewNode::prepare_to_join(self.options(), network.id())?;
+        if !self.no_start {
+            node.check_port(network)?;
+        }
         let outcome = node.join_public(network, self.peer.clone())?;
         let updated = matches!(outcome, NodeOutcome::JoinedPublic { updated: true, .. });
         if updated && (self.no_start || !systemd::restart_service(&node.config)) {

@@ -1,6 +1,8 @@
 //! The ways into an existing network: an invitation, the file of a public network, a cold key, and
 //! a backup. Each may be repeated for a node that is complete.
 
+use std::io::ErrorKind;
+
 use hypernode_core::types::cold_key::ColdAnswer;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::host_port::{HostPort, PEERS_MAX};
@@ -20,6 +22,7 @@ use crate::base::input::{file, network_file, secret};
 use crate::base::text::output::{escape_path, print_stderr};
 use crate::settings::SettingKey;
 use crate::shell::disk::backup_file::Backup;
+use crate::shell::net::tcp;
 
 impl NewNode {
     /// Makes key and directories. Fails if the node exists, and belongs to another network.
@@ -81,6 +84,20 @@ impl NewNode {
         let standing = self.standing(network, None, self.is_founder(network));
         let address = network.address_of(&self.public_key);
         Ok(NodeOutcome::JoinedPublic { standing, address, updated })
+    }
+
+    /// Fails if a new node could not start because its port is taken, as by a Python Hypernode. Once
+    /// the configuration is written, `--listen` no longer helps.
+    pub(crate) fn check_port(&self, network: &Network) -> Result<(), Failure> {
+        let at = self.options.listen.unwrap_or_else(|| default_listen(network, &self.public_key));
+        if self.config_existed || !tcp::bind(at).is_err_and(|it| it.kind() == ErrorKind::AddrInUse)
+        {
+            return Ok(());
+        }
+        let message = format!("another program has port {}, perhaps another node", at.port);
+        let other = at.port.checked_add(2).unwrap_or(PORT);
+        Err(Failure::new(Exit::Failed, "listen", message)
+            .action(format!("to run beside it, add a free port: --listen {other}")))
     }
 
     /// Has the members vote the node into the place of the cold key's owner.
