@@ -1,7 +1,26 @@
 //! The core of hypernode: all that a node decides, as a deterministic value in memory.
 //!
 //! It does no IO and reads no clock. It has no randomness, thread, environment, hash order or float
-//! either: `clippy.toml` and `tests/it/tidy.rs` hold that. Read in this order:
+//! either: `clippy.toml` and `tests/it/tidy.rs` hold that.
+//!
+//! This checks a proof that a record was sealed, without a node:
+//!
+//! ```no_run
+//! use hypernode_core::rules::proof::Proof;
+//! use hypernode_core::types::key::Verifier;
+//! use hypernode_core::types::network::Network;
+//!
+//! # fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let network = Network::parse(&std::fs::read_to_string("network.toml")?)?;
+//! let proof = Proof::parse(&std::fs::read_to_string("contract.pdf.proof")?)?;
+//! let proven = proof.check(&network, &Verifier::default())?;
+//! println!("{} wrote it before seal {}", proven.writer, proven.seal.index);
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! To drive a node yourself, start at [`node::Node`] and `examples/one_node.rs`. To learn how it
+//! works, read the modules in the order of this file.
 
 #![warn(unreachable_pub)]
 #![deny(clippy::float_arithmetic)]

@@ -5,6 +5,7 @@
 //!
 //! May import: `types`, `rules`, `contract`, `registry`, `membership`, `homes`.
 
+pub mod ages;
 pub(crate) mod connections;
 pub(crate) mod disk_space;
 pub mod facts;
@@ -12,7 +13,7 @@ pub mod health;
 pub mod holder;
 pub(crate) mod joining;
 pub mod judge;
-pub mod progress;
+pub(crate) mod progress;
 pub mod reasons;
 mod restoring;
 pub mod signing;

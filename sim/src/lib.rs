@@ -5,6 +5,14 @@
 //! determines a plan of faults. After two thirds of the rounds the faults end, and the network must
 //! recover. `checks`, `final_checks` and `alarms` say what must hold.
 //!
+//! ```no_run
+//! use hypernode_sim::{Options, run};
+//!
+//! let report = run(&Options { seed: "any text".to_owned(), nodes: 4, ..Options::default() });
+//! assert!(report.violations.is_empty(), "replay it with {}", report.options.command());
+//! println!("{} blocks and {} seals", report.blocks, report.seals);
+//! ```
+//!
 //! The default feature `scenarios` adds the module `scenario`, which only tests and benchmarks use.
 
 #![warn(unreachable_pub)]

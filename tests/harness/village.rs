@@ -16,16 +16,16 @@ use super::mesh::{Mesh, NAMES};
 use super::process::program;
 use super::process::{free_endpoint, hypernode, json, text, wait_for};
 
-pub struct Village {
+pub struct RunningFriends {
     pub folder: Folder,
     processes: BTreeMap<String, Child>,
 }
 
-impl Village {
+impl RunningFriends {
     /// Makes the files of these founders, each with a network file of its own. Rounds take three
     /// seconds.
-    pub fn new(names: &[&str]) -> Village {
-        let village = Village { folder: Folder::new(), processes: BTreeMap::new() };
+    pub fn new(names: &[&str]) -> RunningFriends {
+        let village = RunningFriends { folder: Folder::new(), processes: BTreeMap::new() };
         let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
         let mut network = format!(
             "name = \"lab\"\norigin = {now}\nslot_seconds = 1\nslots = 2\nseal_slots = 1\nsource = \"members\"\n[constants]\nclock = \"local\"\n"
@@ -48,33 +48,33 @@ impl Village {
     }
 
     /// Creates and starts these founders, and waits until they are healthy.
-    pub fn running(names: &[&str]) -> Village {
-        let mut village = Village::new(names);
+    pub fn running(names: &[&str]) -> RunningFriends {
+        let mut village = RunningFriends::new(names);
         names.iter().for_each(|name| village.start(name));
         names.iter().for_each(|name| village.wait_until_healthy(name));
         village
     }
 
     /// Starts founders that have already gone over to the rules of a profile, in virtual time.
-    fn upgraded(names: &[&str], profile: Profile) -> Village {
+    fn upgraded(names: &[&str], profile: Profile) -> RunningFriends {
         const ROUNDS: u64 = 20;
         assert!(NAMES.starts_with(names), "a mesh has these names: {NAMES:?}");
         let mut mesh = Mesh::with_profile(names.len(), 1, 2, ROUNDS, Some(profile));
         mesh.pass(ROUNDS);
-        let mut village = Village { folder: mesh.into_folder(), processes: BTreeMap::new() };
+        let mut village = RunningFriends { folder: mesh.into_folder(), processes: BTreeMap::new() };
         names.iter().for_each(|name| village.start(name));
         names.iter().for_each(|name| village.wait_until_healthy(name));
         village
     }
 
     /// Starts a network for friends. Its next beat is half an hour away.
-    pub fn of_friends(names: &[&str]) -> Village {
-        Village::upgraded(names, Profile::Friends)
+    pub fn of_friends(names: &[&str]) -> RunningFriends {
+        RunningFriends::upgraded(names, Profile::Friends)
     }
 
     /// Starts anna's node alone, after the switch, so that it writes through its journal.
-    pub fn with_journal() -> Village {
-        let village = Village::upgraded(&["anna"], Profile::Programs);
+    pub fn with_journal() -> RunningFriends {
+        let village = RunningFriends::upgraded(&["anna"], Profile::Programs);
         text(&village.on("anna", &["write", "--wait", "first"]));
         assert!(Path::new(&village.path("anna/data/chain/journal")).exists());
         village
@@ -181,7 +181,7 @@ impl Village {
     }
 }
 
-impl Drop for Village {
+impl Drop for RunningFriends {
     fn drop(&mut self) {
         for process in self.processes.values_mut() {
             let _ = process.kill();

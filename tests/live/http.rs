@@ -11,7 +11,7 @@ use std::process::Command;
 use serde_json::Value;
 
 use crate::harness::process::{PATIENCE, free_endpoint, text, wait_for};
-use crate::harness::village::Village;
+use crate::harness::village::RunningFriends;
 
 /// Every route that reads, and whether it is open to all.
 const READS: [(&str, bool); 31] = [
@@ -59,7 +59,7 @@ const WRITES: [&str; 7] = [
 ];
 
 struct Port {
-    net: Village,
+    net: RunningFriends,
     at: String,
     /// The header with a token that may write.
     writer: String,
@@ -67,7 +67,7 @@ struct Port {
 
 impl Port {
     fn start() -> Port {
-        let (mut net, at) = (Village::new(&["anna"]), free_endpoint());
+        let (mut net, at) = (RunningFriends::new(&["anna"]), free_endpoint());
         net.configure("anna", &format!("http = \"{at}\"\nhttp_names = [\"node.example.org\"]"));
         // A stopped node's tokens are in its file.
         let writer = bearer(&net, &["writer", "--write"]);
@@ -113,7 +113,7 @@ impl Port {
     }
 }
 
-fn bearer(net: &Village, words: &[&str]) -> String {
+fn bearer(net: &RunningFriends, words: &[&str]) -> String {
     let said = text(&net.on("anna", &[&["token", "new"], words].concat()));
     format!("Authorization: Bearer {}\r\n", said.lines().last().unwrap())
 }
@@ -302,8 +302,8 @@ fn follower_is_not_sent_beyond_an_unsealed_block(port: &Port) {
 
 #[test]
 fn history_of_the_present_hour_outlives_a_restart() {
-    let mut net = Village::running(&["anna"]);
-    let seconds = |net: &Village| -> u64 {
+    let mut net = RunningFriends::running(&["anna"]);
+    let seconds = |net: &RunningFriends| -> u64 {
         let history = net.ask("anna", &["status", "--history"]);
         history["hours"]
             .as_array()

@@ -3,11 +3,11 @@
 use std::fs;
 
 use crate::harness::process::{text, wait_for};
-use crate::harness::village::Village;
+use crate::harness::village::RunningFriends;
 
 #[test]
 fn export_and_check_see_the_newest_write() {
-    let mut net = Village::with_journal();
+    let mut net = RunningFriends::with_journal();
     let height = net.ask("anna", &["write", "--wait", "newest"])["height"].as_u64().unwrap();
     text(&net.on("anna", &["db", "export", &net.path("export")]));
     net.kill("anna");
@@ -24,7 +24,7 @@ fn export_and_check_see_the_newest_write() {
 
 #[test]
 fn lone_node_reports_a_damaged_journal_and_keeps_its_writes_and_its_vote() {
-    let mut net = Village::with_journal();
+    let mut net = RunningFriends::with_journal();
     let path = net.path("anna/data/chain/journal");
     let mut count = 0;
     // If the database has just taken the journal in, the changed byte is in no entry that counts.

@@ -8,9 +8,9 @@ use serde_json::json;
 use crate::harness::cli::stderr;
 use crate::harness::folder::Folder;
 use crate::harness::process::{hypernode, text, wait_for};
-use crate::harness::village::Village;
+use crate::harness::village::RunningFriends;
 
-fn outcomes(net: &Village, name: &str, round: &str) -> Vec<String> {
+fn outcomes(net: &RunningFriends, name: &str, round: &str) -> Vec<String> {
     let round = net.ask(name, &["round", round]);
     let slots = ["slots", "seal_slots"].into_iter().flat_map(|key| round[key].as_array().unwrap());
     slots.map(|slot| slot["outcome"].as_str().unwrap().to_owned()).collect()
@@ -18,7 +18,7 @@ fn outcomes(net: &Village, name: &str, round: &str) -> Vec<String> {
 
 #[test]
 fn slot_with_nothing_to_do_is_idle_and_unknown_to_a_node_that_did_not_see_it() {
-    let mut net = Village::of_friends(&["anna"]);
+    let mut net = RunningFriends::of_friends(&["anna"]);
     let idle = net.wait_for_idle_round("anna");
     assert_eq!(outcomes(&net, "anna", &idle), ["idle"; 3]);
     let round = text(&net.on("anna", &["round", &idle]));
@@ -54,7 +54,7 @@ fn slot_with_nothing_to_do_is_idle_and_unknown_to_a_node_that_did_not_see_it() {
 
 #[test]
 fn records_of_programs_are_shown_only_when_asked_for() {
-    let net = Village::of_friends(&["anna"]);
+    let net = RunningFriends::of_friends(&["anna"]);
     text(&net.on("anna", &["write", "--wait", "rain again"]));
     text(&net.on("anna", &["key", "cold", &net.path("cold.toml")]));
     wait_for("the store", || net.ask("anna", &["kv", "put", "door", "open"])["revision"].as_u64());

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::harness::devnet::Devnet;
 use crate::harness::process::{hypernode, json, post, text, wait_for};
-use crate::harness::village::Village;
+use crate::harness::village::RunningFriends;
 
 #[test]
 fn list_is_written_whole_and_once_or_not_at_all() {
@@ -49,7 +49,7 @@ fn list_is_written_whole_and_once_or_not_at_all() {
 
 #[test]
 fn newest_records_are_shown_as_they_were_typed() {
-    let net = Village::running(&["anna"]);
+    let net = RunningFriends::running(&["anna"]);
     let from_input = |bytes: &[u8]| {
         let mut command = net.command("anna", &["write", "--json"]);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
@@ -85,7 +85,7 @@ fn newest_records_are_shown_as_they_were_typed() {
 
 #[test]
 fn stamp_writes_over_nothing_but_the_proof_that_it_renews() {
-    let net = Village::running(&["anna"]);
+    let net = RunningFriends::running(&["anna"]);
     let read = |name: &str| fs::read_to_string(net.path(name)).unwrap();
     for name in ["contract.txt", "contract.txt.new", "other"] {
         fs::write(net.path(name), name).unwrap();
@@ -119,7 +119,7 @@ fn stamp_writes_over_nothing_but_the_proof_that_it_renews() {
 
 #[test]
 fn idempotency_key_stands_for_one_record() {
-    let net = Village::running(&["anna"]);
+    let net = RunningFriends::running(&["anna"]);
     let first = net.ask("anna", &["write", "--wait", "first"]);
     assert_eq!((&first["number"], &first["sealed"]), (&1.into(), &true.into()), "{first}");
     let socket = PathBuf::from(net.path("anna/api.sock"));

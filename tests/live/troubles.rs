@@ -11,13 +11,13 @@ use std::fs;
 use serde_json::Value;
 
 use crate::harness::process::{free_endpoint, wait_for};
-use crate::harness::village::Village;
+use crate::harness::village::RunningFriends;
 
-fn reasons(net: &Village) -> Vec<Value> {
+fn reasons(net: &RunningFriends) -> Vec<Value> {
     net.ask("anna", &["status"])["reasons"].as_array().cloned().unwrap_or_default()
 }
 
-fn wait_for_phase(net: &Village, topic: &str, phase: &str) {
+fn wait_for_phase(net: &RunningFriends, topic: &str, phase: &str) {
     wait_for(phase, || {
         let status = net.ask("anna", &["status"]);
         let is_there = |it: &Value| it["topic"] == topic && it["phase"] == phase;
@@ -38,7 +38,7 @@ fn post(at: &str, path: &str, headers: &str, body: &Value) -> String {
 
 #[test]
 fn store_that_cannot_start_makes_the_node_degraded_until_it_runs() {
-    let mut net = Village::of_friends(&["anna"]);
+    let mut net = RunningFriends::of_friends(&["anna"]);
     net.stop("anna");
     let taken = std::net::TcpListener::bind(free_endpoint()).unwrap();
     net.configure("anna", &format!("etcd = \"{}\"", taken.local_addr().unwrap()));
@@ -52,7 +52,7 @@ fn store_that_cannot_start_makes_the_node_degraded_until_it_runs() {
 
 #[test]
 fn killed_program_and_failed_push_are_warnings_and_a_stopped_program_is_none() {
-    let mut net = Village::of_friends(&["anna"]);
+    let mut net = RunningFriends::of_friends(&["anna"]);
     for space in ["killed", "stopped"] {
         net.spawn(space, "anna", &["kv", "serve", "--space", space, "--listen", "off"]);
         wait_for_phase(&net, &format!("kv1:{space}"), "running");
@@ -77,7 +77,8 @@ fn killed_program_and_failed_push_are_warnings_and_a_stopped_program_is_none() {
 
 #[test]
 fn proxy_needs_a_token_and_no_token_speaks_for_the_member_about_a_state() {
-    let (mut net, http, etcd) = (Village::of_friends(&["anna"]), free_endpoint(), free_endpoint());
+    let (mut net, http, etcd) =
+        (RunningFriends::of_friends(&["anna"]), free_endpoint(), free_endpoint());
     net.stop("anna");
     net.configure("anna", &format!("http = \"{http}\"\netcd = \"{etcd}\""));
     let [data, voter] = [["data", "--write-data"], ["voter", "--write"]].map(|words| {

@@ -31,7 +31,7 @@ def test_fuzzer_must_get_beyond_its_corpus(checkout):
     checkout.run("LAST=10 CODE=1 fuzz/run 1 rows", 1)
 
 
-def test_mutants_begin_at_the_seed_and_a_survivor_fails(checkout):
+def test_mutants_are_drawn_by_the_seed_and_a_survivor_fails(checkout):
     checkout.copy("tests/mutants/run")
     checkout.run("mkdir -p core/src sim/src; echo rule | tee rule sim/src/tests >core/src/tests")
     # Its tests, and the program that it builds, fail if the file `rule` says "broken".
@@ -45,8 +45,12 @@ def test_mutants_begin_at_the_seed_and_a_survivor_fails(checkout):
     for kind in kinds:
         patch = f"{kind}: rule\n--- a/rule\n+++ b/rule\n@@ -1 +1 @@\n-rule\n+broken\n"
         (checkout.root / f"tests/mutants/{kind}.patch").write_text(patch)
-    *lines, summary = checkout.run("TEST_SEED=6 tests/mutants/run --for 100").splitlines()
-    assert [it.split(":")[0] for it in lines] == kinds and "4 found, of 4 tried" in summary
+    orders = []
+    for seed in 6, 6, 7:
+        *lines, summary = checkout.run(f"TEST_SEED={seed} tests/mutants/run --for 100").splitlines()
+        orders.append([it.split(":")[0] for it in lines])
+        assert sorted(orders[-1]) == sorted(kinds) and "4 found, of 4 tried" in summary
+    assert orders[0] == orders[1] != orders[2]
     assert "no mutant was tried" in checkout.run("tests/mutants/run --for 0", 1)
     assert "survives" in checkout.run("sed -i s/broken/fine/ tests/mutants/test.patch; tests/mutants/run test", 1)
     assert "already fails" in checkout.run("echo broken >rule; tests/mutants/run test", 1)

@@ -8,10 +8,10 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::harness::process::{text, wait_for};
-use crate::harness::village::Village;
+use crate::harness::village::RunningFriends;
 
 /// Starts `watch` on a node, with a program that has this text.
-fn watch(net: &mut Village, name: &str, script: &str) {
+fn watch(net: &mut RunningFriends, name: &str, script: &str) {
     let program = format!("{name}-tell");
     fs::write(net.path(&program), format!("#!/bin/sh\n{script}\n")).unwrap();
     fs::set_permissions(net.path(&program), fs::Permissions::from_mode(0o755)).unwrap();
@@ -22,7 +22,7 @@ fn watch(net: &mut Village, name: &str, script: &str) {
     );
 }
 
-fn wait_for_check(net: &Village, name: &str, level: &str, words: &str) {
+fn wait_for_check(net: &RunningFriends, name: &str, level: &str, words: &str) {
     let is_it =
         |it: &Value| it["level"] == level && it["message"].as_str().unwrap().contains(words);
     wait_for(words, || {
@@ -32,7 +32,7 @@ fn wait_for_check(net: &Village, name: &str, level: &str, words: &str) {
 
 #[test]
 fn owners_learn_who_cannot_send_and_get_what_was_muted() {
-    let mut net = Village::new(&["anna", "ben", "cleo"]);
+    let mut net = RunningFriends::new(&["anna", "ben", "cleo"]);
     net.configure("anna", "contact = \"anna@example.org\"");
     net.configure("ben", "contact = \"http://127.0.0.1:9/ben\"");
     ["anna", "ben", "cleo"].iter().for_each(|name| net.start(name));
@@ -60,7 +60,7 @@ fn owners_learn_who_cannot_send_and_get_what_was_muted() {
 
 #[test]
 fn member_sees_the_job_of_another_but_can_neither_ping_nor_remove_it() {
-    let net = Village::running(&["anna", "ben"]);
+    let net = RunningFriends::running(&["anna", "ben"]);
     text(&net.on("anna", &["monitor", "add", "backup", "--job", "1d"]));
     wait_for("the job at ben", || text(&net.on("ben", &["monitor", "list"])).find("backup"));
     assert!(!text(&net.on("ben", &["monitor", "show", "backup"])).contains("/ping/"));

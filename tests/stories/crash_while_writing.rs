@@ -6,10 +6,10 @@ use std::fs;
 use std::path::PathBuf;
 
 use crate::harness::process::{post, text, wait_for};
-use crate::harness::village::Village;
+use crate::harness::village::RunningFriends;
 
 /// Asks anna's node once to write a record. Returns whether it has acknowledged that.
-fn try_write(net: &Village, content: &str) -> bool {
+fn try_write(net: &RunningFriends, content: &str) -> bool {
     let (socket, body) = (net.path("anna/api.sock"), format!(r#"{{"content":"{content}"}}"#));
     let answer =
         hypernode::shell::http::client::post(socket.as_ref(), "/v1/records", None, body.as_bytes());
@@ -20,11 +20,11 @@ fn try_write(net: &Village, content: &str) -> bool {
 fn node_killed_at_any_write_keeps_each_acknowledged_record_once() {
     /// More than a record passes on its way from the outbox to its seal.
     const CRASH_POINTS: u64 = 32;
-    let mut net = Village::with_journal();
+    let mut net = RunningFriends::with_journal();
     let (armed, mut acknowledged, mut count) = (net.path("armed"), Vec::new(), 0);
     net.stop("anna");
     for point in 1..=CRASH_POINTS {
-        let mut write = |net: &Village| {
+        let mut write = |net: &RunningFriends| {
             count += 1;
             let content = format!("text {count}");
             try_write(net, &content).then(|| acknowledged.push(content))
@@ -52,7 +52,7 @@ fn node_killed_at_any_write_keeps_each_acknowledged_record_once() {
 
 #[test]
 fn key_outlives_the_database_and_a_wait_outlives_a_restart() {
-    let mut net = Village::running(&["anna", "ben"]);
+    let mut net = RunningFriends::running(&["anna", "ben"]);
     let socket = PathBuf::from(net.path("anna/api.sock"));
     let pay = |key: &str, text: &str| {
         let body = format!(r#"{{"content":"{text}"}}"#);

@@ -5,16 +5,16 @@ use std::fs;
 use serde_json::Value;
 
 use crate::harness::process::{free_endpoint, hypernode, json, text, wait_for};
-use crate::harness::village::Village;
+use crate::harness::village::RunningFriends;
 
-fn invite(net: &Village) -> String {
+fn invite(net: &RunningFriends) -> String {
     let config = net.ask("anna", &["config", "show"]);
     let listen = config["settings"].as_array().unwrap().iter().find(|it| it["key"] == "listen");
     let address = listen.unwrap()["value"].as_str().unwrap().to_owned();
     net.ask("anna", &["invite", "--address", &address])["invitation"].as_str().unwrap().to_owned()
 }
 
-fn join(net: &Village, name: &str, line: &str) -> Value {
+fn join(net: &RunningFriends, name: &str, line: &str) -> Value {
     let words =
         ["join", line, "--json", "--no-start", "--name", name, "--contact", "a@example.org"];
     let place = ["--dir", &net.path(name), "--listen", &free_endpoint()];
@@ -23,8 +23,8 @@ fn join(net: &Village, name: &str, line: &str) -> Value {
 
 #[test]
 fn survivors_go_on_with_one_command_each() {
-    let mut net = Village::running(&["anna", "ben", "cleo", "dora"]);
-    let gone = |net: &Village, name: &str, who: &[&str]| {
+    let mut net = RunningFriends::running(&["anna", "ben", "cleo", "dora"]);
+    let gone = |net: &RunningFriends, name: &str, who: &[&str]| {
         net.ask(name, &[&["members", "gone"], who].concat())
     };
     assert_eq!(gone(&net, "anna", &["cleo", "dora"])["error"]["code"], "not_gone");
@@ -78,7 +78,7 @@ fn survivors_go_on_with_one_command_each() {
 
 #[test]
 fn revoked_invitations_and_declined_requests_are_over() {
-    let net = Village::running(&["anna", "ben"]);
+    let net = RunningFriends::running(&["anna", "ben"]);
     let join = |name: &str, line: &str| join(&net, name, line);
     let wait_for_requests = |name: &str, count: usize| {
         let requests = || net.ask(name, &["members"])["requests"].as_array().unwrap().len();

@@ -2,11 +2,11 @@
 
 use crate::harness::cli::stderr;
 use crate::harness::process::{text, wait_for};
-use crate::harness::village::Village;
+use crate::harness::village::RunningFriends;
 
 #[test]
 fn read_without_enough_voters_fails_and_writes_nothing() {
-    let mut net = Village::of_friends(&["anna", "ben"]);
+    let mut net = RunningFriends::of_friends(&["anna", "ben"]);
     wait_for("the store", || net.ask("anna", &["kv", "put", "door", "open"])["revision"].as_u64());
     assert_eq!(text(&net.on("anna", &["kv", "get", "door"])), "open");
     net.kill("ben");

@@ -144,7 +144,7 @@ class Gateway:
         post(self.board, self.port, "/v1/kv/records", record)
 
 
-class Village:
+class UpdatingNetwork:
     """Four members that begin with release 0.2.0, each with the store and the EVM, and what they must contain."""
 
     def __init__(self, network):
@@ -232,7 +232,7 @@ class Village:
 
 
 def test_data_of_the_release_goes_through_the_update_and_the_switch(network):
-    village = Village(network)
+    village = UpdatingNetwork(network)
     anna, ben, cleo, dora = village.boards
     waiting, never_updated = Gateway(anna, "waiting", 3001), Gateway(ben, "never-updated", 3002)
     for gateway in (waiting, never_updated):

@@ -7,7 +7,7 @@ use crate::node::Node;
 use crate::report::facts::Facts;
 use crate::report::health::{Health, Reason, Verdict};
 use crate::report::holder::{HolderStatus, Stage};
-use crate::report::{connections, disk_space, joining, judge, progress, signing};
+use crate::report::{ages, connections, disk_space, joining, judge, progress, signing};
 use crate::types::network::Source;
 
 /// The health of a node that has this status.
@@ -22,12 +22,12 @@ pub fn why_unsigned(status: &Status) -> Option<String> {
 
 /// Rounds since the newest seal, not counting idle ones. `None` before the network's origin.
 pub fn seal_age(status: &Status) -> Option<u64> {
-    progress::seal_age(&status.into())
+    ages::seal_age(&status.into())
 }
 
 /// While the network is idle: the milliseconds from the start of this slot to the next beat.
 pub fn idle_ms_until_next_beat(status: &Status) -> Option<u64> {
-    progress::idle_ms_until_next_beat(&status.into())
+    ages::idle_ms_until_next_beat(&status.into())
 }
 
 impl Verdict {

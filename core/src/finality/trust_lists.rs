@@ -126,7 +126,7 @@ impl TrustLists {
     }
 
     /// Stores a list if there is a reason to, and tells all peers if it is the newest now.
-    fn add(&mut self, ctx: &mut EventContext, peers: &Peers, signed: SignedList) {
+    pub(crate) fn add(&mut self, ctx: &mut EventContext, peers: &Peers, signed: SignedList) {
         let digest = signed.digest();
         if !self.has_room() || self.get(&digest).is_some() {
             return;

@@ -4,7 +4,7 @@
 
 use super::Node;
 use super::metering::{Frame, is_public_request};
-use super::trust::OPERATOR;
+use super::trust::{OPERATOR, OperatorsList};
 use crate::blocks::relay::ANNOUNCEMENT_REQUEST;
 use crate::contract::event::step::Input;
 use crate::contract::event::{Acknowledged, Answer, Event, PeerId, Request, RequestId};
@@ -22,7 +22,9 @@ impl Node {
         match input {
             Input::Event(event) => self.route_event(ctx, event),
             Input::Received { peer: OPERATOR, message, .. } => {
-                self.trust.on_frame(ctx, &mut self.replica.peers, OPERATOR, &message)
+                if let Some(list) = OperatorsList::of(&message) {
+                    self.trust.add_list(ctx, &self.replica.peers, list);
+                }
             }
             Input::Received { peer, message, bytes } => {
                 if self.replica.peers.charge_extension_frame(ctx, peer, bytes) {

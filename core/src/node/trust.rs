@@ -22,9 +22,19 @@ use crate::types::network::file::begins_with_todays_rules;
 use crate::types::network::trust_list::{SignedList, TrustList};
 use crate::types::network::{Network, Source};
 
-/// The sender of a frame that the operator hands in. Connections are numbered upwards, so none has
-/// this id.
+/// Marks an input as an [`OperatorsList`], since the released `Input` cannot get a variant for it.
+/// Connections are numbered upwards, so none has this id. It goes no further than the routing.
 pub(super) const OPERATOR: PeerId = PeerId(u64::MAX);
+
+/// A trust list that the operator hands in. No peer is charged or answered for it.
+pub(super) struct OperatorsList(SignedList);
+
+impl OperatorsList {
+    pub(super) fn of(frame: &ExtensionMessage) -> Option<OperatorsList> {
+        let TrustMessage::List(signed) = TrustMessage::from_frame(frame)? else { return None };
+        Some(OperatorsList(*signed))
+    }
+}
 
 /// Owns what the restart keys have signed.
 pub(super) struct Trust {
@@ -89,6 +99,11 @@ impl Trust {
 
     pub(super) fn add_restart(&mut self, ctx: &mut EventContext, peers: &Peers, restart: &Restart) {
         self.restarts.add(ctx, peers, restart);
+    }
+
+    pub(super) fn add_list(&mut self, ctx: &mut EventContext, peers: &Peers, list: OperatorsList) {
+        self.lists.add(ctx, peers, list.0);
+        self.restarts.follow(ctx, peers, &self.lists);
     }
 
     pub(super) fn on_frame(

@@ -1,18 +1,15 @@
 //! Checks that blocks arrive and rounds are sealed.
 
+use super::ages::{SEAL_OVERDUE_ROUNDS, seal_age, tip_age_rounds};
 use super::facts::Facts;
 use super::health::{Health, Reason};
 use super::status::NodeStatus;
 use super::{connections, joining};
 use crate::contract::status::OpenSeal;
 use crate::homes::line::LineState;
-use crate::rules::beats::Beats;
-use crate::types::clock::{DAY_MS, Round, Slot, words};
+use crate::types::clock::{DAY_MS, words};
 use crate::types::name::title;
 
-/// A seal comes at the end of its round, so the newest one is at most one round old. From this age
-/// on, in rounds, a whole round or more should have been sealed and was not.
-pub(super) const SEAL_OVERDUE_ROUNDS: u64 = 3;
 /// Peers may have a different tip for this many slots before we report it. Blocks take time to
 /// spread, and a fork usually ends with the next block.
 const TIPS_DIFFER_SLOTS_MAX: u64 = 2;
@@ -204,45 +201,6 @@ fn describe_missing_voters(open: &OpenSeal, status: &NodeStatus) -> String {
         "keep this node running: seals go on when they are back, or when the network's maintainers restart it",
     );
     format!("not heard: {}{more}; {action}", silent.join(", "))
-}
-
-/// Rounds since the newest seal, not counting idle ones. `None` before the network's origin.
-pub fn seal_age(status: &NodeStatus) -> Option<u64> {
-    let age = status.round.and(status.seal.age_rounds)?;
-    let age = age.saturating_sub(idle_rounds_after(status, status.seal.round));
-    // With a pace a round is sealed after its end (§3), so that seal is not late in the first slot
-    // of the next.
-    let has_pace = status.rules.as_ref().is_some_and(|it| it.pace_ms.is_some());
-    let is_on_its_way = has_pace && age == 2 && status.slot == Some(Slot(0));
-    Some(age - u64::from(is_on_its_way))
-}
-
-/// While the network has nothing to do: the milliseconds from the start of this slot to the next
-/// beat.
-pub fn idle_ms_until_next_beat(status: &NodeStatus) -> Option<u64> {
-    let beats = status.beats.filter(|beats| beats.waiting_since.is_none())?;
-    let (round, slot) = status.round.zip(status.slot)?;
-    let rounds = Beats::every(beats.beat_rounds).from(round).0 - round.0;
-    // A node that is alone, has missed a beat, or lacks blocks does not know what the network does.
-    let is_connected = status.peers.masternodes > 0 || status.peers.to_dial == 0;
-    let is_up_to_date = is_connected && !status.sync.behind && seal_age(status)? <= 1;
-    let passed_ms = u64::from(slot.0) * status.slot_ms;
-    (rounds > 0 && is_up_to_date)
-        .then(|| rounds.saturating_mul(status.round_ms).saturating_sub(passed_ms))
-}
-
-/// Rounds since our newest block, not counting idle ones. `None` before the first block.
-fn tip_age_rounds(status: &NodeStatus) -> Option<u64> {
-    let last = status.tip.round?;
-    Some(status.round?.0.saturating_sub(last.0).saturating_sub(idle_rounds_after(status, last)))
-}
-
-/// How many rounds after `last` needed no block: those until the next beat, or until there was
-/// something to seal.
-fn idle_rounds_after(status: &NodeStatus, last: Round) -> u64 {
-    let Some(beats) = status.beats else { return 0 };
-    let beat = Beats::every(beats.beat_rounds).from(last.next());
-    beats.waiting_since.map_or(beat, |since| since.min(beat)).0.saturating_sub(last.next().0)
 }
 
 /// Reports that too many voters are offline for a seal. An idle network has no late seal that would

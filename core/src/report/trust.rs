@@ -1,7 +1,7 @@
 //! Says when the nodes of a public network do not trust the same keys, and what that network lacks.
 
+use super::ages::{SEAL_OVERDUE_ROUNDS, seal_age};
 use super::facts::{Division, Facts};
-use super::progress::{SEAL_OVERDUE_ROUNDS, seal_age};
 use crate::types::network::trust_list::RestartRisk;
 
 /// What a coin's network lacks if its file has no table `[rules]`.

@@ -101,6 +101,7 @@ impl Evictor {
         index: &RecordIndex,
         own: &PublicKey,
     ) {
+        debug_assert!(self.is_disk_outgrown || self.pass.is_none());
         let now = ctx.now.mono;
         if self.due().is_none_or(|at| now < at) {
             return;

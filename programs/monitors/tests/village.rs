@@ -27,7 +27,7 @@ use hypernode_monitors::probe::Problem;
 use hypernode_monitors::{JobSignal, MonitorRecord};
 
 use judge::News;
-use world::{MINUTE, SECOND, Village, host};
+use world::{MINUTE, MonitoringBoards, SECOND, host};
 
 const ANNA: usize = 0;
 const BEN: usize = 1;
@@ -43,8 +43,8 @@ fn for_seeds(count: u64, mut test: impl FnMut(u64)) {
 }
 
 /// A village in which anna's monitor `cloud` has been probed once a minute for a while.
-fn village_with_cloud(count: usize, seed: u64) -> (Village, Definition) {
-    let mut village = Village::new(count, seed);
+fn village_with_cloud(count: usize, seed: u64) -> (MonitoringBoards, Definition) {
+    let mut village = MonitoringBoards::new(count, seed);
     let cloud = village.port("cloud", 60);
     village.set(ANNA, &cloud);
     village.run_between(MINUTE, 4 * MINUTE);
@@ -56,7 +56,7 @@ fn village_with_cloud(count: usize, seed: u64) -> (Village, Definition) {
 fn measure_outages(count: usize, off: &[usize]) -> [u64; 2] {
     let mut latest = [0; 2];
     for_seeds(6, |seed| {
-        let mut village = Village::new(count, seed);
+        let mut village = MonitoringBoards::new(count, seed);
         village.set(ANNA, &village.port("cloud", if seed % 3 == 0 { 60 } else { 30 }));
         village.run_between(MINUTE, 4 * MINUTE);
         off.iter().for_each(|board| village.power_off(*board));
@@ -235,7 +235,7 @@ fn failure_on_a_dead_line_does_not_confirm_another_homes_bad_route() {
 #[test]
 fn boards_that_were_off_during_a_ping_do_not_call_the_job_late() {
     for_seeds(6, |seed| {
-        let mut village = Village::new(3, seed);
+        let mut village = MonitoringBoards::new(3, seed);
         village.set(ANNA, &village.job("backup", 3_600));
         village.run(MINUTE);
         village.ping(BEN, "backup", JobSignal::Succeeded);
@@ -253,7 +253,7 @@ fn boards_that_were_off_during_a_ping_do_not_call_the_job_late() {
 #[test]
 fn unfinished_job_is_told_although_it_restarts_or_is_changed() {
     for is_changed in [false, true] {
-        let mut village = Village::new(3, 1);
+        let mut village = MonitoringBoards::new(3, 1);
         village.set(ANNA, &village.job("backup", 3_600));
         village.run(MINUTE);
         for turn in 0..9 {
@@ -285,7 +285,7 @@ fn targets_that_fail_together_come_in_one_message() {
 #[test]
 fn target_at_home_is_probed_only_by_its_owner() {
     for_seeds(4, |seed| {
-        let mut village = Village::new(4, seed);
+        let mut village = MonitoringBoards::new(4, seed);
         village.set(ANNA, &Definition { home: true, ..village.port("nas", 60) });
         village.run_between(MINUTE, 2 * MINUTE);
         village.expect_outage_is_told("nas", Problem::Timeout);
@@ -300,7 +300,7 @@ fn target_at_home_is_probed_only_by_its_owner() {
 #[test]
 fn late_job_is_told_once_while_the_pinged_board_is_dead() {
     for_seeds(8, |seed| {
-        let mut village = Village::new(4, seed);
+        let mut village = MonitoringBoards::new(4, seed);
         let every_seconds = if seed % 4 < 2 { 300 } else { 3_600 };
         let pinged = if seed % 2 == 0 { ANNA } else { BEN };
         village.set(ANNA, &village.job("backup", every_seconds));
@@ -322,7 +322,7 @@ fn late_job_is_told_once_while_the_pinged_board_is_dead() {
 #[test]
 fn healthy_monitors_cost_one_request_in_each_interval_and_no_write() {
     for_seeds(3, |seed| {
-        let mut village = Village::new(4, seed);
+        let mut village = MonitoringBoards::new(4, seed);
         let monitors = [("cloud", 30), ("mail", 60), ("shop", 60), ("wiki", 300)];
         for (owner, (name, every_seconds)) in monitors.into_iter().enumerate() {
             village.boards[owner].clock_ahead_ms = village.rng.below(500);
@@ -331,7 +331,7 @@ fn healthy_monitors_cost_one_request_in_each_interval_and_no_write() {
         village.set(ANNA, &village.job("backup", 60));
         village.ping(ANNA, "backup", JobSignal::Succeeded);
         village.run(MINUTE);
-        let writes = |village: &Village| {
+        let writes = |village: &MonitoringBoards| {
             (village.chain.len(), village.boards.iter().map(|it| it.save_count).sum::<usize>())
         };
         let (start, writes_before) = (village.now, writes(&village));
@@ -382,7 +382,7 @@ fn pause_resume_and_removal_work_while_nothing_is_sealed() {
 fn new_monitor_has_results_from_three_homes_within_seconds() {
     let mut latest_ms = 0;
     for_seeds(12, |seed| {
-        let mut village = Village::new(3 + usize::try_from(seed % 3).unwrap(), seed);
+        let mut village = MonitoringBoards::new(3 + usize::try_from(seed % 3).unwrap(), seed);
         // The first monitor wakes idle boards, and the second finds them at work.
         for name in ["cloud", "shop"] {
             let start = village.now;
@@ -402,7 +402,7 @@ fn new_monitor_has_results_from_three_homes_within_seconds() {
 
 #[test]
 fn monitor_whose_record_waited_for_the_network_to_start_gets_its_first_check() {
-    let mut village = Village::new(1, 0);
+    let mut village = MonitoringBoards::new(1, 0);
     let cloud = village.port("cloud", 3_600);
     village.run(10 * SECOND);
     village.set(ANNA, &cloud);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::contract::note::MissReason;
 use hypernode_core::contract::status::{Duties as Report, Duty};
-use hypernode_core::internal::report::progress::{idle_ms_until_next_beat, seal_age};
+use hypernode_core::internal::report::ages::{idle_ms_until_next_beat, seal_age};
 use hypernode_core::internal::report::signing::why_unsigned;
 use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::internal::report::turns::{PastTurn, TurnOutcome};

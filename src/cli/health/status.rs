@@ -8,8 +8,8 @@ use hypernode_core::contract::note::{ClockDistrust, Ruling};
 use hypernode_core::contract::status::{
     ClockStatus, ConflictStatus, EvidenceStatus, PeerCounts, SealStatus, SyncStatus,
 };
+use hypernode_core::internal::report::ages::{idle_ms_until_next_beat, seal_age};
 use hypernode_core::internal::report::health::{Health, Verdict};
-use hypernode_core::internal::report::progress::{idle_ms_until_next_beat, seal_age};
 use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::name::{Name, title};

@@ -388,6 +388,7 @@ mod tests {
     #[test]
     fn source_that_has_never_answered_is_a_problem_after_two_days() {
         let report = |silent_ms| status::UpdaterReport {
+            moved_to: None,
             installed: None,
             running: None,
             no_answer: None,

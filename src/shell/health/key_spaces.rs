@@ -8,9 +8,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
 
-use hypernode_core::internal::report::facts::Facts;
+use hypernode_core::internal::report::ages::is_following;
 use hypernode_core::internal::report::health::{Health, Reason};
-use hypernode_core::internal::report::judge::judge;
+use hypernode_core::internal::report::signing::why_unsigned;
 use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::types::clock::{Monotonic, Now, words};
 use hypernode_core::types::text::plain;
@@ -67,7 +67,7 @@ struct NodeCondition {
     /// The task that runs the node's own store, once that is needed.
     store: Option<TaskReport>,
     /// Whether key spaces can be expected to run. False before rules 2, and while the node itself
-    /// is not healthy.
+    /// cannot write or lacks seals.
     can_run_key_spaces: bool,
 }
 
@@ -103,8 +103,9 @@ impl KeySpaces {
     ) -> Vec<Reason> {
         let can_run_key_spaces = !self.reports.is_empty()
             && engine.node().is_ok_and(|node| {
-                node.sealed_state().has_rules_2()
-                    && judge(&Facts::of_status(NodeStatus::of(node, now))).health == Health::Healthy
+                let status = NodeStatus::of(node, now);
+                let signs = status.masternode && why_unsigned(&status).is_none();
+                node.sealed_state().has_rules_2() && signs && is_following(&status)
             });
         let store = tasks.reports().into_iter().find(|task| task.name == "store");
         let mut reasons = self.check(&NodeCondition { now: now.mono, store, can_run_key_spaces });

@@ -11,7 +11,7 @@ use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{LATER_PARAMETERS_MAX, Network, Parameter, Setting, Source};
 
 /// A network of founders with names, and what it has decided.
-struct Village {
+struct Founders {
     network: Network,
     voters: Vec<Voter>,
     decided: Decided,
@@ -26,8 +26,8 @@ fn name(number: u8) -> Name {
     Name::parse(&format!("m{number}")).expect("short and plain")
 }
 
-impl Village {
-    fn new(founders: u8) -> Village {
+impl Founders {
+    fn new(founders: u8) -> Founders {
         let mut network = Network::main();
         network.source = Source::Members;
         let voter = |number| Voter { public_key: key(number).public(), weight: 1 };
@@ -41,7 +41,7 @@ impl Village {
         let parameters = network.parameters;
         let (voids, later_parameters) = (Vec::new(), Vec::new());
         let decided = Decided { registry, voids, parameters, later_parameters };
-        Village { network, voters, decided, ballots: Ballots::new() }
+        Founders { network, voters, decided, ballots: Ballots::new() }
     }
 
     fn address(&self, number: u8) -> Address {
@@ -96,7 +96,7 @@ impl Village {
 
 #[test]
 fn decision_needs_more_than_two_thirds_of_the_weight() {
-    let mut village = Village::new(3);
+    let mut village = Founders::new(3);
     let admit = village.admit(4, 4);
     village.vote(&[1, 2], 1, &[admit]);
     assert_eq!(village.seal(1), [(1, 1), (2, 2), (3, 3)]);
@@ -107,7 +107,7 @@ fn decision_needs_more_than_two_thirds_of_the_weight() {
 
 #[test]
 fn seal_carries_out_the_decision_that_is_open_for_the_longest_time() {
-    let mut village = Village::new(4);
+    let mut village = Founders::new(4);
     let (older, newer) = (village.admit(6, 6), village.admit(5, 5));
     village.vote(&[4], 1, &[older]);
     village.vote(&[1, 2, 3], 2, &[newer, older]);
@@ -117,7 +117,7 @@ fn seal_carries_out_the_decision_that_is_open_for_the_longest_time() {
 
 #[test]
 fn latest_ballot_replaces_those_before() {
-    let mut village = Village::new(1);
+    let mut village = Founders::new(1);
     let admit = village.admit(2, 2);
     village.vote(&[1], 1, &[admit]);
     village.vote(&[1], 2, &[]);
@@ -126,7 +126,7 @@ fn latest_ballot_replaces_those_before() {
 
 #[test]
 fn new_key_under_a_taken_name_replaces_the_old_key() {
-    let mut village = Village::new(4);
+    let mut village = Founders::new(4);
     let admit = village.admit(9, 4);
     village.vote(&[1, 2, 3], 1, &[admit]);
     assert_eq!(village.seal(1), [(1, 1), (2, 2), (3, 3), (9, 4)]);
@@ -134,7 +134,7 @@ fn new_key_under_a_taken_name_replaces_the_old_key() {
 
 #[test]
 fn votes_for_what_a_decision_excludes_are_void() {
-    let mut village = Village::new(4);
+    let mut village = Founders::new(4);
     let (one, other) = (village.admit(5, 5), village.admit(6, 5));
     village.vote(&[1], 1, &[other]);
     village.vote(&[2, 3, 4], 1, &[one]);
@@ -144,7 +144,7 @@ fn votes_for_what_a_decision_excludes_are_void() {
 
 #[test]
 fn vote_counts_for_a_week() {
-    let mut village = Village::new(3);
+    let mut village = Founders::new(3);
     // The rounds of the main network take an hour.
     let (admit, week) = (village.admit(4, 4), 168);
     village.vote(&[1, 2], 1, &[admit]);
@@ -159,7 +159,7 @@ fn vote_counts_for_a_week() {
 
 #[test]
 fn dropped_voter_has_no_say_and_does_not_count() {
-    let mut village = Village::new(3);
+    let mut village = Founders::new(3);
     let (drop, admit) = (village.drop(3), village.admit(4, 4));
     village.vote(&[1, 2, 3], 1, &[drop]);
     assert_eq!(village.seal(1), [(1, 1), (2, 2)]);
@@ -171,7 +171,7 @@ fn dropped_voter_has_no_say_and_does_not_count() {
 
 #[test]
 fn last_voter_cannot_be_dropped() {
-    let mut village = Village::new(1);
+    let mut village = Founders::new(1);
     let admit = village.admit(2, 2);
     village.vote(&[1], 1, &[admit]);
     assert_eq!(village.seal(1), [(1, 1), (2, 2)]);
@@ -182,7 +182,7 @@ fn last_voter_cannot_be_dropped() {
 
 #[test]
 fn first_to_register_on_a_ledger_does_not_decide_alone() {
-    let mut village = Village::new(3);
+    let mut village = Founders::new(3);
     village.network.source = Source::Ledger;
     let only = village.address(1);
     village.decided.registry.retain(|hn| hn.address == only);
@@ -197,7 +197,7 @@ fn first_to_register_on_a_ledger_does_not_decide_alone() {
 
 #[test]
 fn ballot_is_short_and_does_not_contradict_itself() {
-    let village = Village::new(1);
+    let village = Founders::new(1);
     let admit = |number| village.admit(number, number);
     let members = |ballot: &[Decision]| is_ballot(ballot, Source::Members);
     assert!(members(&[admit(2), admit(3), admit(4), village.drop(5)]));
@@ -223,7 +223,7 @@ fn ballot_is_short_and_does_not_contradict_itself() {
 
 #[test]
 fn voided_masternode_has_no_say_until_that_is_taken_back() {
-    let mut village = Village::new(4);
+    let mut village = Founders::new(4);
     let member = village.address(4);
     let (void, unvoid) = (Decision::Void { member }, Decision::Unvoid { member });
     let set = Decision::Set(Setting { parameter: 0, value: 900 });
@@ -245,7 +245,7 @@ fn voided_masternode_has_no_say_until_that_is_taken_back() {
 
 #[test]
 fn decided_parameter_has_its_new_value_and_votes_for_others_are_void() {
-    let mut village = Village::new(4);
+    let mut village = Founders::new(4);
     let set = |value| Decision::Set(Setting { parameter: 0, value });
     let drop = village.drop(4);
     village.vote(&[1], 1, &[set(800), drop]);
@@ -258,7 +258,7 @@ fn decided_parameter_has_its_new_value_and_votes_for_others_are_void() {
 
 #[test]
 fn value_that_could_stop_the_next_decision_is_not_carried_out() {
-    let mut village = Village::new(1);
+    let mut village = Founders::new(1);
     let set = |parameter: Parameter, value| Setting { parameter: parameter.number(), value };
     // The main network wants four peers on the same tip before somebody forges.
     let settings = [
@@ -279,7 +279,7 @@ fn value_that_could_stop_the_next_decision_is_not_carried_out() {
 
 #[test]
 fn parameter_of_a_later_version_is_taken_in_as_it_is() {
-    let mut village = Village::new(1);
+    let mut village = Founders::new(1);
     let first = u16::try_from(Parameter::ALL.len()).expect("few");
     let numbers = first..first + u16::try_from(LATER_PARAMETERS_MAX).expect("few");
     let all: Vec<Setting> =
@@ -294,7 +294,7 @@ fn parameter_of_a_later_version_is_taken_in_as_it_is() {
 
 #[test]
 fn owners_are_told_to_update_only_when_more_than_a_third_wants_an_unknown_parameter() {
-    let Village { network, voters, .. } = Village::new(6);
+    let Founders { network, voters, .. } = Founders::new(6);
     let mut state = Anchor::genesis(&network).state;
     state.voters = voters;
     let mut vote = |member: u8, parameter: u16| {

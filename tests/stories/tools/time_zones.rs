@@ -1,11 +1,11 @@
 //! Time zones are found in the system's `tzdata`.
 
 use crate::harness::process::text;
-use crate::harness::village::Village;
+use crate::harness::village::RunningFriends;
 
 #[test]
 fn time_zone_is_found_also_by_its_old_name() {
-    let net = Village::running(&["anna"]);
+    let net = RunningFriends::running(&["anna"]);
     let set = |zone| net.on("anna", &["watch", "--time-zone", zone]);
     assert!(text(&set("Europe/Berlin")).contains("Europe/Berlin"));
     // Which name it then has depends on the version of tzdata.

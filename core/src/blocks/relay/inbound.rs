@@ -223,6 +223,7 @@ impl TxFetcher {
         }
         let requests = self.announcing_peers.values().flat_map(|source| &source.requests);
         self.due = requests.filter(|it| !it.is_late).map(|it| it.late_at).min();
+        debug_assert!(self.awaiting_direct_peer.iter().all(|id| self.messages.contains_key(id)));
         let mut to_retry = std::mem::take(&mut self.to_retry);
         to_retry.extend(std::mem::take(&mut self.awaiting_direct_peer));
         self.request_txs(ctx, &to_retry, peers);

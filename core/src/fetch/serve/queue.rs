@@ -255,6 +255,7 @@ impl GroupQueue {
         let work = queue.waiting.pop_front()?;
         queue.frame_bytes -= work.frame_bytes();
         if queue.waiting.is_empty() {
+            debug_assert_eq!(queue.frame_bytes, 0);
             queue.waiting.shrink_to_fit();
             self.busy.remove(&peer);
         }

@@ -42,7 +42,8 @@ pub(in crate::node) struct RegistryTracker {
     ignoring_seals: u32,
     /// Whether a seal has brought another registry than ours, and none has matched ours since.
     is_outvoted: bool,
-    /// What `settle` last saw, and until when it has no work if that stays. `None` after news.
+    /// Lets `settle` skip its work: its inputs at the last call, and the time until which the same
+    /// inputs need none. `None` once a reader or the ledger has said something new.
     settled: Option<(SettleInputs, Monotonic)>,
 }
 

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{AnswerSource, HolderInputs};
 use crate::contract::status::LedgerState;
-use crate::report::progress::{SEAL_OVERDUE_ROUNDS, seal_age};
+use crate::report::ages::{SEAL_OVERDUE_ROUNDS, seal_age};
 use crate::report::signing;
 use crate::rules::beats::Beats;
 use crate::rules::voters;

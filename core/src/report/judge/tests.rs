@@ -5,10 +5,10 @@ use crate::contract::status::{
     EvidenceStatus, HaltStatus, OpenSeal, RulesStatus, Standing, UpdateStatus,
 };
 use crate::fixture;
+use crate::report::ages::seal_age;
 use crate::report::facts::Facts;
 use crate::report::health::Health::{self, Degraded, Halted, Healthy, Starting, Syncing};
 use crate::report::health::Verdict;
-use crate::report::progress::seal_age;
 use crate::report::signing::why_unsigned;
 use crate::report::status::{NodeStatus, STARTUP_GRACE_MS};
 use crate::types::clock::{Round, Slot, Timestamp};

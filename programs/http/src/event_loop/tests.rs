@@ -57,10 +57,12 @@ fn end_is_seen_when_it_comes_in_one_event_with_the_last_bytes() {
 #[test]
 fn timer_that_another_task_moves_wakes_the_one_that_waits() {
     with_each_reactor(async || {
-        let (timer, begun) = (RefCell::new(Timer::after(Duration::from_secs(3600))), now());
-        let expired = poll_fn(|context| timer.borrow_mut().poll(context));
-        zip(expired, async { timer.borrow_mut().set_after(MOMENT) }).await;
-        assert!(now() >= begun + MOMENT);
+        for timer in [Timer::after(Duration::from_secs(3600)), Timer::never()] {
+            let (timer, begun) = (RefCell::new(timer), now());
+            let expired = poll_fn(|context| timer.borrow_mut().poll(context));
+            zip(expired, async { timer.borrow_mut().set_after(MOMENT) }).await;
+            assert!(now() >= begun + MOMENT);
+        }
     });
 }
 

@@ -2,7 +2,7 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
 use hyper::rt::Sleep;
@@ -17,6 +17,8 @@ pub struct Timer {
     at: Option<Instant>,
     /// Chosen at the first wait. From then on, the timer must stay on its thread.
     backend: Option<Backend>,
+    /// The task that waits while the timer has no time, which no reactor knows of.
+    parked: Option<Waker>,
 }
 
 enum Backend {
@@ -30,22 +32,23 @@ pub struct HyperTimer;
 impl Timer {
     /// A timer that expires after this time.
     pub fn after(time: Duration) -> Timer {
-        Timer { at: now().checked_add(time), backend: None }
+        Timer { at: now().checked_add(time), backend: None, parked: None }
     }
 
     /// A timer that expires at this time.
     pub fn at(at: Instant) -> Timer {
-        Timer { at: Some(at), backend: None }
+        Timer { at: Some(at), backend: None, parked: None }
     }
 
     /// A timer that does not expire.
     pub fn never() -> Timer {
-        Timer { at: None, backend: None }
+        Timer { at: None, backend: None, parked: None }
     }
 
     /// Sets the timer anew, also while another task waits for it.
     pub fn set_after(&mut self, time: Duration) {
         let before = std::mem::replace(&mut self.at, now().checked_add(time));
+        self.parked.take().into_iter().for_each(Waker::wake);
         match &mut self.backend {
             Some(Backend::EventLoop(reactor, id)) => {
                 let waker = before.and_then(|at| reactor.remove_timer(at, *id));
@@ -63,7 +66,10 @@ impl Future for Timer {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
-        let Some(at) = self.at else { return Poll::Pending };
+        let Some(at) = self.at else {
+            self.parked = Some(context.waker().clone());
+            return Poll::Pending;
+        };
         if at <= now() {
             return Poll::Ready(());
         }

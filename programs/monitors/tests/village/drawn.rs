@@ -6,7 +6,7 @@ use hypernode_monitors::probe::Problem;
 
 use crate::for_seeds;
 use crate::judge::News;
-use crate::world::{MINUTE, Message, SECOND, Village, host};
+use crate::world::{MINUTE, Message, MonitoringBoards, SECOND, host};
 
 const EPISODES: usize = 5;
 const FAULTY_SECONDS: u64 = 600;
@@ -40,7 +40,7 @@ struct Episode {
 fn drawn_faults_bring_no_false_missing_or_doubled_message() {
     for_seeds(18, |seed| {
         let count = 3 + usize::try_from(seed % 3).unwrap();
-        let mut village = Village::new(count, seed);
+        let mut village = MonitoringBoards::new(count, seed);
         for board in &mut village.boards {
             board.clock_ahead_ms = village.rng.below(500);
         }
@@ -76,7 +76,7 @@ fn drawn_faults_bring_no_false_missing_or_doubled_message() {
 fn drawn_faults_raise_no_alarm_about_a_job_that_reports_to_all_boards() {
     for_seeds(6, |seed| {
         let count = 3 + usize::try_from(seed % 3).unwrap();
-        let mut village = Village::new(count, seed);
+        let mut village = MonitoringBoards::new(count, seed);
         let job = village.job("backup", 120);
         village.set(0, &job);
         village.run(MINUTE);
@@ -97,7 +97,7 @@ fn drawn_faults_raise_no_alarm_about_a_job_that_reports_to_all_boards() {
 }
 
 impl Episode {
-    fn draw(village: &mut Village) -> Episode {
+    fn draw(village: &mut MonitoringBoards) -> Episode {
         let (count, rng) = (village.boards.len(), &mut village.rng);
         let mut kinds = Vec::new();
         for name in TARGETS {
@@ -121,11 +121,11 @@ impl Episode {
         Episode { start: village.now, faults: kinds.into_iter().map(&mut draw_times).collect() }
     }
 
-    fn play(&self, village: &mut Village) {
+    fn play(&self, village: &mut MonitoringBoards) {
         (0..FAULTY_SECONDS + CALM_SECONDS).for_each(|second| self.play_second(village, second));
     }
 
-    fn play_second(&self, village: &mut Village, second: u64) {
+    fn play_second(&self, village: &mut MonitoringBoards, second: u64) {
         for fault in self.faults.iter().filter(|it| it.from == second || it.to == second) {
             match (fault.kind, fault.from == second) {
                 (FaultKind::Power(board), true) => village.power_off(board),
@@ -144,7 +144,12 @@ impl Episode {
         village.run(SECOND);
     }
 
-    fn judge(&self, village: &Village, name: &str, every_seconds: u64) -> Result<(), &'static str> {
+    fn judge(
+        &self,
+        village: &MonitoringBoards,
+        name: &str,
+        every_seconds: u64,
+    ) -> Result<(), &'static str> {
         let told = village.messages.iter().filter_map(|it| Some((it, it.news_about(name)?)));
         let told: Vec<(&Message, News)> = told.collect();
         let is_outage = |it: &&Fault| matches!(it.kind, FaultKind::Target(of, _) if of == name);
@@ -196,13 +201,13 @@ impl Episode {
 }
 
 /// Whether a board has lost its power or line before it could tell the others of its message.
-fn has_sender_died(village: &Village, message: &Message) -> bool {
+fn has_sender_died(village: &MonitoringBoards, message: &Message) -> bool {
     let moment = message.at..message.at + 2 * SECOND;
     village.boards[message.sender].failures.iter().any(|at| moment.contains(at))
 }
 
 /// Whether the sender of a message has died before the sender of a later one could learn of it.
-fn was_lost_with_sender(village: &Village, earlier: &Message, later: &Message) -> bool {
+fn was_lost_with_sender(village: &MonitoringBoards, earlier: &Message, later: &Message) -> bool {
     let between = earlier.at..later.at;
     let has_died = village.boards[earlier.sender].failures.iter().any(|at| between.contains(at));
     has_sender_died(village, earlier) || has_died && earlier.absent.contains(&later.sender)

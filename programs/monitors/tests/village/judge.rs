@@ -3,7 +3,7 @@
 use hypernode_monitors::probe::Problem;
 
 use crate::ANNA;
-use crate::world::{MINUTE, Message, SECOND, Village, host};
+use crate::world::{MINUTE, Message, MonitoringBoards, SECOND, host};
 
 /// What a message says about one monitor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,7 +25,7 @@ impl Message {
     }
 }
 
-impl Village {
+impl MonitoringBoards {
     /// Runs for `limit_ms` and five minutes. Exactly one message must come, within the limit, and
     /// with this news. Returns how long it took.
     #[track_caller]

@@ -11,7 +11,7 @@ use hypernode_monitors::probe::{Outcome, Problem};
 
 use crate::judge::News;
 use crate::liar::{ABOUT, ALERTED, JOB, PINGED, TOLD};
-use crate::world::{MINUTE, SECOND, UP, Village, host, key};
+use crate::world::{MINUTE, MonitoringBoards, SECOND, UP, host, key};
 use crate::{ANNA, for_seeds};
 
 const NAME: &str = "cloud";
@@ -26,7 +26,7 @@ const TELLING_MS: u64 = 6 * MINUTE;
 const REMINDER_MS: u64 = 70 * MINUTE;
 
 struct Story {
-    village: Village,
+    village: MonitoringBoards,
     definition: Definition,
     liar: Option<usize>,
     steps_clocks: bool,
@@ -62,7 +62,7 @@ fn last_message_is_true_and_uptime_is_right() {
 impl Story {
     fn draw(seed: u64) -> Story {
         let count = 1 + usize::try_from(seed % 4).expect("it is small");
-        let mut village = Village::new(count, seed);
+        let mut village = MonitoringBoards::new(count, seed);
         village.tick_ms = BEAT_MS;
         let mut definition = match village.rng.below(4) {
             0 => village.job(NAME, EVERY_SECONDS),

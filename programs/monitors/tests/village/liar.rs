@@ -7,7 +7,7 @@ use hypernode_monitors::definition::{Definition, MonitorId};
 use hypernode_monitors::probe::{Outcome, Problem};
 
 use crate::judge::News;
-use crate::world::{MINUTE, SECOND, UP, Village, host, key};
+use crate::world::{MINUTE, MonitoringBoards, SECOND, UP, host, key};
 use crate::{ANNA, BEN, CLEO, for_seeds, village_with_cloud};
 
 const LIAR: usize = CLEO;
@@ -21,7 +21,7 @@ pub const TOLD: u8 = 4;
 pub const PINGED: u8 = 6;
 
 /// Three boards, so that the liar always probes. It is not one of anna's watchers.
-fn village_with_liar(seed: u64) -> (Village, Definition) {
+fn village_with_liar(seed: u64) -> (MonitoringBoards, Definition) {
     let (mut village, cloud) = village_with_cloud(3, seed);
     village.boards[ANNA].watchers = vec![BEN];
     village.run(2 * SECOND);
@@ -29,7 +29,7 @@ fn village_with_liar(seed: u64) -> (Village, Definition) {
 }
 
 /// For so long, the liar claims each second to have seen `outcome`, and to have told anna.
-fn flood(village: &mut Village, cloud: &Definition, outcome: Outcome, ms: u64) {
+fn flood(village: &mut MonitoringBoards, cloud: &Definition, outcome: Outcome, ms: u64) {
     let about = (ABOUT, MonitorId::new(&key(ANNA), &cloud.name), cloud.since);
     for _ in 0..ms / SECOND {
         let now = village.clock(LIAR);
@@ -44,13 +44,13 @@ fn flood(village: &mut Village, cloud: &Definition, outcome: Outcome, ms: u64) {
     }
 }
 
-fn news(village: &Village) -> Vec<News> {
+fn news(village: &MonitoringBoards) -> Vec<News> {
     let honest = village.messages.iter().filter(|it| it.sender != LIAR);
     honest.filter_map(|it| it.news_about("cloud")).collect()
 }
 
 /// Adds as many monitors as the liar may have, all of the host that anna watches.
-fn aim_monitors_at_cloud(village: &mut Village, cloud: &Definition) {
+fn aim_monitors_at_cloud(village: &mut MonitoringBoards, cloud: &Definition) {
     for number in 0..50 {
         let definition = village.port(&format!("copy{number}"), 30);
         village.set(LIAR, &Definition { check: cloud.check.clone(), ..definition });
@@ -116,7 +116,7 @@ fn many_monitors_of_one_host_neither_exceed_its_rate_nor_suppress_an_alarm() {
 #[test]
 fn monitors_that_come_and_go_do_not_renew_a_hosts_allowance() {
     for_seeds(1, |seed| {
-        let mut village = Village::new(3, seed);
+        let mut village = MonitoringBoards::new(3, seed);
         let (start, cloud) = (village.now, village.port("cloud", 30));
         for _ in 0..5 {
             aim_monitors_at_cloud(&mut village, &cloud);

@@ -7,10 +7,10 @@ use hypernode_monitors::document::MonitorState;
 use hypernode_monitors::probe::Problem;
 
 use crate::judge::News;
-use crate::world::{MINUTE, SECOND, Village, berlin, host};
+use crate::world::{MINUTE, MonitoringBoards, SECOND, berlin, host};
 use crate::{ANNA, for_seeds, village_with_cloud};
 
-fn fail_for(village: &mut Village, ms: u64) {
+fn fail_for(village: &mut MonitoringBoards, ms: u64) {
     village.dead_hosts.insert(host("cloud"), Problem::Refused);
     village.run(ms);
     village.dead_hosts.clear();
@@ -25,8 +25,8 @@ fn time(text: &str) -> u64 {
 }
 
 /// One board in Berlin at this time.
-fn board_at(text: &str) -> Village {
-    let mut village = Village::new(1, 0);
+fn board_at(text: &str) -> MonitoringBoards {
+    let mut village = MonitoringBoards::new(1, 0);
     (village.now, village.zone) = (time(text), berlin());
     village
 }
@@ -157,7 +157,7 @@ fn job_gets_a_new_period_after_maintenance() {
 fn clock_that_was_wrong_neither_hastens_nor_delays_the_alarm_of_a_job() {
     for (ahead_ms, behind_ms) in [(400 * DAY_MS, 0), (0, 400 * DAY_MS)] {
         for reports_meanwhile in [false, true] {
-            let mut village = Village::new(1, 0);
+            let mut village = MonitoringBoards::new(1, 0);
             village.set(ANNA, &village.job("backup", 3_600));
             village.ping(ANNA, "backup", JobSignal::Succeeded);
             let board = &mut village.boards[ANNA];

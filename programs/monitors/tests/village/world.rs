@@ -27,7 +27,7 @@ const SEAL_INTERVAL_MS: u64 = 10 * SECOND;
 pub const UP: Outcome = Outcome::Up { time_ms: 40, certificate_ends: None };
 
 /// A network of boards in virtual time.
-pub struct Village {
+pub struct MonitoringBoards {
     pub now: u64,
     pub rng: Rng,
     pub boards: Vec<Board>,
@@ -124,15 +124,15 @@ impl Board {
     }
 }
 
-impl Village {
+impl MonitoringBoards {
     /// Boards that have run for a while without monitors. The next three watch each one.
-    pub fn new(count: usize, seed: u64) -> Village {
+    pub fn new(count: usize, seed: u64) -> MonitoringBoards {
         let mut rng = Rng::from_text(&format!("village {seed}"));
         let board = |index: usize| Board {
             watchers: (1..count.min(4)).map(|it| (index + it) % count).collect(),
             ..Board::default()
         };
-        let mut village = Village {
+        let mut village = MonitoringBoards {
             now: 20_000 * DAY_MS + rng.below(10 * MINUTE),
             network: Network::new(count, rng.fork("network")),
             rng,

@@ -3,9 +3,9 @@
 //! The answers to the daily questions always have their place. Problems and advice share the rows
 //! that are left, the most urgent first, and the last line counts those that found no room.
 
+use hypernode_core::internal::report::ages::seal_age;
 use hypernode_core::internal::report::health::Health;
 use hypernode_core::internal::report::holder::Stage;
-use hypernode_core::internal::report::progress::seal_age;
 use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::text::plain;

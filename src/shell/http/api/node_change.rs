@@ -7,10 +7,10 @@
 use std::time::Duration;
 
 use hypernode_core::contract::event::Request;
+use hypernode_core::contract::status::Standing;
 use hypernode_core::contract::tables;
 use hypernode_core::internal::Acknowledged;
-use hypernode_core::internal::report::facts::Facts;
-use hypernode_core::internal::report::judge::judge;
+use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::internal::trust::is_left_behind;
 use hypernode_core::node::Node;
 use hypernode_core::types::decision::Decision;
@@ -108,7 +108,7 @@ pub(super) async fn begin(request: &ApiRequest<'_>) -> ApiResult {
             (ChangeState::Working, gone)
         }
         NodeAction::SignAgain => {
-            if !has_reason(request, &["sign_state"])? {
+            if !doubts_sign_state(&status(request)?) {
                 let message = "this node has no doubt about what it has signed";
                 return Err(ApiError::unprocessable("not_needed", message, "leave it running"));
             }
@@ -183,10 +183,17 @@ async fn check_owner(request: &ApiRequest<'_>, password: &str) -> Result<(), Api
     Ok(())
 }
 
-fn has_reason(request: &ApiRequest<'_>, codes: &[&str]) -> Result<bool, ApiError> {
-    // With all facts, a restore or the owner's wish to leave would hide these reasons.
-    let verdict = judge(&Facts::of_status(request.engine().node_status(request.now())?));
-    Ok(verdict.reasons.iter().any(|reason| codes.iter().any(|code| reason.code == *code)))
+fn status(request: &ApiRequest<'_>) -> Result<NodeStatus, ApiError> {
+    Ok(request.engine().node_status(request.now())?)
+}
+
+/// Whether the node is a member that signs nothing until its owner has acted.
+fn doubts_sign_state(status: &NodeStatus) -> bool {
+    status.masternode && !status.sign_state.proven && status.sign_state.reason.is_some()
+}
+
+fn is_blocked(status: &NodeStatus) -> bool {
+    status.halt.is_some() || doubts_sign_state(status)
 }
 
 /// Refuses an invitation that leads to where this node is already, since it would only lose its
@@ -201,9 +208,11 @@ fn check_target(request: &ApiRequest<'_>, wish: &Value) -> Result<Value, ApiErro
     };
     // If the others have gone on without us, we count ourselves a member but lack their seal.
     let held = engine.read(|db| tables::seal(db, seal.index))?;
+    let status = status(request)?;
     let is_in = held.is_some_and(|it| it.checkpoint().seal() == seal)
         && node.sealed_state().registered(&node.address()).is_some()
-        && !has_reason(request, &["halted", "sign_state", "dropped"])?;
+        && !is_blocked(&status)
+        && status.standing != Some(Standing::Former);
     if is_in || voucher.may_be_of(&node.public_key()) {
         let message = "this invitation is for the network that this board is in already";
         let action = "paste it into the page of the board that is to join";
@@ -213,7 +222,7 @@ fn check_target(request: &ApiRequest<'_>, wish: &Value) -> Result<Value, ApiErro
 }
 
 async fn check_recovery(request: &ApiRequest<'_>, gone: &[String]) -> Result<(), ApiError> {
-    if has_reason(request, &["sign_state", "halted"])? {
+    if is_blocked(&status(request)?) {
         let message = "this board signs nothing at present, so it cannot go on by itself";
         return Err(ApiError::unprocessable("not_signing", message, "see `hypernode status`"));
     }
