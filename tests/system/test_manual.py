@@ -272,8 +272,11 @@ def from_python(page, computers):
 
     old.type(page.take("hypernode join"), ("LINE", line))
     old.wait_for("Not registered", "hypernode status || true")
-    shown = old.type(page.take("registry register"), ("POW-ADDRESS", owner))
-    assert "would be accepted" in shown and "refused" not in old.sh("hypernode status || true").lower()
+    register = page.take("registry register")
+    # The old dates make the ledger stale until a new block has come.
+    wait("a fresh ledger", 60, lambda: "would be accepted" in old.type(register, ("POW-ADDRESS", owner)))
+    shown = old.type(register, ("POW-ADDRESS", owner))
+    assert "refused" not in old.sh("hypernode status || true").lower()
     sent = json.loads(run(BISMUTH_PYTHON, "-c", DECODE_LINK, re.search(r"bis://\S+", shown)[0]))
     data = re.search(r"data +(\S+)", shown)[1]
     assert sent == {"recipient": owner, "amount": "0", "operation": "hypernode:register", "openfield": data}

@@ -24,8 +24,8 @@ reconnect --config devnet/node-1; kv list; members nobody; help --all; watch --h
 # The other commands write, run until Ctrl-C, read the user's own files, or print a file for another program.
 NOT_READING = """devnet invite join setup init run page replay write stamp verify gateway follow archive first-boot
 sim pow-ledger man completions"""
-# After a label at most, it is one word, or a command.
-VALUE_TO_COPY = re.compile(r"(\w+( \w+)? +| *)(\S+|`?hypernode .*)")
+# After a label at most, it is one word, or a command. The content of a record is never changed either.
+VALUE_TO_COPY = re.compile(r"(\w+( \w+)? +| *)(\S+|`?hypernode .*)|.{1,50}  payout  \{\S+\}")
 IP_ADDRESS = re.compile(r"\d+\.\d+\.\d+\.\d+")
 
 
@@ -54,11 +54,13 @@ def check_widths(holder):
     commands.append(f"tx {holder.asks('block 4')['messages'][0]['id'][:8]}")
     known = re.findall(r"^.{13}([a-z-]+)  ", run(holder.network.program, "help", "--all"), re.MULTILINE)
     assert set(known) - {it.split()[0] for it in commands} == set(NOT_READING.split())
+    faults = []
     for command in commands:
         code, screen = holder.sees(command)
-        assert code not in (2, 64, 70) or command == "check", f"{command}:\n{screen}"
         wide = [it for it in screen.splitlines() if len(it) > COLUMNS and not VALUE_TO_COPY.fullmatch(it)]
-        assert not wide, f"{command}:\n{screen}"
+        if wide or (code in (2, 64, 70) and command != "check"):
+            faults.append(f"{command} ends with {code}:\n{screen}")
+    assert not faults, "\n".join(faults)
     for command in "status", "peers":
         assert holder.sees(command)[1].count("\n") < ROWS
 

@@ -39,7 +39,7 @@ class Example:
 
 def shape(line):
     """A line without its addresses, hashes, figures and plurals, and without the mark of the slots that we drew."""
-    line = re.sub(r"\w{8}…|\bt\w{33}\b|\b[0-9a-f]{8}\b|[+-]?\d+(\.\d+)*", "#", line.removesuffix("ours"))
+    line = re.sub(r"\w{8}…|\bt\w{33}\b|\b[0-9a-f]{8}([0-9a-f]{48})?\b|[+-]?\d+(\.\d+)*", "#", line.removesuffix("ours"))
     line = re.sub(r"# (min # s|min|ms|s)\b", "#", " ".join(line.split()))
     return re.sub(r"(# \w+)s\b", r"\1", line)
 
