@@ -3,6 +3,8 @@
 # shellcheck shell=bash disable=SC2034,SC2154 # what is used elsewhere, and $log of the caller
 set -euo pipefail
 
+case ${1:-} in -h | --help) exec sed -n '2,/^[^#]/s/^# \?//p' "$0" ;; esac
+
 repo=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 PATH=$PATH:/usr/sbin:/sbin # chroot is there, and a Debian user has not got it
 cache=${HYPERNODE_TOOLCHAIN:-${XDG_CACHE_HOME:-$HOME/.cache}/hypernode/toolchain}

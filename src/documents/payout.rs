@@ -177,9 +177,10 @@ fn describe(
     };
     text += &match received {
         Some("0") => " This node had no shares in them.".to_owned(),
-        Some(part) => format!(" Your reward address got {part} {unit}."),
+        Some(part) => format!(" Of that, your reward address got {part} {unit}."),
         None => " This node cannot tell your part, so look into your wallet.".to_owned(),
     };
+    let since = since.filter(|it| *it > 0 || received != Some("0"));
     let since = since.map(|it| format_count(it, "share"));
     text.extend(since.map(|it| format!(" Since then, this node has earned {it}.")));
     text

@@ -182,9 +182,12 @@ impl PublicList {
             let mut texts =
                 [&row.address, &row.name].into_iter().chain(&row.owner).chain(&row.reward);
             hash.is_some_and(|it| row.hashes.contains(&it))
+                // Such as the data of its registration.
+                || search.contains(&row.address)
                 || texts.any(|text| {
                     text.contains(search)
                         || text.contains(&lower_case)
+                        || text.get(..search.len()).is_some_and(|it| it.eq_ignore_ascii_case(search))
                         || short.as_ref().is_some_and(|it| it.matches(text))
                 })
         };

@@ -17,7 +17,7 @@ fn parse_pow_address(typed: &str, forms: AddressForms) -> Result<Option<String>,
         }
         Some(_) => return Ok(Some(text)),
         None if forms == AddressForms::Hex => "a PoW address on this network has 56 hex digits",
-        None => "a PoW address has 56 hex digits, or begins with Bis1",
+        None => "a PoW address has 56 hex digits, or is a whole address that begins with Bis1",
     };
     Err(why.to_owned())
 }

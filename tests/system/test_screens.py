@@ -74,6 +74,8 @@ def check_names(holder):
         address = holder.asks("key show", row[1])["own"]["address"]
         for who in row.groups():
             assert holder.asks(f"members {who}")["address"] == holder.asks(f"address {who}")["address"] == address
+    for member, payee in re.findall(r"^(node-\d) .* (\w{8}…)$", holder.sees("rewards")[1], re.MULTILINE) or [("no", "row")]:
+        assert holder.asks(f"address {payee}")["address"] == holder.asks("key show", member)["own"]["address"]
     for command in "round 2", "blocks", "seal", "rewards", "peers":
         screen = holder.sees(command)[1].partition("\n")[2]
         assert "node-" in screen and not re.search(r"\bt\w{7}…", screen), screen
@@ -90,7 +92,7 @@ def check_list(holder, host, owner):
     period = f"rewards --from 0 --to {answer['round']} --amount {answer['all_shares']}"
     shares = {it["address"]: float(it["amount"]) for it in holder.asks(period)["rewards"]}
     assert {it["address"]: it["shares"] for it in answer["masternodes"]} == shares
-    for search in own, own[:8], owner, owner.upper(), f"%20{owner[:10]}":
+    for search in own, own[:8].lower(), owner, owner.upper(), f"%20{owner[:10]}":
         found = json.loads(get(host, f"/overview/masternodes?search={search}")[1])["masternodes"]
         assert [it["address"] for it in found] == [own], search
     assert get(host, "/v1/members")[0] == get(host, "/v1/masternode")[0] == 401

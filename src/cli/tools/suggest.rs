@@ -50,7 +50,7 @@ const GUESSES: &[(&str, &str)] = &[
     ),
     ("turn turns next slots schedule missed duty", "try `hypernode duties`"),
     ("connections neighbours neighbors", "try `hypernode peers`"),
-    ("list ls nodes masternodes validators vote", "try `hypernode members`"),
+    ("list ls nodes masternodes hypernodes validators vote", "try `hypernode members`"),
     ("jurors jury", "try `hypernode round`"),
     ("uptime downtime", "try `hypernode outages`"),
     ("history", "try `hypernode status --history`"),

@@ -4,6 +4,7 @@
 use std::io::ErrorKind;
 
 use hypernode_core::types::cold_key::ColdAnswer;
+use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::host_port::{HostPort, PEERS_MAX};
 use hypernode_core::types::name::Name;
@@ -95,9 +96,14 @@ impl NewNode {
             return Ok(());
         }
         let message = format!("another program has port {}, perhaps another node", at.port);
-        let other = at.port.checked_add(2).unwrap_or(PORT);
+        let port = at.port.checked_add(2).unwrap_or(PORT);
+        let other = if at.ip.is_unspecified() {
+            port.to_string()
+        } else {
+            Endpoint { port, ..at }.to_string()
+        };
         Err(Failure::new(Exit::Failed, "listen", message)
-            .action(format!("to run beside it, add a free port: --listen {other}")))
+            .action(format!("to run beside it, choose a free port, as with --listen {other}")))
     }
 
     /// Has the members vote the node into the place of the cold key's owner.

@@ -37,13 +37,13 @@ impl HolderInputs<'_> {
         let registration = &answers.registration;
         Some(match registration.stage {
             _ if warns("owner_differs") || warns("reward_differs") => {
-                "it is registered for another address"
+                "another address than you gave gets the rewards"
             }
             _ if registration.cause.as_deref() == Some("registry_full") => "it waits for a place",
             Stage::NotSent | Stage::Refused => "it is not registered",
             Stage::Ended => "its registration has ended",
             Stage::Seen => "its registration does not count yet",
-            Stage::Counted => "the network has not heard it lately",
+            Stage::Counted => "it waits for a seal with its heartbeat",
             Stage::Active if signing::why_unsigned(self.status).is_some() => "it signs nothing",
             Stage::Active if warns("not_heard") => "its heartbeats do not arrive",
             Stage::Active if answers.quorum.state == QuorumState::Stalled => "seals have stopped",

@@ -294,5 +294,5 @@ fn describe_missing_weight(missing: Option<u64>) -> String {
         Some(1) => "one more member of weight 1 runs".to_owned(),
         Some(weight) => format!("{weight} more members of weight 1 run"),
     };
-    format!(" The voters change once {members}.")
+    format!(" Nobody gains or loses a vote until {members}.")
 }

@@ -90,5 +90,5 @@ fn node_that_earns_nothing_says_why() {
     assert_eq!(why(answers_with_owner(4, Some(11), None)), "its registration does not count yet");
     assert_eq!(why(answers_with_owner(REGISTRY_MAX, Some(11), None)), "it waits for a place");
     // The entry's owner is not the one that was given.
-    assert_eq!(why(answers(4, Some(11))), "it is registered for another address");
+    assert_eq!(why(answers(4, Some(11))), "another address than you gave gets the rewards");
 }

@@ -179,7 +179,7 @@ fn sellers_are_released_beside_a_heavy_newcomer_who_is_told_what_is_missing() {
     assert!(stage.is_registry_current());
     let holder = stage.holder(NEWCOMER);
     assert_eq!(holder.quorum.missing_weight, Some(3));
-    assert!(holder.registration.text().ends_with("once 3 more members of weight 1 run."));
+    assert!(holder.registration.text().ends_with("until 3 more members of weight 1 run."));
     for host in 6..9 {
         stage.world.ledger.register(host, 1);
         stage.world.start_at(host, stage.world.now);

@@ -3,6 +3,8 @@
 //! The answers to the daily questions always have their place. Problems and advice share the rows
 //! that are left, the most urgent first, and the last line counts those that found no room.
 
+use std::cell::Cell;
+
 use hypernode_core::internal::report::ages::seal_age;
 use hypernode_core::internal::report::health::Health;
 use hypernode_core::internal::report::holder::Stage;
@@ -65,10 +67,11 @@ pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
 
     // The last line takes a row too.
     let spare_rows = ROWS.saturating_sub(screen.len() + rows(&daily) + 1);
-    let (mut room, mut left_out) = (spare_rows, 0);
+    let (room, mut left_out) = (Cell::new(spare_rows), 0);
     let mut fit = |text: String| {
-        let rest = room.checked_sub(rows(&text));
-        (room, left_out) = (rest.unwrap_or(room), left_out + u64::from(rest.is_none()));
+        let rest = room.get().checked_sub(rows(&text));
+        room.set(rest.unwrap_or(room.get()));
+        left_out += u64::from(rest.is_none());
         rest.map(|_| text)
     };
     let mut reasons: Vec<_> = answer.verdict.reasons.iter().collect();
@@ -80,7 +83,13 @@ pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
         screen.extend(fit(cut(&lines.join("\n"), spare_rows)));
     }
     screen.push(daily);
-    screen.extend(notes(full).into_iter().filter_map(fit));
+    // The first warning is about money, and the notes after it would mislead without it. So it is
+    // shown even if the top of the screen then scrolls away.
+    let mut notes = notes(full).into_iter();
+    if full.paragraphs.iter().any(|it| it.label == "warning") {
+        screen.extend(notes.next().inspect(|it| room.set(room.get().saturating_sub(rows(it)))));
+    }
+    screen.extend(notes.filter_map(fit));
     screen.push(match left_out {
         0 => style.dim("`hypernode status --all` shows the rest."),
         count => style.warn(format_args!(
@@ -224,6 +233,16 @@ mod tests {
 
     use super::*;
     use crate::base::text::style::Style;
+
+    #[test]
+    fn first_warning_is_shown_also_if_it_finds_no_room() {
+        let mut full = Lines::new(Style::for_terminal(false));
+        full.add("warning", &format!("{}correct the owner", "long ".repeat(400)), false);
+        full.add("warning", "get a new key", false);
+        let verdict = Verdict::storage_failed("the card is gone", "replace it");
+        let screen = render(&StatusDocument::of_core(verdict, None), &full);
+        assert!(screen.contains("owner") && !screen.contains("new key"), "{screen}");
+    }
 
     #[test]
     fn problems_that_find_no_room_are_counted_and_the_worst_is_shown() {

@@ -153,6 +153,7 @@ pub(crate) fn serve_account(request: &ApiRequest<'_>) -> ApiResult {
                 network.name
             );
             ApiError::bad_request(error.code(), message)
+                .with_advice("`hypernode members` lists them, and its option --search finds one")
         })?;
     let round = network.clock.at(request.now().wall).map_or(Round(0), |(round, _)| round);
     let state = (node.sealed_state(), round);

@@ -12,7 +12,7 @@ use hypernode_core::types::block::genesis;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::hash::{Hash, TxId};
 use hypernode_core::types::hex;
-use hypernode_core::types::network::Network;
+use hypernode_core::types::network::{Network, Source};
 
 use super::ApiError;
 use super::request::{ApiRequest, parse_number};
@@ -61,14 +61,25 @@ pub(crate) fn expand_member(node: &Node, who: &str, purpose: Purpose) -> Result<
     Ok(short_form::expand_address(who, &mut known, purpose)?)
 }
 
-/// The member whose rewards go to an address of the coin. `None` if the text is no such address.
+/// The member whose rewards go to an address of the coin, or to a hash, which may be shortened as
+/// `rewards` prints it. `None` if the text is neither.
 pub(super) fn find_payee(
     node: &Node,
     network: &Network,
     text: &str,
 ) -> Result<Option<String>, ApiError> {
-    let Some(reward) = Coin::of(network).and_then(|coin| coin.read(text)) else { return Ok(None) };
-    let paid = node.sealed_state().members().filter(|it| it.reward == reward);
+    let reward = Coin::of(network).and_then(|coin| coin.read(text));
+    let is_hash = network.source == Source::Ledger
+        && text.len() >= PRINTED_CHARS
+        && MemberNames::of(network).address_of(text).is_none();
+    let hash = ShortForm::parse_hex(text).filter(|_| is_hash);
+    if reward.is_none() && hash.is_none() {
+        return Ok(None);
+    }
+    let paid = node.sealed_state().members().filter(|it| {
+        Some(it.reward) == reward
+            || hash.as_ref().is_some_and(|hash| hash.matches(&it.reward.to_string()))
+    });
     let mut members: Vec<String> = paid.map(|it| it.address.to_string()).collect();
     match members.len() {
         0 => Err(ApiError::not_found("no member's rewards go to this address")
