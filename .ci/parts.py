@@ -216,6 +216,7 @@ def parse_options() -> argparse.Namespace:
     add("names", nargs="*", metavar="PART", help="run only these, even if they have passed")
     add("--list", action="store_true", help="show the parts and their budgets")
     add("--record", action="store_true", help="show the results, and fail unless all parts are done")
+    add("--all", action="store_true", help="also take the long parts")
     add("--release", action="store_true", help="take the parts of the release workflow instead")
     add("--since", metavar="COMMIT", help="also accept the results of this commit and of later ones")
     add("--limit", metavar="MINUTES", type=float, help="end a part after this time (twice its budget, plus 5)")
@@ -229,8 +230,8 @@ def main() -> int:
     if unknown := [it for it in options.names if it not in table]:
         print(f"there is no part {unknown[0]}; the parts are:", *table, file=sys.stderr)
         return 2
-    group = "release" if options.release else "full"
-    parts = [table[it] for it in options.names] or [it for it in table.values() if it.group == group]
+    groups = ["release"] if options.release else ["full", "long"] if options.all else ["full"]
+    parts = [table[it] for it in options.names] or [it for it in table.values() if it.group in groups]
     if options.list:
         show_budgets(parts)
         return 0

@@ -8,7 +8,7 @@ from conftest import REPOSITORY
 STAND_IN = r"""
 source .ci/steps.sh
 case ${1:-} in
---table) printf '%s\n' 'build full 20' 'one full 30 build' 'two full 10' 'arm release 5' ;;
+--table) printf '%s\n' 'build full 20' 'one full 30 build' 'two full 10' 'arm release 5' 'slow long 60' ;;
 --part) echo "ran $2"; eval "${!2:-}" ;;
 *) exec env --default-signal=INT python3 .ci/parts.py ./full "$@" ;;
 esac
@@ -104,6 +104,12 @@ def test_options_choose_the_parts(checkout, ran):
     assert "60 min, or 1.0 hours" in checkout.run("./full --list")
     assert ran("./full --release") == ["arm"]
     assert ran("./full two three", 2) == []
+    assert ran("./full --all") == [*ALL, "slow"]
+
+
+def test_default_has_a_budget_of_three_hours(checkout):
+    minutes = re.findall(r"^[\w-]+ +full +(\d+)", checkout.run(".ci/full --table"), re.MULTILINE)
+    assert 0 < sum(map(int, minutes)) <= 180
 
 
 def test_each_file_of_system_tests_has_a_place():

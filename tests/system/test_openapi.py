@@ -22,11 +22,11 @@ RECOVERY = ["recover", "getCheckpoint"]
 OF_PROGRAMS = ["runCalls", "renewLeases", "answerQuery", "getSnapshotPart", "holdSnapshot"]
 # These need a PoW ledger, so the tests of public networks ask them.
 OF_HOLDERS = ["getMasternode", "changeMasternode", "getLedger", "getJoinLine"]
-OF_HOLDERS += ["restart", "checkRestart", "getTrust", "sendTrustList", "checkTrustList"]
+OF_HOLDERS += ["restart", "checkRestart", "getTrust", "sendTrustList", "checkTrustList", "getMasternodesPage", "getPublicList"]
 # This needs a board that comes from a backup, as in test_dead_card.py.
 OF_RESTORED = ["confirmRestore"]
 # Browsers and chat programs add options to links, so these need not refuse an unknown one.
-FILES = {"getPage", "getStatusPage", "getPageFile"}
+FILES = {"getPage", "getStatusPage", "getMasternodesPage", "getPageFile"}
 # Clients of Healthchecks add options of their own.
 PINGS = {"reportJob", "postJobReport"}
 # Examples that the node has to supply, by operation and name.

@@ -11,6 +11,7 @@ from lib.commands import REPOSITORY, attempt, run
 from lib.list_visitors import Visitors, get
 from lib.terminal import COLUMNS, ROWS, on_screen
 from lib.waiting import wait
+from test_openapi import check_value
 
 LEDGER = "--ledger devnet/ledger.db"
 READING = f"""
@@ -87,6 +88,7 @@ def check_list(holder, host, owner):
     own = holder.asks("status")["address"]
     text = get(host, "/overview/masternodes")[1]
     answer = json.loads(text)
+    check_value(answer, {"$ref": "#/components/schemas/PublicList"}, "the list")
     assert (answer["total"], answer["active"], answer["locked"]) == (6, 5, "100000") and answer["payouts"]
     assert answer["weight"] - answer["heard_weight"] == 2 and not IP_ADDRESS.search(text)
     period = f"rewards --from 0 --to {answer['round']} --amount {answer['all_shares']}"
