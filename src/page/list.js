@@ -1,7 +1,7 @@
 // The public list of masternodes, for visitors without a login.
 
 import { Member } from "./directory.js";
-import { coins, count, moment, number, percent } from "./format.js";
+import { coins, count, moment, number } from "./format.js";
 import { Banner, Heard, say } from "./health.js";
 import { usePublic } from "./live.js";
 import { Field, typed } from "./tools.js";
@@ -23,7 +23,7 @@ function List() {
   );
   const rows = answer.masternodes.map(
     (it) => html`<${Member} key=${it.address} row=${{ ...it, state: it.standing }}
-      record=${[count(it.shares, "share"), percent(it.shares / (all_shares || 1))]}
+      record=${[count(it.shares, "share"), `${number(Number(((100 * it.shares) / (all_shares || 1)).toPrecision(3)))} %`]}
       more=${{ "Last payout to that address": it.paid && `${it.paid} ${unit}` }} />`,
   );
   document.title = `Masternodes of ${answer.network}`;

@@ -55,7 +55,8 @@ NETWORK_FILE, LEDGER = "/etc/hypernode/network.toml", "/srv/coin/ledger.db"
 OLD_NODE = "BrSKrY3mUyf9Cd9KYZqJmTgBnuT4Pt8xfn"
 BISMUTH_PYTHON = REPOSITORY / "target/bismuthclient/bin/python"
 DECODE_LINK = (
-    "import json, sys; from bismuthclient.bismuthutil import BismuthUtil as B; print(json.dumps(B.read_url(sys.argv[1])))"
+    "import json, sys; from bismuthclient.bismuthutil import BismuthUtil as B;"
+    "print(json.dumps(B.read_url(sys.argv[1])))"
 )
 
 

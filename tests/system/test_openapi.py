@@ -22,7 +22,8 @@ RECOVERY = ["recover", "getCheckpoint"]
 OF_PROGRAMS = ["runCalls", "renewLeases", "answerQuery", "getSnapshotPart", "holdSnapshot"]
 # These need a PoW ledger, so the tests of public networks ask them.
 OF_HOLDERS = ["getMasternode", "changeMasternode", "getLedger", "getJoinLine"]
-OF_HOLDERS += ["restart", "checkRestart", "getTrust", "sendTrustList", "checkTrustList", "getMasternodesPage", "getPublicList"]
+OF_HOLDERS += ["restart", "checkRestart", "getTrust", "sendTrustList", "checkTrustList"]
+OF_HOLDERS += ["getMasternodesPage", "getPublicList"]
 # This needs a board that comes from a backup, as in test_dead_card.py.
 OF_RESTORED = ["confirmRestore"]
 # Browsers and chat programs add options to links, so these need not refuse an unknown one.

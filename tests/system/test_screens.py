@@ -75,7 +75,9 @@ def check_names(holder):
         address = holder.asks("key show", row[1])["own"]["address"]
         for who in row.groups():
             assert holder.asks(f"members {who}")["address"] == holder.asks(f"address {who}")["address"] == address
-    for member, payee in re.findall(r"^(node-\d) .* (\w{8}…)$", holder.sees("rewards")[1], re.MULTILINE) or [("no", "row")]:
+    payees = re.findall(r"^(node-\d) .* (\w{8}…)$", holder.sees("rewards")[1], re.MULTILINE)
+    assert len(payees) == 6
+    for member, payee in payees:
         assert holder.asks(f"address {payee}")["address"] == holder.asks("key show", member)["own"]["address"]
     for command in "round 2", "blocks", "seal", "rewards", "peers":
         screen = holder.sees(command)[1].partition("\n")[2]
