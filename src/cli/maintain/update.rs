@@ -297,15 +297,7 @@ fn report(found: &VerifiedRelease, newer: bool, package: Option<PathBuf>) -> Upd
     UpdateReport { version: found.machine.version, newer, release, package }
 }
 
-fn status_text(report: &status::UpdaterReport) -> String {
-    let installed = match report.installed {
-        Some(version) => format!("hypernode {version}"),
-        None => "there is no /usr/bin/hypernode that answers".to_owned(),
-    };
-    let running = match &report.running {
-        Some(version) => format!("hypernode {version}"),
-        None => report.no_answer.clone().unwrap_or_default(),
-    };
+fn policy_text(report: &status::UpdaterReport) -> String {
     let policy = match report.policy {
         None if report.problem.is_some() => "none, until the settings are corrected",
         None => &format!(
@@ -324,8 +316,20 @@ fn status_text(report: &status::UpdaterReport) -> String {
         Some(Policy::Notify) => "only announced in the log",
         Some(Policy::Off) => "off",
     };
+    policy.to_owned()
+}
+
+fn status_text(report: &status::UpdaterReport) -> String {
+    let installed = match report.installed {
+        Some(version) => format!("hypernode {version}"),
+        None => "there is no /usr/bin/hypernode that answers".to_owned(),
+    };
+    let running = match &report.running {
+        Some(version) => format!("hypernode {version}"),
+        None => report.no_answer.clone().unwrap_or_default(),
+    };
     let mut lines =
-        vec![("installed", installed), ("running", running), ("updates", policy.to_owned())];
+        vec![("installed", installed), ("running", running), ("updates", policy_text(report))];
     if let Some(Trial { version, before, step, count, .. }) = &report.trial {
         lines.push(("trial", match step {
             Step::Install => format!("hypernode {version} is being installed"),

@@ -200,7 +200,7 @@ packages = []"#;
                 let neighbours = (1..=16).map(|step| (own + 31 * step) % MEMBERS);
                 let view = View {
                     before: count(ranks.iter().filter(|it| **it < ranks[own])),
-                    others: MEMBERS as u32 - 1,
+                    others: count(ranks.iter()) - 1,
                     seen: 16,
                     running: count(neighbours.filter(|it| is_good && began[*it].is_some())),
                     have_quorum: true,
