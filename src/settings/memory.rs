@@ -101,7 +101,8 @@ impl MemoryClass {
             }
             MemoryClass::Small => {
                 let peers = Limits { accepted: 48, observers: 12, greeting: 32, asked: 4, ..usual };
-                (Limits { messages: 8_192, verified: 8_192, ..peers }, 48, 8, 64)
+                let (messages, message_bytes) = (8_192, 3 << 20);
+                (Limits { messages, message_bytes, verified: 8_192, ..peers }, 48, 8, 64)
             }
             MemoryClass::Medium => (usual, 128, 32, 256),
             MemoryClass::Large => {
