@@ -199,7 +199,7 @@ const STEPS = {
       .createServer((_, response) => response.end("Welcome"))
       .listen(7020, "127.0.0.1")
       .unref();
-    await tab.press("nav a[href='#/monitors']");
+    await open(tab, "monitors");
     await tab.press("a[href='#/monitors/add']");
     await tab.sees("#monitor-form", "Every member can read");
     await tab.fill("[name=name]", "Büro cloud");
@@ -226,7 +226,7 @@ const STEPS = {
   },
 
   async "a job is unknown until it calls its URL, and is paused, resumed and removed"(tab) {
-    await tab.press("nav a[href='#/monitors']");
+    await open(tab, "monitors");
     await tab.press("a[href='#/monitors/add']");
     await tab.press("button[value=job]");
     await tab.sees("[name=grace_seconds]");
@@ -255,7 +255,7 @@ const STEPS = {
 
   async "a file with a mistake is refused, and the settings of a correct one can be unset in the form"(tab) {
     const file = `[[monitor]]\nname = "<i>a/b</i> #1?"\ncron = "0 3 * * *"\nmaintenance = "Sun 3:00-3:01"\ndown_after = `;
-    await tab.press("nav a[href='#/monitors']");
+    await open(tab, "monitors");
     await tab.sees("[data-name='Büro cloud'] .probes .bad");
     await tab.press("a[href='#/monitors/file']");
     await tab.page.waitForFunction(() => document.querySelector("textarea")?.value.includes("Büro cloud"));
