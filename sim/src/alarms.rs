@@ -14,7 +14,8 @@
 //!    have sent an alert. If one of them fails too, it gets [`WAIT_PER_SILENT_WATCHER_MS`] more for
 //!    each.
 //! 3. An outage is reported only once, unless the second sender was down in between and could not
-//!    hear of the first alert.
+//!    hear of the first alert. Or the first sender was, and no open port stays up: then the second
+//!    cannot learn that the first is back.
 //! 4. When all have been up for [`CONNECT_GRACE_MS`], no node calls itself cut off, every two are
 //!    connected, and each has its watchers. So no outage escapes the second limit for lack of a
 //!    witness. `world/watch.rs` checks this one, since it looks into nodes.
@@ -134,7 +135,7 @@ impl AlertChecker {
     }
 
     /// Records an alert. Returns a violation if the alert is false or a duplicate.
-    pub(crate) fn record_mail(&mut self, mail: Mail) -> Option<String> {
+    pub(crate) fn record_mail(&mut self, mail: Mail, open_ports: &[usize]) -> Option<String> {
         self.mails.push(mail);
         let Mail { at, by, to, subject_host: about, occasion } = mail;
         let member = &mut self.members[about];
@@ -151,7 +152,9 @@ impl AlertChecker {
         }
         let began = member.outage.began;
         let before = before.filter(|_| began >= self.checks_begin_at)?;
-        (before.by == by || self.is_up_since(by, began)).then(|| {
+        let has_stayed = |host: &usize| self.is_up_since(*host, began);
+        let can_know_of_first = has_stayed(&before.by) || open_ports.iter().any(has_stayed);
+        (before.by == by || (has_stayed(&by) && can_know_of_first)).then(|| {
             let (first, seconds) = (before.by, (at - before.at) / 1000);
             format!("told twice: tells the owner of host {to} what host {first} has told {seconds} s before")
         })
@@ -227,9 +230,15 @@ mod tests {
             [(DETECTION_DELAY_MS_MAX - 1, false), (DETECTION_DELAY_MS_MAX, true)]
         {
             let mut alarms = outage();
-            assert_eq!(alarms.record_mail(mail(1, after_ms, Occasion::Back)).is_some(), is_false);
+            assert_eq!(
+                alarms.record_mail(mail(1, after_ms, Occasion::Back), &[2]).is_some(),
+                is_false
+            );
             alarms.on_member_up(0, LOST_AT);
-            assert_eq!(alarms.record_mail(mail(1, after_ms, Occasion::Away)).is_some(), is_false);
+            assert_eq!(
+                alarms.record_mail(mail(1, after_ms, Occasion::Away), &[2]).is_some(),
+                is_false
+            );
         }
     }
 
@@ -250,9 +259,21 @@ mod tests {
     #[test]
     fn outage_is_told_once() {
         let mut alarms = outage();
-        assert_eq!(alarms.record_mail(mail(1, 100_000, Occasion::Away)), None);
+        assert_eq!(alarms.record_mail(mail(1, 100_000, Occasion::Away), &[2]), None);
         assert_eq!(alarms.check_deadline(0, LOST_AT + ALERT_DEADLINE_MS, &[2]), None);
-        assert!(alarms.record_mail(mail(3, 200_000, Occasion::Away)).is_some());
+        assert!(alarms.record_mail(mail(3, 200_000, Occasion::Away), &[2]).is_some());
         assert_eq!(alarms.outages_checked, 1);
+    }
+
+    #[test]
+    fn watcher_that_returns_unseen_may_be_repeated() {
+        for (open_port, is_duplicate) in [(0, false), (2, true)] {
+            let mut alarms = outage();
+            alarms.on_member_down(1, LOST_AT + 1, true, Vec::new());
+            alarms.on_member_up(1, LOST_AT + 2);
+            assert_eq!(alarms.record_mail(mail(1, 70_000, Occasion::Away), &[open_port]), None);
+            let second = alarms.record_mail(mail(3, 80_000, Occasion::Away), &[open_port]);
+            assert_eq!(second.is_some(), is_duplicate);
+        }
     }
 }

@@ -63,9 +63,7 @@ impl World {
     /// Runs one poll of a host's watch client, and schedules the next.
     pub(super) fn poll_watch_client(&mut self, host: usize) {
         self.queue.add(self.now + POLL_MS, Task::Watch(host));
-        let is_open = |host: &usize| self.hosts[*host].router == Router::Open;
-        let open_ports: Vec<usize> = (0..self.participants.nodes).filter(is_open).collect();
-        let untold = self.alarms.check_deadline(host, self.now, &open_ports);
+        let untold = self.alarms.check_deadline(host, self.now, &self.hosts_with_open_port());
         self.report_violation_once(host, untold);
         let is_isolated = self.is_isolated(host);
         self.clients[host].on_poll(is_isolated, !self.hosts[host].is_internet_down, self.now);
@@ -75,6 +73,11 @@ impl World {
             let wrong = self.check_connectivity(host);
             self.report_violation_once(host, wrong);
         }
+    }
+
+    fn hosts_with_open_port(&self) -> Vec<usize> {
+        let is_open = |host: &usize| self.hosts[*host].router == Router::Open;
+        (0..self.participants.nodes).filter(is_open).collect()
     }
 
     fn alert_other_owners(&mut self, host: usize) {
@@ -129,7 +132,7 @@ impl World {
     }
 
     fn deliver_mail(&mut self, mail: Mail) {
-        let wrong = self.alarms.record_mail(mail);
+        let wrong = self.alarms.record_mail(mail, &self.hosts_with_open_port());
         // A Byzantine host may be banned, and then it rightly counts as away.
         self.report_violation_once(mail.by, wrong.filter(|_| self.hosts[mail.subject_host].honest));
     }
