@@ -56,15 +56,17 @@ fn is_same_subject(one: &Input, other: &Input) -> bool {
     match (one, other) {
         (Input::MemberMoved { member: a, .. }, Input::MemberMoved { member: b, .. }) => a == b,
         // Each trust list is a subject of its own.
-        (Input::Received { .. }, Input::Received { .. }) => {
-            codec::encode(one) == codec::encode(other)
-        }
+        (Input::Received { message: a, .. }, Input::Received { message: b, .. }) => a == b,
         _ => discriminant(one) == discriminant(other),
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::rc::Rc;
+
+    use hypernode_core::contract::event::PeerId;
+    use hypernode_core::types::extension::ExtensionMessage;
     use hypernode_core::types::key::PublicKey;
 
     use super::*;
@@ -81,5 +83,16 @@ mod tests {
         queue.start_over(9);
         let expected = [Input::LastRecordNumber(9), setting, moved(2), moved(1)];
         assert_eq!(format!("{:?}", queue.waiting), format!("{expected:?}"));
+    }
+
+    #[test]
+    fn several_trust_lists_wait_in_their_order() {
+        let list = |number| {
+            let message = Rc::new(ExtensionMessage::Mailbox(vec![number]));
+            Input::Received { peer: PeerId(0), message, bytes: 0 }
+        };
+        let mut queue = InputQueue::default();
+        [1, 2, 2, 3].into_iter().for_each(|number| queue.push(list(number)));
+        assert_eq!(format!("{:?}", queue.waiting), format!("{:?}", [1, 2, 3].map(list)));
     }
 }
