@@ -80,7 +80,9 @@ def continue_attempts(options: argparse.Namespace, network: Network, attempts: l
     """Sends an unmined attempt again, or has `payer` raise its fee. Returns None if a new transaction is to be made,
     which must share a coin with each of them."""
     fees = Fees.of(options)
-    for it in (it for it in reversed(attempts) if not it.is_abandoned):
+    newest_first = [it for it in reversed(attempts) if not it.is_abandoned]
+    # One in the mempool has replaced the others. A wallet's times are whole seconds, and may not show that.
+    for it in sorted(newest_first, key=lambda it: not is_in_mempool(it.wallet, it.txid)):
         what = f"transaction {it.txid} {'ends the registration of' if it.is_leaving else 'has registered'} {it.node}"
         if options.dry_run or options.psbt:
             advice = f"run this again without {'--psbt' if options.psbt else '--dry-run'}; --max-fee limits the cost"

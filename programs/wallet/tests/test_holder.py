@@ -6,7 +6,8 @@ from argparse import Namespace
 from contextlib import redirect_stderr
 
 from hypernode_wallet.common import Failure
-from hypernode_wallet.holder import register
+from hypernode_wallet.holder import continue_attempts, register
+from hypernode_wallet.holdings import Sent
 from hypernode_wallet.registration import Node, encode_payload
 from samples import NEW_FORM, NODE, REWARD_SCRIPT, SCRIPT, TXID, FakeNode, transaction
 
@@ -79,6 +80,15 @@ class Registering(unittest.TestCase):
 
     def test_dry_run_shows_the_fee_and_sends_nothing(self):
         self.assertEqual((self.register(dry_run=True)["fee"], self.sent), ("0.01000000", []))
+
+    def test_attempt_in_the_mempool_counts_and_not_the_one_that_it_has_replaced(self):
+        self.node.methods["getrawmempool"] = lambda: ["raised"]
+        node = Node.parse(NEW_FORM, NODE)
+        attempts = [Sent(self.node, node, False, it, it, set(), 25, False, False) for it in ("raised", "replaced")]
+        options = Namespace(psbt=None, dry_run=False, fee_rate=None, max_fee=None, raise_fee=False)
+        with self.assertRaisesRegex(Failure, "raised has registered .* already"):
+            continue_attempts(options, NEW_FORM, attempts, self.node)
+        self.assertEqual(self.sent, [])
 
     def test_high_fee_needs_the_users_word(self):
         self.fee = 6
