@@ -290,7 +290,7 @@ impl Mempool {
         // A heartbeat that was signed while our clock was ahead has the tag of an old seal. In its
         // round it would keep the one out that earns shares.
         let newest_first = self.waiting_heartbeats.ids.iter().rev();
-        let early = newest_first.take_while(|((due, _), _)| *due > round.next()).map(|(_, id)| *id);
+        let early = newest_first.take_while(|((due, _), _)| *due > round).map(|(_, id)| *id);
         let over = over.chain(early);
         // Records that were signed for later rounds have to go, too: our clock was ahead then. They
         // would keep the same records from being sent now, because a record has its number whatever

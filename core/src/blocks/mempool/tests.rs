@@ -73,11 +73,13 @@ fn refused_message_gets_the_right_reason() {
 
 #[test]
 fn heartbeat_from_a_clock_that_was_ahead_makes_room_for_the_right_one() {
-    let mut test = Fixture::new();
-    let [early, right] = [1, 2].map(|tag| test.heartbeat(1, 9, tag));
-    test.accept(&early, test.start_of(9)).expect("the clock shows its round");
-    test.mempool.expire(Round(5));
-    assert!(test.accept(&right, test.start_of(9)).is_ok());
+    for real_round in [5, 8] {
+        let mut test = Fixture::new();
+        let [early, right] = [1, 2].map(|tag| test.heartbeat(1, 9, tag));
+        test.accept(&early, test.start_of(9)).expect("the clock shows its round");
+        test.mempool.expire(Round(real_round));
+        assert!(test.accept(&right, test.start_of(9)).is_ok(), "set back to round {real_round}");
+    }
 }
 
 #[test]
