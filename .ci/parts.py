@@ -216,8 +216,9 @@ def parse_options() -> argparse.Namespace:
     add("names", nargs="*", metavar="PART", help="run only these, even if they have passed")
     add("--list", action="store_true", help="show the parts and their budgets")
     add("--record", action="store_true", help="show the results, and fail unless all parts are done")
-    add("--all", action="store_true", help="also take the long parts")
-    add("--release", action="store_true", help="take the parts of the release workflow instead")
+    add_group = parser.add_mutually_exclusive_group().add_argument
+    add_group("--all", action="store_true", help="also take the long parts")
+    add_group("--release", action="store_true", help="take the parts of the release workflow instead")
     add("--since", metavar="COMMIT", help="also accept the results of this commit and of later ones")
     add("--limit", metavar="MINUTES", type=float, help="end a part after this time (twice its budget, plus 5)")
     return parser.parse_intermixed_args(sys.argv[2:])
