@@ -14,7 +14,7 @@ from .collateral import (
     vault_name,
 )
 from .common import Failure, Json, log
-from .fees import RAISE_ADVICE, Fees, give_up, is_in_mempool, raise_fee
+from .fees import RAISE_ADVICE, Fees, give_up, raise_fee
 from .holdings import Sent, advise_on_other_vaults, find_sent
 from .network import Network
 from .registration import Node, Registration, encode_payload, find_registration, owner_of, reward_address_of
@@ -81,13 +81,14 @@ def continue_attempts(options: argparse.Namespace, network: Network, attempts: l
     which must share a coin with each of them."""
     fees = Fees.of(options)
     newest_first = [it for it in reversed(attempts) if not it.is_abandoned]
+    mempool = payer.call("getrawmempool") if newest_first else []
     # One in the mempool has replaced the others. A wallet's times are whole seconds, and may not show that.
-    for it in sorted(newest_first, key=lambda it: not is_in_mempool(it.wallet, it.txid)):
+    for it in sorted(newest_first, key=lambda it: it.txid not in mempool):
         what = f"transaction {it.txid} {'ends the registration of' if it.is_leaving else 'has registered'} {it.node}"
         if options.dry_run or options.psbt:
             advice = f"run this again without {'--psbt' if options.psbt else '--dry-run'}; --max-fee limits the cost"
             raise Failure(f"{what} already, and {it.describe()}; {advice}")
-        if is_in_mempool(it.wallet, it.txid):
+        if it.txid in mempool:
             if not fees.may_raise:
                 raise Failure(f"{what} already, and waits for a block; {RAISE_ADVICE}")
             free = list_free_coins(network, payer, from_strangers=True)
