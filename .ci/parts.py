@@ -67,7 +67,7 @@ class Record:
         self.commit = current_commit()
         self.accepted = {self.commit}
         if since:
-            if subprocess.call(["git", "merge-base", "--is-ancestor", since, "HEAD"]) != 0:
+            if subprocess.call(["git", "merge-base", "--is-ancestor", since, "HEAD"], stderr=subprocess.DEVNULL) != 0:
                 sys.exit(f"--since needs this commit or one of its ancestors, and {since} is neither")
             later = output("git", "rev-list", "--ancestry-path", f"{since}..HEAD").split()
             self.accepted |= {it[:12] for it in [output("git", "rev-parse", f"{since}^{{commit}}"), *later]}
@@ -211,7 +211,11 @@ def show_budgets(parts: list[Part]) -> None:
 
 
 def parse_options() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(".ci/full", description="Runs the parts that have not passed for this commit yet.")
+    parser = argparse.ArgumentParser(
+        ".ci/full",
+        description="Runs the parts that have not passed for this commit yet.",
+        epilog="The top of .ci/full explains its variables, such as RECORD and PERCENT.",
+    )
     add = parser.add_argument
     add("names", nargs="*", metavar="PART", help="run only these, even if they have passed")
     add("--list", action="store_true", help="show the parts and their budgets")
