@@ -23,6 +23,8 @@ from lib.waiting import wait, wait_until
 MIB = 1024 * 1024
 MONITORS_PER_MEMBER = 50
 HISTORY_WRITES_PER_DAY = 12
+# A node stores the last hour of its status within this time after each full hour, with or without monitors.
+HOURLY_WRITE_SECONDS = 20
 
 
 class Story(Village):
@@ -270,6 +272,8 @@ def counters(board):
 def measure_costs(story, minutes):
     """For each board: bytes a minute on the wire and to the card, and the memory of the node and of `watch`."""
     story.wait_until_quiet()
+    # Scaled up from a few minutes, the hourly write would count hundreds of times a day.
+    wait_until((time.time() + 60 * minutes + HOURLY_WRITE_SECONDS) // 3600 * 3600 + HOURLY_WRITE_SECONDS)
     height, began = story.founder.ask("status")["tip"]["height"], time.time()
     before = side_by_side(counters, story.everybody)
     wait_until(began + 60 * minutes)
