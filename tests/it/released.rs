@@ -23,6 +23,9 @@ mod generic_methods_0_4_0;
 #[path = "../released/0.5.0/generic_methods.rs"]
 mod generic_methods_0_5_0;
 #[rustfmt::skip]
+#[path = "../released/0.6.0/generic_methods.rs"]
+mod generic_methods_0_6_0;
+#[rustfmt::skip]
 #[path = "../released/one_node.rs"]
 mod one_node;
 #[rustfmt::skip]
@@ -40,3 +43,6 @@ mod paths_0_4_0;
 #[rustfmt::skip]
 #[path = "../released/0.5.0/paths.rs"]
 mod paths_0_5_0;
+#[rustfmt::skip]
+#[path = "../released/0.6.0/paths.rs"]
+mod paths_0_6_0;

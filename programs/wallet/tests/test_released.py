@@ -1,4 +1,7 @@
-"""Today's tool reads what release 0.5.0 has put on a chain and on disk (`tests/released/record-wallet`)."""
+"""Today's tool reads what releases have put on a chain and on disk.
+
+`record-wallet`, `record-timer` and `record-bismuth` in `tests/released` have made the files.
+"""
 
 import json
 import os
@@ -6,29 +9,46 @@ import shutil
 import sqlite3
 import tempfile
 import unittest
-from argparse import ArgumentParser
+from argparse import ArgumentParser, Namespace
+from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
+from hypernode_wallet.autopay import PATIENCE_SECONDS, Run, add_autopay_options, autopay
 from hypernode_wallet.common import Failure, Json
 from hypernode_wallet.ledger import Ledger
 from hypernode_wallet.maintainer import add_pay_options, pay
 from hypernode_wallet.network import Network
 from hypernode_wallet.payout import Mark
+from hypernode_wallet.payout_store import open_store
 from hypernode_wallet.registration import Node, encode_payload, output_script, reward_address_of
+from hypernode_wallet.rpc import Unavailable
 from samples import FakeNode
 
-RELEASE = Path(__file__).resolve().parents[3] / "tests/released/0.5.0"
+RELEASED = Path(__file__).resolve().parents[3] / "tests/released"
+
+
+def parse(add_options: Callable[[ArgumentParser], None], *words: object) -> Namespace:
+    add_options(parser := ArgumentParser())
+    return parser.parse_args(list(map(str, words)), Namespace(network="unused", rpc=None, json=True))
+
+
+def copy_recording(test: unittest.TestCase, name: str) -> Path:
+    """Returns a copy to work in, which lasts as long as the test. The default store is in it too."""
+    directory = Path(test.enterContext(tempfile.TemporaryDirectory()))
+    shutil.copytree(RELEASED / name, directory, dirs_exist_ok=True)
+    test.enterContext(patch.dict(os.environ, XDG_STATE_HOME=str(directory / "state")))
+    test.enterContext(patch("sys.stderr"))
+    return directory
 
 
 class RecordedNode(FakeNode):
     """Has the recorded blocks, and an empty wallet. It notes what is sent."""
 
-    def __init__(self) -> None:
+    def __init__(self, chain: Json) -> None:
         super().__init__()
-        chain = json.loads((RELEASE / "wallet/chain.json").read_text())
         self.blocks = chain["blocks"]
         self.transactions = {it["txid"]: it for block in self.blocks for it in block["tx"]}
         self.sent: list[str] = []
@@ -53,18 +73,17 @@ class RecordedNode(FakeNode):
         }
 
 
-class Released(unittest.TestCase):
+class WalletOf050(unittest.TestCase):
+    release = "0.5.0"
+
     def setUp(self) -> None:
-        self.directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        shutil.copytree(RELEASE / "wallet", self.directory, dirs_exist_ok=True)
-        self.enterContext(patch.dict(os.environ, XDG_STATE_HOME=str(self.directory / "state")))
-        self.enterContext(patch("sys.stderr"))
-        self.network, self.node = Network.read(str(self.directory / "network.toml")), RecordedNode()
+        self.directory = copy_recording(self, f"{self.release}/wallet")
+        self.network = Network.read(str(self.directory / "network.toml"))
+        self.node = RecordedNode(json.loads((self.directory / "chain.json").read_text()))
 
     def pay_again(self) -> Json:
         [file] = self.directory.glob("payout-*.csv")
-        add_pay_options(parser := ArgumentParser())
-        options = parser.parse_args([str(file), "--ledger", str(self.directory / "ledger.db"), "--send"])
+        options = parse(add_pay_options, file, "--ledger", self.directory / "ledger.db", "--send")
         with patch("hypernode_wallet.maintainer.connect", return_value=self.node):
             return pay(options, self.network)
 
@@ -74,7 +93,8 @@ class Released(unittest.TestCase):
 
     def test_join_lines_say_what_their_network_files_do(self) -> None:
         for name in ("wallet/network", "public/network", "public/restarted", "public/listed"):
-            from_line, from_file = (Network.read(str(RELEASE / f"{name}.{it}")) for it in ("line", "toml"))
+            path = RELEASED / self.release / name
+            from_line, from_file = (Network.read(f"{path}.{it}") for it in ("line", "toml"))
             self.assertEqual(from_line, from_file)
             self.assertTrue(from_line.has_rules)
 
@@ -110,3 +130,101 @@ class Released(unittest.TestCase):
         payout = self.find_payout()
         self.assertEqual(self.pay_again(), {"transaction": payout["txid"], "total": "1.37345678"})
         self.assertEqual(self.node.sent, [payout["hex"]])
+
+
+class WalletOf060(WalletOf050):
+    """Its ledger also has the marks of payouts."""
+
+    release = "0.6.0"
+
+    def test_mark_in_the_ledger_prevents_a_second_payout_without_the_store_and_the_wallet(self) -> None:
+        shutil.rmtree(self.directory / "state")
+        txid = self.find_payout()["txid"]
+        self.assertRaisesRegex(Failure, f"rounds 10 to 19 are paid already, in transaction {txid}", self.pay_again)
+
+    def test_transaction_in_the_store_is_sent_again_if_the_wallet_has_lost_it(self) -> None:
+        # With its mark in the ledger, the payout would count as mined.
+        with closing(sqlite3.connect(self.directory / "ledger.db")) as db, db:
+            db.execute("DELETE FROM payout_marks")
+        super().test_transaction_in_the_store_is_sent_again_if_the_wallet_has_lost_it()
+
+
+class TimerOf060(unittest.TestCase):
+    """The timer has paid and announced rounds 0 to 1, and has stopped at rounds 2 to 3 for lack of coins."""
+
+    def setUp(self) -> None:
+        self.directory = copy_recording(self, "0.6.0/timer")
+        self.payouts = self.directory / "payouts"
+        self.announcements: list[tuple[str | Path, ...]] = []
+
+        chain = json.loads((self.directory / "chain.json").read_text())
+        self.payout = chain["payout"]
+        self.node = RecordedNode(chain)
+        self.node.methods["listsinceblock"] = lambda *_: chain["history"]
+        self.node.methods["gettransaction"] = {self.payout["txid"]: self.payout}.__getitem__
+        self.enterContext(patch("hypernode_wallet.maintainer.connect", return_value=self.node))
+        self.enterContext(patch.object(Run, "ask", self.answer_as_hypernode))
+
+    def answer_as_hypernode(self, *words: str | Path) -> Json:
+        if words[:2] == ("join", "--check"):
+            return {"id": json.loads(next(self.payouts.glob("*.json")).read_text())["network_id"]}
+        self.assertEqual(words[:2], ("rewards", "--announce"), "both periods have their files already")
+        self.announcements.append(words[2:])
+        return {}
+
+    def run_timer(self) -> Json:
+        words = ["--ledger", self.directory / "ledger.db", "--store", self.directory / "signed.db"]
+        words += ["--payouts", self.payouts, "--first-round", 0, "--rounds", 2, "--per-round", 2, "--max-fee", 0.01]
+        return autopay(parse(add_autopay_options, *words), Network.read(str(self.directory / "network.toml")))
+
+    def read_status(self) -> Json:
+        return json.loads((self.payouts / ".status").read_text())
+
+    def test_paid_period_is_neither_paid_nor_announced_again(self) -> None:
+        with patch("hypernode_wallet.autopay.log") as log:
+            self.assertRaisesRegex(Failure, "Insufficient funds", self.run_timer)
+
+        log.assert_called_once_with("rounds 0 to 1: mined")
+        self.assertEqual(self.node.sent, [])
+        self.assertEqual(self.announcements, [])
+
+    def test_paid_period_is_announced_if_its_note_is_gone(self) -> None:
+        [note] = self.payouts.glob("*.announced")
+        note.unlink()
+
+        self.assertRaisesRegex(Failure, "Insufficient funds", self.run_timer)
+        self.assertEqual(self.announcements, [(str(note.with_suffix(".json")), "--transaction", self.payout["txid"])])
+
+    def test_patience_counts_from_the_failure_that_the_release_has_noted(self) -> None:
+        an_hour_later = self.read_status()["failing_since"] + PATIENCE_SECONDS
+        self.node.methods["getwalletinfo"] = lambda: {"scanning": True}
+
+        with patch("time.time", return_value=an_hour_later):
+            self.assertRaises(Unavailable, self.run_timer)
+        self.assertIn("rescanning", self.read_status()["stopped"])
+
+    def test_store_has_the_transaction_that_was_mined(self) -> None:
+        txid = self.payout["txid"]
+        with open_store(self.directory / "signed.db", create=False) as store:
+            self.assertEqual(store.read(), [(txid, Mark.find(self.node.transactions[txid]), self.payout["hex"])])
+
+
+class BismuthOf060(unittest.TestCase):
+    """Of two payments, one is in the ledger. Bismuth's node has dropped the other."""
+
+    def setUp(self) -> None:
+        self.directory = copy_recording(self, "0.6.0/bismuth")
+        self.recorded = json.loads((self.directory / "sent.json").read_text())
+        self.node = self.enterContext(patch("hypernode_wallet.bismuth_pay.BismuthNode")).return_value
+        self.wallet = self.enterContext(patch("hypernode_wallet.bismuth_pay.BismuthWallet")).return_value
+        self.wallet.address = self.recorded["payer"]
+
+    def test_only_the_dropped_payment_is_sent_again_and_nothing_is_signed_anew(self) -> None:
+        [file] = self.directory.glob("payout-*.csv")
+        options = parse(add_pay_options, file, "--ledger", self.directory / "ledger.db", "--key", "unused", "--send")
+
+        # This would refuse to send if the store had lost the word that no other machine has signed.
+        pay(options, Network.read(str(RELEASED / "0.6.0/public/network.toml")))
+
+        self.node.send.assert_called_once_with(self.recorded["dropped"])
+        self.wallet.sign.assert_not_called()

@@ -70,3 +70,24 @@ impl WayBack {
         follow_lists(file, &self.lists)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Every field has a default, so a renamed one would be lost without an error.
+    #[test]
+    fn released_file_keeps_its_hosts_and_its_contact() {
+        let network = include_str!("../../../tests/released/0.6.0/network.toml");
+        let released = include_bytes!("../../../tests/released/0.6.0/node/data/way-back.json");
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join(FILE), released).unwrap();
+
+        let way_back = WayBack::read(dir.path(), &Network::parse(network).unwrap()).unwrap();
+
+        let hosts = Vec::from_iter(way_back.hosts.iter().map(HostPort::to_string));
+        assert_eq!(hosts, ["127.16.99.3:6969", "127.16.99.2:6969"]);
+        assert_eq!(way_back.is_alone, Some(false));
+        assert_eq!(serde_json::json!(way_back.contact), "mailto:owner@example.invalid");
+    }
+}

@@ -69,4 +69,18 @@ mod tests {
             assert!(found.is_none_or(|it| it.raises_alert(true)));
         }
     }
+
+    #[test]
+    fn released_timer_is_understood_when_it_warns_and_when_it_stops() {
+        let timer = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/0.6.0/timer");
+        let recorded_at = Timestamp::from_secs(1_799_082_206);
+        for (name, code, words) in [
+            ("status-with-warning", "payouts_warning", "the wallet has 5.00000000 coins"),
+            ("payouts/.status", "payouts_stopped", "Insufficient funds"),
+        ] {
+            let reason = find_problem(&timer.join(name), recorded_at, u64::MAX).unwrap();
+            assert_eq!(&*reason.code, code, "{name}");
+            assert!(reason.text.contains(words), "{name}: {}", reason.text);
+        }
+    }
 }

@@ -10,10 +10,14 @@ use hypernode_core::types::network::Network;
 use serde_json::{Value, json};
 
 use crate::harness::folder::Folder;
-use crate::harness::released::{PUBLIC_0_4_0, PUBLIC_0_5_0, copy_of, json_in, kept, read_json};
+use crate::harness::released::{
+    PUBLIC_0_4_0, PUBLIC_0_5_0, PUBLIC_0_6_0, copy_of, json_in, kept, read_json,
+};
 
 /// What the wallet tool has written, and the network file that it was given.
-const WALLET: &str = "0.5.0/wallet";
+const WALLET_0_5_0: &str = "0.5.0/wallet";
+/// The same on a network with `revision = 1`.
+const WALLET_0_6_0: &str = "0.6.0/wallet";
 
 fn read_network(path: &Path) -> Network {
     Network::parse(&fs::read_to_string(path).unwrap()).unwrap()
@@ -41,10 +45,27 @@ fn network_files_with_rules_keep_their_ids() {
         (PUBLIC_0_5_0, "network.toml", public),
         (PUBLIC_0_5_0, "restarted.toml", public),
         (PUBLIC_0_5_0, "listed.toml", public),
-        (WALLET, "network.toml", of_wallet),
+        (WALLET_0_5_0, "network.toml", of_wallet),
     ] {
         let network = read_network(&kept(directory).join(name));
         assert_eq!(json!(network.id()), id, "{directory}/{name}");
+    }
+}
+
+/// The revision is part of the id, so a program that skipped it would compute another one.
+#[test]
+fn network_files_with_a_revision_keep_their_ids() {
+    let public = "681618e55f48d636434f757d347f52f7c63042f3ed55b56d7dd0325d7ce46bec";
+    let of_wallet = "94688a024561855c5a5c0e53b917f1c5f1e2204cda6b807f03389d7ba2ae32df";
+    for (directory, name, id) in [
+        (PUBLIC_0_6_0, "network.toml", public),
+        (PUBLIC_0_6_0, "restarted.toml", public),
+        (PUBLIC_0_6_0, "listed.toml", public),
+        (WALLET_0_6_0, "network.toml", of_wallet),
+    ] {
+        let network = read_network(&kept(directory).join(name));
+        assert_eq!(json!(network.id()), id, "{directory}/{name}");
+        assert!(network.to_toml().contains("\nrevision = 1\n"), "{directory}/{name}");
     }
 }
 
@@ -58,7 +79,11 @@ fn join_lines_of_the_release_give_the_whole_network_file() {
         (PUBLIC_0_5_0, "network", 0),
         (PUBLIC_0_5_0, "restarted", 1),
         (PUBLIC_0_5_0, "listed", 1),
-        (WALLET, "network", 0),
+        (WALLET_0_5_0, "network", 0),
+        (PUBLIC_0_6_0, "network", 0),
+        (PUBLIC_0_6_0, "restarted", 1),
+        (PUBLIC_0_6_0, "listed", 1),
+        (WALLET_0_6_0, "network", 0),
     ] {
         let line = fs::read_to_string(kept(directory).join(format!("{name}.line"))).unwrap();
         let board = format!("{}-{name}", directory.replace('/', "-"));
@@ -72,7 +97,7 @@ fn join_lines_of_the_release_give_the_whole_network_file() {
 
 #[test]
 fn restart_that_the_release_has_half_signed_is_completed_as_the_release_did() {
-    for release in [PUBLIC_0_4_0, PUBLIC_0_5_0] {
+    for release in [PUBLIC_0_4_0, PUBLIC_0_5_0, PUBLIC_0_6_0] {
         let folder = copy_of(release, &[]);
         let dir = folder.path();
         fs::set_permissions(dir.join("restart-2.pem"), Permissions::from_mode(0o600)).unwrap();
@@ -90,36 +115,40 @@ fn restart_that_the_release_has_half_signed_is_completed_as_the_release_did() {
 
 #[test]
 fn trust_list_that_the_release_has_half_signed_is_completed_as_the_release_did() {
-    let folder = copy_of(PUBLIC_0_5_0, &[]);
-    let dir = folder.path();
-    for key in ["restart-2.pem", "restart-4.pem"] {
-        fs::set_permissions(dir.join(key), Permissions::from_mode(0o600)).unwrap();
-    }
-    let missing_signatures = |options: &str| {
-        let command = format!("network trust --api none.sock --unchecked --file {options}");
-        json_in(dir, &command)["missing_signatures"].take()
-    };
-    assert_eq!(missing_signatures("list-half-signed.json"), 2);
-    let keys = "--key restart-2.pem --key restart-4.pem";
-    assert_eq!(missing_signatures(&format!("list-half-signed.json {keys}")), 0);
-    assert_eq!(missing_signatures("list.json"), 0);
+    for release in [PUBLIC_0_5_0, PUBLIC_0_6_0] {
+        let folder = copy_of(release, &[]);
+        let dir = folder.path();
+        for key in ["restart-2.pem", "restart-4.pem"] {
+            fs::set_permissions(dir.join(key), Permissions::from_mode(0o600)).unwrap();
+        }
+        let missing_signatures = |options: &str| {
+            let command = format!("network trust --api none.sock --unchecked --file {options}");
+            json_in(dir, &command)["missing_signatures"].take()
+        };
+        assert_eq!(missing_signatures("list-half-signed.json"), 2);
+        let keys = "--key restart-2.pem --key restart-4.pem";
+        assert_eq!(missing_signatures(&format!("list-half-signed.json {keys}")), 0);
+        assert_eq!(missing_signatures("list.json"), 0);
 
-    let released = read_json(&kept(PUBLIC_0_5_0).join("list.json"));
-    assert_eq!(read_json(&dir.join("list-half-signed.json"))["next"], released["next"]);
+        let released = read_json(&kept(release).join("list.json"));
+        assert_eq!(read_json(&dir.join("list-half-signed.json"))["next"], released["next"]);
+    }
 }
 
 /// `programs/wallet/tests/test_released.py` tests what the tool itself reads.
 #[test]
 fn ledger_that_the_wallet_tool_has_written_registers_its_holders() {
-    let folder = copy_of(WALLET, &[]);
-    let registered = read_json(&folder.path().join("registered.json"));
-    let registered = registered.as_array().unwrap();
-    // The first holder has left in block 109.
-    for (height, expected) in [(108, &registered[..]), (109, &registered[1..])] {
-        let command = "registry list --network network.toml --ledger ledger.db --height";
-        let listed = json_in(folder.path(), &format!("{command} {height}"));
-        let outline = |it: &Value| ["owner", "reward", "weight"].map(|key| it[key].clone());
-        let found = Vec::from_iter(listed["registry"].as_array().unwrap().iter().map(outline));
-        assert_eq!(found, Vec::from_iter(expected.iter().map(outline)), "{height}");
+    for release in [WALLET_0_5_0, WALLET_0_6_0] {
+        let folder = copy_of(release, &[]);
+        let registered = read_json(&folder.path().join("registered.json"));
+        let registered = registered.as_array().unwrap();
+        // The first holder has left in block 109.
+        for (height, expected) in [(108, &registered[..]), (109, &registered[1..])] {
+            let command = "registry list --network network.toml --ledger ledger.db --height";
+            let listed = json_in(folder.path(), &format!("{command} {height}"));
+            let outline = |it: &Value| ["owner", "reward", "weight"].map(|key| it[key].clone());
+            let found = Vec::from_iter(listed["registry"].as_array().unwrap().iter().map(outline));
+            assert_eq!(found, Vec::from_iter(expected.iter().map(outline)), "{height}");
+        }
     }
 }

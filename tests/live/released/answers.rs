@@ -16,7 +16,7 @@ use hypernode::shell::http::client;
 use serde_json::{Value, json};
 
 use super::old_node::OldNode;
-use crate::harness::released::{PUBLIC_0_4_0, PUBLIC_0_5_0, kept, listed};
+use crate::harness::released::{PUBLIC_0_4_0, PUBLIC_0_5_0, PUBLIC_0_6_0, kept, listed};
 
 /// The exit code or HTTP status, and the answer.
 fn ask(node: &OldNode, question: &str) -> (i32, Vec<Value>) {
@@ -139,6 +139,12 @@ fn files_of_0_5_0_are_read_whole_and_answers_keep_their_keys() {
     assert!(found.is_empty(), "{found:#?}");
 }
 
+#[test]
+fn files_of_0_6_0_are_read_whole_and_answers_keep_their_keys() {
+    let found = differences("0.6.0");
+    assert!(found.is_empty(), "{found:#?}");
+}
+
 /// Its network file does not list the restart, so the node must find that in its database.
 #[test]
 fn files_of_a_restarted_public_network_are_read_whole_and_answers_keep_their_keys() {
@@ -150,5 +156,11 @@ fn files_of_a_restarted_public_network_are_read_whole_and_answers_keep_their_key
 #[test]
 fn files_of_a_public_network_with_a_trust_list_are_read_whole_and_answers_keep_their_keys() {
     let found = differences(PUBLIC_0_5_0);
+    assert!(found.is_empty(), "{found:#?}");
+}
+
+#[test]
+fn files_of_a_public_network_with_a_revision_are_read_whole_and_answers_keep_their_keys() {
+    let found = differences(PUBLIC_0_6_0);
     assert!(found.is_empty(), "{found:#?}");
 }

@@ -18,13 +18,15 @@ use serde_json::{Value, json};
 use super::answers::lost_values;
 use super::old_node::{OldNode, get};
 use crate::harness::process::{free_endpoint, wait_for};
-use crate::harness::released::{PUBLIC_0_4_0, PUBLIC_0_5_0, kept, read_json};
+use crate::harness::released::{PUBLIC_0_4_0, PUBLIC_0_5_0, PUBLIC_0_6_0, kept, read_json};
 
-const RELEASES: [&str; 4] = ["0.2.0", "0.3.0", "0.4.0", "0.5.0"];
+const RELEASES: [&str; 5] = ["0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"];
 /// The releases that have a journal and a login.
-const SINCE_0_3_0: [&str; 3] = ["0.3.0", "0.4.0", "0.5.0"];
+const SINCE_0_3_0: [&str; 4] = ["0.3.0", "0.4.0", "0.5.0", "0.6.0"];
 /// The releases that have a backup file, exported monitors and verdicts.
-const SINCE_0_4_0: [&str; 2] = ["0.4.0", "0.5.0"];
+const SINCE_0_4_0: [&str; 3] = ["0.4.0", "0.5.0", "0.6.0"];
+/// The releases that have second copies of small files.
+const SINCE_0_5_0: [&str; 2] = ["0.5.0", "0.6.0"];
 const STORE: &str = "node/data/programs/kv1-default";
 
 /// The HTTP status and the JSON with which a TCP port answers. A request with a body is a POST.
@@ -131,9 +133,12 @@ fn last_record_of_a_killed_node_is_read_from_its_journal() {
 
 #[test]
 fn export_and_archive_of_the_release_bring_their_snapshot() {
-    for (release, name) in
-        [("0.3.0", "snapshot-23"), ("0.4.0", "snapshot-49"), ("0.5.0", "snapshot-47")]
-    {
+    for (release, name) in [
+        ("0.3.0", "snapshot-23"),
+        ("0.4.0", "snapshot-49"),
+        ("0.5.0", "snapshot-47"),
+        ("0.6.0", "snapshot-46"),
+    ] {
         for command in ["db import export.zst", "archive restore archive"] {
             let node = OldNode::of(release);
             let snapshot = node.dir.join(STORE).join(name);
@@ -166,6 +171,7 @@ fn monitors_of_the_release_keep_their_secrets_and_their_files_are_understood() {
         ("0.3.0", 3, "c10fac686d3bf56e16e5d256684aa31e"),
         ("0.4.0", 6, "292e0e7dc80a54117dd797c0e4b362b0"),
         ("0.5.0", 6, "1d491dbcd6ac2758e0e3dd5ea692c4c9"),
+        ("0.6.0", 6, "0743f891bc335f98275fb183807bd35e"),
     ] {
         let mut node = OldNode::of(release);
         node.start();
@@ -190,6 +196,7 @@ fn outage_of_the_release_keeps_its_times_and_its_cause() {
         ("0.3.0", (1_798_716_818_456, 1_798_716_818_508)),
         ("0.4.0", (1_798_844_203_437, 1_798_844_203_624)),
         ("0.5.0", (1_798_974_275_326, 1_798_974_275_655)),
+        ("0.6.0", (1_799_082_060_794, 1_799_082_060_856)),
     ] {
         let old = OldNode::of(release);
         let network =
@@ -271,9 +278,11 @@ fn monitors_that_the_release_has_exported_are_those_of_its_node() {
 #[test]
 fn payouts_of_the_release_are_computed_alike_and_continued() {
     // The second payout has the rounds that the restart has sealed.
-    for (release, id, periods) in
-        [(PUBLIC_0_4_0, "db060c04", [(0, 3), (4, 9)]), (PUBLIC_0_5_0, "43a3c0e3", [(0, 2), (3, 8)])]
-    {
+    for (release, id, periods) in [
+        (PUBLIC_0_4_0, "db060c04", [(0, 3), (4, 9)]),
+        (PUBLIC_0_5_0, "43a3c0e3", [(0, 2), (3, 8)]),
+        (PUBLIC_0_6_0, "681618e5", [(0, 2), (3, 8)]),
+    ] {
         let mut node = OldNode::of(release);
         node.start();
         let pay = "rewards --config node --amount 700 --payout";
@@ -285,7 +294,7 @@ fn payouts_of_the_release_are_computed_alike_and_continued() {
             assert_eq!(lost_values(&old, &new), [""; 0]);
         }
         let first_unpaid = periods[1].1 + 1;
-        if release == PUBLIC_0_5_0 {
+        if release != PUBLIC_0_4_0 {
             // The record of paid rounds must suffice without the payouts' files.
             fs::create_dir(node.dir.join("tidied")).unwrap();
             let record = node.read("payouts/.paid-rounds");
@@ -296,41 +305,96 @@ fn payouts_of_the_release_are_computed_alike_and_continued() {
     }
 }
 
+/// A report that is not understood is skipped, so the board would only show no payout.
+#[test]
+fn payout_that_the_release_has_reported_is_shown_with_the_part_of_this_node() {
+    let mut node = OldNode::of(PUBLIC_0_6_0);
+    node.start();
+
+    let holder = wait_for("the holder's figures", || get(&node.socket(), "/v1/masternode"));
+    let expected = json!({
+        "from": 0,
+        "to": 2,
+        "amount": "700",
+        "at_least": "0.5",
+        "transactions": ["a".repeat(56), "b".repeat(56)],
+        "except": ["3".repeat(56)],
+        "received": "233.33333334",
+    });
+    assert_eq!(lost_values(&expected, &holder["shares"]["last_payout"]), [""; 0]);
+}
+
 /// With the first file, the node has to verify the list in its database.
 #[test]
 fn trust_list_of_the_release_is_in_force_with_the_network_file_from_before_and_after_it() {
-    for file in ["network.toml", "listed.toml"] {
-        let mut node = OldNode::of(PUBLIC_0_5_0);
-        fs::copy(node.dir.join(file), node.dir.join("node/network.toml")).unwrap();
-        node.start();
-        let sent = node.json("network trust --config node --file list.json --out again.toml");
-        let parse = |name| Network::parse(&node.read(name)).unwrap().to_toml();
-        assert_eq!(sent["in_force"], 1, "{file}: {sent}");
-        assert_eq!(parse("again.toml"), parse("listed.toml"), "{file}");
+    for release in [PUBLIC_0_5_0, PUBLIC_0_6_0] {
+        for file in ["network.toml", "listed.toml"] {
+            let mut node = OldNode::of(release);
+            fs::copy(node.dir.join(file), node.dir.join("node/network.toml")).unwrap();
+            node.start();
+            let sent = node.json("network trust --config node --file list.json --out again.toml");
+            let parse = |name| Network::parse(&node.read(name)).unwrap().to_toml();
+            assert_eq!(sent["in_force"], 1, "{file}: {sent}");
+            assert_eq!(parse("again.toml"), parse("listed.toml"), "{file}");
+        }
     }
 }
 
 #[test]
 fn damaged_files_are_restored_from_the_copies_of_the_release() {
-    let mut node = OldNode::of("0.5.0");
-    let names = ["settings.json", "login.json", "backup.json", "monitors/secrets.json"];
-    let paths = names.map(|name| format!("node/data/{name}"));
-    for path in &paths {
-        // The file is still valid JSON, so only its checksum shows the damage.
-        fs::write(node.dir.join(path), node.read(path).replacen('\n', " ", 1)).unwrap();
+    for release in SINCE_0_5_0 {
+        let mut node = OldNode::of(release);
+        let names = ["settings.json", "login.json", "backup.json", "monitors/secrets.json"];
+        let paths = names.map(|name| format!("node/data/{name}"));
+        for path in &paths {
+            // The file is still valid JSON, so only its checksum shows the damage.
+            fs::write(node.dir.join(path), node.read(path).replacen('\n', " ", 1)).unwrap();
+        }
+        node.start();
+        for path in &paths {
+            let released = fs::read_to_string(kept(release).join(path)).unwrap();
+            wait_for(&format!("the repair of {path}"), || {
+                (node.read(path) == released).then_some(())
+            });
+        }
     }
-    node.start();
-    for path in &paths {
-        let released = fs::read_to_string(kept("0.5.0").join(path)).unwrap();
-        wait_for(&format!("the repair of {path}"), || (node.read(path) == released).then_some(()));
-    }
+}
+
+#[test]
+fn damaged_key_is_repaired_from_the_copy_of_the_release() {
+    let mut node = OldNode::of("0.6.0");
+    let released = node.read("node/key.pem");
+    fs::write(node.dir.join("node/key.pem"), vec![0; released.len()]).unwrap();
+
+    let listen = free_endpoint();
+    let environment = [("HYPERNODE_LISTEN", &listen[..]), ("HYPERNODE_LIVES_WITH", "")];
+    node.spawn("run --rescue --config node", &environment);
+
+    wait_for("the node", || get(&node.socket(), "/v1/status"));
+    assert_eq!(node.read("node/key.pem"), released);
+}
+
+/// The node's network file is older than the list, so only `way-back.json` can know it.
+#[test]
+fn way_back_of_the_release_keeps_the_trust_list_without_the_database() {
+    let node = OldNode::of(PUBLIC_0_6_0);
+    fs::remove_dir_all(node.dir.join("node/data/chain")).unwrap();
+
+    let trusted_by = |options: &str| {
+        let line = node.json(&format!("network line {options}"))["line"].take();
+        let summary = node.json(&format!("join --check {}", line.as_str().unwrap()));
+        // The first two groups are the readers and the restart keys.
+        summary["trust"].as_array().unwrap()[..2].to_vec()
+    };
+    assert_eq!(trusted_by("--config node"), trusted_by("listed.toml"));
+    assert_ne!(trusted_by("--config node"), trusted_by("node/network.toml"));
 }
 
 /// A mirror that is not understood counts as empty, so the node would start without an error.
 #[test]
 fn mirror_in_a_database_of_the_release_says_what_its_sign_state_does() {
     // These nodes were stopped cleanly, so their mirrors are up to date.
-    for release in [PUBLIC_0_4_0, PUBLIC_0_5_0] {
+    for release in [PUBLIC_0_4_0, PUBLIC_0_5_0, PUBLIC_0_6_0] {
         let old = OldNode::of(release);
         let signed = SignStateFile::look(&old.dir.join("node/sign")).unwrap();
         let store = Store::open(&old.dir.join("node/data"), signed.network_id, 64 << 20).unwrap();
