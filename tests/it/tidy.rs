@@ -125,7 +125,7 @@ fn samples(long: &str) -> Vec<(&str, &str, &str, &str)> {
 
 #[test]
 fn each_rule_fails_on_a_bad_sample_and_only_on_it() {
-    let long = "//! x\n".to_owned() + &"\n".repeat(LINES_MAX);
+    let long = "x();\n".repeat(LINES_MAX + 1);
     let mut shown = BTreeSet::from(["circles", "views", "new_paths", "dependencies", "sections"]);
     for (name, path, bad, good) in samples(&long) {
         let (_, rule) = RULES.iter().find(|(rule, _)| *rule == name).expect("a rule");
@@ -137,6 +137,17 @@ fn each_rule_fails_on_a_bad_sample_and_only_on_it() {
         shown.insert(name);
     }
     assert_eq!(shown.len(), RULES.len(), "a rule without a bad sample");
+}
+
+#[test]
+fn blank_lines_and_comments_do_not_make_a_file_too_long_but_literals_do() {
+    let is_too_long_with = |more: &str| {
+        let text = "x(); // why\n".repeat(LINES_MAX - 1) + more;
+        !code::lines(&[Source::new("src/x.rs", &text)]).is_empty()
+    };
+    assert!(!is_too_long_with("\n    \n// a\n    /// b\n/* c\nd */\ny();\n"));
+    assert!(is_too_long_with("y();\nz();\n"));
+    assert!(is_too_long_with("\"a\n// b\"\n"));
 }
 
 #[test]

@@ -2,7 +2,8 @@
 
 use super::source::Source;
 
-/// Lines of a Rust file: a file that has one job rarely needs more.
+/// Lines of code in a Rust file: a file that has one job rarely needs more. Blank lines and comments
+/// do not count, so that nobody leaves them out to fit.
 pub const LINES_MAX: usize = 800;
 
 /// Names that say nothing about what is in a file.
@@ -12,11 +13,11 @@ const EMPTY_NAMES: [&str; 12] = [
 ];
 
 pub fn lines(files: &[Source]) -> Vec<String> {
-    let long = |file: &&Source| file.is_rust() && file.text.lines().count() > LINES_MAX;
+    let long = |file: &&Source| file.is_rust() && file.count_code_lines() > LINES_MAX;
     files
         .iter()
         .filter(long)
-        .map(|file| format!("{}: more than {LINES_MAX} lines: split it by type", file.path))
+        .map(|file| format!("{}: more than {LINES_MAX} lines of code: split it by type", file.path))
         .collect()
 }
 
