@@ -6,6 +6,7 @@
 //! May import: `types`, `rules`, `contract`, `registry`, `membership`, `homes`.
 
 pub mod ages;
+pub(crate) mod calendar;
 pub(crate) mod connections;
 pub(crate) mod disk_space;
 pub mod facts;

@@ -13,8 +13,14 @@ groups:
             If the node runs, check `http` in its configuration.
 
       - alert: HypernodeNotHealthy
-        # A node that starts or catches up is not healthy either, and needs some minutes.
-        expr: hypernode_healthy == 0
+        # A node that starts or catches up is not healthy either, and needs some minutes. On a coin's network, one that
+        # listens before it signs needs some rounds, and is degraded if something keeps it from listening.
+        expr: >-
+          hypernode_healthy == 0 unless on (instance) (
+            hypernode_health{state="starting"} == 1
+            and on (instance) hypernode_health_reason{code=~"listening|restoring"} == 1
+            and on (instance) hypernode_registration
+          )
         for: 10m
         labels: {severity: critical}
         annotations:
@@ -94,7 +100,11 @@ groups:
           description: Its backup is getting old. Run `hypernode status` on it for the error.
 
       - alert: HypernodeClockWrong
-        expr: hypernode_clock_trusted == 0 or abs(hypernode_clock_offset_seconds) > 2
+        # On a coin's network, a node that is healthy and names its clock only awaits the launch, or the slot after a boot.
+        expr: >-
+          hypernode_clock_trusted == 0
+          unless on (instance) (hypernode_healthy == 1 and on (instance) hypernode_health_reason{code="clock"} == 1)
+          or abs(hypernode_clock_offset_seconds) > 2
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -2,8 +2,8 @@
 
 import { Failure, ask } from "./api.js";
 import { hashFile } from "./blake2b.js";
-import { moment, number } from "./format.js";
-import { POLL_MS } from "./live.js";
+import { duration, moment, number } from "./format.js";
+import { POLL_MS, useOverview } from "./live.js";
 import { Field, IfWriting, download, useControls } from "./tools.js";
 import { Card, Fold, Problem, hint, html, useEffect, useRef, useState } from "./ui.js";
 
@@ -27,6 +27,8 @@ function unreadable(file, error) {
 function FileForm({ button, work, children }) {
   const { Form, Button, isBusy, error } = useControls();
   const [shown, show] = useState(/** @type {unknown} */ (null));
+  // A record that just misses a round is sealed at the end of the next.
+  const longest = duration(2 * useOverview().round_ms);
   const isCancelled = useRef(false);
   const cancel = () => void (isCancelled.current = true);
   useEffect(() => cancel, []);
@@ -41,7 +43,7 @@ function FileForm({ button, work, children }) {
   const steps = {
     hash: (file) => hashFile(file, (part) => report("Reading the file…", part)).catch((why) => unreadable(file, why)),
     async wait() {
-      report("Waiting for the members to seal it. That takes up to two minutes if enough of them are online.");
+      report(`Waiting for the members to seal it. That takes up to ${longest} if enough of them are online.`);
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     },
   };

@@ -60,6 +60,16 @@ TROUBLES = [
         CERTIFICATE_END + '{instance="b",monitor="renewed"}': f"{15 * DAY}x20",
     }),
 ]
+# What a node on a coin's network shows while it only waits for the launch or a slot, and while it listens.
+WAITS = [
+    {"hypernode_healthy": "1x20", "hypernode_clock_trusted": "0x20", 'hypernode_health_reason{code="clock"}': "1x20"},
+    {
+        "hypernode_healthy": "0x20",
+        'hypernode_health{state="starting"}': "1x20",
+        'hypernode_health_reason{code="listening"}': "1x20",
+        'hypernode_registration{stage="counted"}': "1x20",
+    },
+]
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
@@ -152,6 +162,12 @@ def check_each_rule_can_fire(work):
         }
         for alert, series in TROUBLES
     ]
+    for series in WAITS:
+        tests.append({
+            "interval": "1m",
+            "input_series": [{"series": name, "values": values} for name, values in series.items()],
+            "promql_expr_test": [{"expr": "ALERTS", "eval_time": "20m", "exp_samples": []}],
+        })
     # One slot is missed each hour: of two on an idle network, and of sixty under rules 1.
     for forged, alerts in [("0+1x6", [{"labels": "{}", "value": 1}]), ("0+59x6", [])]:
         hourly = {"hypernode_slots_missed_total": "0+1x6", "hypernode_slots_forged_total": forged}

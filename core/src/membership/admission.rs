@@ -15,7 +15,7 @@ use crate::rules::quorum::is_two_thirds;
 use crate::rules::sealed::SealedState;
 use crate::types::address::Address;
 use crate::types::checkpoint::Voter;
-use crate::types::clock::{DAY_MS, Round, Timestamp, words};
+use crate::types::clock::{Round, Timestamp, time_and_wait};
 use crate::types::compact::{CollectTree, CompactSort};
 use crate::types::decision::{BALLOT_MAX, Decision};
 use crate::types::extension::join::{JoinReport, JoinStage, MEMBERS_PER_LIST_MAX};
@@ -28,7 +28,6 @@ use super::join_requests::{JoinEndReason, JoinRequests};
 /// How many future seals a forecast simulates. A ballot holds a limited number of decisions, so no
 /// admission waits longer.
 const FORECAST_SEALS_MAX: u64 = 2 * BALLOT_MAX as u64;
-const MINUTE_MS: u64 = 60_000;
 
 /// How far the admission of a newcomer has come, with members given by their display names.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -122,15 +121,7 @@ impl AdmissionProgress {
     /// When the newcomer will be admitted, as in "at about 14:05 UTC, in 40 s". `None` while no
     /// seal is expected.
     pub fn expected_time_in_words(&self, now: Timestamp) -> Option<String> {
-        let at = self.expected_at?;
-        let minutes = at.plus(MINUTE_MS / 2).0 % DAY_MS / MINUTE_MS;
-        let wait = match at.since(now) {
-            ..1_000 => "any moment now".to_owned(),
-            ms @ ..120_000 => format!("in {}", words(ms)),
-            // Longer times are given in whole minutes.
-            ms => format!("in {}", words(ms.saturating_add(MINUTE_MS / 2))),
-        };
-        Some(format!("at about {:02}:{:02} UTC, {wait}", minutes / 60, minutes % 60))
+        Some(format!("at about {}", time_and_wait(self.expected_at?, now)))
     }
 }
 

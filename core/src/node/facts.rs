@@ -11,7 +11,9 @@ impl Facts {
     /// All that the core knows at this moment. The shell adds `board`.
     pub fn gather(node: &Node, now: Now) -> Facts {
         let status = NodeStatus::of(node, now);
+        let has_ledger = node.replica.network.source == Source::Ledger;
         Facts {
+            calendar: has_ledger.then(|| node.signing.calendar(&node.replica, now)),
             admission: node.own_admission(),
             holder: node.holder_answers(&status),
             lacks_quorum: node.lacks_quorum(&status),
@@ -75,6 +77,12 @@ impl Node {
             status,
             state: replica.sealed_state(),
             presence: availability.presence(),
+            is_back: &|voter| {
+                let has_heartbeat = status.round.is_some_and(|it| replica.has_heartbeat(voter, it));
+                *voter == status.public_key
+                    || replica.peers.member(voter).is_some()
+                    || has_heartbeat
+            },
             is_mute: &|voter| self.signing.consensus().mute_voters.contains(voter),
             is_refused: &|entry| self.signing.earning().refuses(entry, inquiry.intended(), replica),
             are_heartbeats_lost: self.signing.earning().are_heartbeats_lost(replica),

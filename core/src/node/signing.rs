@@ -18,6 +18,7 @@ use crate::contract::note::{ClockDistrust, MissReason, Note};
 use crate::contract::tables::{self, Reader, Table};
 use crate::homes::presence::Presence;
 use crate::registry::readers::RegistrySources;
+use crate::report::calendar::Calendar;
 use crate::rules::beacon::commitment_to;
 use crate::rules::beats::Beats;
 use crate::rules::heard::{has_strict_shares, heartbeat_tag};
@@ -50,6 +51,8 @@ pub(super) struct Signing {
     /// Set while a key from a backup file may not sign yet.
     restore: Option<RestoreWait>,
     timekeeper: Timekeeper,
+    /// Since when our clock and our sign state have let us vote, and we have had the recent seals.
+    can_vote_since: Timestamp,
     /// When this program was built. A clock before that is wrong.
     build_time: Timestamp,
     consensus: Consensus,
@@ -80,6 +83,7 @@ impl Signing {
             double_sign,
             restore: None,
             timekeeper: Timekeeper::default(),
+            can_vote_since: now.wall,
             build_time: setup.built,
             consensus: Consensus::new(network.clone(), key.clone(), verifier.clone()),
             schedule: SlotSchedule::open(replica.own_address, network, now, db),
@@ -145,7 +149,20 @@ impl Signing {
         );
         let is_steady = notes.is_empty();
         notes.into_iter().for_each(|note| ctx.out.note(note));
+
+        let sealed_round = replica.chain().sealed().checkpoint.round;
+        let lacks_seals = replica.blocks.round() > Some(sealed_round.next().next());
+        if !self.is_clock_trusted() || self.is_blocked(replica) || lacks_seals {
+            self.can_vote_since = ctx.now.wall;
+        }
         is_steady
+    }
+
+    /// The times that a node on a coin's network may have to wait for.
+    pub(super) fn calendar(&self, replica: &Replica, now: Now) -> Calendar {
+        let clock = replica.network.clock;
+        let clock_trusted_at = self.timekeeper.trusted_again_at(now, clock.slot_ms);
+        Calendar { clock, clock_trusted_at, can_vote_since: self.can_vote_since }
     }
 
     pub(super) fn is_clock_trusted(&self) -> bool {

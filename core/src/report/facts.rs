@@ -1,5 +1,6 @@
 //! All that the health of a node depends on. `node/facts.rs` gathers it.
 
+use super::calendar::Calendar;
 use super::health::Reason;
 use super::holder::HolderStatus;
 use super::status::NodeStatus;
@@ -18,6 +19,8 @@ pub struct Facts {
     /// `None` on a network without a ledger.
     pub holder: Option<HolderStatus>,
     pub board: BoardFacts,
+    /// `None` on a network without a ledger.
+    pub(crate) calendar: Option<Calendar>,
     /// Whether too few voters answer right now for a seal.
     pub(crate) lacks_quorum: bool,
     pub(crate) has_only_ipv6: bool,
@@ -121,6 +124,7 @@ impl Facts {
             admission: None,
             holder: None,
             board: BoardFacts::default(),
+            calendar: None,
             lacks_quorum: false,
             has_only_ipv6: false,
             ports: PortFacts::default(),

@@ -85,6 +85,9 @@ pub(crate) struct HolderInputs<'a> {
     pub status: &'a NodeStatus,
     pub state: &'a SealedState,
     pub presence: &'a Presence,
+    /// Whether a voter runs now, which no seal may show yet: it is this node, is connected, or has
+    /// sent a heartbeat in this round.
+    pub is_back: &'a dyn Fn(&PublicKey) -> bool,
     /// Whether a voter has been connected for several seals without voting.
     pub is_mute: &'a dyn Fn(&PublicKey) -> bool,
     /// Whether we send no heartbeats under an entry, because it pays somebody else.

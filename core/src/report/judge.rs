@@ -12,6 +12,9 @@
 //! 3. If the node is a masternode, nothing keeps it from signing: sign state, clock, too few
 //!    connections.
 //!
+//! On a coin's network, a node that only waits for one of these is healthy until a time that the
+//! `calendar` names.
+//!
 //! A fact that is missing makes a [`Reason`], and the worst reason is the health. A reason that is
 //! only a hint, such as "this node is an observer", leaves the node healthy. Each check sees all
 //! the [`Facts`], so no reason is reworded afterwards. A new one usually goes into `reasons.rs`.
@@ -52,23 +55,32 @@ pub fn judge(facts: &Facts) -> Verdict {
 /// Checks that the node is a member, signs, has peers, and sees rounds sealed.
 fn check_work(facts: &Facts) -> Vec<Reason> {
     let status = &facts.status;
-    let clock = signing::check_clock(status);
-    let is_clock_wrong = clock.is_some();
+    let clock_wait = facts.calendar.and_then(|it| it.wait_for_clock(status));
+    let clock_fault = signing::check_clock(status).filter(|_| clock_wait.is_none());
+    let is_clock_wrong = clock_fault.is_some();
+    // The founders have until the launch to start their nodes.
+    let awaits_launch = clock_wait.is_some() && status.round.is_none();
+
     let mut found = vec![
         signing::check_halt(status),
         signing::check_sign_state(status),
-        clock.or_else(|| signing::check_late_clock(status)),
+        clock_wait.or(clock_fault).or_else(|| signing::check_late_clock(status)),
         connections::check_peers(facts),
         signing::check_version(status),
     ];
     // A node that cannot judge blocks, or gets none, knows nothing of the network's progress.
-    if !signing::is_software_outdated(status) && !standing::is_dropped_and_refused(status) {
+    let is_blind =
+        signing::is_software_outdated(status) || standing::is_dropped_and_refused(status);
+    if !is_blind && !awaits_launch {
         found.extend(progress::check(facts, is_clock_wrong));
     }
+
     let of_table = ReasonKind::all().iter().flat_map(|kind| kind.find(facts));
     let excuse = |reason| excuse_at_start(reason, status);
     let mut reasons = Vec::from_iter(joining::check(facts));
     reasons.extend(found.into_iter().flatten().chain(of_table).map(excuse));
+
+    let is_well = reasons.iter().all(|it| it.health == Health::Healthy);
     if reasons.iter().any(|it| it.code == "restart_voided") {
         // Peers and seals are missing because of that, and the advice for them would not help.
         reasons.retain(|it| {
@@ -76,7 +88,7 @@ fn check_work(facts: &Facts) -> Vec<Reason> {
         });
     } else if standing::has_lost_membership(status) {
         reasons.extend(standing::describe_loss(facts));
-    } else if facts.lacks_quorum && reasons.iter().all(|it| it.health == Health::Healthy) {
+    } else if facts.lacks_quorum && is_well && !awaits_launch {
         reasons.push(excuse(progress::too_few_voters(facts)));
     }
     reasons

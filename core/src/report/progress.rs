@@ -16,7 +16,7 @@ const TIPS_DIFFER_SLOTS_MAX: u64 = 2;
 /// A syncing node counts as stuck when no block has arrived for this long, or for a round if that
 /// is longer.
 const SYNC_STUCK_MS: u64 = 60_000;
-/// A voter should have cast its first vote within this many rounds of its start.
+/// Among friends, a voter should have cast its first vote within this many rounds of its start.
 const FIRST_VOTE_GRACE_ROUNDS: u64 = 4;
 
 /// What keeps blocks or seals from coming. With a wrong clock most checks are left out, since they
@@ -38,7 +38,7 @@ pub(super) fn check(facts: &Facts, is_clock_wrong: bool) -> [Option<Reason>; 2] 
         .or_else(|| check_future_round_prepared(status))
         .or_else(|| check_seal_progress(facts))
         .or_else(|| status.beats?.lacks_voters.then(|| too_few_voters(facts)))
-        .or_else(|| check_first_vote(status));
+        .or_else(|| check_first_vote(facts));
     // Frozen voters stay connected and lack our newest block, so their silence is the cause.
     let are_votes_missing = sealing.as_ref().is_some_and(|it| it.code == "votes_missing");
     if are_votes_missing { [sealing, tips] } else { [tips, sealing] }
@@ -135,8 +135,11 @@ fn check_seal_progress(facts: &Facts) -> Option<Reason> {
     let status = &facts.status;
     let seal = &status.seal;
     let age = seal_age(status)?;
-    // Votes go to masternodes only, so an observer cannot say who is missing.
-    let open = seal.open.as_ref().filter(|open| status.masternode && open.late);
+
+    // Votes go to masternodes only, so an observer cannot say who is missing. A node whose clock has
+    // just been set would miss its own vote.
+    let can_count_votes = status.masternode && status.clock.distrust.is_none();
+    let open = seal.open.as_ref().filter(|open| can_count_votes && open.late);
     if let Some(open) = open.filter(|open| open.voted_percent < open.needed_percent) {
         let text = format!(
             "no round can be sealed: voters with {} % of the weight are heard, and {} % are needed; blocks go on and can \
@@ -147,16 +150,14 @@ fn check_seal_progress(facts: &Facts) -> Option<Reason> {
         );
         return Some(votes_missing(facts, &text));
     }
-    // Before the first seal the age counts from the beginning of the network, whenever its nodes
-    // were started.
-    let watched = status.uptime_ms / status.round_ms.max(1);
-    if seal.index == 0 && watched < SEAL_OVERDUE_ROUNDS {
-        let text = "no round is sealed yet: the network begins, or this node has not heard of its seals; wait for a round";
-        return Some(Reason::new("first_seal", text));
+
+    if let Some(reason) = check_first_seal(facts) {
+        return Some(reason);
     }
     if age < SEAL_OVERDUE_ROUNDS {
         return None;
     }
+
     let tip_age = tip_age_rounds(status).unwrap_or(age);
     if tip_age >= SEAL_OVERDUE_ROUNDS {
         let text = format!(
@@ -174,6 +175,24 @@ fn check_seal_progress(facts: &Facts) -> Option<Reason> {
         )
     );
     Some(Reason::new("no_seal", text))
+}
+
+/// Reports that no round is sealed yet, unless the node has waited long enough to call that a
+/// standstill.
+fn check_first_seal(facts: &Facts) -> Option<Reason> {
+    let status = &facts.status;
+    if status.seal.index > 0 {
+        return None;
+    }
+    if let Some(calendar) = facts.calendar.filter(|it| it.has_waited_for_first_seal(status)) {
+        return calendar.wait_for_first_seal(status);
+    }
+
+    // Before the first seal the age counts from the beginning of the network, whenever its nodes
+    // were started.
+    let watched = status.uptime_ms / status.round_ms.max(1);
+    let text = "no round is sealed yet: the network begins, or this node has not heard of its seals; wait for a round";
+    (watched < SEAL_OVERDUE_ROUNDS).then(|| Reason::new("first_seal", text))
 }
 
 /// Which voters are not heard, and what to do about it.
@@ -222,17 +241,21 @@ fn votes_missing(facts: &Facts, text: &str) -> Reason {
 
 /// Reports a voter that has not voted since its start. Without this, a software update that cannot
 /// vote would pass its trial while the network is idle.
-fn check_first_vote(status: &NodeStatus) -> Option<Reason> {
+fn check_first_vote(facts: &Facts) -> Option<Reason> {
+    let status = &facts.status;
     status.beats.filter(|beats| beats.awaits_vote && status.sign_state.proven)?;
-    Some(match status.uptime_ms / status.round_ms.max(1) {
-        0..=FIRST_VOTE_GRACE_ROUNDS => {
+
+    let waiting = match facts.calendar {
+        Some(calendar) => calendar.wait_for_first_vote(status),
+        None if status.uptime_ms / status.round_ms.max(1) <= FIRST_VOTE_GRACE_ROUNDS => {
             let text =
                 "this node has not voted on a seal since its start; it does within two rounds";
-            Reason::new("first_vote", text)
+            Some(Reason::new("first_vote", text))
         }
-        _ => {
-            let text = "this node has not voted on a seal since its start: look at the other reasons, and at its log";
-            Reason::new("first_vote", text).with_health(Health::Degraded)
-        }
-    })
+        None => None,
+    };
+    let overdue = "this node has not voted on a seal since its start: look at the other reasons, and at its log";
+    Some(
+        waiting.unwrap_or_else(|| Reason::new("first_vote", overdue).with_health(Health::Degraded)),
+    )
 }

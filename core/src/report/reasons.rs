@@ -1,34 +1,25 @@
 //! The table of all health reasons. The page, `hypernode watch` and the manual take them from here.
 //! A *hint* is a reason that leaves the node healthy.
 //!
-//! To add a reason, write its row and its `check` in this file, and run `BLESS=1 cargo test --lib
-//! reference`. A new fact goes into `facts.rs` and `node/facts.rs`. A row has no check if `judge`
-//! must weigh it against other reasons, or if a job beside the core reports it.
+//! To add a reason, write its row here and its check in `reasons/checks.rs`, and run `BLESS=1 cargo
+//! test --lib reference`. A new fact goes into `facts.rs` and `node/facts.rs`. A row has no check if
+//! `judge` must weigh it against other reasons, or if a job beside the core reports it.
 //!
 //! The advice is for the page, so it names no command. On a public network it must not send the
 //! owner to other members, who are strangers.
 
-use super::facts::Facts;
 use super::health::Health::{Halted, StorageFailed, Syncing};
 use super::health::Verdict;
-use super::holder::Stage;
-use super::{joining, trust};
-use crate::contract::discovery::Mapping;
-use crate::contract::status::{DiskLimit, Fetching, JumpState, PortStatus, Standing, WrongName};
-use crate::types::clock::{DAY_MS, words};
-use crate::types::endpoint::is_public;
-use crate::types::peer_record::PortState;
+use super::trust;
 use kind::AlertKind::{Clock, DecisionOpen, Disk, SealLate, Update};
 use kind::Attention::{Cause, Joining, Progress, Rejected, Silent, Task};
 use kind::{degraded, row, starting, suggestion, task, warning};
 
+mod checks;
 mod kind;
 mod upkeep;
 
-pub use kind::{AlertKind, Explanation, ReasonKind};
-
-/// The owner is warned this long before the disk is expected to be full.
-const DISK_FULL_WARNING_LEAD_MS: u64 = 30 * DAY_MS;
+pub use kind::{AlertKind, Explanation, ReasonKind, is_wait};
 
 /// Stands in for a code of a newer version, which a client may get from its node.
 const UNKNOWN: ReasonKind = task("", "This board needs attention");
@@ -49,6 +40,18 @@ impl ReasonKind {
 /// hour, and has no all-clear.
 pub fn is_unsteady(code: &str) -> bool {
     ReasonKind::of(code).is_unsteady
+}
+
+/// For how many rounds the reason with this code must last on a coin's network, until it is worth an
+/// alert.
+pub fn patience_rounds(code: &str) -> u64 {
+    ReasonKind::of(code).patience_rounds
+}
+
+/// Whether the reason with this code brings no alert to a coin's holders. They lose nothing by it,
+/// and only the maintainers can do something.
+pub fn is_for_maintainers(code: &str) -> bool {
+    ReasonKind::of(code).is_for_maintainers
 }
 
 /// Why no seal can be expected at present, if that is so.
@@ -76,7 +79,8 @@ const REASONS: &[ReasonKind] = &[
         .event(SealLate)
         .about_network()
         .stops_seals()
-        .follows_from_restore(),
+        .follows_from_restore()
+        .after_rounds(1),
     degraded("no_seal", "Nothing new becomes final")
         .when("no seal has come for three rounds or more")
         .advice("Ask your friends whether their pages say the same.")
@@ -87,7 +91,8 @@ const REASONS: &[ReasonKind] = &[
         )
         .event(SealLate)
         .about_network()
-        .stops_seals(),
+        .stops_seals()
+        .after_rounds(1),
     degraded("no_blocks", "The network stands still")
         .when("no block has come for three rounds or more")
         .advice("Ask your friends whether their pages say the same.")
@@ -99,7 +104,8 @@ const REASONS: &[ReasonKind] = &[
         .event(SealLate)
         .about_network()
         .stops_seals()
-        .follows_from_restore(),
+        .follows_from_restore()
+        .after_rounds(1),
     degraded("no_peers", "This board reaches no other home")
         .when(
             "no other member is [connected](../operate/connectivity.md). If the text mentions \
@@ -154,8 +160,9 @@ const REASONS: &[ReasonKind] = &[
         .about_network()
         .stops_seals(),
     starting("first_seal", "The network is starting")
-        .when("no round is sealed yet")
+        .when("no round is sealed yet. In a coin's first three rounds it is only a hint")
         .advice("Its first round is under way.")
+        .while_waiting("The network is starting")
         .event(SealLate)
         .follows_from_restore(),
     degraded("few_peers", "This board reaches too few homes")
@@ -164,13 +171,15 @@ const REASONS: &[ReasonKind] = &[
         .among_strangers(
             "This board reaches too few nodes",
             "Check its cable, and whether your internet works.",
-        ),
+        )
+        .after_rounds(1),
     degraded("open_ports_missing", "The network has too few open ports")
         .when(
             "the node cannot forge, because too few members of a large network have [an open \
              port](../operate/connectivity.md#the-port) with room for it",
         )
-        .advice("Nothing is wrong with this board. Tell the network's maintainers."),
+        .advice("Nothing is wrong with this board. Tell the network's maintainers.")
+        .after_rounds(1),
     degraded("tips_differ", "This board disagrees with the others")
         .when("for more than two slots, at most half of the connected members have had our tip")
         .advice(
@@ -180,7 +189,8 @@ const REASONS: &[ReasonKind] = &[
         .among_strangers(
             "This board disagrees with the others",
             "This usually ends by itself. If it lasts, restart the board.",
-        ),
+        )
+        .after_rounds(1),
     row(Syncing, "syncing", "This board is catching up")
         .when("others have blocks that the node lacks")
         .advice("It fetches what it has missed. This ends by itself."),
@@ -220,19 +230,25 @@ const REASONS: &[ReasonKind] = &[
         .advice("It first makes sure that no other board uses its key. This ends by itself.")
         .follows_from_restore(),
     starting("first_vote", "This board is getting ready")
-        .when("the node has not voted since its start. After five rounds it is `degraded`")
-        .advice("It has not voted since its start. That normally takes two rounds."),
+        .when(
+            "the node has not voted since its start. After five rounds it is `degraded`. On a \
+             coin's network it is a hint, and `degraded` after two seals without its vote",
+        )
+        .advice("It has not voted since its start. That normally takes two rounds.")
+        .while_waiting("This board waits for its next vote"),
     degraded("clock", "The clock of this board may be wrong")
         .when(
             "the clock is wrong or not synchronised, so the node signs nothing. Or it is more \
              than a slot behind most members, so the node forges too late. Before a network \
-             begins, the node is only `starting`",
+             begins, the node is only `starting`. On a coin's network, the wait for the launch by \
+             a synchronised clock is a hint, and so is the slot after the clock was set",
         )
         .advice(
             "No time server has set it, or it has jumped since. If this lasts, your router or your \
              provider may block time servers: let UDP port 123 through.",
         )
         .while_starting("It waits for its clock, or for the first round.")
+        .while_waiting("This board waits for its time")
         .event(Clock)
         .local(),
     degraded("update_needed", "This board needs an update")
@@ -263,7 +279,8 @@ const REASONS: &[ReasonKind] = &[
         .alerts(),
     suggestion("registration_moved", "This board has another IP than it has registered")
         .when("the registered IP is no longer the node's. It earns all the same")
-        .alerts(),
+        .alerts()
+        .for_maintainers(),
     suggestion("row_refused", "A later transaction was refused")
         .when("the node stays registered, but the ledger has refused a later transaction about it")
         .alerts(),
@@ -283,14 +300,17 @@ const REASONS: &[ReasonKind] = &[
              in a row have ignored a change in the ledger",
         )
         .alerts()
-        .about_network(),
+        .about_network()
+        .after_rounds(1),
     warning("registry_differs", "Others name different members")
         .when("the readers or a seal contradict the registry that this node knows")
         .alerts(),
     warning("quorum_thin", "The network is near a standstill")
         .when("some voters are silent, and [few more may fail](../use/pow-ledger.md#the-quorum)")
         .alerts()
-        .about_network(),
+        .about_network()
+        .after_rounds(6)
+        .for_maintainers(),
     warning("trust_divided", "The network's nodes are divided")
         .when("a trust list has [raced](../operate/trust.md#if-the-nodes-are-divided) with a restart, or with another list")
         .advice("Keep this board running. The network's maintainers can end this for everybody.")
@@ -354,12 +374,12 @@ const REASONS: &[ReasonKind] = &[
             "It only watches, and earns nothing until its registration counts.",
         )
         .shown_as(Progress)
-        .check(observer_hint)
+        .check(checks::observer_hint)
         .follows_from_restore(),
     task("applicants", "Somebody wants to join")
         .when("a [request to join](../use/members.md) waits for your vote")
         .shown_as(Silent)
-        .check(applicants_hint),
+        .check(checks::applicants_hint),
     task("upgrade_ready", "The network can switch to newer rules")
         .when("the members could [upgrade the network](../operate/upgrading.md#upgrade-to-rules-2)")
         .advice(
@@ -374,11 +394,11 @@ const REASONS: &[ReasonKind] = &[
         .event(DecisionOpen)
         .alerts()
         .local()
-        .check(upgrade_hint),
+        .check(checks::upgrade_hint),
     suggestion("voters_leaving", "A member that leaves is still needed")
         .when("seals still need the vote of a node that is no longer registered")
         .alerts_friends()
-        .check(leaving_voters_hint),
+        .check(checks::leaving_voters_hint),
     // Joining a network of friends
     row(Syncing, "not_served", "This board gets no blocks yet").when(
         "the node is not admitted to a private network. While its request is open, it is \
@@ -444,7 +464,8 @@ const REASONS: &[ReasonKind] = &[
         .link("Show the router's steps", "#/settings/invite")
         .alerts()
         .unsteady()
-        .port_check(closed_port_hint),
+        .port_check(checks::closed_port_hint)
+        .for_maintainers(),
     task("bare_address", "A new internet address would split the network")
         .when(
             "the homes have neither [a name nor a common \
@@ -486,13 +507,14 @@ const REASONS: &[ReasonKind] = &[
         .advice("That is normal for a minute after your address has changed.")
         .alerts()
         .unsteady()
-        .port_check(disputed_address_hint),
+        .port_check(checks::disputed_address_hint)
+        .for_maintainers(),
     task("wrong_name", "Your public name does not lead here")
         .when("the name in `public` does not lead to this node")
         .advice("Check your dynamic DNS, and the spelling of the name.")
         .alerts()
         .unsteady()
-        .check(wrong_name_hint),
+        .check(checks::wrong_name_hint),
     // Storage
     row(StorageFailed, "storage", "The disk of this board has failed")
         .when(
@@ -522,10 +544,10 @@ const REASONS: &[ReasonKind] = &[
             "peers prove seals that do not follow from each other, so the node does not \
              [jump](../operate/storage.md#how-a-newcomer-starts)",
         )
-        .check(disputed_jump),
+        .check(checks::disputed_jump),
     task("jump_unconnected", "Another node has a different history")
         .when("a peer is far ahead, but its seals do not follow from ours")
-        .check(unconnected_jump_hint),
+        .check(checks::unconnected_jump_hint),
     task("disk_fills", "The disk is full within a month")
         .when(
             "the room for the database will be [full within 30 \
@@ -536,7 +558,7 @@ const REASONS: &[ReasonKind] = &[
         .event(Disk)
         .alerts()
         .local()
-        .check(disk_space_hint),
+        .check(checks::disk_space_hint),
     warning("disk_reserve", "The disk of this board is nearly full")
         .when(
             "the disk is down to [the reserve](../operate/storage.md#the-reserve). The node is \
@@ -565,16 +587,16 @@ const REASONS: &[ReasonKind] = &[
         .when("the node has jumped ahead, and lacks older records")
         .advice("Older records are still being fetched. This ends by itself.")
         .shown_as(Progress)
-        .check(fetching_records_hint),
+        .check(checks::fetching_records_hint),
     suggestion("fetching_blocks", "Old blocks are on their way")
         .when("the node lacks old blocks, and is to keep all")
-        .check(fetching_blocks_hint),
+        .check(checks::fetching_blocks_hint),
     suggestion("pruning_waits", "Old blocks are kept for a member")
         .when(
             "a member that has not updated yet still needs [old \
              blocks](../operate/storage.md#pruning)",
         )
-        .check(pruning_hint),
+        .check(checks::pruning_hint),
     // Upkeep
     upkeep::DISK,
     upkeep::TEMPERATURE,
@@ -638,155 +660,3 @@ const REASONS: &[ReasonKind] = &[
         .alerts()
         .local(),
 ];
-
-fn observer_hint(facts: &Facts) -> Option<String> {
-    let status = &facts.status;
-    if status.masternode || status.standing == Some(Standing::Former) {
-        return None;
-    }
-    let registration = facts.holder.as_ref().map(|it| &it.registration);
-    if let Some(registration) = registration.filter(|it| it.stage != Stage::Refused) {
-        return Some(registration.text());
-    }
-    if joining::check(facts).is_some() {
-        return Some(joining::NO_MEMBER.to_owned());
-    }
-    let text = status.by_network(
-        "this node is no member: it signs nothing until the members admit it (`hypernode members \
-         admit` on one of their nodes; after `join --cold-key` they do so by themselves)",
-        "this key is no member: the node follows the chain and signs nothing; to register it, see \
-         `hypernode registry register`",
-    );
-    Some(text.to_owned())
-}
-
-fn applicants_hint(Facts { status, .. }: &Facts) -> Option<String> {
-    let (first, rest) = status.applicants.split_first()?;
-    let more = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
-    Some(format!("{first}{more} would like to join: see `hypernode members`"))
-}
-
-fn upgrade_hint(Facts { status, .. }: &Facts) -> Option<String> {
-    status.rules.as_ref()?.upgrade.as_ref().filter(|upgrade| upgrade.offered)?;
-    let gain = match status.ledger {
-        Some(_) => "seals no longer depend on forks coming together",
-        None => {
-            "writes are final in about a second, idle nodes spare their cards, and only members can read"
-        }
-    };
-    Some(format!(
-        "the members are ready for rules 2, under which {gain}: `hypernode members upgrade` votes for them, and with --no you \
-         are not asked again"
-    ))
-}
-
-fn leaving_voters_hint(Facts { status, .. }: &Facts) -> Option<String> {
-    (!status.leaving.is_empty() && status.standing != Some(Standing::StillNeeded)).then(|| {
-        format!(
-            "no longer registered, but still needed for seals until enough other members run: {}{}",
-            status.leaving.join(", "),
-            status.by_network("; ask the owners to keep the nodes running", "")
-        )
-    })
-}
-
-/// A hint on how to open our closed port. The node works without, by dialling others, but two such
-/// nodes cannot dial each other.
-fn closed_port_hint(port: &PortStatus) -> Option<String> {
-    let PortStatus { endpoint, local, mapping, .. } = port;
-    let action = match (port.state?, mapping) {
-        (PortState::Open, _) => return None,
-        (PortState::OtherNode, _) => {
-            "another node answers there; give this one another port in `listen`, and forward that in the router".to_owned()
-        }
-        (PortState::Closed, Mapping::Granted(outer)) if !is_public(outer.ip) => {
-            "there is a second router in front of yours; forward the port there, or ask your provider for a public address".to_owned()
-        }
-        (PortState::Closed, _) if local.ip == endpoint.ip || matches!(mapping, Mapping::Granted(_)) => {
-            format!("allow TCP port {} in the firewalls of this machine and of the router", local.port)
-        }
-        (PortState::Closed, _) => format!("forward TCP port {} to {local} in the router", endpoint.port),
-    };
-    Some(format!(
-        "other members cannot connect to {endpoint}: {action}. Until then the node takes part through members that it can dial"
-    ))
-}
-
-fn disputed_address_hint(port: &PortStatus) -> Option<String> {
-    let (ip, other) = (port.endpoint.ip, port.also_seen_at?);
-    Some(format!(
-        "members disagree on whether this node is at {ip} or at {other}; if that lasts, write its name or address into `public`"
-    ))
-}
-
-fn wrong_name_hint(Facts { status, .. }: &Facts) -> Option<String> {
-    let WrongName { name, leads_to } = status.wrong_name.as_ref()?;
-    let fault = match leads_to {
-        Some(ip) => format!("leads to {ip}, and not to this node"),
-        None => "has no address".to_owned(),
-    };
-    Some(format!(
-        "the name {name} {fault}: check its spelling (in `public`, or on the page), your dynamic DNS and your internet connection"
-    ))
-}
-
-fn disputed_jump(Facts { status, .. }: &Facts) -> Option<String> {
-    let JumpState::Disputed = status.kept.as_ref()?.jump? else { return None };
-    Some(format!(
-        "peers prove seals that do not follow from each other, so the node does not start at the \
-         newest one; ask {} for a network file that lists a recent seal",
-        status.by_network("a member that you trust", "the maintainers")
-    ))
-}
-
-/// Any peer can start a jump, so one that fails without a proven conflict is only a hint.
-fn unconnected_jump_hint(Facts { status, .. }: &Facts) -> Option<String> {
-    let JumpState::Unconnected = status.kept.as_ref()?.jump? else { return None };
-    Some(format!(
-        "a peer is far ahead, but its seals do not follow from ours; if this node stays behind, \
-         get the present network file from {}",
-        status.by_network("a member", "its maintainers")
-    ))
-}
-
-fn disk_space_hint(Facts { status, .. }: &Facts) -> Option<String> {
-    let (kept, disk) = (status.kept.as_ref()?, status.disk?);
-    let left = disk
-        .full_at
-        .map(|at| at.since(status.time))
-        .filter(|ms| *ms <= DISK_FULL_WARNING_LEAD_MS)?;
-    let (what, remedy) = match disk.limit {
-        DiskLimit::Disk => ("the disk", "make room, or move the database to a larger disk"),
-        DiskLimit::Map => {
-            ("the largest database that a 32-bit system can have", "move to a 64-bit system")
-        }
-    };
-    let setting = match kept.keep_ms {
-        None if !disk.will_prune => "set keep = \"auto\"",
-        Some(_) | None => "set a shorter `keep`, which frees only blocks without records",
-    };
-    let rate = disk.growth_bytes_per_day?.div_ceil(1 << 20);
-    Some(format!("at {rate} MiB a day, {what} is full in {}; {remedy}, or {setting}", words(left)))
-}
-
-fn fetching_records_hint(Facts { status, .. }: &Facts) -> Option<String> {
-    let Fetching { have, all } = status.kept.as_ref()?.fetching_records?;
-    Some(format!(
-        "older records are being fetched: {have} of {all} are here; `read` works when all are"
-    ))
-}
-
-fn fetching_blocks_hint(Facts { status, .. }: &Facts) -> Option<String> {
-    let Fetching { have, all } = status.kept.as_ref()?.fetching_blocks?;
-    let percent = have * 100 / all.max(1);
-    Some(format!(
-        "{percent} % of the old blocks are here; the others are fetched whenever a peer that has kept them is connected"
-    ))
-}
-
-fn pruning_hint(Facts { status, .. }: &Facts) -> Option<String> {
-    let member = status.kept.as_ref()?.pruning_waits_for.as_ref()?;
-    Some(format!(
-        "pruning waits until {member} is updated, whose program needs the old blocks; it goes on if room gets short"
-    ))
-}

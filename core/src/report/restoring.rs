@@ -8,6 +8,8 @@ use crate::types::sign::UnprovenReason;
 
 /// A restore that waits for somebody for longer than this needs its owner.
 const PATIENCE_MS: u64 = 30 * 60_000;
+/// On a coin's network the monitors can be added only after the listening, which ends in this round.
+const MONITORS_PATIENCE_ROUNDS: u64 = 4;
 
 /// Whether a restored key does not sign yet, and nothing else is wrong with it.
 pub(super) fn is_key_waiting(Facts { status, board, restore, .. }: &Facts) -> bool {
@@ -47,7 +49,12 @@ pub(super) fn check(facts: &Facts) -> Option<Reason> {
         }
         Some(_) => ("it makes sure that the old board no longer runs. This ends by itself", false),
     };
-    let is_stuck = may_be_stuck && status.uptime_ms > PATIENCE_MS;
+
+    let patience_ms = match facts.calendar {
+        Some(_) if !is_waiting => PATIENCE_MS.max(MONITORS_PATIENCE_ROUNDS * status.round_ms),
+        Some(_) | None => PATIENCE_MS,
+    };
+    let is_stuck = may_be_stuck && status.uptime_ms > patience_ms;
     let health = if is_stuck { Health::Degraded } else { Health::Starting };
     Some(Reason::new("restoring", text).with_health(health))
 }

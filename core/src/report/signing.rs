@@ -22,6 +22,17 @@ pub fn why_unsigned(status: &NodeStatus) -> Option<String> {
     reason.map(|reason| reason.text)
 }
 
+/// Whether a masternode signs nothing, and will not do so in time for this round's share either.
+pub(super) fn is_held_back(status: &NodeStatus) -> bool {
+    let is_pause = matches!(
+        status.clock.distrust,
+        None | Some(ClockDistrust::Stepped | ClockDistrust::BeforeOrigin)
+    );
+    let has_other_cause =
+        status.halt.is_some() || !status.sign_state.proven || is_software_outdated(status);
+    status.masternode && (has_other_cause || !is_pause)
+}
+
 /// Advice for the owner of a key whose sign state may lack signatures.
 pub fn advice(reason: UnprovenReason) -> &'static str {
     match reason {

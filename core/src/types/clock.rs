@@ -175,6 +175,20 @@ pub fn words(ms: u64) -> String {
     }
 }
 
+/// Formats a coming time for people, as in `14:05 UTC, in 40 s`.
+pub(crate) fn time_and_wait(at: Timestamp, now: Timestamp) -> String {
+    const MINUTE_MS: u64 = 60_000;
+
+    let minutes = at.plus(MINUTE_MS / 2).0 % DAY_MS / MINUTE_MS;
+    let wait = match at.since(now) {
+        ..1_000 => "any moment now".to_owned(),
+        ms @ ..120_000 => format!("in {}", words(ms)),
+        // Longer times are given in whole minutes.
+        ms => format!("in {}", words(ms.saturating_add(MINUTE_MS / 2))),
+    };
+    format!("{:02}:{:02} UTC, {wait}", minutes / 60, minutes % 60)
+}
+
 impl fmt::Display for Round {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)

@@ -16,6 +16,8 @@
 //! on, if our clock is more than 2 s ahead of that majority, records are signed by its time. If it
 //! is more than a slot behind, we would not see their blocks, and refuse them.
 
+use std::ops::Range;
+
 use crate::contract::note::{ClockDistrust, Note};
 use crate::types::clock::{DAY_MS, Monotonic, Now, Timestamp};
 use crate::types::network::{ClockSource, Network};
@@ -26,6 +28,8 @@ const CLOCK_STEP_THRESHOLD_MS: u64 = 500;
 /// A clock that nobody has set may still gain or lose this many milliseconds per second: it drifts,
 /// and NTP corrects it at half this rate.
 const SLEW_PER_MILLE: u64 = 1;
+/// After a boot the clock is set once or twice. A longer pause shows that something keeps setting it.
+const USUAL_PAUSE_SLOTS_MAX: u64 = 2;
 
 /// Decides at each event whether the wall clock can be trusted for signing.
 #[derive(Debug, Default)]
@@ -33,8 +37,9 @@ pub struct Timekeeper {
     /// By how much the wall clock should be ahead of the monotonic one, and when we last adapted
     /// this to slow drift.
     expected_wall_offset: Option<(i128, Monotonic)>,
-    /// When the wall clock is trusted again after somebody has set it.
-    untrusted_until: Option<Monotonic>,
+    /// The wall clock is not trusted from the time at which somebody has set it until a slot later.
+    /// Each further step within that time makes it longer.
+    pause: Option<Range<Monotonic>>,
     distrust_reason: Option<ClockDistrust>,
     /// The sum of the recent steps of the wall clock in milliseconds, and when the last one was.
     recent_steps: (i64, Monotonic),
@@ -44,6 +49,13 @@ impl Timekeeper {
     /// Why the clock is not trusted, so that nothing may be signed; `None` when it is.
     pub fn distrust(&self) -> Option<ClockDistrust> {
         self.distrust_reason
+    }
+
+    /// When a clock that has just been set is trusted again, unless it is set again and again.
+    pub(crate) fn trusted_again_at(&self, now: Now, slot_ms: u64) -> Option<Timestamp> {
+        let Range { start, end } = self.pause.as_ref()?;
+        let is_usual = end.since(*start) <= USUAL_PAUSE_SLOTS_MAX * slot_ms;
+        is_usual.then(|| now.wall.plus(end.since(now.mono)))
     }
 
     /// The wall time as if the clock had not been set forward in the last day. A node that seals
@@ -69,13 +81,13 @@ impl Timekeeper {
     ) -> Vec<Note> {
         let mut notes = Vec::new();
         if let Some(ms) = self.detect_clock_step(now) {
-            self.untrusted_until = Some(now.mono.plus(network.clock.slot_ms));
+            let start = self.pause.as_ref().map_or(now.mono, |it| it.start);
+            self.pause = Some(start..now.mono.plus(network.clock.slot_ms));
             self.recent_steps = (self.recent_steps_ms(now).saturating_add(ms), now.mono);
             notes.push(Note::ClockStepped { ms });
         }
-        if self.untrusted_until.is_some_and(|until| now.mono >= until) {
-            self.untrusted_until = None;
-        }
+        self.pause.take_if(|it| now.mono >= it.end);
+
         let ahead = ahead.then_some(ClockDistrust::AheadOfPeers);
         let distrust = self.local_distrust_reason(now, network, built, signed).or(ahead);
         if distrust != self.distrust_reason {
@@ -127,7 +139,7 @@ impl Timekeeper {
         if network.constants.clock == ClockSource::Synchronised && !now.synchronised {
             return Some(ClockDistrust::Unsynchronised);
         }
-        self.untrusted_until.map(|_| ClockDistrust::Stepped)
+        self.pause.as_ref().map(|_| ClockDistrust::Stepped)
     }
 }
 
@@ -168,6 +180,21 @@ mod tests {
                 SignState::default(),
             );
         }
+    }
+
+    #[test]
+    fn end_of_the_pause_is_named_until_steps_have_made_it_longer_than_two_slots() {
+        let (network, mut timekeeper) = (Network::main(), Timekeeper::default());
+        let mut step_at = |mono_ms| {
+            let now = now(START + 2 * mono_ms, mono_ms, true);
+            timekeeper.observe(now, &network, Timestamp(0), &SignState::default(), false);
+            timekeeper.trusted_again_at(now, 180_000).map(|at| at.since(now.wall))
+        };
+
+        assert_eq!(step_at(0), None, "the first reading is no step");
+        assert_eq!(step_at(20_000), Some(180_000));
+        assert_eq!(step_at(150_000), Some(180_000));
+        assert_eq!(step_at(280_000), None);
     }
 
     #[test]

@@ -6,7 +6,9 @@ use std::fmt::Write;
 use std::path::Path;
 
 use hypernode_core::internal::report::health::Reason;
-use hypernode_core::internal::report::reasons::{ReasonKind, is_unsteady};
+use hypernode_core::internal::report::reasons::{
+    ReasonKind, is_for_maintainers, is_unsteady, patience_rounds,
+};
 
 use super::help::GROUPS;
 use super::tree;
@@ -48,12 +50,19 @@ fn health_page() -> String {
         let reason = Reason::new(code, "");
         let event = event_of(&reason);
         let wait = if is_unsteady(code) { ", after an hour" } else { "" };
-        let alert = match (reason.raises_alert(false), reason.raises_alert(true)) {
+        let mut alert = match (reason.raises_alert(false), reason.raises_alert(true)) {
             (false, _) => "none".to_owned(),
             (true, false) => format!("`{event}`, among friends{wait}"),
             (true, true) if *is_urgent => format!("`{event}`, at once"),
             (true, true) => format!("`{event}`{wait}"),
         };
+        match (is_for_maintainers(code), patience_rounds(code)) {
+            (false, 0) => {}
+            (false, 1) => alert += ". Coins: after a round",
+            (false, rounds) => alert += &format!(". Coins: after {rounds} rounds"),
+            (true, 0) => alert += ". Coins: only to readers",
+            (true, rounds) => alert += &format!(". Coins: only to readers, after {rounds} rounds"),
+        }
         writeln!(page, "| `{code}` | {} | {alert} | {meaning} |", health.name()).unwrap();
     }
     page

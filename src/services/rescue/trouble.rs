@@ -126,8 +126,9 @@ impl Way {
             ),
             Way::Listen => (
                 "Listen, then sign again",
-                "The board first finds out what it has signed, which can take half an hour. Make \
-                 sure that no other board runs with a copy of this card or its backup.",
+                "The board first finds out what it has signed. That can take half an hour among \
+                 friends, and takes up to three rounds on a coin's network, usually three or six \
+                 hours. Its page then shows the time. Make sure that no other board runs with a copy of this card or its backup.",
             ),
             Way::Download => (
                 "Download a backup",

@@ -89,7 +89,7 @@ pub(crate) fn sleep(duration: Duration) {
     smol::block_on(smol::Timer::after(duration));
 }
 
-fn milliseconds(duration: Duration) -> u64 {
+pub(crate) fn milliseconds(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 

@@ -15,7 +15,7 @@ impl HolderInputs<'_> {
             let next = "It sends no heartbeats, because they would earn for another address.";
             "Registered for another address".clone_into(&mut registration.title);
             (registration.next, registration.next_at) = (Some(next.to_owned()), None);
-        } else if signing::why_unsigned(self.status).is_some() {
+        } else if signing::is_held_back(self.status) {
             if registration.stage == Stage::Active {
                 let next =
                     "It signs nothing at present, and so earns nothing. Its health says why.";
@@ -44,7 +44,7 @@ impl HolderInputs<'_> {
             Stage::Ended => "its registration has ended",
             Stage::Seen => "its registration does not count yet",
             Stage::Counted => "it waits for a seal with its heartbeat",
-            Stage::Active if signing::why_unsigned(self.status).is_some() => "it signs nothing",
+            Stage::Active if signing::is_held_back(self.status) => "it signs nothing",
             Stage::Active if warns("not_heard") => "its heartbeats do not arrive",
             Stage::Active if answers.quorum.state == QuorumState::Stalled => "seals have stopped",
             Stage::Active | Stage::Ending | Stage::Founder | Stage::Unknown => return None,

@@ -57,8 +57,8 @@ pub struct QuorumMargin {
     pub state: QuorumState,
     /// The weight of all voters.
     pub weight: u64,
-    /// The weight of the voters that were heard in the last two sealed rounds, and are not known to
-    /// have gone since or to be mute. Null unless seals arrive.
+    /// The weight of the voters that were heard in the last two sealed rounds or since, and are not
+    /// known to have gone or to be mute. Null unless seals arrive.
     pub heard_weight: Option<u64>,
     pub spare_weight: Option<u64>,
     pub voters: u64,
@@ -219,7 +219,10 @@ impl HolderInputs<'_> {
         if status.seal.adopted == 0 {
             return margin(QuorumState::Unknown, "No round is sealed yet.");
         }
-        let heard = voters.iter().filter(|it| present.contains(&it.public_key));
+
+        let is_back = |key| (self.is_back)(key) && !self.presence.is_down(key);
+        let heard =
+            voters.iter().filter(|it| present.contains(&it.public_key) || is_back(&it.public_key));
         let (mute, heard): (Vec<&Voter>, Vec<&Voter>) =
             heard.partition(|it| self.would_not_vote(&it.public_key));
         let heard: Vec<u64> = heard.iter().map(|it| u64::from(it.weight)).collect();
@@ -263,7 +266,7 @@ impl HolderInputs<'_> {
 
     fn would_not_vote(&self, voter: &PublicKey) -> bool {
         match *voter == self.status.public_key {
-            true => signing::why_unsigned(self.status).is_some(),
+            true => signing::is_held_back(self.status),
             false => (self.is_mute)(voter),
         }
     }

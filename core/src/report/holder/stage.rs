@@ -9,14 +9,17 @@ use std::net::Ipv4Addr;
 use serde::{Deserialize, Serialize};
 
 use super::{AnswerSource, HolderInputs, NETWORK_IS_FULL};
-use crate::contract::status::Standing;
+use crate::contract::status::{SignProtection, Standing};
 use crate::report::signing;
 use crate::rules::heard::has_strict_shares;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered};
-use crate::types::clock::{Timestamp, words};
+use crate::types::clock::{Round, Timestamp, words};
 use crate::types::extension::inquiry::{EndCause, Ending, Facts, RefusedRow};
 use crate::types::pow::{OrderKind, coins};
 use crate::types::text::plain;
+
+/// Blocks take a newcomer's heartbeats from this many rounds after the seal that admits it (§6).
+const NEWCOMER_ROUNDS: u64 = 2;
 
 /// The stages of a registration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -321,8 +324,18 @@ impl HolderInputs<'_> {
             let answer = answer.with_cause("registry_full").with_next(next, None);
             return RegistrationStatus { title: "Waiting for a place".to_owned(), ..answer };
         }
+
+        // A founder is heard already. Blocks take a newcomer's messages only later.
+        let is_member = self.state.member(&self.address).is_some();
+        let wait_ms = if is_member { 0 } else { NEWCOMER_ROUNDS * self.network.clock.round_ms() };
         let next = match self.expected_seal() {
-            Some(_) => "It counts from the first seal for which that block is deep enough.",
+            Some(_) if is_member => {
+                "It counts from the first seal for which that block is deep enough."
+            }
+            Some(_) => {
+                "It counts once that block is deep enough and a seal has it, and the node earns two \
+                 rounds after that."
+            }
             None if self.is_catching_up() => {
                 "This node is catching up, and then sees if it counts."
             }
@@ -333,7 +346,7 @@ impl HolderInputs<'_> {
                      members. Do not send it again."
             }
         };
-        answer.with_next(next, self.expected_seal())
+        answer.with_next(next, self.expected_seal().map(|at| at.plus(wait_ms)))
     }
 
     /// Whether the newest seal is full of registrations that rank before this one.
@@ -350,19 +363,27 @@ impl HolderInputs<'_> {
             }
         };
         let answer = self.answer(Stage::Counted, message, Some(sealed));
+
         let end_of = |round| self.network.clock.end_of_forging(round);
+        let figures = self.state.figures.of(&self.address);
+        let first = figures.map(|it| Round(it.since.0.saturating_add(NEWCOMER_ROUNDS)));
+        let round = first.unwrap_or_default().max(self.next_round_to_seal());
+
         let sign_state = &self.status.sign_state;
         if !sign_state.proven && sign_state.reason.is_none() {
+            // A key that has never taken part need not listen to the end (`validator/newcomer.rs`).
+            let is_newcomer = sign_state.protection == SignProtection::New
+                && figures.is_some_and(|it| it.rounds == 0)
+                && !answer.voting;
+            let ready_in = if is_newcomer { Some(round) } else { sign_state.ready_in };
             let next =
                 "It first makes sure that no other node uses its key, and then starts to earn.";
-            return answer.with_next(next, sign_state.ready_in.map(end_of));
+            return answer.with_next(next, ready_in.map(end_of));
         }
-        if signing::why_unsigned(self.status).is_some() {
+        if signing::is_held_back(self.status) {
             return answer.with_next("It signs nothing at present. Its health says why.", None);
         }
-        // Blocks take a newcomer's messages only from the second round after its seal on (§6).
-        let first = self.state.figures.of(&self.address).map(|it| it.since.next().next());
-        let round = first.unwrap_or_default().max(self.state.round.next());
+
         let at = Some(end_of(round)).filter(|_| !self.is_seal_overdue());
         answer.with_next("It earns shares and gets turns once a heartbeat is sealed.", at)
     }
@@ -474,8 +495,13 @@ impl HolderInputs<'_> {
         let (at, now) = (self.view.as_ref()?.report.sealed_at?, self.status.time);
         let is_held_up = self.is_view_stale() || self.is_seal_overdue();
         // One seal may keep the old registry, for example because its first proposer was away.
-        let next_seal = self.network.clock.end_of_forging(self.state.round.next());
+        let next_seal = self.network.clock.end_of_forging(self.next_round_to_seal());
         (!is_held_up && now.since(at) < 2 * self.status.round_ms).then(|| at.max(next_seal))
+    }
+
+    /// The state before the first seal has round 0 as well, but that round is still open.
+    fn next_round_to_seal(&self) -> Round {
+        if self.status.seal.index == 0 { Round(0) } else { self.state.round.next() }
     }
 
     fn is_voter(&self) -> bool {

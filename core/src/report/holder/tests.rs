@@ -2,9 +2,10 @@
 
 use super::*;
 use crate::contract::registry_status::RegistrySource;
+use crate::contract::status::NodeStatus;
 use crate::fixture;
 use crate::rules::sealed::genesis_state;
-use crate::types::clock::Timestamp;
+use crate::types::clock::{Round, Slot, Timestamp};
 use crate::types::extension::inquiry::{LedgerReport, Question};
 
 const BOARD: Address = Address([255; 25]);
@@ -16,6 +17,15 @@ fn answers(members: usize, own: Option<u64>) -> HolderStatus {
 }
 
 fn answers_with_owner(members: usize, own: Option<u64>, owner: Option<String>) -> HolderStatus {
+    answers_in(&fixture::status(), members, own, owner)
+}
+
+fn answers_in(
+    status: &NodeStatus,
+    members: usize,
+    own: Option<u64>,
+    owner: Option<String>,
+) -> HolderStatus {
     let network = Network::main();
     let entry = |address, since| Registered { since, ..Registered::member(address, None, 1) };
     let registry = vec![entry(Address([1; 25]), 10); members];
@@ -24,15 +34,16 @@ fn answers_with_owner(members: usize, own: Option<u64>, owner: Option<String>) -
         tip: LedgerTip { height: 1 << 40, mined_at: Timestamp(0), block_ms: 60_000 },
         facts: Facts { entry: own.map(|since| entry(BOARD, since)), ..Facts::default() },
         balance: 0,
-        sealed_at: None,
+        sealed_at: Some(status.time),
     };
     let (is_from_readers, is_fresh, is_balance_agreed) = (true, Some(true), true);
     let inputs = HolderInputs {
         network: &network,
         address: BOARD,
-        status: &fixture::status(),
+        status,
         state: &SealedState { registry, ..genesis_state(&network) },
         presence: &Presence::default(),
+        is_back: &|_| false,
         is_mute: &|_| false,
         is_refused: &|_| false,
         are_heartbeats_lost: false,
@@ -74,6 +85,18 @@ fn registration_waits_for_a_place_only_behind_a_full_registry() {
     assert!(waits(REGISTRY_MAX, 11));
     assert!(!waits(REGISTRY_MAX - 1, 11));
     assert!(!waits(REGISTRY_MAX, 9), "it ranks before the members");
+}
+
+#[test]
+fn holder_who_registers_before_the_launch_earns_two_rounds_after_the_first_seal() {
+    let clock = Network::main().clock;
+    let mut status = fixture::status();
+    status.time = clock.start_of(Round(0), Slot(0));
+    status.seal.index = 0;
+
+    let answer = answers_in(&status, 4, Some(11), None).registration;
+
+    assert_eq!(answer.next_at, Some(clock.end_of_forging(Round(2))));
 }
 
 #[test]

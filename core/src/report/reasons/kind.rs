@@ -20,6 +20,10 @@ pub struct ReasonKind {
     pub is_urgent: bool,
     /// Whether the reason often comes and goes by itself.
     pub(super) is_unsteady: bool,
+    /// On a coin's network, the alert waits until the reason has lasted for this many rounds.
+    pub(super) patience_rounds: u64,
+    /// Whether a coin's holders get no alert, since only its maintainers can act on it.
+    pub(super) is_for_maintainers: bool,
     /// Whether a dead internet connection cannot be the cause.
     pub is_local: bool,
     /// Whether the reason is about the whole network, so that every node gives it.
@@ -38,6 +42,8 @@ pub struct ReasonKind {
     public_words: Option<(&'static str, &'static str)>,
     /// The advice while the reason is a normal part of starting.
     starting_advice: Option<&'static str>,
+    /// The title while the reason is a hint of the calendar.
+    waiting_title: Option<&'static str>,
 }
 
 /// A reason in words for an owner who has no terminal.
@@ -108,6 +114,11 @@ impl Reason {
     /// The words for the owner. `is_public` says that the members are strangers to each other.
     pub fn explain(&self, is_public: bool) -> Explanation {
         let kind = self.kind();
+        if let Some(title) = kind.waiting_title.filter(|_| is_wait(self)) {
+            // The reason's own text names the time.
+            return Explanation { title, advice: None, link: None, kind: Attention::Progress };
+        }
+
         let starting = kind.starting_advice.filter(|_| self.health == Health::Starting);
         let starting = starting.map(|advice| ("This board is starting", advice));
         match starting.or(kind.public_words.filter(|_| is_public)) {
@@ -122,6 +133,11 @@ impl Reason {
     pub fn raises_alert(&self, is_public: bool) -> bool {
         self.health >= Health::Degraded || self.kind().alerts_as_hint(is_public)
     }
+}
+
+/// Whether a reason only says what the node waits for, and until when.
+pub fn is_wait(reason: &Reason) -> bool {
+    reason.health == Health::Healthy && reason.kind().waiting_title.is_some()
 }
 
 impl ReasonKind {
@@ -187,6 +203,11 @@ impl ReasonKind {
         self
     }
 
+    pub(super) const fn while_waiting(mut self, title: &'static str) -> ReasonKind {
+        self.waiting_title = Some(title);
+        self
+    }
+
     pub(super) const fn event(mut self, alert: AlertKind) -> ReasonKind {
         self.alert = alert;
         self
@@ -201,6 +222,18 @@ impl ReasonKind {
     /// Raises an alert while the node is healthy, but not on a public network.
     pub(super) const fn alerts_friends(mut self) -> ReasonKind {
         self.hint_alerts = HintAlerts::AmongFriends;
+        self
+    }
+
+    /// For what a neighbour's power cut can cause. Shares are counted by rounds, so a shorter trouble
+    /// costs nothing.
+    pub(super) const fn after_rounds(mut self, rounds: u64) -> ReasonKind {
+        self.patience_rounds = rounds;
+        self
+    }
+
+    pub(super) const fn for_maintainers(mut self) -> ReasonKind {
+        self.is_for_maintainers = true;
         self
     }
 
@@ -250,6 +283,8 @@ pub(super) const fn row(health: Health, code: &'static str, title: &'static str)
         alert: AlertKind::Trouble,
         is_urgent: false,
         is_unsteady: false,
+        patience_rounds: 0,
+        is_for_maintainers: false,
         is_local: false,
         is_about_network: false,
         stops_seals: false,
@@ -260,6 +295,7 @@ pub(super) const fn row(health: Health, code: &'static str, title: &'static str)
         words: Explanation { title, advice: None, link: None, kind: Attention::Task },
         public_words: None,
         starting_advice: None,
+        waiting_title: None,
     }
 }
 

@@ -1,7 +1,8 @@
 //! Turns the status of a running node into findings for `check`.
 
-use hypernode_core::internal::report::health::Health;
+use hypernode_core::internal::report::health::{Health, Reason};
 use hypernode_core::internal::report::holder::{HolderStatus, Stage};
+use hypernode_core::internal::report::reasons::is_wait;
 use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::types::name::title;
 use hypernode_core::types::peer_record::PortState;
@@ -90,7 +91,8 @@ pub(crate) fn registration_finding(holder: &HolderStatus) -> Option<Finding> {
 
 /// The reasons that the node gives for its health, one finding each.
 fn health_findings(document: &StatusDocument) -> Vec<Finding> {
-    let level = |health: Health| match health {
+    let level = |reason: &Reason| match reason.health {
+        _ if is_wait(reason) => Level::Note,
         Health::Healthy | Health::Starting | Health::Syncing => Level::Warning,
         Health::Degraded | Health::Halted | Health::StorageFailed => Level::Critical,
     };
@@ -102,7 +104,7 @@ fn health_findings(document: &StatusDocument) -> Vec<Finding> {
                 Health::Healthy => reason.text.clone(),
                 health => format!("{}: {}", health.name(), reason.text),
             };
-            Finding { subject: "node", level: level(reason.health), message, action: None }
+            Finding { subject: "node", level: level(reason), message, action: None }
         });
     let mut findings: Vec<Finding> = reasons.collect();
     if let (Health::Healthy, Some(status)) = (document.verdict.health, &document.status) {
