@@ -35,6 +35,7 @@ use memory::Memory;
 use monitor_worker::WorkerChannels;
 use poller::{PollRequest, PollResult, Poller};
 
+mod coin;
 pub(crate) mod condition;
 mod memory;
 mod monitor_changes;

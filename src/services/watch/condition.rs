@@ -1,7 +1,7 @@
 //! Collects the conditions that an owner should know about, from the node and its machine.
 //!
 //! Among friends, that includes every member and every vote. On a public network it is only the
-//! owner's node, the members that the owner follows, and dangers to the whole network.
+//! owner's node, the members that the owner follows, and what `coin.rs` lets through.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -20,6 +20,7 @@ use hypernode_core::types::peer_record::PortState;
 use hypernode_core::types::text::plain;
 use serde::{Deserialize, Serialize};
 
+use super::coin;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::api::{self, ApiClient};
@@ -90,6 +91,8 @@ pub(crate) struct PollFindings {
     pub members: Vec<String>,
     /// Whether the members are strangers to each other.
     pub is_public: bool,
+    /// The length of a round on a coin's network, and 0 among friends.
+    pub coin_round_seconds: u64,
     /// Whether the node has run long enough, with connections, to know what is wrong elsewhere.
     pub is_settled: bool,
     /// All reasons for which the node is not healthy, also those that are not reported: event and
@@ -137,6 +140,11 @@ struct StatusWithHolder {
 }
 
 impl Condition {
+    /// The code of the reason, if the condition is made from one.
+    pub(super) fn code(&self) -> &str {
+        self.subject.as_deref().unwrap_or_default()
+    }
+
     /// The message that the condition began at `at`.
     pub(crate) fn message(&self, at: u64) -> Message {
         let member = self.subject.clone().filter(|_| self.event == Event::MemberAway);
@@ -190,9 +198,14 @@ impl PollFindings {
             facts.is_public = members.public;
             let StatusWithHolder { status, holder } = status;
             facts.line = fetch_line(api);
+            let own = status.status.as_ref().map(|it| (it.public_key, it.round_ms));
             facts.add_node_conditions(&answer.watch, status, &members);
             facts.add_absences(answer);
-            if let Some(holder) = holder {
+            if let Some((holder, (key, round_ms))) = holder.zip(own) {
+                facts.coin_round_seconds = round_ms / 1000;
+                facts.conditions.retain(|it| {
+                    it.event != Event::Trouble || coin::concerns_owner(it.code(), &holder, &key)
+                });
                 facts.adjust_for_holder(&holder);
             }
             facts.members.extend_from_slice(&members.follow_missing);

@@ -11,6 +11,7 @@ use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::contact::Contact;
 use serde::{Deserialize, Serialize};
 
+use super::coin;
 use super::condition::{Condition, PollFindings};
 use super::outages::{Aftermath, CAUSE_WAIT_SECONDS, NoticeTimer, OwnOutages};
 use crate::base::exit::Exit;
@@ -166,8 +167,8 @@ impl Memory {
         self.doubted = doubted.map(|(key, _)| key.clone()).collect();
         let mut past = self.own_outages.review(now, facts, &self.owner);
         if facts.node_answered {
-            // Turns that a trouble costs are no second trouble. But they cost a holder money, who
-            // therefore hears of them as long as there was no alarm.
+            // Turns that a trouble costs are no second trouble. But a holder who has had no alarm
+            // has only them to go by.
             let is_explained = self.has_said(Event::Clock)
                 || facts.is_unwell && (!facts.is_public || self.has_said_reason(facts));
             messages.extend(self.queue_all_clears(now, facts));
@@ -205,6 +206,9 @@ impl Memory {
             } else {
                 ALERT_GRACE_SECONDS
             };
+            let patience =
+                coin::patience_seconds(event, condition.code(), facts.coin_round_seconds);
+            let grace = grace.max(patience);
             let is_due = condition.is_certain || now >= begun + grace;
             let is_symptom = event == Event::SealLate && self.has_said(Event::SealLate)
                 || event == Event::CutOff && !facts.is_public && self.has_explained_isolation();
@@ -330,6 +334,10 @@ impl Memory {
         let new = new.filter(|duty| turn_of(duty).is_none_or(is_news));
         let missed: Vec<_> = new.filter_map(|duty| Some((duty, duty.missed?))).collect();
         let (last, why) = missed.last()?;
+        if facts.is_public && !coin::keeps_missing_turns(&facts.slots) {
+            return None;
+        }
+
         let count = match missed.len() {
             1 => "its turn".to_owned(),
             count => format!("{count} turns, the last one"),

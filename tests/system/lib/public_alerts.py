@@ -92,12 +92,14 @@ class Alerts:
     def _present_troubles(self):
         stage = self.stage
         for board, facts in stage.facts.items():
+            # A holder can do nothing about these, and loses nothing unless a registration waits.
+            is_reader = board in stage.servers
             kinds = {
                 "off": facts.was_seen and not facts.runs,
                 facts.stage: not facts.is_member,
-                "stuck": stage.is_list_stuck(),
+                "stuck": stage.is_list_stuck() and (is_reader or not facts.is_member),
                 "forked": facts.is_forked,
-                "thin": stage.spare_weight() <= 1,
+                "thin": stage.spare_weight() <= 1 and is_reader,
                 "stalled": stage.spare_weight() < 0,
             }
             yield from ((kind, board, board) for kind, holds in kinds.items() if holds and kind in TEXTS)

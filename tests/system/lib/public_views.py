@@ -9,7 +9,7 @@ REGISTRATION_REASONS = {
     "refused": "registration_refused",
     "ended": "registration_ended",
 }
-STANDSTILL_REASONS = {"no_seal", "votes_missing", "first_vote", "few_peers", "quorum_thin", "registry_stuck"}
+STANDSTILL_REASONS = {"no_seal", "votes_missing", "few_peers", "quorum_thin", "registry_stuck"}
 
 
 def members(board, stage):
@@ -79,7 +79,7 @@ def shares(board, stage):
 def check_reasons(board, stage, answer):
     """Each trouble must be among the reasons of the node's health, and nothing else."""
     facts, spare, codes = stage.facts[board], stage.spare_weight(), {it["code"] for it in answer["reasons"]}
-    required, allowed = set(), {"port_closed", "row_refused", "disk", "memory", "system", "temperature"}
+    required, allowed = set(), {"first_vote", "port_closed", "row_refused", "disk", "memory", "system", "temperature"}
     if board in stage.servers and stage.has_older_form():
         required.add("older_form")
     if not facts.is_member:
