@@ -1,7 +1,5 @@
 //! `duties`: the slots of a node: which it will forge, which it forged, lost or missed, and why.
 
-use std::time::Duration;
-
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::contract::note::MissReason;
 use hypernode_core::contract::status::{Duties as Report, Duty};
@@ -13,7 +11,6 @@ use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::compact::CompactSort;
 use serde::Serialize;
 
-use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::ApiClient;
 use crate::base::text::output::Output;
@@ -21,16 +18,13 @@ use crate::base::text::style::Style;
 use crate::base::text::wrap::{COLUMNS, wrap};
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::{RoundWithOutcomes, SlotOutcome, StatusDocument, TurnsDocument};
-use crate::shell::host::clock::sleep;
 use crate::units::date::format_to_second;
 use crate::units::duration::words;
 
-/// The time between two polls with `--wait`.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
+mod gap;
+
 /// How many past rounds are searched for slots that the node missed while it was not running.
 const PAST_ROUNDS_SEARCHED: u64 = 2;
-/// How many slots `--wait` waits at most.
-const WAIT_SLOTS_MAX: u64 = 2;
 /// A terminal shows this many turns of each kind: to come, failed, and others.
 const SHOWN_OF_A_KIND: usize = 5;
 
@@ -38,10 +32,14 @@ const SHOWN_OF_A_KIND: usize = 5;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "duties")]
 pub(crate) struct Duties {
-    /// first wait, two slots at most, until the node can be restarted without missing a slot of its
-    /// own or a vote
+    /// first wait until the node can be restarted without missing a slot of its own or a vote: two
+    /// slots at most, and on a coin's network up to a round for a gap that fits a reboot
     #[argh(switch)]
     pub wait: bool,
+
+    /// with --wait: only the program will be restarted, for which a short gap is enough
+    #[argh(switch)]
+    pub no_reboot: bool,
 
     /// list all recent turns, as in a pipe, and not only those that fit on a screen
     #[argh(switch)]
@@ -86,11 +84,16 @@ struct Answer {
 
 impl Duties {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        if self.no_reboot && !self.wait {
+            return Err(Failure::usage("--no-reboot is an option of --wait").action("add --wait"));
+        }
         let api = global.client()?;
         let schedule = match self.wait {
-            true => wait_for_restart_gap(&api)?,
+            true if self.no_reboot => gap::wait_for_restart(&api, Schedule::fetch(&api)?)?,
+            true => gap::wait_for_reboot(&api)?,
             false => Schedule::fetch(&api)?,
         };
+
         let will_forge = schedule.rounds.iter().flat_map(upcoming_slots).collect();
         let NodeStatus { masternode, time, .. } = schedule.status;
         let (why_unsigned, idle_ms) =
@@ -128,50 +131,11 @@ impl Schedule {
         let rounds = rounds.map(document).filter(is_here).collect::<Result<_, _>>()?;
         Ok(Schedule { status, turns, rounds })
     }
-
-    fn is_duty_imminent(&self) -> bool {
-        let is_idle = idle_ms_until_next_beat(&self.status).is_some();
-        self.status.masternode && is_duty_imminent(&self.rounds, self.status.time, is_idle)
-    }
-}
-
-/// Polls until the node could be restarted without missing a slot or a vote.
-fn wait_for_restart_gap(api: &ApiClient) -> Result<Schedule, Failure> {
-    let mut schedule = Schedule::fetch(api)?;
-    let patience = WAIT_SLOTS_MAX * schedule.rounds.first().map_or(0, slot_ms);
-    let until = schedule.status.time.plus(patience);
-    while schedule.is_duty_imminent() {
-        if schedule.status.time >= until {
-            let message = format!("no gap between the node's slots in {}", words(patience));
-            return Err(Failure::new(Exit::Later, "no_gap", message)
-                .action("`hypernode duties` shows when one comes"));
-        }
-        sleep(POLL_INTERVAL);
-        schedule = Schedule::fetch(api)?;
-    }
-    Ok(schedule)
-}
-
-/// Whether a slot of ours, or the vote on a seal, runs or begins within half a slot, which is the
-/// time to start again. While the network `is_idle`, only beats have either.
-fn is_duty_imminent(rounds: &[RoundWithOutcomes], now: Timestamp, is_idle: bool) -> bool {
-    rounds.iter().filter(|round| !is_idle || is_beat(round)).any(|round| {
-        let is_near = |time: Timestamp| time.since(now) <= slot_ms(round) / 2;
-        let from = round.voting_starts_at.unwrap_or(round.forged_until);
-        let until = from.plus(round.ends_at.since(round.forged_until));
-        let votes = !round.sealed && is_near(from) && now < until;
-        votes || upcoming_slots(round).any(|slot| is_near(slot.starts_at))
-    })
 }
 
 /// Whether a round is a beat. A node of 0.2.0 does not say, so each of its rounds counts as one.
 fn is_beat(round: &RoundWithOutcomes) -> bool {
     round.beat != Some(false)
-}
-
-fn slot_ms(round: &RoundWithOutcomes) -> u64 {
-    let slots = u64::try_from(round.slots.len().max(1)).unwrap_or(u64::MAX);
-    round.forged_until.since(round.starts_at) / slots
 }
 
 /// Our forging slots of a round that are not over.
@@ -312,7 +276,6 @@ mod tests {
     use hypernode_core::types::hash::{BlockHash, Hash};
 
     use super::*;
-    use crate::documents::{SlotDocument, SlotState, SlotWithOutcome};
 
     #[test]
     fn duties_list_future_slots_first_and_misses_with_reason() {
@@ -353,71 +316,5 @@ mod tests {
         assert!(answer.text(Timestamp(100), 9, plain).starts_with("will forge  nothing in this"));
         answer.masternode = false;
         assert!(answer.text(Timestamp(100), 9, plain).contains("no member"));
-    }
-
-    #[test]
-    fn maintenance_gap_avoids_our_slots_and_votes() {
-        let facts = |index, own, state| SlotDocument {
-            slot: Slot(index),
-            starts_at: Timestamp(10_000 + u64::from(index) * 2_000),
-            own,
-            state,
-            juror: None,
-            juror_name: None,
-            height: None,
-            hash: None,
-            messages: None,
-            why: None,
-            tests: Vec::new(),
-        };
-        let slot = |index, own, state| SlotWithOutcome {
-            facts: facts(index, own, state),
-            outcome: None,
-            further_blocks: 0,
-            turn: None,
-        };
-        let mut round = RoundWithOutcomes {
-            beat: Some(true),
-            is_final: false,
-            voting_starts_at: None,
-            seal_slots: Vec::new(),
-            round: Round(7),
-            starts_at: Timestamp(10_000),
-            forged_until: Timestamp(18_000),
-            ends_at: Timestamp(20_000),
-            drawn_from: Some(5),
-            sealed: false,
-            blocks: 0,
-            missed: 0,
-            slots: vec![
-                slot(0, false, SlotState::Now),
-                slot(1, true, SlotState::ToCome),
-                slot(2, false, SlotState::ToCome),
-                slot(3, false, SlotState::ToCome),
-            ],
-        };
-        assert_eq!(slot_ms(&round), 2_000);
-        let busy = |round: &RoundWithOutcomes, now| {
-            is_duty_imminent(std::slice::from_ref(round), Timestamp(now), false)
-        };
-        // Ours is from 12 s on, and half a slot before.
-        assert!(!busy(&round, 10_999) && busy(&round, 11_000) && busy(&round, 13_000));
-        // Forged or missed, it is over.
-        round.slots[1].facts.state = SlotState::Forged;
-        assert!(!busy(&round, 12_500) && !busy(&round, 16_999));
-        // The vote: from half a slot before the seal slot until the seal, or the end of the round.
-        assert!(busy(&round, 17_000) && busy(&round, 19_999) && !busy(&round, 20_000));
-        // With a pace the vote comes after the round.
-        round.voting_starts_at = Some(round.ends_at);
-        assert!(!busy(&round, 18_999) && busy(&round, 21_999) && !busy(&round, 22_000));
-        // Between beats an idle network neither votes nor forges.
-        (round.beat, round.slots[3].facts.own) = (Some(false), true);
-        assert!(!is_duty_imminent(std::slice::from_ref(&round), Timestamp(20_000), true));
-        (round.beat, round.slots[3].facts.own) = (Some(true), false);
-        round.sealed = true;
-        assert!(!busy(&round, 18_500));
-        // What is not ours is no reason, and neither is a network that has not begun.
-        round.slots[0].facts.state = SlotState::ToCome;
-        assert!(!busy(&round, 10_000) && !is_duty_imminent(&[], Timestamp(0), false));
     }
 }
