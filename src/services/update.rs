@@ -9,7 +9,7 @@
 //! description gives.
 //!
 //! An unattended board installs a release (`apply`) when it is its turn among the members (`turn`),
-//! and keeps it only if the node is healthy with it (`trial`). Keys and addresses change by `bridge`.
+//! and keeps it unless the board is worse with it (`trial`). Keys and addresses change by `bridge`.
 //!
 //! A signed apt repository would not do, since one online key would be enough to take over all
 //! boards. With whole images, as in RAUC, each Debian fix would need one. TUF takes 60 to 80
@@ -43,6 +43,7 @@ pub(crate) mod bridge;
 pub(crate) mod enable;
 mod guards;
 pub(crate) mod install;
+mod look;
 mod machine;
 pub(crate) mod memory;
 mod node_link;

@@ -2,10 +2,11 @@
 
 use std::path::Path;
 
+use super::look::Look;
 use super::memory::{self, Memory, Waiting};
 use super::settings::{self, Policy, Settings};
 use super::source::Source;
-use super::trial::{HEALTH_CHECKS_MAX, Health};
+use super::trial::HEALTH_CHECKS_MAX;
 use super::version::Version;
 use super::{VerifiedRelease, bridge, guards, install, node_link, status, system, turn};
 use crate::base::exit::Exit;
@@ -119,7 +120,7 @@ fn install_if_due(
         if !unattended {
             let minutes = words(u64::try_from(trial.as_millis()).unwrap_or(u64::MAX));
             print_stderr(format_args!(
-                "the node is watched with the new version, for {minutes} at most, and for as long again if the old one has to come back; after Ctrl-C the board goes on with that in the background"
+                "the node is watched with the new version, for {minutes} at most, and on a coin's network until it has voted; it takes as long again if the old one has to come back; after Ctrl-C the board goes on with that in the background"
             ));
         }
         install::prepare_trial(&found, &mut memory).inspect_err(|failure| {
@@ -176,23 +177,28 @@ fn reason_to_postpone(
     why
 }
 
-/// Why it is not this node's turn, if so. While a node is not healthy, nobody could tell whether an
+/// Why it is not this node's turn, if so. While a node is not healthy, it is hard to tell whether an
 /// update has harmed it. But perhaps it needs just this update, so it waits for a day and no
 /// longer.
 fn reason_not_our_turn(found: &VerifiedRelease, waiting: &mut Waiting) -> Option<String> {
-    let health = system::health(&system::node_status_json(), found.machine.version, false);
-    // An outdated node takes no part, so nobody would miss it.
-    if health == Health::Outdated {
-        return None;
-    }
-    let members = if health == Health::Healthy { system::members() } else { None };
-    let Some(members) = members else {
+    let node = match system::look_closely(found.settings.trial / HEALTH_CHECKS_MAX) {
+        // These take no part, so nobody would miss them.
+        Look::Down | Look::SetupPage { .. } => return None,
+        Look::Running(node) if node.is_outdated => return None,
+        Look::Running(node) => Some(node),
+        Look::Opening => None,
+    };
+
+    let well = node.filter(|it| it.is_well() && it.version == Some(found.machine.version));
+    let Some((node, members)) = well.and_then(|it| Some((it, system::members()?))) else {
         waiting.unwell += 1;
         let message = "the node is not healthy: `hypernode status` says what it lacks";
         return (waiting.unwell <= turn::TIMER_RUNS_PER_DAY).then(|| message.to_owned());
     };
+
     waiting.unwell = 0;
-    turn::reason_to_wait(waiting, &found.release, &members)
+    let proof_runs = turn::runs_to_prove_release(node.coin.map(|it| it.round_ms));
+    turn::reason_to_wait(waiting, &found.release, &members, proof_runs)
 }
 
 pub(crate) fn set_paused(paused: bool) -> Result<(), Failure> {

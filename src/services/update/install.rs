@@ -10,14 +10,15 @@ use std::fs;
 use std::time::Duration;
 
 use super::memory::{self, Memory, Rejected, Waiting};
-use super::trial::{Health, Step, Trial, TrialResult};
+use super::trial::{HEALTH_CHECKS_MAX, Step, Trial, TrialResult};
 use super::version::Version;
 use super::{VerifiedRelease, bridge, guards, package, system};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::file::write_failure;
 use crate::base::text::output::print_stderr;
-use crate::shell::host::clock::sleep;
+use crate::shell::host::clock::{milliseconds, sleep};
+use crate::units::duration::words;
 
 /// The package of the new version, that of the version before, and a copy of the program before.
 const NEW_PACKAGE: &str = "new.deb";
@@ -42,7 +43,7 @@ pub(crate) fn recover_state() -> Memory {
     let before = before.filter(|_| memory::path(OLD_PROGRAM).exists());
     let trial = before.map(|before| {
         let now = system::installed_version().unwrap_or(before);
-        let mut trial = Trial::new(0, now, before, false);
+        let mut trial = Trial::new(0, now, before);
         trial.start_rollback("the memory of the update was damaged".to_owned());
         trial
     });
@@ -76,11 +77,10 @@ pub(crate) fn prepare_trial(found: &VerifiedRelease, memory: &mut Memory) -> Res
     system::repack_installed(&memory::path(OLD_PACKAGE)).map_err(failed)?;
     let program = fs::read("/proc/self/exe").map_err(file)?;
     memory::write_file(OLD_PROGRAM, 0o755, &program)?;
-    let status = system::node_status_json();
+
+    let look = system::look_closely(found.settings.trial / HEALTH_CHECKS_MAX);
     let before = system::installed_version().unwrap_or(found.machine.version);
-    let mut trial = Trial::new(sequence, version, before, system::has_connected_member(&status));
-    trial.was_outdated = system::health(&status, before, false) == Health::Outdated;
-    memory.trial = Some(trial);
+    memory.trial = Some(Trial::new(sequence, version, before).compared_with(&look));
     memory.replaced_by = Some(version);
     memory.write()
 }
@@ -109,8 +109,8 @@ pub(crate) fn run_trial(mut memory: Memory, every: Duration) -> Result<String, F
                 }
             }
             Step::Watch | Step::Compare => {
-                sleep(every);
-                if let Some(result) = check_health(trial, every) {
+                let result = trial.result_without_checks().or_else(|| check(trial, every));
+                if let Some(result) = result {
                     return finish_trial(memory, result);
                 }
             }
@@ -159,17 +159,25 @@ fn install(trial: &mut Trial, pause: &mut Duration) {
     }
 }
 
-fn check_health(trial: &mut Trial, every: Duration) -> Option<TrialResult> {
-    let due = if trial.step == Step::Watch { trial.version } else { trial.before };
-    let status = system::node_status_json();
-    let uptime_ms = status["uptime_ms"].as_u64().unwrap_or_default();
-    let every_ms = u64::try_from(every.as_millis()).unwrap_or(u64::MAX);
-    trial.record_check(system::health(&status, due, trial.needs_others), uptime_ms, every_ms)
+/// Waits, and then looks at the board. Returns the result if that ends the trial.
+fn check(trial: &mut Trial, every: Duration) -> Option<TrialResult> {
+    sleep(every);
+    let has_awaited_vote = trial.awaits_vote;
+    let result = trial.record_check(&system::look(), milliseconds(every));
+
+    let has_begun_to_wait = result.is_none() && trial.awaits_vote && !has_awaited_vote;
+    if let Some(voting) = trial.baseline.voting.filter(|_| has_begun_to_wait) {
+        let round = words(voting.round_ms);
+        print_stderr(format_args!(
+            "the node is well; it has yet to vote, which it does within {round}"
+        ));
+    }
+    result
 }
 
 /// Records the result of a trial, deletes its files, and returns the result in words.
 fn finish_trial(mut memory: Memory, result: TrialResult) -> Result<String, Failure> {
-    let Trial { sequence, version, .. } = memory.trial.take().expect("a trial has begun");
+    let Trial { sequence, version, baseline, .. } = memory.trial.take().expect("a trial has begun");
     let waiting = memory.waiting.take().unwrap_or_default();
     // If the node was not healthy before either, the trial says nothing about the release.
     let tries = waiting.tries + u32::from(waiting.unwell == 0);
@@ -177,7 +185,7 @@ fn finish_trial(mut memory: Memory, result: TrialResult) -> Result<String, Failu
         TrialResult::Good => {
             memory.sequence = sequence;
             memory.rejected = memory.rejected.filter(|it| it.version != version);
-            Ok(format!("hypernode {version} is installed, and the node is healthy"))
+            Ok(format!("hypernode {version} is installed, {}", baseline.describe_success()))
         }
         TrialResult::Superseded => Ok("another version was installed in the meantime".to_owned()),
         TrialResult::Inconclusive(why) if tries < TRIALS_PER_RELEASE_MAX => {
@@ -226,9 +234,10 @@ pub(crate) fn roll_back() -> Result<Version, Failure> {
     // By hand a release can be installed that was rejected before.
     let rejected = memory.rejected.as_ref().filter(|it| Some(it.version) == now);
     let sequence = rejected.map_or(memory.sequence, |it| it.sequence.max(memory.sequence));
-    let mut trial = memory.trial.take().unwrap_or_else(|| {
-        Trial::new(sequence, now.unwrap_or(Version::of_this_program()), before, false)
-    });
+    let mut trial = memory
+        .trial
+        .take()
+        .unwrap_or_else(|| Trial::new(sequence, now.unwrap_or(Version::of_this_program()), before));
     trial.start_rollback(why.to_owned());
     let Trial { sequence, version, .. } = trial;
     memory.reject(Rejected { sequence, version, why: why.to_owned() });

@@ -45,7 +45,7 @@ pub struct Settings {
     pub policy: Policy,
     /// When updates may begin; at any time if there is none.
     pub window: Option<Window>,
-    /// How long the node may take to get healthy with a new version.
+    /// How long the node may take to be as well with a new version as it was before.
     pub trial: Duration,
 }
 

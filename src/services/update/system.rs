@@ -2,24 +2,28 @@
 //! the node how it is.
 //!
 //! The node is always asked through the installed program, never through our own code: we may be
-//! the version from before, and the two may not understand each other. What we read of the answer
-//! must keep its name in all versions: `version`, `health`, `uptime_ms`, `peers.masternodes`,
-//! and the reason `update_needed`.
+//! the version from before, and the two may not understand each other. `look.rs` reads the answer.
 
 use std::fs::File;
 use std::io::{self, Read, Seek};
 use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
+use std::time::Duration;
 
 use serde_json::Value;
 
+use super::look::{Look, NodeReport};
 use super::memory;
-use super::trial::Health;
+use super::trial::{DOWN_CHECKS_MAX, HEALTHY_CHECKS_NEEDED};
 use super::version::Version;
 use crate::documents::MembersDocument;
+use crate::shell::host::clock::{milliseconds, sleep};
+use crate::shell::host::process;
 
 const PROGRAM: &str = "/usr/bin/hypernode";
 const SERVICE: &str = "hypernode.service";
+/// Only a card has this unit.
+const SETUP_SERVICE: &str = "hypernode-setup.service";
 /// The timer that starts the updater. After installing a package without it, the board would never
 /// update again.
 const TIMER: &str = "usr/lib/systemd/system/hypernode-update.timer";
@@ -98,55 +102,45 @@ pub(crate) fn node_status_json() -> Value {
     serde_json::from_slice(answer.as_bytes()).unwrap_or_default()
 }
 
-/// Whether the node is connected with another member.
-pub(crate) fn has_connected_member(status: &Value) -> bool {
-    status["peers"]["masternodes"].as_u64().is_some_and(|count| count > 0)
-}
-
-/// Classifies a node's status for a trial of `version`. The node is unhealthy if it runs another
-/// version, or if it `needs_others` and has no member connected. A node that can seal alone would
-/// call itself healthy in that case.
-pub(crate) fn health(status: &Value, version: Version, needs_others: bool) -> Health {
-    let is_well = status["version"] == version.to_string();
-    match status["health"].as_str() {
-        Some("healthy") if is_well && (has_connected_member(status) || !needs_others) => {
-            Health::Healthy
-        }
-        Some("degraded") if is_well && !needs_others && only_misses_inactive_members(status) => {
-            Health::Healthy
-        }
-        Some("degraded") if is_well && is_outdated(status) => Health::Outdated,
-        Some(_) => Health::Unhealthy,
-        // On a slow card a large database takes minutes to open. systemd counts how often it has
-        // restarted a node after a crash, so one that is still starting for the first time is only
-        // slow.
-        None if unit_property(SERVICE, "SubState") == "start"
-            && unit_property(SERVICE, "NRestarts") == "0" =>
-        {
-            Health::Unhealthy
-        }
-        None => Health::Down,
+/// Asks the node how it is, or else systemd what runs in its place.
+pub(super) fn look() -> Look {
+    if let Some(node) = NodeReport::read(&node_status_json()) {
+        return Look::Running(node);
     }
+
+    // systemd counts how often it has restarted a node after a crash, so one that is still starting
+    // for the first time is only slow.
+    if unit_property(SERVICE, "SubState") == "start" && unit_property(SERVICE, "NRestarts") == "0" {
+        return Look::Opening;
+    }
+
+    // The updater has no network, so it cannot ask the page itself.
+    if unit_property(SETUP_SERVICE, "SubState") != "running" {
+        return Look::Down;
+    }
+    let started_at_us = unit_property(SETUP_SERVICE, "ExecMainStartTimestampMonotonic").parse();
+    let uptime_ms = process::uptime_ms().saturating_sub(started_at_us.unwrap_or(0) / 1000);
+    Look::SetupPage { uptime_ms }
 }
 
-/// Whether the members have decided on rules that the node does not know. It then follows no blocks,
-/// so its other complaints say nothing more.
-fn is_outdated(status: &Value) -> bool {
-    let is_it = |it: &Value| it["code"] == "update_needed" && it["health"] == "degraded";
-    let has_begun =
-        status["update"]["since"].as_u64().is_some_and(|it| Some(it) <= status["time"].as_u64());
-    has_begun && status["reasons"].as_array().is_some_and(|all| all.iter().any(is_it))
-}
+/// Finds out how the board is. Unless it has been running for a while, that takes several looks,
+/// since the node may only be restarting.
+pub(super) fn look_closely(every: Duration) -> Look {
+    let every_ms = milliseconds(every);
+    let first = look();
+    if first.is_steady(u64::from(HEALTHY_CHECKS_NEEDED) * every_ms) {
+        return first;
+    }
 
-/// Whether the node's only fault is that the others have been gone for long, and it seals alone. A
-/// friend who has unplugged their board must not keep this one from being updated.
-fn only_misses_inactive_members(status: &Value) -> bool {
-    let is_harmless = |it: &Value| {
-        it["health"] == "healthy" || it["code"] == "no_peers" || it["code"] == "members_unreachable"
-    };
-    status["masternode"] == true
-        && status["peers"]["to_dial"] == 0
-        && status["reasons"].as_array().is_some_and(|all| all.iter().all(is_harmless))
+    let mut looks = Vec::new();
+    while looks.len() < DOWN_CHECKS_MAX as usize {
+        sleep(every);
+        looks.push(look());
+        if looks.last().is_some_and(|it| it.is_steady(every_ms)) {
+            break;
+        }
+    }
+    Look::sum_up(&looks, every_ms)
 }
 
 /// The version that the installed program reports.

@@ -1,27 +1,34 @@
-//! The trial of a new version: it stays only if the node is healthy with it.
+//! The trial of a new version: it stays unless the board is worse with it than before.
 //!
 //! A new version can crash, hang, or run and find no members, and nobody looks after the board. So
-//! the version from before is kept, and the node is looked at once a minute. If it gets healthy,
-//! the new version stays. If not, the old one is put back.
+//! the version from before is kept, and the node is looked at once a minute. If it is soon as well as
+//! it was (`look.rs`), the new version stays. If not, the old one is put back. A version that did not
+//! run itself is never put back.
 //!
-//! But perhaps nobody could have been healthy in that time, because the network was down. So the
-//! old version is watched in the same way. Only if the node is healthy with that one, the new
-//! version was to blame, and is never installed here again.
+//! A coin's voter votes only once in a round, and is healthy while it waits for that. So its trial
+//! goes on until it has voted, for two rounds at most.
+//!
+//! But perhaps no version could have done better in that time, because the network was down. So the
+//! old version is watched in the same way. Only if it passes, the new version was to blame, and is
+//! never installed here again.
 //!
 //! This file only counts and decides. `install` carries out the steps and saves the trial after
 //! each, so that it resumes after a power cut.
 
 use serde::{Deserialize, Serialize};
 
+use super::look::{Baseline, Look, Voting};
 use super::version::Version;
 
-/// A version is rolled back if the node is still unhealthy after this many checks. By default they
-/// are a minute apart.
+/// A version is rolled back if the board is still worse after this many checks. By default they are a
+/// minute apart.
 pub(crate) const HEALTH_CHECKS_MAX: u32 = 30;
-/// A version passes after this many consecutive healthy checks.
-const HEALTHY_CHECKS_NEEDED: u32 = 10;
+/// A version passes after this many consecutive checks in which the board is no worse.
+pub(super) const HEALTHY_CHECKS_NEEDED: u32 = 10;
 /// A version is rolled back after this many consecutive checks without an answer.
-const DOWN_CHECKS_MAX: u32 = 5;
+pub(super) const DOWN_CHECKS_MAX: u32 = 5;
+/// A voter may miss one seal, for example because the others were quicker. It must vote on the next.
+pub(super) const VOTE_ROUNDS_MAX: u64 = 2;
 /// How often the installation is tried: the power may go each time, or another program may be
 /// installing something.
 const INSTALL_ATTEMPTS_MAX: u32 = 10;
@@ -42,9 +49,12 @@ pub(crate) struct Trial {
     #[serde(default)]
     pub was_outdated: bool,
     pub step: Step,
+    /// Whether the version that runs has passed the other checks, and only its vote is missing.
+    #[serde(default)]
+    pub awaits_vote: bool,
     /// The number of health checks or installation attempts in the current step.
     pub count: u32,
-    /// How many consecutive checks have found the node healthy, or down. At most one of the two is
+    /// How many consecutive checks have found the board no worse, or down. At most one of the two is
     /// above zero.
     healthy: u32,
     down: u32,
@@ -54,6 +64,8 @@ pub(crate) struct Trial {
     uptime_ms: u64,
     /// The reason for the rollback.
     pub why: Option<String>,
+    #[serde(default)]
+    pub baseline: Baseline,
 }
 
 /// What has to be done next.
@@ -68,52 +80,46 @@ pub(crate) enum Step {
     Compare,
 }
 
-/// The result of one health check.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Health {
-    Healthy,
-    /// The node runs, but is starting, syncing, or cut off from the others.
-    Unhealthy,
-    /// The node runs, but its version is too old for its network.
-    Outdated,
-    /// The node does not answer.
-    Down,
-}
-
 /// How a trial ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum TrialResult {
     Good,
-    /// The new version is to blame: the old one is back, and the node is healthy with it.
+    /// The new version is to blame: the old one is back, and has passed.
     Bad(String),
-    /// The old version is back, and the node is not healthy with that one either; or the new one
-    /// could not be installed.
+    /// The old version is back, and has not passed either; or the new one could not be installed.
     Inconclusive(String),
     /// The owner has installed another version in the meantime.
     Superseded,
 }
 
 impl Trial {
-    pub(crate) fn new(
-        sequence: u64,
-        version: Version,
-        before: Version,
-        needs_others: bool,
-    ) -> Trial {
-        let (step, why) = (Step::Install, None);
+    /// A trial that expects a healthy node.
+    pub(crate) fn new(sequence: u64, version: Version, before: Version) -> Trial {
         Trial {
             sequence,
             version,
             before,
-            needs_others,
+            needs_others: false,
             was_outdated: false,
-            step,
+            step: Step::Install,
+            awaits_vote: false,
             count: 0,
             healthy: 0,
             down: 0,
             was_installed: false,
             uptime_ms: 0,
-            why,
+            why: None,
+            baseline: Baseline::default(),
+        }
+    }
+
+    /// Makes the trial expect a board that is as well as in this look.
+    pub(crate) fn compared_with(self, look: &Look) -> Trial {
+        Trial {
+            needs_others: look.node().is_some_and(|it| it.has_members),
+            was_outdated: look.node().is_some_and(|it| it.is_outdated),
+            baseline: Baseline::of(look),
+            ..self
         }
     }
 
@@ -143,142 +149,121 @@ impl Trial {
         self.begin(Step::GoBack);
     }
 
-    /// Records a health check, made `every_ms` after the previous one. Returns the result if the
-    /// trial is over.
-    pub(crate) fn record_check(
-        &mut self,
-        found: Health,
-        uptime_ms: u64,
-        every_ms: u64,
-    ) -> Option<TrialResult> {
-        self.count += 1;
-        let found =
-            if found == Health::Outdated && self.was_outdated { Health::Healthy } else { found };
+    /// The result of a trial that needs no checks, because there is no version to go back to.
+    pub(crate) fn result_without_checks(&self) -> Option<TrialResult> {
+        match self.step {
+            Step::Watch if self.baseline.was_down => Some(TrialResult::Good),
+            Step::Compare if self.baseline.was_down => Some(self.inconclusive()),
+            Step::Install | Step::Watch | Step::GoBack | Step::Compare => None,
+        }
+    }
+
+    /// Records a look, made `every_ms` after the previous one. Returns the result if the trial is
+    /// over.
+    pub(crate) fn record_check(&mut self, look: &Look, every_ms: u64) -> Option<TrialResult> {
         // If the uptime has not grown since the last check, the node has restarted.
-        let least = if self.uptime_ms == 0 { 0 } else { self.uptime_ms + every_ms / 2 };
-        let has_crashed = found == Health::Healthy && uptime_ms < least;
-        let found = if has_crashed { Health::Unhealthy } else { found };
+        let uptime_ms = look.uptime_ms().unwrap_or(0);
+        let has_crashed = self.uptime_ms > 0 && uptime_ms < self.uptime_ms + every_ms / 2;
+        let is_fine = !has_crashed && self.is_no_worse(look);
+
+        self.count += 1;
         self.uptime_ms = uptime_ms;
-        self.healthy = if found == Health::Healthy { self.healthy + 1 } else { 0 };
-        self.down = if found == Health::Down { self.down + 1 } else { 0 };
-        let why = || self.why.clone().unwrap_or_default();
-        if self.healthy >= HEALTHY_CHECKS_NEEDED {
-            return Some(match self.step {
-                Step::Compare if self.was_installed => TrialResult::Bad(why()),
-                Step::Compare => TrialResult::Inconclusive(why()),
-                Step::Install | Step::Watch | Step::GoBack => TrialResult::Good,
-            });
+        self.healthy = if is_fine { self.healthy + 1 } else { 0 };
+        self.down = if *look == Look::Down { self.down + 1 } else { 0 };
+
+        if self.down >= DOWN_CHECKS_MAX {
+            return self.fail("the node did not run with it");
         }
-        let fault = if self.down >= DOWN_CHECKS_MAX {
-            "the node did not run with it"
-        } else if self.count >= HEALTH_CHECKS_MAX && self.healthy == 0 {
-            "the node did not get healthy with it"
-        } else {
-            return None;
+        if self.healthy >= HEALTHY_CHECKS_NEEDED && !self.awaits_vote {
+            if self.baseline.voting.is_none() {
+                return Some(self.pass());
+            }
+            self.awaits_vote = true;
+            self.count = 0;
+        }
+
+        match self.baseline.voting.filter(|_| self.awaits_vote) {
+            Some(voting) => self.check_vote(voting, look, every_ms),
+            None if self.count >= HEALTH_CHECKS_MAX && !is_fine => {
+                self.fail("the node did not get healthy with it")
+            }
+            None => None,
+        }
+    }
+
+    fn is_no_worse(&self, look: &Look) -> bool {
+        let node = match look {
+            Look::Down | Look::Opening => return false,
+            Look::SetupPage { .. } => return true,
+            Look::Running(node) => node,
         };
-        if self.step == Step::Compare {
-            return Some(TrialResult::Inconclusive(why()));
+
+        let expected = if self.step == Step::Watch { self.version } else { self.before };
+        if node.version != Some(expected) {
+            return false;
         }
-        self.start_rollback(fault.to_owned());
+        // Such a node follows no blocks, so its other complaints say nothing more.
+        if node.is_outdated {
+            return self.was_outdated;
+        }
+        // A node that can seal alone may call itself healthy when it has lost the others.
+        if self.needs_others && !node.has_members {
+            return false;
+        }
+
+        // The wait for a vote is long, and a neighbour may hold the seals up meanwhile. If we do,
+        // our vote is missing.
+        let health = if self.awaits_vote { node.own_health } else { node.health };
+        !self.baseline.is_better_than(node, health)
+    }
+
+    fn check_vote(&mut self, voting: Voting, look: &Look, every_ms: u64) -> Option<TrialResult> {
+        let has_voted = look.node().is_some_and(|it| voting.goes_on_with(it));
+        if has_voted && self.healthy > 0 {
+            return Some(self.pass());
+        }
+
+        let waited_ms = u64::from(self.count).saturating_mul(every_ms);
+        match has_voted {
+            _ if waited_ms < VOTE_ROUNDS_MAX.saturating_mul(voting.round_ms) => None,
+            true => self.fail("the node did not stay healthy with it"),
+            false => self.fail("the node did not vote with it"),
+        }
+    }
+
+    /// The result when the version that runs has passed.
+    fn pass(&self) -> TrialResult {
+        match self.step {
+            Step::Compare if self.was_installed => {
+                TrialResult::Bad(self.why.clone().unwrap_or_default())
+            }
+            Step::Compare => self.inconclusive(),
+            Step::Install | Step::Watch | Step::GoBack => TrialResult::Good,
+        }
+    }
+
+    /// Goes back if the new version has failed. If the old one has, the trial is over.
+    fn fail(&mut self, why: &str) -> Option<TrialResult> {
+        if self.step == Step::Compare {
+            return Some(self.inconclusive());
+        }
+        self.start_rollback(why.to_owned());
         None
     }
 
+    fn inconclusive(&self) -> TrialResult {
+        TrialResult::Inconclusive(self.why.clone().unwrap_or_default())
+    }
+
     fn begin(&mut self, step: Step) {
-        (self.step, self.count, self.healthy, self.down) = (step, 0, 0, 0);
+        self.step = step;
+        self.awaits_vote = false;
+        self.count = 0;
+        self.healthy = 0;
+        self.down = 0;
         self.uptime_ms = 0;
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn trial() -> Trial {
-        let version = |text: &str| text.parse().expect("a version");
-        let mut trial = Trial::new(7, version("0.2.0"), version("0.1.0"), true);
-        trial.count_install_attempt();
-        trial.mark_installed();
-        trial
-    }
-
-    /// Feeds checks into a trial until its step ends. Returns their number and the result.
-    fn watch(trial: &mut Trial, found: impl Fn(u32) -> Health) -> (u32, Option<TrialResult>) {
-        let step = trial.step;
-        for look in 1.. {
-            let result = trial.record_check(found(look), 60_000 * u64::from(look), 60_000);
-            if result.is_some() || trial.step != step {
-                return (look, result);
-            }
-        }
-        unreachable!("a trial ends")
-    }
-
-    #[test]
-    fn version_stays_when_the_node_is_healthy_with_it_for_ten_minutes_without_a_break() {
-        let found = |look| match look {
-            1 | 2 => Health::Down,
-            3 => Health::Unhealthy,
-            9 => Health::Unhealthy,
-            _ => Health::Healthy,
-        };
-        assert_eq!(watch(&mut trial(), found), (19, Some(TrialResult::Good)));
-    }
-
-    #[test]
-    fn version_that_crashes_is_given_up_after_five_minutes_and_one_that_finds_nobody_after_thirty()
-    {
-        for (found, minutes) in [(Health::Down, 5), (Health::Unhealthy, 30)] {
-            let mut trial = trial();
-            assert_eq!(watch(&mut trial, |_| found), (minutes, None));
-            assert_eq!(trial.step, Step::GoBack);
-            trial.mark_installed();
-            let (_, result) = watch(&mut trial, |_| Health::Healthy);
-            assert!(matches!(result, Some(TrialResult::Bad(_))), "{result:?}");
-        }
-    }
-
-    #[test]
-    fn outdated_version_passes_only_if_the_one_before_was_outdated_too() {
-        let mut bridge = Trial { was_outdated: true, ..trial() };
-        assert_eq!(watch(&mut bridge, |_| Health::Outdated), (10, Some(TrialResult::Good)));
-        assert_eq!(watch(&mut trial(), |_| Health::Outdated), (30, None));
-    }
-
-    #[test]
-    fn version_is_not_to_blame_when_the_old_one_is_no_better() {
-        let mut trial = trial();
-        watch(&mut trial, |_| Health::Unhealthy);
-        trial.mark_installed();
-        let (_, result) = watch(&mut trial, |_| Health::Unhealthy);
-        assert!(matches!(result, Some(TrialResult::Inconclusive(_))), "{result:?}");
-    }
-
-    #[test]
-    fn version_that_crashes_between_the_looks_is_given_up() {
-        let mut trial = trial();
-        for uptime in [50_000, 52_000].into_iter().cycle().take(30) {
-            assert_eq!(trial.record_check(Health::Healthy, uptime, 60_000), None);
-        }
-        assert_eq!(trial.step, Step::GoBack);
-    }
-
-    #[test]
-    fn version_that_could_not_be_installed_is_not_to_blame() {
-        let version: Version = "0.2.0".parse().expect("a version");
-        let mut trial = Trial::new(7, version, version, true);
-        trial.start_rollback("no space is left".to_owned());
-        trial.mark_installed();
-        let (_, result) = watch(&mut trial, |_| Health::Healthy);
-        assert!(matches!(result, Some(TrialResult::Inconclusive(_))), "{result:?}");
-    }
-
-    #[test]
-    fn version_during_whose_installation_the_power_goes_each_time_is_given_up() {
-        let version: Version = "0.2.0".parse().expect("a version");
-        let mut trial = Trial::new(7, version, version, true);
-        (0..INSTALL_ATTEMPTS_MAX).for_each(|_| trial.count_install_attempt());
-        assert_eq!(trial.step, Step::Install);
-        trial.count_install_attempt();
-        assert_eq!(trial.step, Step::GoBack);
-    }
-}
+mod tests;

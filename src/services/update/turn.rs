@@ -2,7 +2,8 @@
 //!
 //! If all members took a new version at once, and it was bad, the whole network would stand still.
 //! So they take turns, in an order that is drawn by lot for each release. A member begins when
-//! enough of those before it have run the release for an hour.
+//! enough of those before it have run the release for an hour. On a coin's network that time is
+//! longer, since their trials end only with a vote.
 //!
 //! A member before us may never install it, because it is offline or has updates turned off. So we
 //! wait only for a while, or one member could keep all others from getting a fix. In a small network
@@ -17,15 +18,27 @@ use hypernode_core::types::hash::{Hash, hash};
 
 use super::memory::Waiting;
 use super::release::{Release, Urgency};
+use super::settings::TRIAL;
+use super::trial::VOTE_ROUNDS_MAX;
 use super::version::Version;
 use crate::documents::{MemberDocument, MemberState, MembersDocument};
+use crate::shell::host::clock::milliseconds;
+use crate::units::duration::words;
 
 /// Time is counted in runs of `systemd/hypernode-update.timer`, which fires every 15 minutes.
 const TIMER_RUNS_PER_HOUR: u32 = 4;
+const TIMER_RUN_MS: u64 = 3_600_000 / TIMER_RUNS_PER_HOUR as u64;
 pub(crate) const TIMER_RUNS_PER_DAY: u32 = 24 * TIMER_RUNS_PER_HOUR;
 const WAIT_DAYS_MAX: u32 = 7;
 const SECURITY_WAIT_DAYS_MAX: u32 = 2;
 const SMALL_NETWORK_MEMBERS_MAX: u32 = 12;
+
+/// For how many runs of the timer the members before us must have kept a release. By then they would
+/// have taken a bad one back.
+pub(super) fn runs_to_prove_release(coin_round_ms: Option<u64>) -> u32 {
+    let trial_ms = milliseconds(TRIAL) + VOTE_ROUNDS_MAX * coin_round_ms.unwrap_or(0);
+    u32::try_from(trial_ms.div_ceil(TIMER_RUN_MS)).unwrap_or(u32::MAX).max(TIMER_RUNS_PER_HOUR)
+}
 
 /// Counts one run of the timer, and returns why the release must still wait. `None` means that it
 /// is this node's turn.
@@ -33,6 +46,7 @@ pub(crate) fn reason_to_wait(
     waiting: &mut Waiting,
     release: &Release,
     known: &MembersDocument,
+    proof_runs: u32,
 ) -> Option<String> {
     waiting.looks += 1;
     // If this node is no member, or the only one, nobody depends on it.
@@ -47,6 +61,7 @@ pub(crate) fn reason_to_wait(
         seen: count(versions.iter()),
         running: count(versions.iter().filter(|version| **version >= release.version)),
         have_quorum: others_have_quorum(others(), &known.members),
+        proof_runs,
     };
     view.reason_to_wait(waiting, release)
 }
@@ -61,19 +76,22 @@ struct View {
     running: u32,
     /// Whether they can seal without it.
     have_quorum: bool,
+    /// For how many runs of the timer they must have kept the release.
+    proof_runs: u32,
 }
 
 impl View {
     fn reason_to_wait(&self, waiting: &mut Waiting, release: &Release) -> Option<String> {
-        let View { others, before, seen, running, have_quorum } = *self;
+        let View { others, before, seen, running, have_quorum, proof_runs } = *self;
         // In a large network we know the versions of some members only. If half of all members come
         // before us, half of those that we know must run it. One is too few to judge by.
         let due = if seen < others.min(2) { before } else { (before * seen).div_ceil(others) };
         waiting.ahead = if running >= due { waiting.ahead + 1 } else { 0 };
         let patience = patience(before, others + 1, release.urgency);
-        if due > 0 && waiting.ahead <= TIMER_RUNS_PER_HOUR && waiting.looks <= patience {
+        if due > 0 && waiting.ahead <= proof_runs && waiting.looks <= patience {
+            let time = words(u64::from(proof_runs) * TIMER_RUN_MS);
             return Some(format!(
-                "{due} of the other members install it first, and run it for an hour; {running} have it now"
+                "{due} of the other members install it first, and run it for {time}; {running} have it now"
             ));
         }
         let message = "without this node the others could not seal, so it waits for a day longer";
@@ -130,6 +148,16 @@ packages = []"#;
     /// member's index. A bad release is rolled back at once. The last `never` members do not
     /// update.
     fn starts(members: usize, never: usize, is_good: bool) -> Vec<(u32, usize)> {
+        starts_with_rounds_of(None, members, never, is_good)
+    }
+
+    fn starts_with_rounds_of(
+        coin_round_ms: Option<u64>,
+        members: usize,
+        never: usize,
+        is_good: bool,
+    ) -> Vec<(u32, usize)> {
+        let proof_runs = runs_to_prove_release(coin_round_ms);
         let release = Release::parse(RELEASE).expect("a release");
         let mut versions = vec!["0.1.0"; members];
         let mut waiting = vec![Waiting::default(); members];
@@ -140,9 +168,8 @@ packages = []"#;
                     continue;
                 }
                 waiting[member].reset_if_newer(&release);
-                if reason_to_wait(&mut waiting[member], &release, &document(member, &versions))
-                    .is_none()
-                {
+                let known = document(member, &versions);
+                if reason_to_wait(&mut waiting[member], &release, &known, proof_runs).is_none() {
                     starts.push((quarter, member));
                     versions[member] = if is_good { "0.2.0" } else { "0.1.0" };
                 }
@@ -204,6 +231,7 @@ packages = []"#;
                     seen: 16,
                     running: count(neighbours.filter(|it| is_good && began[*it].is_some())),
                     have_quorum: true,
+                    proof_runs: runs_to_prove_release(Some(3_600_000)),
                 };
                 waiting[own].looks += 1;
                 began[own] =
@@ -249,6 +277,14 @@ packages = []"#;
                 .all(|gap| (TIMER_RUNS_PER_HOUR..=TIMER_RUNS_PER_HOUR + 1).contains(gap)),
             "{starts:?}"
         );
+    }
+
+    #[test]
+    fn coins_voter_waits_until_the_one_before_it_would_have_gone_back_for_a_missing_vote() {
+        for (round_hours, runs) in [(1, 10), (2, 18)] {
+            let starts = starts_with_rounds_of(Some(round_hours * 3_600_000), 4, 0, true);
+            assert!(gaps(&starts).iter().all(|gap| (runs..=runs + 1).contains(gap)), "{starts:?}");
+        }
     }
 
     #[test]
