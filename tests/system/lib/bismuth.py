@@ -21,8 +21,8 @@ MINER, FEE = "0" * 56, Decimal("0.01021")
 class Bismuth(socketserver.TCPServer):
     """`on_send` is called before and after a transaction is taken. If it returns True, the call ends there."""
 
-    def __init__(self, ledger):
-        super().__init__(("127.0.0.1", 0), Handler)
+    def __init__(self, ledger, ip="127.0.0.1"):
+        super().__init__((ip, 0), Handler)
         self.ledger, self.mempool, self.ahead, self.height, self.on_send = ledger, {}, 0, 0, lambda: False
         self.query(SCHEMA)
         threading.Thread(target=self.serve_forever, args=[0.01], daemon=True).start()

@@ -77,12 +77,13 @@ class Network:
     def __init__(self, program, directory, has_defaults):
         self.program, self.directory, self.has_defaults = program, directory, has_defaults
         self.round_seconds = DEFAULT_ROUND_SECONDS if has_defaults else SHORT_SLOT_SECONDS * (SHORT_SLOTS + 1)
-        self.began = time.time()
+        # A test on the fast clock replaces both.
+        self.now, self.began = time.time, time.time()
         self.boards, self.processes, self.mounts = {}, [], []
         check_call(LIBC.unshare(CLONE_NEWNET | CLONE_NEWNS), "unshare")
         internet.sh("mount --make-rprivate /")
         self.name_server = internet.begin()
-        self.ntfy = Ntfy(self.name_server, directory, self.log)
+        self.ntfy = Ntfy(self.name_server, directory, self.log, lambda: self.now())
         # Nothing else is passed on, so that no proxy or setting of the caller reaches a board.
         self.environment = {"PATH": os.environ["PATH"], "TZ": "UTC", "CURL_CA_BUNDLE": str(self.ntfy.certificate)}
         self.environment["HN_PROGRAM"] = str(program)
@@ -141,9 +142,12 @@ class Network:
         """Starts a program in the test's own namespace."""
         return self.spawn(None, log_name, *command, **options)
 
+    def format_time(self):
+        return f"{time.strftime('%H:%M:%S', time.gmtime(self.now()))} {self.now() - self.began:5.0f} s"
+
     def log(self, text):
         """Prints a line of the test's story, and keeps it beside the logs."""
-        line = f"{time.strftime('%H:%M:%S', time.gmtime())} {time.time() - self.began:5.0f} s  {text}"
+        line = f"{self.format_time()}  {text}"
         # In one piece, since several threads write.
         print(f"{line}\n", end="", flush=True)
         with open(self.directory / "story.log", "a") as file:

@@ -38,7 +38,7 @@ class Server(ThreadingHTTPServer):
 class Ntfy:
     """Each owner has the page `contact(owner)`. Senders have to trust the file `certificate`."""
 
-    def __init__(self, name_server, directory, log):
+    def __init__(self, name_server, directory, log, now=time.time):
         self.messages, self.certificate = [], directory / "ntfy.pem"
         key = self.key = directory / "ntfy.key"
         names = f"DNS:{NAME},DNS:{PUBLIC_NAME},DNS:*.{SERVICES_DOMAIN}"
@@ -56,7 +56,7 @@ class Ntfy:
         class Page(BaseHTTPRequestHandler):
             def do_POST(self):
                 text = self.rfile.read(int(self.headers["Content-Length"])).decode()
-                message = Message(time.time(), self.path.lstrip("/"), self.client_address[0], text)
+                message = Message(now(), self.path.lstrip("/"), self.client_address[0], text)
                 messages.append(message)
                 log(f"message to {message.owner} from {message.sender_ip}: {text}")
                 self.do_HEAD()

@@ -1,0 +1,82 @@
+"""The updater's trials on a coin's network with rounds of an hour, on the fast clock."""
+
+import itertools
+import time
+
+from lib.commands import released_program
+from lib.fast_clock import HOUR, MINUTE
+from lib.installed import World
+from lib.launch import Launch
+from lib.paced_coins import PacedBismuth
+
+# With four founders, the seals go on while one of them does not vote.
+FOUNDERS = "one", "two", "three", "four"
+# A trial of 0.6.0 and the way back fit into this. It has no common divisor with the 60 minutes of a round.
+TURN_MINUTES = 23
+
+
+def launch_coin(world, package):
+    """Returns when the first round is sealed. The test takes the place of the updater's timer."""
+    world.publish(package)
+    founders = [world.add_server(name, package) for name in FOUNDERS]
+    for founder in founders:
+        founder.timers.clear()
+
+    launch = Launch(world, PacedBismuth(world), founders, "--start", "1h")
+    world.clock.run_until(launch.start_of(1))
+    return launch
+
+
+def test_updater_of_0_6_0_keeps_this_version_in_each_minute_of_a_round(network):
+    world = World(network, int(time.time()) + MINUTE)
+    old, new = world.make_package(released_program("0.6.0")), world.make_package(network.program)
+    launch = launch_coin(world, old)
+    world.publish(new)
+
+    def update_again_and_again(board, first_minute):
+        for turn in range(15):
+            yield launch.start_of(1) + (first_minute + turn * TURN_MINUTES) * MINUTE
+            minutes.add(int(60 * launch.round_at(world.clock.now) + 0.5) % 60)
+            yield from board.update("hypernode", "update", "apply")
+            assert board.trials[-1][1] == 0, board.trials[-1]
+
+            code, said = yield from board.execute("dpkg", "--install", old)
+            assert code == 0, said
+
+    # Each board begins with the minute that would come next for the one before.
+    minutes = set()
+    for number, board in enumerate(launch.founders):
+        world.clock.start(update_again_and_again(board, 15 * number * TURN_MINUTES % 60))
+    world.clock.run_until(launch.start_of(1) + 15 * TURN_MINUTES * MINUTE + HOUR)
+
+    assert minutes == set(range(60))
+    assert [len(board.trials) for board in launch.founders] == [15] * 4
+    assert network.ntfy.messages == []
+
+
+def test_version_that_never_votes_is_taken_back(network):
+    world = World(network, int(time.time()) + MINUTE)
+    launch = launch_coin(world, world.make_package(network.program))
+    board, before = launch.founders[0], launch.founders[0].installed_version()
+
+    # This version forges and is healthy. But its clock jumps just before each seal, so it then signs nothing.
+    def jump_before_each_seal():
+        for round_ in itertools.count(2):
+            yield launch.start_of(round_) - launch.slot_seconds - MINUTE
+            restless.synchronise(lag=round_ % 2)
+
+    restless = world.clock.add_machine()
+    restless.synchronise(lag=1)
+    world.clock.start(jump_before_each_seal())
+    world.publish(world.make_package(network.program, "99.0.0", wall_clock=restless))
+    world.clock.finish(board.update("hypernode", "update", "apply"))
+
+    [(ended_at, code, said)] = board.trials
+    assert code == 1 and "99.0.0 was taken back: the node did not vote with it; tell its publishers" in said
+    assert board.installed_version() == before
+    assert ended_at < launch.start_of(5)
+
+    world.clock.run_until(world.clock.now + 10 * MINUTE)
+    assert board.get("/v1/status")["health"] == "healthy"
+    assert {it.owner for it in network.ntfy.messages} == {board.name}
+    assert any("99.0.0 did not work here" in it.text for it in network.ntfy.messages)
