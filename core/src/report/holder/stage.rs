@@ -131,7 +131,7 @@ impl HolderInputs<'_> {
             None => self.not_in_force(),
         };
         let is_by_seal = answer.source == AnswerSource::Seal;
-        if is_by_seal && self.is_seal_overdue() {
+        if is_by_seal && self.is_seal_overdue() && self.status.seal.index > 0 {
             let sealed_at = self.network.clock.end_of_forging(self.state.round);
             let age = words(self.status.time.since(sealed_at));
             answer.message += &format!(" This rests on a seal that is {age} old.");

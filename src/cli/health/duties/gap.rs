@@ -38,6 +38,11 @@ pub(super) fn wait_for_reboot(api: &ApiClient) -> Result<Schedule, Failure> {
         let now = schedule.status.time;
         let Some(gap) = find_gap(&schedule.rounds, now, needed_ms).filter(|it| *it <= latest)
         else {
+            print_stderr(format_args!(
+                "warning: a reboot takes about {}, and this node is not free for so long within a \
+                 round. It may miss a turn or a vote",
+                words(needed_ms)
+            ));
             return wait_for_restart(api, schedule);
         };
         if gap == now {
