@@ -122,8 +122,9 @@ def dashboard_queries():
 
 def check_queries(families):
     rules, panels = [rule["query"] for rule in loaded_rules()], dashboard_queries()
-    # Only a coin's network has the last one, and `lib/public_views.py` checks it there.
-    known = set(ask("label/__name__/values")) | (EMPTY_WHEN_WELL & families) | {"hypernode_is_voter"}
+    # `lib/public_views.py` checks these.
+    only_on_coins = {"hypernode_is_voter", "hypernode_registration"}
+    known = set(ask("label/__name__/values")) | (EMPTY_WHEN_WELL & families) | only_on_coins
     for expression in rules + panels:
         names = metrics_in(expression)
         assert names and names <= known, f"{expression}: there is no {names - known}"
