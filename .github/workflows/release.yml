@@ -37,7 +37,11 @@ jobs:
           node-version: 20
       - run: .ci/prepare
       - if: contains(matrix.parts, 'card')
-        run: git clone --depth 1 https://github.com/raspberrypi/rpi-imager target/rpi-imager
+        # Imager 2.0.11, the oldest that the manual allows. A tag could be moved, so this names its commit.
+        run: |
+          git init --quiet target/rpi-imager
+          git -C target/rpi-imager fetch --depth 1 https://github.com/raspberrypi/rpi-imager 2aa9677ac0800a229d5b14e1ad83f6363c5da8c4
+          git -C target/rpi-imager checkout --quiet FETCH_HEAD
       - run: .ci/full ${{ matrix.parts }}
         env:
           RPI_IMAGER: target/rpi-imager
