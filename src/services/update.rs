@@ -10,6 +10,7 @@
 //!
 //! An unattended board installs a release (`apply`) when it is its turn among the members (`turn`),
 //! and keeps it unless the board is worse with it (`trial`). Keys and addresses change by `bridge`.
+//! What to do next is decided in `next`.
 //!
 //! A signed apt repository would not do, since one online key would be enough to take over all
 //! boards. With whole images, as in RAUC, each Debian fix would need one. TUF takes 60 to 80
@@ -28,26 +29,36 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::base::exit::Exit;
+use hypernode_core::types::clock::Timestamp;
+
 use crate::base::failure::Failure;
-use crate::base::input::file;
 use crate::shell::host::clock::SystemClock;
+use dead_end::DeadEnd;
+use description::Description;
 use machine::Machine;
 use memory::Memory;
-use release::{Package, Release};
+use offer::Offer;
+use release::Package;
 use settings::{Policy, Settings};
-use source::Source;
+use source::{FETCH_DIR, Source};
 
 pub(crate) mod apply;
-pub(crate) mod bridge;
+mod bridge;
+mod dead_end;
+mod description;
 pub(crate) mod enable;
+mod ending;
 mod guards;
 pub(crate) mod install;
 mod look;
 mod machine;
 pub(crate) mod memory;
+mod next;
 mod node_link;
+mod offer;
 mod package;
+mod postpone;
+mod publisher_set;
 pub mod release;
 pub mod settings;
 pub(crate) mod source;
@@ -81,12 +92,10 @@ pub(crate) fn is_switched_off() -> bool {
 
 /// A release that the publishers have signed, and where its packages are.
 pub(crate) struct VerifiedRelease {
-    pub release: Release,
-    /// The description and its signatures, as they came.
-    manifest_and_signatures: [String; 2],
+    pub offer: Offer,
+    description: Description,
     source: Source,
     pub machine: Machine,
-    settings: Settings,
 }
 
 impl VerifiedRelease {
@@ -95,52 +104,77 @@ impl VerifiedRelease {
         source: Option<Source>,
     ) -> Result<VerifiedRelease, Failure> {
         let source = source.unwrap_or_else(|| settings.source.clone());
-        let text = source.text(release::FILE, release::FILE_MAX)?;
-        let signatures = source.text(release::SIGNATURES, release::SIGNATURES_MAX)?;
-        let release = Release::read(&text, &signatures, &settings.keys).map_err(refusal_failure)?;
-        let (now, installed) =
-            (SystemClock::start().now().wall, Memory::read().unwrap_or_default().sequence);
-        let machine = Machine::local(settings.channel.clone(), now, installed);
-        let settings = settings.clone();
-        Ok(VerifiedRelease {
-            release,
-            manifest_and_signatures: [text, signatures],
-            source,
-            machine,
-            settings,
-        })
+        let description = Description::fetch(&source)?;
+        let offer = description.verify(settings).map_err(refusal_failure)?;
+
+        let sequence = Memory::read().unwrap_or_default().sequence;
+        let machine = Machine::local(settings.channel.clone(), now(), sequence);
+        Ok(VerifiedRelease { offer, description, source, machine })
     }
 
-    /// The package for this machine, if the release is newer than this program.
+    /// Fetches a release that will be copied into `dir`. If that is the timer's, a refusal is noted
+    /// there.
+    pub(crate) fn fetch_for(
+        dir: &Path,
+        settings: &Settings,
+        source: Option<Source>,
+    ) -> Result<VerifiedRelease, Failure> {
+        let found = VerifiedRelease::fetch(settings, source.clone());
+        if dir == Path::new(FETCH_DIR) {
+            match found {
+                Ok(_) => description::forget_unverified(),
+                Err(_) => description::keep_unverified(source.as_ref().unwrap_or(&settings.source)),
+            }
+        }
+        found
+    }
+
+    /// The package for this machine, if the release is newer than this program. That of a bridge may
+    /// need another one to be installed first.
     pub(crate) fn package(&self) -> Result<Option<&Package>, Failure> {
-        self.machine.package(&self.release).map_err(refusal_failure)
+        let Offer { release, moved } = &self.offer;
+        if moved.is_none() {
+            return self.machine.package(release).map_err(refusal_failure);
+        }
+        self.machine.check_freshness(release).map_err(refusal_failure)?;
+        Ok(self.machine.newer_package(release))
     }
 
     /// Copies the release into `dir`. Returns the path of its package, if the release is newer.
     pub(crate) fn download(&self, dir: &Path) -> Result<Option<PathBuf>, Failure> {
-        let wanted = self.package();
-        let path = match &wanted {
-            Ok(Some(package)) => Some(package::download(package, &self.source, dir)?),
-            Ok(None) | Err(_) => None,
+        let path = match self.package() {
+            Ok(Some(package)) => match package::download(package, &self.source, dir) {
+                // A bridge leads on even if its package is gone.
+                Err(failure) if self.offer.moved.is_none() => return Err(failure),
+                path => path.map(Some),
+            },
+            Ok(None) => Ok(None),
+            Err(refusal) => Err(refusal),
         };
-        std::fs::create_dir_all(dir).map_err(|error| package::copy_failure(dir, &error))?;
+
         // The description is saved even for a refused release, so that `update status` can give the
         // reason.
-        for (name, text) in
-            [release::FILE, release::SIGNATURES].iter().zip(&self.manifest_and_signatures)
-        {
-            file::replace(&dir.join(name), text.as_bytes(), 0o644)?;
-        }
-        wanted.map(|_| path)
+        std::fs::create_dir_all(dir).map_err(|error| package::copy_failure(dir, &error))?;
+        self.description.save(dir)?;
+        path
     }
 
     /// The message for a release that is not newer than this program.
     pub(crate) fn up_to_date_message(&self) -> String {
-        format!("this is hypernode {}, and there is no newer version", self.machine.version)
+        let version = self.machine.version;
+        match self.offer.moved {
+            Some(_) => {
+                format!("this is hypernode {version}, and this address has no newer version")
+            }
+            None => format!("this is hypernode {version}, and there is no newer version"),
+        }
     }
 }
 
-/// Converts the reason for refusing a release into a failure.
 fn refusal_failure(why: release::Refusal) -> Failure {
-    Failure::new(Exit::Failed, why.code(), why.to_string()).action(why.action())
+    DeadEnd::Refused(why).failure()
+}
+
+fn now() -> Timestamp {
+    SystemClock::start().now().wall
 }

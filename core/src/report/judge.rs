@@ -46,10 +46,19 @@ pub fn judge(facts: &Facts) -> Verdict {
     reasons.extend(connections::check_isolation(facts).map(|it| excuse_at_start(it, status)));
     reasons.extend(disk_space::check(&facts.space, status.ledger.is_some()));
     reasons.extend_from_slice(&board.problems);
+    if !is_reader(facts) {
+        // Only the maintainers can renew a release, and they run the readers.
+        reasons.retain(|it| it.code != "release_expiring");
+    }
     if restoring::is_key_waiting(facts) {
         reasons.retain(|it| !it.kind().follows_from_restore);
     }
     Verdict::new(reasons)
+}
+
+fn is_reader(facts: &Facts) -> bool {
+    let mut readers = facts.holder.iter().flat_map(|it| &it.registry.readers);
+    readers.any(|it| it.key == facts.status.public_key)
 }
 
 /// Checks that the node is a member, signs, has peers, and sees rounds sealed.

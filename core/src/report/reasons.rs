@@ -605,6 +605,7 @@ const REASONS: &[ReasonKind] = &[
     upkeep::OPEN_FILES,
     upkeep::SYSTEM,
     upkeep::UPDATES_STOPPED,
+    upkeep::RELEASE_EXPIRING,
     upkeep::SYSTEM_UPDATES_STOPPED,
     upkeep::CLOCK_DIFFERS,
     upkeep::UNWATCHED,

@@ -8,10 +8,9 @@ use serde::Serialize;
 use crate::base::exit::Exit;
 use crate::base::failure::CommandResult;
 use crate::base::text::output::{Output, print_stderr, shell_quote};
-use crate::services::update::bridge::PIN_FILE;
 use crate::services::update::memory::{Memory, Rejected};
 use crate::services::update::release::{Release, Urgency};
-use crate::services::update::settings::{Policy, Settings};
+use crate::services::update::settings::{PIN_FILE, Policy, Settings};
 use crate::services::update::source::Source;
 use crate::services::update::trial::{HEALTH_CHECKS_MAX, Step, Trial};
 use crate::services::update::{VerifiedRelease, apply, enable, install, status};
@@ -163,6 +162,8 @@ struct UpdateReport<'a> {
     release: Described<'a>,
     /// Where the package has been put, absolute.
     package: Option<PathBuf>,
+    /// The publishers' new address, if the release is a bridge.
+    moved_to: Option<&'a str>,
 }
 
 #[derive(Serialize)]
@@ -234,15 +235,18 @@ impl Check {
             out.json("update.check", &report(&found, is_newer, None))?;
             return Ok(Exit::Done);
         }
+        if let Some(moved) = &found.offer.moved {
+            out.line(format_args!("the publishers have moved to {}", moved.to.source))?;
+        }
         if !is_newer {
             out.line(found.up_to_date_message())?;
             return Ok(Exit::Done);
         }
-        let urgent = match found.release.urgency {
+        let urgent = match found.offer.release.urgency {
             Urgency::Normal => "",
             Urgency::Security => ", which fixes a security fault",
         };
-        let (new, this) = (found.release.version, found.machine.version);
+        let (new, this) = (found.offer.release.version, found.machine.version);
         out.line(format_args!("there is hypernode {new}{urgent}; this is {this}"))?;
         out.flush()?;
         if let Some(rejected) =
@@ -257,7 +261,8 @@ impl Check {
 
 impl Download {
     fn run(self, out: &mut Output) -> CommandResult {
-        let found = VerifiedRelease::fetch(&Settings::read(self.config.as_deref())?, self.source)?;
+        let settings = Settings::read(self.config.as_deref())?;
+        let found = VerifiedRelease::fetch_for(&self.dir, &settings, self.source)?;
 
         let Some(path) = found.download(&self.dir)? else {
             let text = found.up_to_date_message();
@@ -291,10 +296,11 @@ fn how_to_install(config: Option<&Path>, source: Option<&Source>) -> String {
 }
 
 fn report(found: &VerifiedRelease, newer: bool, package: Option<PathBuf>) -> UpdateReport<'_> {
-    let Release { version, sequence, channel, urgency, .. } = &found.release;
+    let Release { version, sequence, channel, urgency, .. } = &found.offer.release;
     let (version, sequence, urgency) = (*version, *sequence, *urgency);
     let release = Described { version, sequence, channel, urgency };
-    UpdateReport { version: found.machine.version, newer, release, package }
+    let moved_to = found.offer.moved.as_ref().map(|it| it.to.source.as_str());
+    UpdateReport { version: found.machine.version, newer, release, package, moved_to }
 }
 
 fn policy_text(report: &status::UpdaterReport) -> String {
@@ -349,7 +355,7 @@ fn status_text(report: &status::UpdaterReport) -> String {
             },
         ));
     }
-    if let Some(source) = report.moved_to.as_ref().filter(|_| report.trial.is_none()) {
+    if let Some(source) = report.moved_to.as_ref().filter(|_| report.problem.is_none()) {
         let text = format!(
             "the publishers are now at {source}. This machine follows them unless {PIN_FILE} exists"
         );

@@ -38,7 +38,7 @@ enum KeyManagement {
     /// WPA with a password, or an open network if no password is given.
     #[default]
     WpaPsk,
-    /// WPA3. Only if it is asked for: the chip of several boards fails where a wifi offers both.
+    /// WPA3. Only if it is asked for: it cannot work with the firmware of a Pi's own wifi.
     Sae,
     None,
     Owe,

@@ -1,159 +1,133 @@
 //! Follows the publishers when their keys or their address change.
 //!
-//! They then publish in a new directory. The old one keeps a last release, the *bridge*, which the
-//! old keys have signed. Its package names the new publishers, and those that they replace. That
-//! adds no trust, since a signed package runs as root anyway.
+//! They then publish in a new directory. The old one keeps a last release, the *bridge*, in which
+//! the old keys have signed who replaces them. That adds no trust, since a signed package runs as
+//! root anyway. `next` decides whether to follow, and this file changes the settings.
 //!
-//! The new version changes the settings at its first run after the trial. So a bridge that fails
-//! its trial changes nothing, and neither does one on a machine whose owner has chosen other keys.
+//! The bridge's package is kept, because a later release may be too new to follow our version.
 
-use std::collections::BTreeSet;
-use std::path::Path;
+use std::fs;
+use std::path::{Path, PathBuf};
 
-use serde::Deserialize;
-use toml::de::DeTable;
-
-use super::memory::{Crossing, Memory, PublisherSet};
-use super::settings::{self, Settings};
+use super::memory::{self, BRIDGES_DIR, Memory};
+use super::next::Trust;
+use super::publisher_set::{Move, PublisherSet};
+use super::release::{self, Package, Release};
+use super::settings::{self, PIN_FILE, Settings};
 use super::source::{FETCH_DIR, Source};
 use super::version::Version;
-use super::{release, system};
+use super::{VerifiedRelease, package};
+use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::{file, toml_text};
+use crate::base::text::output::print_stderr;
 use crate::shell::disk::publishers::{FILE_BYTES_MAX, PACKAGED_FILE};
 
-/// While this file exists, the machine keeps its publishers.
-pub(crate) const PIN_FILE: &str = "/etc/hypernode-update.pin";
-
-/// The file of publishers in a package.
-#[derive(Deserialize)]
-struct Packaged {
-    #[serde(flatten)]
-    present: PublisherSet,
-    #[serde(default)]
-    replaces: Vec<PublisherSet>,
-}
-
-impl PublisherSet {
-    /// Names, and the order of the keys, make no difference.
-    fn is_same_as(&self, other: &PublisherSet) -> bool {
-        let identity = |it: &PublisherSet| {
-            let keys = BTreeSet::from_iter(it.keys.iter().map(|key| key.trim().to_owned()));
-            (it.source.parse::<Source>(), keys)
-        };
-        identity(self) == identity(other)
-    }
-
-    /// The text of some settings with these publishers. All else in it stays, comments too.
-    fn put_into(&self, text: &str) -> Option<String> {
-        let table = DeTable::parse(text).ok()?;
-        let is_ours = |name: &str| ["source", "keys", "names"].contains(&name);
-        let entries = table.get_ref().iter().filter(|(name, _)| is_ours(name.get_ref()));
-        let places =
-            BTreeSet::from_iter(entries.map(|(name, value)| (name.span().start, value.span().end)));
-        let (mut text, first) = (text.to_owned(), places.first()?.0);
-        for (start, end) in places.into_iter().rev() {
-            let end = end + usize::from(text[end..].starts_with('\n'));
-            text.replace_range(start..end, "");
-        }
-        text.insert_str(first, &toml::to_string(self).ok()?);
-        Settings::parse(&text).is_ok().then_some(text)
-    }
-}
-
-/// The publishers of these settings, and those who replace them by the file of a package.
-fn find_successors(settings: &str, packaged: &str) -> Option<(PublisherSet, PublisherSet)> {
-    let trusted: PublisherSet = toml::from_str(settings).ok()?;
-    let Packaged { present, replaces } = toml::from_str(packaged).ok()?;
-    let is_replaced = replaces.iter().any(|it| it.is_same_as(&trusted));
-    (is_replaced && !present.is_same_as(&trusted)).then_some((trusted, present))
-}
+/// Each has a package of some megabytes.
+const KEPT_BRIDGES_MAX: usize = 8;
 
 fn read(path: &str) -> Option<String> {
     toml_text::read(Path::new(path), FILE_BYTES_MAX, "publishers").ok()
 }
 
-/// The new publishers, if the installed package says that those of this machine have moved.
-pub(super) fn successors() -> Option<(PublisherSet, PublisherSet)> {
-    find_successors(&read(settings::FILE)?, &read(PACKAGED_FILE)?)
+/// `None` if the settings cannot be read.
+pub(super) fn read_trust() -> Option<Trust> {
+    Some(Trust {
+        present: toml::from_str(&read(settings::FILE)?).ok()?,
+        is_pinned: Path::new(PIN_FILE).exists(),
+        packaged: read(PACKAGED_FILE).and_then(|text| toml::from_str(&text).ok()),
+    })
 }
 
-/// Adopts the package's publishers if they replace ours, and says so.
-pub(super) fn cross(memory: &mut Memory) -> Result<Option<String>, Failure> {
-    let Some((from, to)) = successors().filter(|_| !Path::new(PIN_FILE).exists()) else {
-        return Ok(None);
+/// Puts the new publishers into the settings, and says so.
+pub(super) fn follow(moved: &Move, memory: &mut Memory) -> Result<String, Failure> {
+    let Some(text) = read(settings::FILE).and_then(|it| moved.to.put_into(&it)) else {
+        let message = format!("the publishers at {} do not fit into the settings", moved.to.source);
+        return Err(Failure::new(Exit::Configuration, "configuration", message)
+            .action(settings::SEE_MANUAL_ADVICE));
     };
-    let Some(text) = read(settings::FILE).and_then(|it| to.put_into(&it)) else { return Ok(None) };
-    let message = format!("the publishers have moved: releases now come from {}", to.source);
-    // After a power cut below, the sequence has been reset already.
-    let sequence =
-        memory.crossing.take().filter(|it| it.to == to).map_or(memory.sequence, |it| it.sequence);
-    memory.crossing = Some(Crossing { version: system::installed_version(), sequence, from, to });
-    // A renewed bridge outranks the releases in the new directory.
-    memory.rejected.iter_mut().for_each(|it| it.sequence = 0);
-    (memory.sequence, memory.waiting) = (0, None);
+
+    // After a power cut before the settings are written, the next run follows again. After one
+    // behind that, `keep_settings_whole` does the rest.
+    memory.retire(moved);
     memory.write()?;
-    write_settings(&text).map(|()| Some(message))
+    file::replace_keeping_mode(Path::new(settings::FILE), &text)?;
+    note_settings(memory, text);
+    memory.write()?;
+
+    Ok(format!("the publishers have moved: releases now come from {}", moved.to.source))
 }
 
-/// Goes back to the earlier publishers, if `version` is the bridge that has replaced them.
-pub(super) fn undo(memory: &mut Memory, version: Option<Version>) -> Result<(), Failure> {
-    let Some(crossing) = memory.crossing.take().filter(|it| it.version == version) else {
-        return Ok(());
-    };
-    let is_unchanged =
-        |text: &String| toml::from_str(text).is_ok_and(|it| crossing.to.is_same_as(&it));
-    let text = read(settings::FILE).filter(is_unchanged).and_then(|it| crossing.from.put_into(&it));
-    let Some(text) = text else { return Ok(()) };
-    (memory.sequence, memory.settings) = (crossing.sequence, Some(text.clone()));
-    write_settings(&text)
-}
+/// Remembers the settings, and puts them back if their file has become empty, as after a power cut
+/// in an editor.
+pub(super) fn keep_settings_whole() -> Result<(), Failure> {
+    let path = Path::new(settings::FILE);
+    let (Ok(bytes), Ok(mut memory)) = (fs::read(path), Memory::read()) else { return Ok(()) };
+    if let Some(kept) = memory.settings.as_ref().filter(|_| bytes.iter().all(|it| *it == 0)) {
+        print_stderr(format_args!("{} was empty, and is restored", settings::FILE));
+        return file::replace_keeping_mode(path, kept);
+    }
 
-fn write_settings(text: &str) -> Result<(), Failure> {
-    file::replace_keeping_mode(Path::new(settings::FILE), text)?;
-    // With the new keys, the release that was fetched last would look forged.
-    let _ = std::fs::remove_file(Path::new(FETCH_DIR).join(release::FILE));
+    let Some(text) = read(settings::FILE) else { return Ok(()) };
+    if Settings::parse(&text).is_ok() && memory.settings.as_ref() != Some(&text) {
+        note_settings(&mut memory, text);
+        // A trial must go on when the disk is full.
+        let _ = memory.write();
+    }
     Ok(())
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// Takes in valid settings that a bridge or the owner has changed.
+fn note_settings(memory: &mut Memory, text: String) {
+    let publishers_in = |text: &str| toml::from_str::<PublisherSet>(text).ok();
+    let earlier = memory.settings.as_deref().and_then(publishers_in);
 
-    const OLD_KEY: &str = "RWQf6LRCGA9i53mlYecO4IzT51TGPpvWucNSCh1CBM0QTaLn73Y7GFO3";
-    const NEW_KEY: &str = "RWQf6LRCGA9i53mlYecO4IzT51TGPpvWucNSCh1CBM0QTaLn73Y7GFO4";
-
-    fn after_bridge(settings: &str) -> Option<String> {
-        let packaged = format!(
-            "source = 'https://example.org/2'\nkeys = ['{NEW_KEY}']\n\
-             [[replaces]]\nsource = 'https://example.org/1'\nkeys = ['{OLD_KEY}']\n"
-        );
-        find_successors(settings, &packaged).map(|(_, to)| to.put_into(settings).unwrap())
-    }
-
-    #[test]
-    fn replaced_publishers_change_and_the_owners_other_settings_stay() {
-        let old = format!(
-            "# Mine\nsource = 'https://example.org/1/'\nwindow = '2-5' # at night\n\
-             keys = [\n  ' {OLD_KEY}',\n]\nnames = ['Anna']\npolicy = 'notify'"
-        );
-        let new = after_bridge(&old).unwrap();
-        let expected = format!(
-            "# Mine\nsource = \"https://example.org/2\"\nkeys = [\"{NEW_KEY}\"]\n\
-             window = '2-5' # at night\npolicy = 'notify'"
-        );
-        assert_eq!(new, expected);
-        assert_eq!(after_bridge(&new), None);
-    }
-
-    #[test]
-    fn owner_who_chose_other_keys_or_another_source_keeps_them() {
-        for (source, keys) in [
-            ("/stick", format!("'{OLD_KEY}'")),
-            ("https://example.org/1", format!("'{NEW_KEY}'")),
-            ("https://example.org/1", format!("'{OLD_KEY}', '{NEW_KEY}'")),
-        ] {
-            assert_eq!(after_bridge(&format!("source = '{source}'\nkeys = [{keys}]")), None);
+    if let Some((earlier, present)) = earlier.zip(publishers_in(&text)) {
+        if !present.is_same_as(&earlier) {
+            memory.start_over_with(&present);
+            // With the new keys, the release that was fetched last would look forged.
+            let _ = fs::remove_file(Path::new(FETCH_DIR).join(release::FILE));
         }
     }
+    memory.settings = Some(text);
+}
+
+/// Copies a bridge into the updater's directory.
+pub(super) fn keep(bridge: &VerifiedRelease, package: &Package) -> Result<(), Failure> {
+    let dir = kept_directory(bridge.offer.release.version);
+    package::download(package, &bridge.source, &dir)?;
+    file::replace(&dir.join(release::FILE), bridge.description.text.as_bytes(), 0o644)?;
+
+    let mut versions = Vec::from_iter(kept_bridges().iter().map(|it| it.version));
+    versions.sort_unstable();
+    if let Some(newest_to_go) = versions.iter().rev().nth(KEPT_BRIDGES_MAX) {
+        forget_up_to(*newest_to_go);
+    }
+    Ok(())
+}
+
+/// Their signatures were checked when they were kept, and only root can have changed them since.
+pub(super) fn kept_bridges() -> Vec<Release> {
+    let read = |version| {
+        let source = Source::Directory(kept_directory(version));
+        Release::parse(&source.text(release::FILE, release::FILE_MAX).ok()?).ok()
+    };
+    kept_versions().filter_map(read).collect()
+}
+
+/// Deletes the kept bridges that are not newer than this version.
+pub(super) fn forget_up_to(version: Version) {
+    for kept in kept_versions().filter(|it| *it <= version) {
+        // One that stays only takes some space.
+        let _ = fs::remove_dir_all(kept_directory(kept));
+    }
+}
+
+pub(super) fn kept_directory(version: Version) -> PathBuf {
+    memory::path(BRIDGES_DIR).join(version.to_string())
+}
+
+fn kept_versions() -> impl Iterator<Item = Version> {
+    let entries = fs::read_dir(memory::path(BRIDGES_DIR)).into_iter().flatten().flatten();
+    entries.filter_map(|it| it.file_name().to_str()?.parse().ok())
 }

@@ -9,10 +9,13 @@
 use std::fs;
 use std::time::Duration;
 
-use super::memory::{self, Memory, Rejected, Waiting};
-use super::trial::{HEALTH_CHECKS_MAX, Step, Trial, TrialResult};
+use super::look::Look;
+use super::memory::{self, Memory, Rejected};
+use super::next::Candidate;
+use super::source::Source;
+use super::trial::{Step, Trial, TrialResult};
 use super::version::Version;
-use super::{VerifiedRelease, bridge, guards, package, system};
+use super::{ending, guards, package, system};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::file::write_failure;
@@ -24,8 +27,6 @@ use crate::units::duration::words;
 const NEW_PACKAGE: &str = "new.deb";
 const OLD_PACKAGE: &str = "before.deb";
 const OLD_PROGRAM: &str = "hypernode";
-/// After so many trials without a clear result a release is rejected.
-const TRIALS_PER_RELEASE_MAX: u32 = 3;
 /// The first pause after a failed attempt of a manual rollback, and the longest after any attempt.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(3600);
@@ -51,14 +52,20 @@ pub(crate) fn recover_state() -> Memory {
 }
 
 /// Prepares everything that is needed to install a release and to take it back.
-pub(crate) fn prepare_trial(found: &VerifiedRelease, memory: &mut Memory) -> Result<(), Failure> {
-    let (sequence, version) = (found.release.sequence, found.release.version);
+pub(super) fn prepare_trial(
+    candidate: Candidate<'_>,
+    source: &Source,
+    memory: &mut Memory,
+    look: impl FnOnce() -> Look,
+) -> Result<(), Failure> {
+    let Candidate { release, package, sequence, .. } = candidate;
+    let version = release.version;
     let failed = |why: String| {
         let message = format!("hypernode {version} is not installed: {why}");
         Failure::new(Exit::Failed, "update_refused", message).action("nothing was changed")
     };
-    let Some(package) = found.package()? else { return Err(failed("it is not newer".to_owned())) };
-    let path = package::download(package, &found.source, &memory::path(""))?;
+
+    let path = package::download(package, source, &memory::path(""))?;
     let new = memory::path(NEW_PACKAGE);
     let file = |error| write_failure(&new, &error);
     fs::rename(path, &new).map_err(file)?;
@@ -71,6 +78,7 @@ pub(crate) fn prepare_trial(found: &VerifiedRelease, memory: &mut Memory) -> Res
         memory.write()?;
         return Err(failed(why));
     }
+
     // The package of the version before is about to be overwritten, so `rollback` must not use it.
     memory.replaced_by = None;
     memory.write()?;
@@ -78,9 +86,8 @@ pub(crate) fn prepare_trial(found: &VerifiedRelease, memory: &mut Memory) -> Res
     let program = fs::read("/proc/self/exe").map_err(file)?;
     memory::write_file(OLD_PROGRAM, 0o755, &program)?;
 
-    let look = system::look_closely(found.settings.trial / HEALTH_CHECKS_MAX);
-    let before = system::installed_version().unwrap_or(found.machine.version);
-    memory.trial = Some(Trial::new(sequence, version, before).compared_with(&look));
+    let before = system::installed_version().unwrap_or(Version::of_this_program());
+    memory.trial = Some(Trial::new(sequence, version, before).compared_with(&look()));
     memory.replaced_by = Some(version);
     memory.write()
 }
@@ -177,32 +184,7 @@ fn check(trial: &mut Trial, every: Duration) -> Option<TrialResult> {
 
 /// Records the result of a trial, deletes its files, and returns the result in words.
 fn finish_trial(mut memory: Memory, result: TrialResult) -> Result<String, Failure> {
-    let Trial { sequence, version, baseline, .. } = memory.trial.take().expect("a trial has begun");
-    let waiting = memory.waiting.take().unwrap_or_default();
-    // If the node was not healthy before either, the trial says nothing about the release.
-    let tries = waiting.tries + u32::from(waiting.unwell == 0);
-    let outcome = match result {
-        TrialResult::Good => {
-            memory.sequence = sequence;
-            memory.rejected = memory.rejected.filter(|it| it.version != version);
-            Ok(format!("hypernode {version} is installed, {}", baseline.describe_success()))
-        }
-        TrialResult::Superseded => Ok("another version was installed in the meantime".to_owned()),
-        TrialResult::Inconclusive(why) if tries < TRIALS_PER_RELEASE_MAX => {
-            memory.waiting = Some(Waiting { tries, looks: 0, unwell: 0, pause: 0, ..waiting });
-            let message =
-                format!("hypernode {version} was taken back: {why}. The cause may be another one");
-            Err(Failure::new(Exit::Later, "update_unknown", message)
-                .action("it is tried again later; `hypernode status` says what the node lacks"))
-        }
-        TrialResult::Bad(why) | TrialResult::Inconclusive(why) => {
-            let message = format!("hypernode {version} was taken back: {why}");
-            memory.reject(Rejected { sequence, version, why });
-            Err(Failure::new(Exit::Failed, "release_rejected", message).action(
-                "tell its publishers. It is not tried again, unless you say it: sudo hypernode update apply",
-            ))
-        }
-    };
+    let outcome = ending::end_trial(&mut memory, result);
     memory.write()?;
     clean_up();
     outcome
@@ -229,19 +211,9 @@ pub(crate) fn roll_back() -> Result<Version, Failure> {
             "warning: the network has switched to the rules of version 0.3, so with {before} this node takes no part until it is updated again"
         ));
     }
-    bridge::undo(&mut memory, now)?;
-    let why = "you went back with `update rollback`";
-    // By hand a release can be installed that was rejected before.
-    let rejected = memory.rejected.as_ref().filter(|it| Some(it.version) == now);
-    let sequence = rejected.map_or(memory.sequence, |it| it.sequence.max(memory.sequence));
-    let mut trial = memory
-        .trial
-        .take()
-        .unwrap_or_else(|| Trial::new(sequence, now.unwrap_or(Version::of_this_program()), before));
-    trial.start_rollback(why.to_owned());
-    let Trial { sequence, version, .. } = trial;
-    memory.reject(Rejected { sequence, version, why: why.to_owned() });
-    (memory.trial, memory.waiting) = (Some(trial.clone()), None);
+
+    let installed = now.unwrap_or(Version::of_this_program());
+    let mut trial = ending::begin_rollback(&mut memory, installed, before);
     memory.write()?;
     let mut pause = RETRY_DELAY;
     while trial.step == Step::GoBack {

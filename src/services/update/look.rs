@@ -108,26 +108,12 @@ impl Look {
         }
     }
 
-    /// Whether the board has run for at least this long, and is done with starting.
-    pub(super) fn is_steady(&self, uptime_ms_min: u64) -> bool {
-        let is_starting =
-            self.node().is_some_and(|it| matches!(it.health, Health::Starting | Health::Syncing));
-        self.has_run_for(uptime_ms_min) && !is_starting
-    }
-
-    fn has_run_for(&self, ms: u64) -> bool {
+    pub(super) fn has_run_for(&self, ms: u64) -> bool {
         match self {
             Look::Down | Look::Opening => false,
             Look::SetupPage { uptime_ms } => *uptime_ms >= ms,
             Look::Running(node) => node.uptime_ms.is_none_or(|it| it >= ms),
         }
-    }
-
-    /// Sums up some looks that were `every_ms` apart. A node that was never seen to run from one to
-    /// the next is down, even if it has answered between its crashes.
-    pub(super) fn sum_up(looks: &[Look], every_ms: u64) -> Look {
-        let has_kept_running = |it: &&Look| **it == Look::Opening || it.has_run_for(every_ms);
-        looks.iter().rfind(has_kept_running).cloned().unwrap_or(Look::Down)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Whether a release is for this machine: newer, in time, for its processor, and with a way back.
 
 use hypernode_core::types::clock::Timestamp;
-use time::OffsetDateTime;
+use time::{Duration, OffsetDateTime};
 
 use super::release::{Package, Refusal, Release};
 use super::version::Version;
@@ -9,10 +9,13 @@ use crate::shell::disk::lmdb;
 use crate::shell::disk::sign_state_file::page;
 use crate::units::date::date_time;
 
+/// A release counts for half a year, and a bridge for twenty.
+const BRIDGE_VALIDITY_MIN: Duration = Duration::days(10 * 365);
+
 /// The facts about this machine that decide whether it can install a release.
 #[derive(Debug)]
 pub(crate) struct Machine {
-    /// The version of the running program.
+    /// The version that a release would replace.
     pub version: Version,
     channel: String,
     /// The current time, which may be wrong. A board without a battery starts in the past, so no
@@ -29,16 +32,18 @@ impl Machine {
         now: Timestamp,
         installed_release_sequence: u64,
     ) -> Machine {
-        Machine {
-            version: Version::of_this_program(),
-            channel,
-            now: date_time(now),
-            installed_release_sequence,
-        }
+        let version = Version::of_this_program();
+        Machine { version, channel, now: date_time(now), installed_release_sequence }
     }
 
     /// The package of a release for this machine; `None` if the release is not newer.
     pub(crate) fn package<'a>(&self, release: &'a Release) -> Result<Option<&'a Package>, Refusal> {
+        self.check_freshness(release)?;
+        self.installable_package(release)
+    }
+
+    /// Refuses a release that may be an old copy, or was not meant for this machine.
+    pub(super) fn check_freshness(&self, release: &Release) -> Result<(), Refusal> {
         if release.channel != self.channel {
             let (theirs, ours) = (release.channel.clone(), self.channel.clone());
             return Err(Refusal::OtherChannel { theirs, ours });
@@ -54,6 +59,14 @@ impl Machine {
                 ours: self.installed_release_sequence,
             });
         }
+        Ok(())
+    }
+
+    /// Refuses a release that cannot follow our version, or leaves no way back to it.
+    pub(super) fn installable_package<'a>(
+        &self,
+        release: &'a Release,
+    ) -> Result<Option<&'a Package>, Refusal> {
         if release.version <= self.version {
             return Ok(None);
         }
@@ -68,14 +81,25 @@ impl Machine {
                 return Err(Refusal::Format { of, theirs, ours });
             }
         }
-        let mut packages = release.packages.iter();
-        let package = packages.find(|package| package.architecture == architecture());
-        package.map(Some).ok_or(Refusal::NoPackage(architecture()))
+        self.newer_package(release).map(Some).ok_or(Refusal::NoPackage(architecture()))
+    }
+
+    /// The package for our processor if it is newer, even if another one must be installed first.
+    pub(super) fn newer_package<'a>(&self, release: &'a Release) -> Option<&'a Package> {
+        if release.version <= self.version {
+            return None;
+        }
+        release.packages.iter().find(|package| package.architecture == architecture())
+    }
+
+    /// Whether a release is the last one of its address by its date, and we are past it already.
+    pub(super) fn has_outlived(&self, release: &Release) -> bool {
+        release.version < self.version && release.expires - self.now.date() > BRIDGE_VALIDITY_MIN
     }
 }
 
 /// What Debian calls the processor that this program is made for.
-fn architecture() -> &'static str {
+pub(super) fn architecture() -> &'static str {
     match std::env::consts::ARCH {
         "aarch64" => "arm64",
         "arm" => "armhf",

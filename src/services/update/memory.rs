@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use super::publisher_set::{Move, PublisherSet};
 use super::release::Release;
 use super::trial::Trial;
 use super::version::Version;
@@ -19,6 +20,9 @@ use crate::shell::disk::update_status::{self, DIRECTORY};
 
 const FILE: &str = "memory.toml";
 const LOCK_FILE: &str = "lock";
+/// The directory of the bridges that are kept.
+pub(super) const BRIDGES_DIR: &str = "bridges";
+const RETIRED_MAX: usize = 32;
 /// Half a day.
 const PAUSE_RUNS_MAX: u32 = 48;
 const REPAIR_ADVICE: &str = "`sudo hypernode update apply` repairs it. It may go back to the \
@@ -48,23 +52,20 @@ pub(crate) struct Memory {
     pub settings: Option<String>,
     /// The last change of the publishers.
     pub crossing: Option<Crossing>,
+    /// The publishers that bridges have led away from, oldest first. No bridge leads back to them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub retired: Vec<PublisherSet>,
     /// A release that waits for its turn.
     pub waiting: Option<Waiting>,
     /// The release that is being installed or tested.
     pub trial: Option<Trial>,
 }
 
-/// The part of the settings that a bridge changes.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct PublisherSet {
-    pub source: String,
-    pub keys: Vec<String>,
-    pub names: Option<Vec<String>>,
-}
-
-/// What a bridge has changed, so that `update rollback` can undo it.
+/// What a bridge has changed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Crossing {
+    /// 0.6.0 goes back to the old publishers and their `sequence` when this version is rolled back.
+    /// So we leave it out.
     pub version: Option<Version>,
     pub sequence: u64,
     pub from: PublisherSet,
@@ -102,9 +103,9 @@ pub(crate) struct Waiting {
 }
 
 impl Waiting {
-    /// Resets the counters if `release` is newer than the one that is waiting.
+    /// Resets the counters if `release` replaces the one that is waiting.
     pub(crate) fn reset_if_newer(&mut self, release: &Release) {
-        if release.sequence > self.sequence {
+        if release.sequence > self.sequence || self.version != Some(release.version) {
             let version = Some(release.version);
             *self = Waiting { sequence: release.sequence, version, ..Waiting::default() };
         }
@@ -173,6 +174,47 @@ impl Memory {
         }
     }
 
+    pub(super) fn has_rejected(&self, version: Version) -> bool {
+        self.rejected.as_ref().is_some_and(|it| it.version == version)
+            || self.rejected_before.contains(&version)
+    }
+
+    /// Notes that the settings are about to follow a bridge.
+    pub(super) fn retire(&mut self, moved: &Move) {
+        if !self.has_retired(&moved.from) {
+            self.retired.push(moved.from.clone());
+        }
+        if self.retired.len() > RETIRED_MAX {
+            self.retired.remove(0);
+        }
+
+        let Move { from, to } = moved.clone();
+        self.crossing = Some(Crossing { version: None, sequence: self.sequence, from, to });
+    }
+
+    pub(super) fn has_retired(&self, publishers: &PublisherSet) -> bool {
+        self.retired.iter().any(|it| it.is_same_as(publishers))
+    }
+
+    /// Notes that the settings name other publishers than before. Their numbers have nothing to do
+    /// with the earlier ones: a renewed bridge outranks the releases that it leads to.
+    pub(super) fn start_over_with(&mut self, present: &PublisherSet) {
+        self.sequence = 0;
+        self.waiting = None;
+        if let Some(rejected) = &mut self.rejected {
+            rejected.sequence = 0;
+        }
+        if let Some(trial) = &mut self.trial {
+            trial.sequence = 0;
+        }
+
+        // The owner may choose anybody, and the bridges then count from there.
+        let is_by_bridge = self.crossing.as_ref().is_some_and(|it| it.to.is_same_as(present));
+        if !is_by_bridge {
+            self.retired.clear();
+        }
+    }
+
     /// The version that waits, and why. One that was installed by hand no longer does.
     pub(crate) fn pending(&self, installed: Option<Version>) -> Option<(Version, &str)> {
         self.waiting.as_ref().filter(|_| self.trial.is_none())?.if_newer_than(installed)
@@ -196,13 +238,17 @@ pub(crate) fn write_file(name: &str, mode: u32, bytes: &[u8]) -> Result<(), Fail
     file::replace(&path(name), bytes, mode)
 }
 
-/// Deletes all files in the updater's directory except the state, the status, the lock and `kept`.
+/// Deletes all files in the updater's directory except the state, the status, the lock, the bridges
+/// and `kept`.
 pub(crate) fn delete_files_except(kept: &[&str]) {
     let files = std::fs::read_dir(DIRECTORY).into_iter().flatten().flatten();
     for file in files {
         let name = file.file_name();
         let is_kept = name.as_encoded_bytes().starts_with(FILE.as_bytes())
-            || [LOCK_FILE, update_status::FILE].iter().chain(kept).any(|kept| name == *kept);
+            || [LOCK_FILE, update_status::FILE, BRIDGES_DIR]
+                .iter()
+                .chain(kept)
+                .any(|kept| name == *kept);
         // A file that cannot be deleted harms nobody.
         let _ = match file.path().is_dir() {
             _ if is_kept => Ok(()),
@@ -229,4 +275,23 @@ pub(crate) fn lock() -> Result<Lock, Failure> {
                 .action("`hypernode update status` shows how far it is; to interrupt it: sudo systemctl stop hypernode-update")
         }
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rejected_version_stays_rejected_when_it_is_renewed() {
+        let text = "product = 'hypernode'\nchannel = 'stable'\nsequence = 7\nversion = '9.0.0'\n\
+            oldest = '0.1.0'\nexpires = 2030-01-01\nurgency = 'normal'\nsign_state_format = 1\npackages = []";
+        let renewed = Release::parse(text).unwrap();
+
+        let mut memory = Memory::default();
+        for (version, is_rejected) in [("9.1.0", false), ("9.0.0", true), ("9.2.0", true)] {
+            let version = version.parse().unwrap();
+            memory.reject(Rejected { sequence: 6, version, why: String::new() });
+            assert_eq!(memory.why_rejected(&renewed).is_some(), is_rejected, "after {version}");
+        }
+    }
 }

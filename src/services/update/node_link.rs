@@ -3,8 +3,10 @@
 //! The node may be taken over, so it has a say only in when a signed release is installed. It is
 //! asked through its socket, since root should open no file that it controls.
 
+use hypernode_core::types::clock::Timestamp;
 use serde::Deserialize;
 
+use super::dead_end::Remedy;
 use super::memory::{self, Memory};
 use super::settings::Policy;
 use super::version::Version;
@@ -21,6 +23,14 @@ pub(super) struct OwnersChoice {
     automatic: Option<bool>,
 }
 
+/// What a run has found that the memory does not say.
+#[derive(Default)]
+pub(super) struct Findings {
+    pub problem: Option<String>,
+    pub remedy: Option<Remedy>,
+    pub expires_at: Option<Timestamp>,
+}
+
 impl OwnersChoice {
     pub(super) fn is_switched_off(&self) -> bool {
         self.automatic == Some(false)
@@ -34,10 +44,12 @@ pub(super) fn owners_choice(memory: &Memory) -> OwnersChoice {
 }
 
 /// Leaves the updater's status for the node. The caller must hold the updater's lock.
-pub(super) fn publish(policy: Option<Policy>, problem: Option<String>) {
+pub(super) fn publish(policy: Option<Policy>, findings: Findings) {
     let status = UpdateStatus {
         checked_at: Some(SystemClock::start().now().wall),
-        problem,
+        problem: findings.problem,
+        remedy: findings.remedy.map(Remedy::text),
+        expires_at: findings.expires_at,
         ..describe(&Memory::read().unwrap_or_default(), policy, super::system::installed_version())
     };
     let text = serde_json::to_vec_pretty(&status).expect("it is plain data");

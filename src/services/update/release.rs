@@ -122,11 +122,7 @@ impl Release {
     /// Verifies that a majority of `keys` has signed the description, and parses it. Whether the
     /// release suits this machine is not checked here.
     pub fn read(text: &str, signatures: &str, keys: &[PublicKey]) -> Result<Release, Refusal> {
-        let signed = signers(text, signatures, keys);
-        let due = keys.len() / 2 + 1;
-        if signed < due {
-            return Err(Refusal::Unsigned { signed, due, keys: keys.len() });
-        }
+        check_majority(signers(text, signatures, keys), keys.len())?;
         Release::parse(text)
     }
 
@@ -176,6 +172,15 @@ impl Package {
             && !self.file.starts_with('.')
             && self.file.ends_with(".deb")
     }
+}
+
+/// Refuses a release unless more than half of the keys have signed it.
+pub(super) fn check_majority(signed: usize, keys: usize) -> Result<(), Refusal> {
+    let due = keys / 2 + 1;
+    if signed < due {
+        return Err(Refusal::Unsigned { signed, due, keys });
+    }
+    Ok(())
 }
 
 /// How many of these keys have signed a text. A key counts once, however often it has signed.

@@ -28,6 +28,8 @@ pub const TRIAL: Duration = Duration::from_secs(30 * 60);
 const TRIAL_DURATION_MIN: Duration = Duration::from_secs(1);
 /// The default path of the updater's settings.
 pub const FILE: &str = TRUSTED_FILE;
+/// While this file exists, the machine keeps its publishers.
+pub(crate) const PIN_FILE: &str = "/etc/hypernode-update.pin";
 const DAY_MINUTES: u64 = 24 * 60;
 /// The most publisher keys that the settings may list.
 const PUBLISHER_KEYS_MAX: usize = 16;
@@ -80,7 +82,7 @@ struct RawSettings {
     policy: Option<Policy>,
     window: Option<Window>,
     trial: Option<String>,
-    /// Only a package's file of publishers has this, and `bridge` reads it there.
+    /// Only a package's file of publishers has this, and `publisher_set` reads it there.
     #[serde(rename = "replaces")]
     _replaces: Option<IgnoredAny>,
 }

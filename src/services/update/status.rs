@@ -6,12 +6,15 @@ use hypernode_core::types::clock::DAY_MS;
 use rustix::system::sysinfo;
 use serde::Serialize;
 
+use super::dead_end::DeadEnd;
+use super::machine::Machine;
 use super::memory::{Memory, Rejected, Waiting};
+use super::next::{Facts, next_step};
 use super::settings::{self, Policy, Settings};
 use super::source::{FETCH_DIR, Source};
 use super::trial::Trial;
 use super::version::Version;
-use super::{VerifiedRelease, bridge, is_switched_off, release, system};
+use super::{VerifiedRelease, bridge, description, is_switched_off, release, system};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::api::ApiClient;
@@ -45,7 +48,7 @@ pub(crate) struct UpdaterReport {
     pub silent_ms: Option<u64>,
     /// Where the publishers have moved, while this machine has not followed them.
     pub moved_to: Option<String>,
-    /// A fault in the settings, or in the release that was fetched last.
+    /// A fault in the settings, or why the release that was fetched last leads no further.
     pub problem: Option<Failure>,
 }
 
@@ -53,21 +56,23 @@ impl UpdaterReport {
     /// Reads the settings and the saved state, and asks the installed program and the node.
     pub(crate) fn collect(config: Option<&Path>) -> Result<UpdaterReport, Failure> {
         let settings = Settings::read(config);
-        let Memory { paused, trial, waiting, rejected, .. } = Memory::read()?;
+        let memory = Memory::read()?;
         let fetched_ms = fetched_ms();
         // The settings may be older than the board: they can come with the image of its card.
         let uptime_ms = u64::try_from(sysinfo().uptime).unwrap_or_default() * 1000;
         let trusted_ms = age_ms(config.unwrap_or(Path::new(settings::FILE)));
-        let source = Source::Directory(FETCH_DIR.into());
-        let problem = match &settings {
-            Err(failure) if failure.exit() == Exit::Missing => None,
-            Err(failure) => Some(failure.clone()),
-            Ok(_) if fetched_ms.is_none() => None,
-            Ok(settings) => VerifiedRelease::fetch(settings, Some(source))
-                .and_then(|found| found.package().map(|_| ()))
-                .err(),
+
+        let prospect = match &settings {
+            Ok(settings) => Prospect::of(settings, config.is_none(), &memory),
+            Err(failure) => {
+                let problem = (failure.exit() != Exit::Missing).then(|| failure.clone());
+                Prospect { moved_to: None, problem }
+            }
         };
+        let Prospect { moved_to, problem } = prospect;
         let problem = settings::permission_problem().filter(|_| config.is_none()).or(problem);
+
+        let Memory { paused, trial, waiting, rejected, .. } = memory;
         let node = ApiClient::from_options(None, None).and_then(|api| api.version());
         Ok(UpdaterReport {
             installed: system::installed_version(),
@@ -82,7 +87,7 @@ impl UpdaterReport {
             rejected,
             fetched_ms,
             silent_ms: fetched_ms.or(trusted_ms.map(|ms| ms.min(uptime_ms))),
-            moved_to: bridge::successors().filter(|_| config.is_none()).map(|(_, to)| to.source),
+            moved_to,
             problem,
         })
     }
@@ -91,6 +96,49 @@ impl UpdaterReport {
     pub(crate) fn is_source_stale(&self) -> bool {
         self.silent_ms.is_some_and(|ms| ms > SOURCE_STALE_AFTER_MS)
     }
+}
+
+/// What the timer's next run will find.
+struct Prospect {
+    moved_to: Option<String>,
+    problem: Option<Failure>,
+}
+
+impl Prospect {
+    fn of(settings: &Settings, can_move: bool, memory: &Memory) -> Prospect {
+        let source = Source::Directory(FETCH_DIR.into());
+        let fetched = fetched_ms().map(|_| VerifiedRelease::fetch(settings, Some(source)));
+        let offer = fetched.as_ref().and_then(|it| it.as_ref().ok()).map(|it| &it.offer);
+
+        let trust = can_move.then(bridge::read_trust).flatten();
+        let dead_end = next_step(Facts {
+            trust: trust.as_ref(),
+            offer,
+            kept_bridges: &bridge::kept_bridges(),
+            machine: &describe_machine(settings, memory),
+            memory,
+            is_unattended: true,
+        })
+        .into_dead_end();
+
+        let packaged = trust.and_then(|it| it.packaged?.move_from(&it.present));
+        let moved = offer.and_then(|it| it.moved.clone()).or(packaged);
+        let dead_end =
+            dead_end.or_else(|| description::last_refusal(settings).map(DeadEnd::Refused));
+        Prospect {
+            moved_to: moved.map(|it| it.to.source),
+            problem: dead_end.map(|it| it.failure()).or(fetched.and_then(Result::err)),
+        }
+    }
+}
+
+/// This machine, with the version that is installed if that is newer than this program.
+pub(super) fn describe_machine(settings: &Settings, memory: &Memory) -> Machine {
+    let mut machine = Machine::local(settings.channel.clone(), super::now(), memory.sequence);
+    if let Some(installed) = system::installed_version() {
+        machine.version = machine.version.max(installed);
+    }
+    machine
 }
 
 /// Says whether this machine now updates itself, after a command that should make it do so.

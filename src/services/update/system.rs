@@ -14,8 +14,9 @@ use serde_json::Value;
 
 use super::look::{Look, NodeReport};
 use super::memory;
-use super::trial::{DOWN_CHECKS_MAX, HEALTHY_CHECKS_NEEDED};
+use super::trial::Survey;
 use super::version::Version;
+use crate::base::text::output::print_stderr;
 use crate::documents::MembersDocument;
 use crate::shell::host::clock::{milliseconds, sleep};
 use crate::shell::host::process;
@@ -123,24 +124,20 @@ pub(super) fn look() -> Look {
     Look::SetupPage { uptime_ms }
 }
 
-/// Finds out how the board is. Unless it has been running for a while, that takes several looks,
-/// since the node may only be restarting.
+/// Finds out how the board is. A node that has only just started is watched until it has run for as
+/// long as a trial would ask, since it may be one that crashes every few minutes.
 pub(super) fn look_closely(every: Duration) -> Look {
-    let every_ms = milliseconds(every);
-    let first = look();
-    if first.is_steady(u64::from(HEALTHY_CHECKS_NEEDED) * every_ms) {
-        return first;
-    }
-
-    let mut looks = Vec::new();
-    while looks.len() < DOWN_CHECKS_MAX as usize {
-        sleep(every);
-        looks.push(look());
-        if looks.last().is_some_and(|it| it.is_steady(every_ms)) {
-            break;
+    let mut survey = Survey::new(milliseconds(every));
+    let mut has_said_so = false;
+    loop {
+        if let Some(result) = survey.record(look()) {
+            return result;
         }
+        if !std::mem::replace(&mut has_said_so, true) {
+            print_stderr("the node has not been running for long, so it is watched first");
+        }
+        sleep(every);
     }
-    Look::sum_up(&looks, every_ms)
 }
 
 /// The version that the installed program reports.
@@ -185,12 +182,22 @@ pub(super) fn run(command: &mut Command) -> Result<String, String> {
     if status.success() {
         return Ok(stdout.trim_end().to_owned());
     }
-    // dpkg ends with the name of the package, and says before what is wrong with it.
-    let mut lines = stderr.lines().filter(|line| !line.trim().is_empty());
-    let error = lines.clone().find(|line| line.contains("error"));
-    Err(error
-        .or(lines.next_back())
-        .map_or_else(|| format!("{:?}: {status}", command.get_program()), str::to_owned))
+    Err(find_reason(&stderr).unwrap_or_else(|| format!("{:?}: {status}", command.get_program())))
+}
+
+/// The first error in what a command has printed, or else its last line. dpkg ends with the name of the
+/// package, and says before what is wrong with it, in indented lines after a colon.
+fn find_reason(stderr: &str) -> Option<String> {
+    let lines = Vec::from_iter(stderr.lines().filter(|line| !line.trim().is_empty()));
+    let Some(at) = lines.iter().position(|line| line.contains("error")) else {
+        return lines.last().map(|it| (*it).to_owned());
+    };
+
+    let mut reason = lines[at].to_owned();
+    if reason.ends_with(':') {
+        reason.extend(lines[at + 1..].iter().copied().take_while(|it| it.starts_with(' ')));
+    }
+    Some(reason)
 }
 
 pub(super) fn capture_output(command: &mut Command) -> io::Result<(ExitStatus, String, String)> {
@@ -203,4 +210,18 @@ pub(super) fn capture_output(command: &mut Command) -> io::Result<(ExitStatus, S
         io::Result::Ok(String::from_utf8_lossy(&bytes).into_owned())
     };
     Ok((status, text(stdout)?, text(stderr)?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reason_of_dpkg_goes_on_in_its_indented_lines() {
+        let stderr = "dpkg: unrecoverable fatal error, aborting:\n files list file for package 'sed' \
+                      is missing final newline\nErrors were encountered\n";
+        assert!(find_reason(stderr).unwrap().ends_with("'sed' is missing final newline"));
+        assert_eq!(find_reason("a warning\nno space\n\n").unwrap(), "no space");
+        assert_eq!(find_reason(""), None);
+    }
 }

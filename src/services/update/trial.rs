@@ -24,9 +24,9 @@ use super::version::Version;
 /// minute apart.
 pub(crate) const HEALTH_CHECKS_MAX: u32 = 30;
 /// A version passes after this many consecutive checks in which the board is no worse.
-pub(super) const HEALTHY_CHECKS_NEEDED: u32 = 10;
+const HEALTHY_CHECKS_NEEDED: u32 = 10;
 /// A version is rolled back after this many consecutive checks without an answer.
-pub(super) const DOWN_CHECKS_MAX: u32 = 5;
+const DOWN_CHECKS_MAX: u32 = 5;
 /// A voter may miss one seal, for example because the others were quicker. It must vote on the next.
 pub(super) const VOTE_ROUNDS_MAX: u64 = 2;
 /// How often the installation is tried: the power may go each time, or another program may be
@@ -262,6 +262,35 @@ impl Trial {
         self.healthy = 0;
         self.down = 0;
         self.uptime_ms = 0;
+    }
+}
+
+/// The looks before a trial, which find out whether the old version runs at all.
+pub(super) struct Survey {
+    every_ms: u64,
+    count: u32,
+    /// How many consecutive looks have found nothing.
+    down: u32,
+}
+
+impl Survey {
+    pub(super) fn new(every_ms: u64) -> Survey {
+        Survey { every_ms, count: 0, down: 0 }
+    }
+
+    /// Returns how the board is, once that is clear. A node that never keeps running for as long as a
+    /// trial asks is down, even if it answers between its crashes.
+    pub(super) fn record(&mut self, look: Look) -> Option<Look> {
+        self.count += 1;
+        self.down = if look == Look::Down { self.down + 1 } else { 0 };
+
+        if look.has_run_for(u64::from(HEALTHY_CHECKS_NEEDED) * self.every_ms) {
+            return Some(look);
+        }
+        if self.down < DOWN_CHECKS_MAX && self.count < HEALTH_CHECKS_MAX {
+            return None;
+        }
+        Some(if look == Look::Opening { Look::Opening } else { Look::Down })
     }
 }
 

@@ -16,6 +16,11 @@ impl Version {
     /// The first version that keeps working after a network has switched to the rules of 0.3.
     pub const FIRST_WITH_RULES_UPGRADE: Version = Version([0, 3, 0]);
 
+    #[cfg(test)]
+    pub(super) fn new(numbers: [u64; 3]) -> Version {
+        Version(numbers)
+    }
+
     /// The version of this program.
     pub fn of_this_program() -> Version {
         env!("CARGO_PKG_VERSION").parse().expect("Cargo.toml has three numbers")

@@ -28,6 +28,10 @@ pub(crate) struct UpdateStatus {
     pub rejected: Option<RejectedUpdate>,
     /// Why the last run failed.
     pub problem: Option<String>,
+    /// What the owner can do, if the machine can get no further release by itself.
+    pub remedy: Option<String>,
+    /// When the publishers' newest release expires.
+    pub expires_at: Option<Timestamp>,
 }
 
 /// A newer, signed version that is not installed yet.

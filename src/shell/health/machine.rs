@@ -19,11 +19,14 @@ use crate::shell::host::card::runs_card_image;
 use crate::shell::host::gauges::{self, Voltage};
 use crate::shell::host::process;
 use crate::shell::host::system_support::OsSupport;
+use crate::units::date::format_day;
 
 /// The machine changes slowly, and each check reads a dozen files.
 const CHECK_INTERVAL_MS: u64 = 15_000;
 /// An updater that has not run for this long has stopped.
 const UPDATER_SILENT_MS_MAX: u64 = 2 * DAY_MS;
+/// The publishers may need weeks to sign.
+const EXPIRY_WARNING_MS: u64 = 30 * DAY_MS;
 /// After the machine has started, the updater gets this long to make up for the time it was off.
 const UPDATER_START_MS: u64 = 30 * 60_000;
 
@@ -126,28 +129,38 @@ fn find_system_problems(updater_dir: &Path, now: Timestamp) -> Vec<Reason> {
     let updates = why_updates_stopped(&status, now, uptime_ms).filter(|_| are_wanted).map(|why| {
         Reason::new("updates_stopped", format!("{why}; `hypernode update status` says more"))
     });
+    let expiry = find_expiry(&status, now);
     let payouts = payouts::find_problem(Path::new(payouts::STATUS_FILE), now, uptime_ms);
     let debian = runs_card_image()
         .then(|| debian_updates::find_problem(Path::new(debian_updates::APT_DIR), now, uptime_ms));
-    [files, system, updates, debian.flatten(), payouts].into_iter().flatten().collect()
+    [files, system, updates, expiry, debian.flatten(), payouts].into_iter().flatten().collect()
 }
 
 /// The updater's own words are left out, since not every client may see them.
-fn why_updates_stopped(
-    status: &UpdateStatus,
-    now: Timestamp,
-    uptime_ms: u64,
-) -> Option<&'static str> {
+fn why_updates_stopped(status: &UpdateStatus, now: Timestamp, uptime_ms: u64) -> Option<String> {
     if uptime_ms < UPDATER_START_MS {
         return None;
     }
     if status.checked_at.map_or(uptime_ms, |at| now.since(at)) > UPDATER_SILENT_MS_MAX {
-        return Some("the board has not looked for updates for more than two days");
+        return Some("the board has not looked for updates for more than two days".to_owned());
     }
+    if let Some(remedy) = &status.remedy {
+        return Some(format!("the board can get no further release: {remedy}"));
+    }
+
     // A run that rejects a version also fails, but the next version is installed as usual.
     let problem = status.problem.as_ref()?;
     let is_rejection = status.rejected.as_ref().is_some_and(|it| problem.contains(&it.why));
-    (!is_rejection).then_some("the board's last attempt to get updates has failed")
+    (!is_rejection).then(|| "the board's last attempt to get updates has failed".to_owned())
+}
+
+fn find_expiry(status: &UpdateStatus, now: Timestamp) -> Option<Reason> {
+    let expires_at = status.expires_at.filter(|it| now < *it)?;
+    let text = format!(
+        "the release expires on {}, and boards then refuse it. Renew it, and have it signed again",
+        format_day(expires_at)
+    );
+    (expires_at.since(now) <= EXPIRY_WARNING_MS).then(|| Reason::new("release_expiring", text))
 }
 
 #[cfg(test)]
@@ -194,5 +207,26 @@ mod tests {
         assert!(have_stopped(Some(7), None, DAY_MS));
         assert!(!have_stopped(Some(7), None, 60_000), "the board was off");
         assert!(have_stopped(None, None, 3 * DAY_MS), "the updater has never run");
+    }
+
+    #[test]
+    fn dead_end_comes_with_its_remedy() {
+        let status = UpdateStatus {
+            checked_at: Some(Timestamp(DAY_MS)),
+            remedy: Some("tell the publishers".to_owned()),
+            ..UpdateStatus::default()
+        };
+        let why = why_updates_stopped(&status, Timestamp(DAY_MS), DAY_MS).unwrap();
+        assert_eq!(why, "the board can get no further release: tell the publishers");
+    }
+
+    #[test]
+    fn release_is_expiring_in_its_last_thirty_days() {
+        let status =
+            UpdateStatus { expires_at: Some(Timestamp(100 * DAY_MS)), ..UpdateStatus::default() };
+        let is_expiring = |day: u64| find_expiry(&status, Timestamp(day * DAY_MS)).is_some();
+        assert!(!is_expiring(69));
+        assert!(is_expiring(70) && is_expiring(99));
+        assert!(!is_expiring(100), "the updater then reports a dead end");
     }
 }

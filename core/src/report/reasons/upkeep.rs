@@ -54,9 +54,19 @@ pub(super) const SYSTEM: ReasonKind = task("system", "The system of this board i
 
 pub(super) const UPDATES_STOPPED: ReasonKind =
     warning("updates_stopped", "This board gets no updates")
-        .when("[the updater](../operate/updates.md) has failed, or has not run for two days")
+        .when("[the updater](../operate/updates.md) has failed, has not run for two days, or can get no further release")
         .advice("It keeps working, but gets no security fixes. Its page says why, under Updates.")
         .link("See updates", "#/settings/update")
+        .event(Update)
+        .alerts()
+        .local();
+
+pub(super) const RELEASE_EXPIRING: ReasonKind =
+    warning("release_expiring", "The release must be renewed")
+        .when(
+            "on a coin's reader, the publishers' newest release \
+             [expires](../internals/releases.md#renew-it) within 30 days",
+        )
         .event(Update)
         .alerts()
         .local();

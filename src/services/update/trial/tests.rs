@@ -160,16 +160,19 @@ fn version_that_was_down_is_never_put_back() {
 }
 
 #[test]
-fn node_is_down_only_if_no_look_has_found_it_running_for_a_while() {
-    let just_started = node(OLD, 0, &[]);
-    let sum_up = |looks: &[Look]| Look::sum_up(looks, MINUTE_MS);
-
-    assert_eq!(sum_up(&[just_started.clone(), Look::Down, just_started.clone()]), Look::Down);
-    assert_eq!(sum_up(&[Look::Down, just_started, node(OLD, 1, &[])]), node(OLD, 1, &[]));
-    assert_eq!(sum_up(&[Look::Down, Look::Opening]), Look::Opening);
-
+fn node_is_down_unless_it_keeps_running_for_ten_minutes() {
+    let survey = |look_in: &dyn Fn(u32) -> Look| {
+        let mut survey = Survey::new(MINUTE_MS);
+        (0..).find_map(|minute| Some((minute, survey.record(look_in(minute))?))).unwrap()
+    };
     let without_uptime = Look::Running(NodeReport::read(&json!({"health": "failed"})).unwrap());
-    assert_eq!(sum_up(&[Look::Down, without_uptime.clone()]), without_uptime);
+
+    assert_eq!(survey(&|_| node(OLD, 999, &[])), (0, node(OLD, 999, &[])));
+    assert_eq!(survey(&|minute| node(OLD, 3 + minute, &[])), (7, node(OLD, 10, &[])));
+    assert_eq!(survey(&|minute| node(OLD, minute % 6, &[])), (29, Look::Down));
+    assert_eq!(survey(&|_| Look::Down), (4, Look::Down));
+    assert_eq!(survey(&|_| Look::Opening), (29, Look::Opening));
+    assert_eq!(survey(&|_| without_uptime.clone()), (0, without_uptime.clone()));
 }
 
 #[test]

@@ -1,0 +1,162 @@
+//! Decides what the updater does next: fetch, follow its publishers, install, rest or stop.
+//!
+//! Following comes first, and depends on neither the version nor the health of the board. So no
+//! failed trial and no rollback keeps a board with retired keys. A board that cannot follow, or has
+//! no way to the newest release, stops with a [`DeadEnd`].
+//!
+//! This file has no IO. `apply` gathers the facts and carries the step out, and `next/model.rs`
+//! does the same in a model world.
+
+use super::dead_end::DeadEnd;
+use super::machine::Machine;
+use super::memory::Memory;
+use super::offer::Offer;
+use super::publisher_set::{Move, PackagedPublishers, PublisherSet};
+use super::release::{Package, Refusal, Release};
+
+/// All that the decision depends on.
+#[derive(Clone, Copy)]
+pub(super) struct Facts<'a> {
+    /// `None` with another file of settings, which the updater never changes.
+    pub trust: Option<&'a Trust>,
+    /// What the address in the settings serves, once that is fetched.
+    pub offer: Option<&'a Offer>,
+    /// The bridges that were followed without installing them.
+    pub kept_bridges: &'a [Release],
+    pub machine: &'a Machine,
+    pub memory: &'a Memory,
+    /// A person may try a version again that has failed here.
+    pub is_unattended: bool,
+}
+
+/// Whom the machine trusts, and what may change that.
+#[derive(Debug, Clone)]
+pub(super) struct Trust {
+    pub present: PublisherSet,
+    pub is_pinned: bool,
+    /// From the installed package. This is how a bridge leads a board that 0.6.0 has updated.
+    pub packaged: Option<PackagedPublishers>,
+}
+
+#[derive(Debug)]
+pub(super) enum Next<'a> {
+    Fetch,
+    /// Keep this package of the offer, if there is one, and change the settings.
+    Follow(Move, Option<&'a Package>),
+    Install(Candidate<'a>),
+    /// The offer has failed here for this reason, so only a later release helps.
+    AwaitFix(&'a str),
+    /// Nothing newer is offered.
+    Rest,
+    Stop(DeadEnd),
+}
+
+/// A package to install.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Candidate<'a> {
+    pub release: &'a Release,
+    pub package: &'a Package,
+    /// Whether it is one of the kept bridges, and not the offer.
+    pub is_kept: bool,
+    /// What the trial counts as. A bridge's own number means nothing at the new address.
+    pub sequence: u64,
+}
+
+impl Next<'_> {
+    pub(super) fn into_dead_end(self) -> Option<DeadEnd> {
+        if let Next::Stop(why) = self { Some(why) } else { None }
+    }
+}
+
+pub(super) fn next_step(facts: Facts<'_>) -> Next<'_> {
+    let mut dead_end = None;
+
+    if let Some(trust) = facts.trust {
+        if let Some(moved) = trust.packaged.as_ref().and_then(|it| it.move_from(&trust.present)) {
+            match check_move(&moved, trust, facts.memory) {
+                Ok(()) => return Next::Follow(moved, None),
+                Err(why) => dead_end = Some(why),
+            }
+        }
+    }
+
+    let Some(offer) = facts.offer else { return Next::Fetch };
+    let release = &offer.release;
+    if let Err(why) = facts.machine.check_freshness(release) {
+        return Next::Stop(DeadEnd::Refused(why));
+    }
+
+    if let Some((moved, trust)) = offer.moved.as_ref().zip(facts.trust) {
+        match check_move(moved, trust, facts.memory) {
+            Ok(()) => return Next::Follow(moved.clone(), facts.machine.newer_package(release)),
+            // Its number would outrank the releases that belong here.
+            Err(DeadEnd::CrossedBridge) => return Next::Stop(DeadEnd::CrossedBridge),
+            Err(why) => dead_end = Some(why),
+        }
+    } else if dead_end.is_none() && facts.trust.is_some() && facts.machine.has_outlived(release) {
+        dead_end = Some(DeadEnd::UnmarkedBridge);
+    }
+
+    // A board that cannot follow still gets the last release of its address.
+    match (choose_package(facts, release), dead_end) {
+        (Next::Install(candidate), _) => Next::Install(candidate),
+        (_, Some(why)) => Next::Stop(why),
+        (next, None) => next,
+    }
+}
+
+fn check_move(moved: &Move, trust: &Trust, memory: &Memory) -> Result<(), DeadEnd> {
+    if !moved.from.is_same_as(&trust.present) {
+        let is_crossed = moved.to.is_same_as(&trust.present) || memory.has_retired(&moved.from);
+        return Err(match is_crossed {
+            true => DeadEnd::CrossedBridge,
+            false => DeadEnd::OtherSettings(moved.to.clone()),
+        });
+    }
+    if memory.has_retired(&moved.to) {
+        return Err(DeadEnd::LeadsBack(moved.to.clone()));
+    }
+    if trust.is_pinned {
+        return Err(DeadEnd::Pinned(moved.to.clone()));
+    }
+    Ok(())
+}
+
+fn choose_package<'a>(facts: Facts<'a>, release: &'a Release) -> Next<'a> {
+    let package = match facts.machine.installable_package(release) {
+        Ok(Some(package)) => package,
+        Ok(None) => return Next::Rest,
+        Err(why) => {
+            let needs_step_between = matches!(why, Refusal::TooNew { .. } | Refusal::Format { .. });
+            return match choose_kept_bridge(facts) {
+                Some(bridge) if needs_step_between => Next::Install(bridge),
+                _ => Next::Stop(DeadEnd::Refused(why)),
+            };
+        }
+    };
+
+    match facts.memory.why_rejected(release) {
+        Some(why) if facts.is_unattended => Next::AwaitFix(why),
+        _ => Next::Install(Candidate {
+            release,
+            package,
+            is_kept: false,
+            sequence: release.sequence,
+        }),
+    }
+}
+
+/// The newest one that can be installed.
+fn choose_kept_bridge(facts: Facts<'_>) -> Option<Candidate<'_>> {
+    let usable = facts.kept_bridges.iter().filter_map(|release| {
+        if facts.is_unattended && facts.memory.has_rejected(release.version) {
+            return None;
+        }
+        let package = facts.machine.installable_package(release).ok()??;
+        Some(Candidate { release, package, is_kept: true, sequence: facts.memory.sequence })
+    });
+    usable.max_by_key(|it| it.release.version)
+}
+
+#[cfg(test)]
+mod model;

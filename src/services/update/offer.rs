@@ -1,0 +1,35 @@
+//! What an address offers: a release, which may be a bridge to other publishers.
+
+use minisign_verify::PublicKey;
+use serde::Deserialize;
+
+use super::publisher_set::Move;
+use super::release::{Refusal, Release};
+
+/// The contents of a `release.toml` that enough publishers have signed.
+#[derive(Debug, Clone)]
+pub(crate) struct Offer {
+    pub release: Release,
+    /// Set in a bridge. Versions up to 0.6.0 ignore it.
+    pub moved: Option<Move>,
+}
+
+/// What [`Release`] leaves out, since a released struct gets no new field.
+#[derive(Deserialize)]
+struct LaterKeys {
+    moved: Option<Move>,
+}
+
+impl Offer {
+    /// Verifies the signatures, and parses the description.
+    pub(super) fn read(text: &str, signatures: &str, keys: &[PublicKey]) -> Result<Offer, Refusal> {
+        let release = Release::read(text, signatures, keys)?;
+        let malformed = |why: &str| Refusal::Malformed(format!("[moved]: {why}"));
+
+        let LaterKeys { moved } = toml::from_str(text).map_err(|it| malformed(it.message()))?;
+        if let Some(moved) = &moved {
+            moved.check().map_err(|why| malformed(&why))?;
+        }
+        Ok(Offer { release, moved })
+    }
+}
