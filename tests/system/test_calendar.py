@@ -63,6 +63,7 @@ class Story:
 
         self.launch = Launch(world, self.coin, self.founders)
         self.end = self.launch.origin + days * DAY
+        self.everybody_earns = self.launch.origin + 20 * HOUR
         # A week is the usual period of payouts.
         self.period_rounds = DAY // self.launch.round_seconds
         self.troubles = []
@@ -77,7 +78,8 @@ class Story:
 
         clock.run_until(launch.origin - 12 * HOUR)
         launch.join(anna, 1)
-        clock.run_until(launch.origin + self.draw.randrange(HOUR))
+        # The seal of this round will be held up, and must have no registration to take in.
+        clock.run_until(launch.start_of(1) + self.draw.randrange(HOUR // 4))
         launch.join(ben, 1)
         launch.join(cleo, 2)
         self.start_payer()
@@ -98,7 +100,7 @@ class Story:
         # While only the founders vote, this one holds the second seal up.
         self.troubles.append(Trouble("power cut", self.founders[2], launch.start_of(2) - 8 * MINUTE, 10 * MINUTE))
 
-        everybody_earns = launch.origin + 18 * HOUR
+        everybody_earns = self.everybody_earns
         self.add_trouble("power cut", ben, everybody_earns, everybody_earns + 8 * HOUR, 5 * HOUR)
         for board in anna, ben:
             self.add_trouble("power cut", board, everybody_earns, self.end - 2 * HOUR, 10 * MINUTE)
@@ -118,8 +120,10 @@ class Story:
         while True:
             new = Trouble(kind, machine, self.draw.randrange(earliest, latest), seconds)
             is_apart = all(max(new.began - it.ended, it.began - new.ended) > GAP_SECONDS for it in self.troubles)
-            # Near the end of a round, the story alone could not say whether a heartbeat has still made it.
-            is_countable = seconds < HOUR or is_mid_round(new.began) and is_mid_round(new.ended)
+            # Near the end of a round, the story alone could not say whether a heartbeat has still made it. Nor
+            # does it know whose turn it is to propose: without that voter, a seal may leave a registration out.
+            can_cost_shares = seconds >= HOUR or new.began < self.everybody_earns
+            is_countable = not can_cost_shares or is_mid_round(new.began) and is_mid_round(new.ended)
             if is_apart and is_countable:
                 return self.troubles.append(new)
 

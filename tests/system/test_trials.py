@@ -4,7 +4,7 @@ import itertools
 import time
 
 from lib.commands import released_program
-from lib.fast_clock import HOUR, MINUTE
+from lib.fast_clock import DAY, HOUR, MINUTE
 from lib.installed import World
 from lib.launch import Launch
 from lib.paced_coins import PacedBismuth
@@ -15,12 +15,13 @@ FOUNDERS = "one", "two", "three", "four"
 TURN_MINUTES = 23
 
 
-def launch_coin(world, package):
-    """Returns when the first round is sealed. The test takes the place of the updater's timer."""
+def launch_coin(world, package, *, has_timers=False):
+    """Returns when the first round is sealed. Without timers, the test starts the updater."""
     world.publish(package)
     founders = [world.add_server(name, package) for name in FOUNDERS]
-    for founder in founders:
-        founder.timers.clear()
+    if not has_timers:
+        for founder in founders:
+            founder.timers.clear()
 
     launch = Launch(world, PacedBismuth(world), founders, "--start", "1h")
     world.clock.run_until(launch.start_of(1))
@@ -80,3 +81,34 @@ def test_version_that_never_votes_is_taken_back(network):
     assert board.get("/v1/status")["health"] == "healthy"
     assert {it.owner for it in network.ntfy.messages} == {board.name}
     assert any("99.0.0 did not work here" in it.text for it in network.ntfy.messages)
+
+
+def test_network_whose_release_crashes_after_a_day_seals_again_with_the_fix(network):
+    world = World(network, int(time.time()) + MINUTE)
+    launch = launch_coin(world, world.make_package(network.program), has_timers=True)
+    clock, boards, next_day = world.clock, launch.founders, world.shared / "next-day"
+
+    def newest_seals():
+        return [status["seal"]["index"] for it in boards if (status := it.get("/v1/status"))]
+
+    world.publish(world.make_package(network.program, "98.0.0", crashes_with=next_day))
+    # The turns take a good part of that day.
+    clock.run_until(clock.now + DAY + 10 * MINUTE)
+    assert [[code for _, code, _ in it.trials] for it in boards] == [[0]] * 4
+    last_seal = max(newest_seals())
+
+    next_day.touch()
+    for board in boards:
+        board.crash_node()
+    clock.run_until(clock.now + 2 * HOUR)
+    assert newest_seals() == []
+
+    world.publish(world.make_package(network.program, "99.0.0"), "SECURITY=1")
+    fixed_at = clock.now
+    while sum(it > last_seal for it in newest_seals()) < len(boards):
+        assert clock.now - fixed_at < 3 * HOUR
+        clock.run_until(clock.now + MINUTE)
+    network.log(f"all have a new seal {(clock.now - fixed_at) // MINUTE} min after the fix")
+
+    clock.run_until(clock.now + 2 * HOUR)
+    assert [it.installed_version() for it in boards] == ["99.0.0"] * 4

@@ -1,5 +1,7 @@
 //! `check`: looks at everything that a node needs, and says what to do about what is wrong.
 
+use std::path::PathBuf;
+
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::compact::CompactSort;
 use serde::Serialize;
@@ -7,21 +9,29 @@ use serde::Serialize;
 use super::status::beside;
 use crate::base::check::{Finding, Level};
 use crate::base::exit::Exit;
-use crate::base::failure::CommandResult;
+use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::Layers;
-use crate::base::text::output::Output;
+use crate::base::input::file;
+use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::base::text::style::Style;
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::StatusDocument;
 
+mod hardware;
 mod machine;
 mod node;
+mod report;
 
 /// Look at all that a node needs: configuration, key, disk, memory, clock, port, ledger, and the
 /// node itself.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "check")]
-pub(crate) struct Check {}
+pub(crate) struct Check {
+    /// also write a report about this board into a new file, to send to the developers. It has no
+    /// key, address or contact
+    #[argh(option, arg_name = "file")]
+    pub report: Option<PathBuf>,
+}
 
 #[derive(Serialize)]
 struct Answer {
@@ -33,7 +43,17 @@ struct Answer {
 impl Check {
     /// Prints what it finds; the exit code says how bad the worst is.
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let mut findings = run_checks(global);
+        if let Some(path) = &self.report {
+            file::check_creatable(path, "report")?;
+        }
+
+        let status = global.client().and_then(|api| api.fetch_json("/v1/status"));
+        let mut findings = run_checks(global, &status);
+        if let Some(path) = &self.report {
+            report::write(path, &findings, status.as_ref().ok())?;
+            print_stderr(format_args!("the report is in {}", escape_path(path)));
+        }
+
         let level = findings.iter().map(|finding| finding.level).max().unwrap_or(Level::Good);
         if global.json {
             out.json("check", &Answer { level, findings })?;
@@ -57,7 +77,7 @@ impl Check {
     }
 }
 
-fn run_checks(global: &GlobalOptions) -> Vec<Finding> {
+fn run_checks(global: &GlobalOptions, status: &Result<StatusDocument, Failure>) -> Vec<Finding> {
     let config = match Layers::read(global.config()).and_then(|it| it.settings()) {
         Ok(config) => config,
         Err(failure) => return vec![Finding::from_failure("configuration", &failure)],
@@ -71,14 +91,16 @@ fn run_checks(global: &GlobalOptions) -> Vec<Finding> {
             "name the file of a network that has founders",
         ),
     }];
-    let status = global.client().and_then(|api| api.fetch_json::<StatusDocument>("/v1/status"));
     let away = status.iter().flat_map(|it| &it.away).map(beside::away_sentence).collect();
     let holder = status.as_ref().ok().and_then(|it| it.holder.as_ref());
-    findings.extend(machine::check(&config, &status));
+    findings.extend(machine::check(&config, status));
     let is_ready = findings.iter().all(|finding| finding.level != Level::Critical);
     findings.extend(holder.and_then(|it| node::registration_finding(&it.status)));
-    findings.extend(node::check(&status, is_ready));
-    findings.extend(node::missing_members(status.ok().and_then(|it| it.status), away));
+    findings.extend(node::check(status, is_ready));
+    findings.extend(node::missing_members(
+        status.as_ref().ok().and_then(|it| it.status.as_ref()),
+        away,
+    ));
     findings
 }
 

@@ -38,7 +38,7 @@ UPDATE_SETTINGS = "etc/hypernode-update.toml"
 
 LAUNCHER = """#!/bin/sh
 case $1 in
-run) echo $$ >/run/hypernode.pid; exec env {node_variables} {program} "$@" ;;
+run) {crash}; echo $$ >/run/hypernode.pid; exec env {node_variables} {program} "$@" ;;
 version | status) {program} "$@" | sed 's/"version":"{real_version}"/"version":"{version}"/' ;;
 members) {program} "$@" |
     jq --slurpfile known {versions} '.members[] |= (.version = $known[0][.address] // .version)' ;;
@@ -75,8 +75,11 @@ class World:
         self.secret_key, self.releases = self.shared / "publisher", self.shared / "releases"
         run("minisign", "-G", "-W", "-p", f"{self.secret_key}.pub", "-s", self.secret_key)
 
-    def make_package(self, program, version=None, *, wall_clock=None):
-        """A package of this program. With a `wall_clock`, its node goes by that one in place of the machine's."""
+    def make_package(self, program, version=None, *, wall_clock=None, crashes_with=None):
+        """A package of this program. With a `wall_clock`, its node goes by that one in place of the machine's.
+
+        The node crashes at each start while the file `crashes_with` exists.
+        """
         real_version = json.loads(run(program, "version", "--json"))["version"]
         version = version or real_version
         copy = self.shared / f"hypernode-{version}"
@@ -84,6 +87,7 @@ class World:
 
         variables = " ".join(map("=".join, wall_clock.environment.items())) if wall_clock else ""
         values = {"real_version": real_version, "version": version, "versions": self.versions}
+        values["crash"] = f"[ ! -e {crashes_with} ] || exit 70" if crashes_with else ":"
         wait_options = "--no-reboot" if "--no-reboot" in run(program, "duties", "--help") else ""
         architecture = run("dpkg", "--print-architecture").strip()
         files = {
@@ -103,10 +107,10 @@ class World:
         run("dpkg-deb", "--root-owner-group", "--build", folder, package)
         return package
 
-    def publish(self, package):
+    def publish(self, package, *variables):
         """Signs a release of this package, and serves it in place of the one before."""
         run("rm", "-rf", self.releases)
-        tool = ["env", f"LD_PRELOAD={self.clock.library}", REPOSITORY / "boards/release"]
+        tool = ["env", f"LD_PRELOAD={self.clock.library}", *variables, REPOSITORY / "boards/release"]
         run(*tool, "new", self.releases, package)
         run(*tool, "sign", self.releases, self.secret_key)
         self.network.log(f"{package.name} is released")
@@ -204,6 +208,9 @@ class Installed:
                 os.killpg(process.pid, signal.SIGTERM)
                 yield process
         yield from self._boot(self.clock.now)
+
+    def crash_node(self):
+        os.kill(int((self.root / "run/hypernode.pid").read_text()), signal.SIGKILL)
 
     def cut_power(self, seconds):
         """The cable goes first, so that no peer hears a connection close."""

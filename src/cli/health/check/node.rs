@@ -61,10 +61,10 @@ pub(crate) fn check(status: &Result<StatusDocument, Failure>, is_ready: bool) ->
 /// The members that are away, or else those that this node has failed to reach. These are notes,
 /// since nothing is wrong here.
 pub(crate) fn missing_members(
-    status: Option<NodeStatus>,
+    status: Option<&NodeStatus>,
     mut messages: Vec<String>,
 ) -> Vec<Finding> {
-    for member in status.iter().flat_map(reach::notable_unreached) {
+    for member in status.into_iter().flat_map(reach::notable_unreached) {
         let name = title(member.name, &member.address);
         if !messages.iter().any(|it| it.starts_with(&format!("{name} "))) {
             messages.push(format!(

@@ -1,0 +1,159 @@
+//! `check --report`: what we need to know about a first try on a board.
+//!
+//! Its owner will publish it. So nothing is filtered out of a text: a line is there only if all of its
+//! parts are known to hold no key, address, name or contact.
+
+use std::io::{self, Write};
+use std::path::Path;
+
+use hypernode_core::types::hash::Hash;
+use hypernode_core::types::key::{Purpose, SecretKey};
+use serde::Serialize;
+
+use super::hardware::Hardware;
+use crate::base::check::{Finding, sensors};
+use crate::base::failure::Failure;
+use crate::base::input::file;
+use crate::documents::StatusDocument;
+use crate::shell::disk::directory::folder_of;
+use crate::shell::host::card::runs_card_image;
+use crate::shell::host::clock::SystemClock;
+use crate::shell::host::gauges::SYSFS_PATH;
+use crate::shell::host::process;
+use crate::units::duration::words;
+
+/// The messages of these findings have only figures. Those of the others may name paths and members.
+const PUBLIC_SUBJECTS: [&str; 5] = ["memory", "open_files", "clock", "node_clock", "system"];
+/// In each round, each member signs a heartbeat and two votes.
+const MEMBERS: u32 = 500;
+const SIGNATURES_PER_MEMBER: u32 = 3;
+const FLUSHES: u32 = 20;
+
+/// Measures for some seconds, and writes the report into a new file.
+pub(super) fn write(
+    path: &Path,
+    findings: &[Finding],
+    status: Option<&StatusDocument>,
+) -> Result<(), Failure> {
+    let hardware = Hardware { root: Path::new("/") };
+    let signatures = time_signatures();
+    // The temperature is read after that work.
+    let sensors = sensors::check(Path::new(SYSFS_PATH));
+
+    let mut booted = hardware.boot();
+    booted.push(format!("up for {}", words(process::uptime_ms())));
+    let mut network = hardware.interfaces();
+    network.extend(status.into_iter().flat_map(describe_connections));
+    let mut card = hardware.disks();
+    card.push(time_flushes(folder_of(path)));
+
+    let sections = [
+        ("program", vec![describe_program()]),
+        ("booted", booted),
+        ("network", network),
+        ("clock", vec![describe_clock(), hardware.clock_chip()]),
+        ("card", card),
+        (
+            "temperature",
+            sensors.iter().map(|it| format!("{}: {}", it.subject, it.message)).collect(),
+        ),
+        ("signatures", vec![signatures]),
+        ("node", vec![status.map_or("it does not run".to_owned(), describe_health)]),
+        ("check", findings.iter().map(describe_finding).collect()),
+    ];
+    file::create(path, &render(&sections), 0o644, "report")
+}
+
+fn render(sections: &[(&str, Vec<String>)]) -> String {
+    let mut text = String::new();
+    for (title, lines) in sections {
+        let lines = if lines.is_empty() { "nothing found".to_owned() } else { lines.join("\n  ") };
+        text += &format!("{title}\n  {lines}\n");
+    }
+    text
+}
+
+fn describe_program() -> String {
+    let (version, target) = (env!("CARGO_PKG_VERSION"), env!("HYPERNODE_TARGET"));
+    let origin = if runs_card_image() { "on its card image" } else { "on another system" };
+    format!("hypernode {version} for {target}, {origin}")
+}
+
+fn describe_clock() -> String {
+    let is_synchronised = SystemClock::start().now().synchronised;
+    if is_synchronised { "set by a time server" } else { "not set by a time server" }.to_owned()
+}
+
+fn describe_connections(document: &StatusDocument) -> Vec<String> {
+    let Some(status) = &document.status else { return Vec::new() };
+    let peers = &status.peers;
+
+    let mut lines =
+        vec![format!("connections: {} made, {} accepted", peers.dialled, peers.accepted)];
+    for port in &status.ports {
+        let state = port.state.map_or("not tested".to_owned(), name_of);
+        lines.push(format!("port: {state}"));
+    }
+    lines
+}
+
+fn describe_health(document: &StatusDocument) -> String {
+    let mut words = vec![name_of(document.verdict.health)];
+    words.extend(document.verdict.reasons.iter().map(|it| it.code.clone()));
+    words.join(", ")
+}
+
+fn describe_finding(finding: &Finding) -> String {
+    let line = format!("{:<10}{}", name_of(finding.level), finding.subject);
+    match PUBLIC_SUBJECTS.contains(&finding.subject) {
+        true => format!("{line}: {}", finding.message),
+        false => line,
+    }
+}
+
+/// The name that a variant without data has in JSON.
+fn name_of(variant: impl Serialize) -> String {
+    serde_json::json!(variant).as_str().unwrap_or("unknown").to_owned()
+}
+
+/// A node checks many of them in batches, so this is the most that a round can take.
+fn time_signatures() -> String {
+    let key = SecretKey::from_seed([1; 32]);
+    let network = Hash([0; 32]);
+    let count = MEMBERS * SIGNATURES_PER_MEMBER;
+    let sign = |number: u32| key.sign(Purpose::Vote, &network, &[&number.to_be_bytes()]);
+    let signatures = Vec::from_iter((0..count).map(sign));
+
+    let clock = SystemClock::start();
+    let began = clock.now().mono;
+    let mut valid = 0;
+    for (number, signature) in (0..count).zip(&signatures) {
+        let parts: [&[u8]; 1] = [&number.to_be_bytes()];
+        valid += u32::from(key.public().verify(Purpose::Vote, &network, &parts, signature));
+    }
+
+    let ms = clock.now().mono.since(began);
+    format!("{ms} ms to check {valid} of {count} one by one, as for a round of {MEMBERS} members")
+}
+
+/// The node flushes before it signs, and cheap cards are slow at that.
+fn time_flushes(dir: &Path) -> String {
+    let clock = SystemClock::start();
+    let began = clock.now().mono;
+    let flush = || {
+        let mut file = tempfile::tempfile_in(dir)?;
+        for _ in 0..FLUSHES {
+            file.write_all(&[0; 4096])?;
+            file.sync_data()?;
+        }
+        io::Result::Ok(())
+    };
+
+    match flush() {
+        Ok(()) => {
+            let ms = clock.now().mono.since(began);
+            format!("{ms} ms for {FLUSHES} flushed writes beside this report")
+        }
+        Err(error) => format!("nothing could be written beside this report: {}", error.kind()),
+    }
+}
