@@ -92,6 +92,27 @@ fn signed_release_that_is_not_for_this_machine_is_refused_in_words_of_its_own() 
 }
 
 #[test]
+fn bridge_names_the_new_address_unless_that_would_leave_useless_settings() {
+    let place = ReleaseDir::new();
+    let key = place.publishers[0].public();
+    let publish = |to: &str, keys: &str| {
+        let from = format!("[moved.from]\nsource = '/old'\nkeys = ['{key}']");
+        let to = format!("[moved.to]\nsource = '{to}'\nkeys = [{keys}]");
+        place.publish(&format!("{}\n{from}\n{to}\n", release()), &[0, 1]);
+    };
+
+    let one_key = format!("'{key}'");
+    publish("https://example.org/2", &one_key);
+    assert_eq!(place.check()["moved_to"], "https://example.org/2");
+
+    for (to, keys) in [("/old/", &*one_key), ("example.org", &one_key), ("/new", ""), ("/new", "1")]
+    {
+        publish(to, keys);
+        assert_eq!(place.refused(), "release_malformed", "{to} {keys}");
+    }
+}
+
+#[test]
 fn package_that_is_not_the_signed_one_leaves_nothing_behind() {
     let place = ReleaseDir::new();
     let here = place.path("here");

@@ -51,6 +51,27 @@ fn store_that_cannot_start_makes_the_node_degraded_until_it_runs() {
 }
 
 #[test]
+fn report_of_a_first_try_has_no_key_address_or_contact() {
+    let mut net = RunningFriends::new(&["anna"]);
+    net.configure("anna", "contact = \"secret@example.org\"");
+    net.start("anna");
+    net.wait_until_healthy("anna");
+    let (status, path) = (net.ask("anna", &["status"]), net.path("report.txt"));
+
+    net.on("anna", &["check", "--report", &path]);
+
+    let report = std::fs::read_to_string(&path).unwrap();
+    assert!(report.contains("node\n  healthy") && report.contains("1500 of 1500"), "{report}");
+    let [key, address] = ["public_key", "address"].map(|it| status[it].as_str().unwrap());
+    for private in [&key[..8], &address[..8], "anna", "example.org", "127.0.0.1", &net.path("")] {
+        assert!(!report.contains(private), "{private} is in {report}");
+    }
+
+    assert!(!net.on("anna", &["check", "--report", &path]).status.success());
+    assert_eq!(std::fs::read_to_string(&path).unwrap(), report, "a file is never replaced");
+}
+
+#[test]
 fn killed_program_and_failed_push_are_warnings_and_a_stopped_program_is_none() {
     let mut net = RunningFriends::of_friends(&["anna"]);
     for space in ["killed", "stopped"] {

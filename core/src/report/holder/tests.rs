@@ -1,9 +1,12 @@
 //! What a board without a ledger is told before its registration counts.
 
 use super::*;
-use crate::contract::registry_status::RegistrySource;
+use crate::contract::registry_status::{ReaderState, ReaderStatus, RegistrySource};
 use crate::contract::status::NodeStatus;
 use crate::fixture;
+use crate::report::facts::Facts as NodeFacts;
+use crate::report::health::Reason;
+use crate::report::judge::judge;
 use crate::rules::sealed::genesis_state;
 use crate::types::clock::{Round, Slot, Timestamp};
 use crate::types::extension::inquiry::{LedgerReport, Question};
@@ -97,6 +100,30 @@ fn holder_who_registers_before_the_launch_earns_two_rounds_after_the_first_seal(
     let answer = answers_in(&status, 4, Some(11), None).registration;
 
     assert_eq!(answer.next_at, Some(clock.end_of_forging(Round(2))));
+}
+
+#[test]
+fn only_a_reader_is_told_that_the_release_expires() {
+    let mut facts = NodeFacts::of_status(fixture::status());
+    facts.board.problems.push(Reason::new("release_expiring", ""));
+    let is_told =
+        |facts: &NodeFacts| judge(facts).reasons.iter().any(|it| it.code == "release_expiring");
+    assert!(!is_told(&facts));
+
+    let mut holder = answers(4, None);
+    facts.holder = Some(holder.clone());
+    assert!(!is_told(&facts));
+
+    holder.registry.readers.push(ReaderStatus {
+        key: facts.status.public_key,
+        host: String::new(),
+        state: ReaderState::Agrees,
+        round: None,
+        height: None,
+        block: None,
+    });
+    facts.holder = Some(holder);
+    assert!(is_told(&facts));
 }
 
 #[test]
