@@ -155,7 +155,9 @@ impl Publishers {
 
     fn serve(&mut self, publishers: &PublisherSet, moved: Option<Move>) {
         self.counter += 1;
-        self.history.push(Rc::new(self.describe(publishers, moved, self.counter)));
+        // A bridge may be renewed at any time, and then outranks the releases that it leads to.
+        let sequence = self.counter + if moved.is_some() { 1_000_000 } else { 0 };
+        self.history.push(Rc::new(self.describe(publishers, moved, sequence)));
     }
 
     /// The newest package, signed by the first two of three.
