@@ -58,7 +58,7 @@ pub(super) struct Candidate<'a> {
     pub package: &'a Package,
     /// Whether it is one of the kept bridges, and not the offer.
     pub is_kept: bool,
-    /// What the trial counts as. A bridge's own number means nothing at the new address.
+    /// What the trial counts as. A bridge's own number would outrank the releases that it leads to.
     pub sequence: u64,
 }
 
@@ -89,8 +89,6 @@ pub(super) fn next_step(facts: Facts<'_>) -> Next<'_> {
     if let Some((moved, trust)) = offer.moved.as_ref().zip(facts.trust) {
         match check_move(moved, trust, facts.memory) {
             Ok(()) => return Next::Follow(moved.clone(), facts.machine.newer_package(release)),
-            // Its number would outrank the releases that belong here.
-            Err(DeadEnd::CrossedBridge) => return Next::Stop(DeadEnd::CrossedBridge),
             Err(why) => dead_end = Some(why),
         }
     } else if dead_end.is_none() && facts.trust.is_some() && facts.machine.has_outlived(release) {
@@ -98,7 +96,7 @@ pub(super) fn next_step(facts: Facts<'_>) -> Next<'_> {
     }
 
     // A board that cannot follow still gets the last release of its address.
-    match (choose_package(facts, release), dead_end) {
+    match (choose_package(facts, offer), dead_end) {
         (Next::Install(candidate), _) => Next::Install(candidate),
         (_, Some(why)) => Next::Stop(why),
         (next, None) => next,
@@ -122,7 +120,8 @@ fn check_move(moved: &Move, trust: &Trust, memory: &Memory) -> Result<(), DeadEn
     Ok(())
 }
 
-fn choose_package<'a>(facts: Facts<'a>, release: &'a Release) -> Next<'a> {
+fn choose_package<'a>(facts: Facts<'a>, offer: &'a Offer) -> Next<'a> {
+    let release = &offer.release;
     let package = match facts.machine.installable_package(release) {
         Ok(Some(package)) => package,
         Ok(None) => return Next::Rest,
@@ -135,15 +134,11 @@ fn choose_package<'a>(facts: Facts<'a>, release: &'a Release) -> Next<'a> {
         }
     };
 
-    match facts.memory.why_rejected(release) {
-        Some(why) if facts.is_unattended => Next::AwaitFix(why),
-        _ => Next::Install(Candidate {
-            release,
-            package,
-            is_kept: false,
-            sequence: release.sequence,
-        }),
+    if let Some(why) = facts.memory.why_rejected(release).filter(|_| facts.is_unattended) {
+        return Next::AwaitFix(why);
     }
+    let sequence = if offer.moved.is_some() { facts.memory.sequence } else { release.sequence };
+    Next::Install(Candidate { release, package, is_kept: false, sequence })
 }
 
 /// The newest one that can be installed.
