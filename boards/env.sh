@@ -28,6 +28,13 @@ needs() {
     done
 }
 
+# Runs one of the checks in boards/guards.py, which keep cards from losing their publishers.
+guard() {
+    python3 -c 'import tomllib' 2>/dev/null || die "this needs Python 3.11 or later" "run: sudo apt install python3"
+    needs dpkg-deb:dpkg
+    PYTHONUTF8=1 python3 -B "$repo/boards/guards.py" "boards/${0##*/}" "$@"
+}
+
 # What is to be known of an architecture: Rust's name and the compiler's, and the qemu that runs it here if one is needed.
 architectures='arm64|armhf|riscv64|amd64'
 architecture() {
