@@ -285,6 +285,13 @@ def test_bridge_refuses_packages_that_the_old_cards_would_not_follow(moving):
     assert "try again" in moving.bridge(code=1)
 
 
+def test_bridge_can_be_made_again_from_a_fix_but_leads_nowhere_else(moved):
+    moved.release(3, 2, "ade")
+    moved.bridge("3/*.deb")
+    assert moved.read("last/release.toml")["moved"] == moved.read("www/1/release.toml")["moved"]
+    assert "already has a bridge" in moved.bridge(moved.pack(4, (3, "fgh"), (1, "abc")), code=1)
+
+
 def test_bridge_refuses_a_package_that_forgets_earlier_publishers(moved):
     assert f'source = "{moved.address(1)}"' in moved.bridge(moved.pack(3, (3, "fgh"), (2, "ade")), code=1)
 
