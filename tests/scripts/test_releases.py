@@ -285,6 +285,12 @@ def test_bridge_refuses_packages_that_the_old_cards_would_not_follow(moving):
     assert "try again" in moving.bridge(code=1)
 
 
+def test_bridge_of_0_6_0_gets_its_tables_when_it_is_made_again(moved):
+    moved.edit("www/1/release.toml", r"\n\[moved.from\][\s\S]*", "")
+    moved.bridge()
+    assert moved.read("last/release.toml")["moved"]["to"] == moved.table(2, "ade")
+
+
 def test_bridge_can_be_made_again_from_a_fix_but_leads_nowhere_else(moved):
     moved.release(3, 2, "ade")
     moved.bridge("3/*.deb")
