@@ -37,6 +37,7 @@ use dead_end::DeadEnd;
 use description::Description;
 use machine::Machine;
 use memory::Memory;
+use next::{Facts, Next, next_step};
 use offer::Offer;
 use release::Package;
 use settings::{Policy, Settings};
@@ -107,7 +108,7 @@ impl VerifiedRelease {
         let description = Description::fetch(&source)?;
         let offer = description.verify(settings).map_err(refusal_failure)?;
 
-        let sequence = Memory::read().unwrap_or_default().sequence;
+        let sequence = bridge::sequence_in_force(&Memory::read().unwrap_or_default());
         let machine = Machine::local(settings.channel.clone(), now(), sequence);
         Ok(VerifiedRelease { offer, description, source, machine })
     }
@@ -129,21 +130,48 @@ impl VerifiedRelease {
         found
     }
 
-    /// The package for this machine, if the release is newer than this program. That of a bridge may
-    /// need another one to be installed first.
-    pub(crate) fn package(&self) -> Result<Option<&Package>, Failure> {
-        let Offer { release, moved } = &self.offer;
-        if moved.is_none() {
-            return self.machine.package(release).map_err(refusal_failure);
-        }
-        self.machine.check_freshness(release).map_err(refusal_failure)?;
-        Ok(self.machine.newer_package(release))
+    /// Whether the release is newer than this program. Fails if this machine has no way to it.
+    pub(crate) fn is_newer(&self) -> Result<bool, Failure> {
+        self.wanted_package().map(|it| it.is_some())
     }
 
-    /// Copies the release into `dir`. Returns the path of its package, if the release is newer.
+    /// The package that this machine needs next, and where it is.
+    fn wanted_package(&self) -> Result<Option<(Package, Source)>, Failure> {
+        let Offer { release, moved } = &self.offer;
+        self.machine.check_freshness(release).map_err(refusal_failure)?;
+        // A bridge is kept even if another one must be installed first.
+        if moved.is_some() {
+            let package = self.machine.newer_package(release);
+            return Ok(package.map(|it| (it.clone(), self.source.clone())));
+        }
+
+        let facts = Facts {
+            trust: None,
+            offer: Some(&self.offer),
+            kept_bridges: &bridge::kept_bridges(),
+            machine: &self.machine,
+            memory: &Memory::default(),
+            is_unattended: false,
+        };
+        let candidate = match next_step(facts) {
+            Next::Install(candidate) => candidate,
+            Next::Stop(why) => return Err(why.failure()),
+            Next::Fetch | Next::Follow(..) | Next::AwaitFix(_) | Next::Rest => return Ok(None),
+        };
+
+        let source = match candidate.is_kept {
+            true => {
+                bridge::find_package(candidate.release.version, candidate.package).into_source()
+            }
+            false => self.source.clone(),
+        };
+        Ok(Some((candidate.package.clone(), source)))
+    }
+
+    /// Copies the release into `dir`. Returns the path of the package to install, if there is one.
     pub(crate) fn download(&self, dir: &Path) -> Result<Option<PathBuf>, Failure> {
-        let path = match self.package() {
-            Ok(Some(package)) => match package::download(package, &self.source, dir) {
+        let path = match self.wanted_package() {
+            Ok(Some((package, source))) => match package::download(&package, &source, dir) {
                 // A bridge leads on even if its package is gone.
                 Err(failure) if self.offer.moved.is_none() => return Err(failure),
                 path => path.map(Some),

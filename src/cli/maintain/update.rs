@@ -10,7 +10,7 @@ use crate::base::failure::CommandResult;
 use crate::base::text::output::{Output, print_stderr, shell_quote};
 use crate::services::update::memory::{Memory, Rejected};
 use crate::services::update::release::{Release, Urgency};
-use crate::services::update::settings::{PIN_FILE, Policy, Settings};
+use crate::services::update::settings::{Policy, Settings};
 use crate::services::update::source::Source;
 use crate::services::update::trial::{HEALTH_CHECKS_MAX, Step, Trial};
 use crate::services::update::{VerifiedRelease, apply, enable, install, status};
@@ -230,7 +230,7 @@ impl Check {
     fn run(self, out: &mut Output) -> CommandResult {
         let advice = how_to_install(self.config.as_deref(), self.source.as_ref());
         let found = VerifiedRelease::fetch(&Settings::read(self.config.as_deref())?, self.source)?;
-        let is_newer = found.package()?.is_some();
+        let is_newer = found.is_newer()?;
         if self.json {
             out.json("update.check", &report(&found, is_newer, None))?;
             return Ok(Exit::Done);
@@ -355,11 +355,8 @@ fn status_text(report: &status::UpdaterReport) -> String {
             },
         ));
     }
-    if let Some(source) = report.moved_to.as_ref().filter(|_| report.problem.is_none()) {
-        let text = format!(
-            "the publishers are now at {source}. This machine follows them unless {PIN_FILE} exists"
-        );
-        lines.push(("moved", text));
+    if let Some(source) = report.moved_to.as_ref() {
+        lines.push(("moved", format!("the publishers are now at {source}")));
     }
     let waiting = report.waiting.as_ref().filter(|_| report.trial.is_none());
     if let Some((version, why)) = waiting.and_then(|it| it.if_newer_than(report.installed)) {

@@ -4,17 +4,18 @@ use std::path::Path;
 
 use hypernode_core::types::clock::{DAY_MS, Timestamp};
 
+use super::bridge::Whereabouts;
 use super::dead_end::DeadEnd;
 use super::memory::{self, Memory, Waiting};
 use super::next::{Candidate, Facts, Next, next_step};
 use super::node_link::{self, Findings};
 use super::postpone::{Board, reason_to_postpone};
-use super::release::{Package, Release};
+use super::release::Release;
 use super::settings::{self, Settings};
 use super::source::Source;
 use super::trial::HEALTH_CHECKS_MAX;
 use super::version::Version;
-use super::{VerifiedRelease, bridge, description, ending, guards, install, status, turn};
+use super::{VerifiedRelease, bridge, description, ending, guards, install, status};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::text::output::print_stderr;
@@ -125,15 +126,14 @@ impl Run<'_> {
         self.expires_at = Some(end_of_last_day(release));
 
         match next_step(Facts { offer: Some(&found.offer), ..facts }) {
-            Next::Follow(moved, package) => match self.keep_bridge(&found, package, memory)? {
-                Some(message) => Ok(Progress::Done(message)),
-                None => bridge::follow(&moved, memory).map(Progress::Moved),
-            },
+            Next::Follow(moved, package) => {
+                if let Some(package) = package {
+                    bridge::keep(&found.description, release, package, &found.source)?;
+                }
+                bridge::follow(&moved, memory).map(Progress::Moved)
+            }
             Next::Install(candidate) => {
-                let source = match candidate.is_kept {
-                    true => Source::Directory(bridge::kept_directory(candidate.release.version)),
-                    false => found.source.clone(),
-                };
+                let source = self.source_of(candidate, &found);
                 let board = Board::new(&settings, machine.version);
                 if let Some(why) = self.postpone(candidate.release, &board, memory, allowed)? {
                     return Ok(Progress::Done(not_now(candidate.release, &why)));
@@ -152,31 +152,15 @@ impl Run<'_> {
         }
     }
 
-    /// Keeps the package of a bridge. If that fails, the timer tries for a day, and returns why it
-    /// waits. Then it follows without the package, which most boards never need.
-    fn keep_bridge(
-        &self,
-        found: &VerifiedRelease,
-        package: Option<&Package>,
-        memory: &mut Memory,
-    ) -> Result<Option<String>, Failure> {
-        let Some(Err(failure)) = package.map(|it| bridge::keep(found, it)) else { return Ok(None) };
-        if !self.is_unattended {
-            print_stderr(format_args!("warning: the bridge is not kept: {}", failure.message()));
-            return Ok(None);
+    fn source_of(&self, candidate: Candidate<'_>, found: &VerifiedRelease) -> Source {
+        if !candidate.is_kept {
+            return found.source.clone();
         }
-
-        let waiting = memory.waiting.get_or_insert_default();
-        waiting.reset_if_newer(&found.offer.release);
-        waiting.set_reason("the publishers have moved, and their last package has not come yet");
-        waiting.failures += 1;
-        if waiting.failures > turn::TIMER_RUNS_PER_DAY {
-            return Ok(None);
+        match bridge::find_package(candidate.release.version, candidate.package) {
+            // The timer has no network, and `update download` has put it beside the release.
+            Whereabouts::OldAddress(_) if self.source.is_some() => found.source.clone(),
+            place @ (Whereabouts::OldAddress(_) | Whereabouts::Kept(_)) => place.into_source(),
         }
-
-        let message = not_now(&found.offer.release, &waiting.why);
-        memory.write()?;
-        Ok(Some(message))
     }
 
     /// Returns why the timer must wait with this release, if it must.
@@ -219,10 +203,18 @@ impl Run<'_> {
         }
 
         if !self.is_unattended {
+            if candidate.is_kept {
+                print_stderr(
+                    "the newest release needs a step between, so run this command again afterwards",
+                );
+            }
             let minutes = words(milliseconds(board.settings.trial));
             print_stderr(format_args!(
-                "the node is watched with the new version, for {minutes} at most, and on a coin's network until it has voted; it takes as long again if the old one has to come back; after Ctrl-C the board goes on with that in the background"
+                "the new version is watched for {minutes} at most, and a coin's voter until it has voted"
             ));
+            print_stderr(
+                "going back would take as long again. After Ctrl-C, the board goes on by itself",
+            );
         }
 
         let prepared = install::prepare_trial(candidate, source, memory, || board.look().clone());

@@ -9,14 +9,16 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use super::description::Description;
 use super::memory::{self, BRIDGES_DIR, Memory};
 use super::next::Trust;
+use super::offer::Offer;
+use super::package;
 use super::publisher_set::{Move, PublisherSet};
 use super::release::{self, Package, Release};
 use super::settings::{self, PIN_FILE, Settings};
 use super::source::{FETCH_DIR, Source};
 use super::version::Version;
-use super::{VerifiedRelease, package};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::{file, toml_text};
@@ -25,6 +27,19 @@ use crate::shell::disk::publishers::{FILE_BYTES_MAX, PACKAGED_FILE};
 
 /// Each has a package of some megabytes.
 const KEPT_BRIDGES_MAX: usize = 8;
+
+/// Where the package of a kept bridge can be had.
+pub(super) enum Whereabouts {
+    Kept(Source),
+    OldAddress(Source),
+}
+
+impl Whereabouts {
+    pub(super) fn into_source(self) -> Source {
+        let (Whereabouts::Kept(source) | Whereabouts::OldAddress(source)) = self;
+        source
+    }
+}
 
 fn read(path: &str) -> Option<String> {
     toml_text::read(Path::new(path), FILE_BYTES_MAX, "publishers").ok()
@@ -54,6 +69,8 @@ pub(super) fn follow(moved: &Move, memory: &mut Memory) -> Result<String, Failur
     file::replace_keeping_mode(Path::new(settings::FILE), &text)?;
     note_settings(memory, text);
     memory.write()?;
+    // With the new keys, the release that was fetched last would look forged.
+    let _ = fs::remove_file(Path::new(FETCH_DIR).join(release::FILE));
 
     Ok(format!("the publishers have moved: releases now come from {}", moved.to.source))
 }
@@ -79,24 +96,43 @@ pub(super) fn keep_settings_whole() -> Result<(), Failure> {
 
 /// Takes in valid settings that a bridge or the owner has changed.
 fn note_settings(memory: &mut Memory, text: String) {
-    let publishers_in = |text: &str| toml::from_str::<PublisherSet>(text).ok();
-    let earlier = memory.settings.as_deref().and_then(publishers_in);
-
-    if let Some((earlier, present)) = earlier.zip(publishers_in(&text)) {
-        if !present.is_same_as(&earlier) {
-            memory.start_over_with(&present);
-            // With the new keys, the release that was fetched last would look forged.
-            let _ = fs::remove_file(Path::new(FETCH_DIR).join(release::FILE));
-        }
+    if let Some(present) = find_new_publishers(memory, &text) {
+        memory.start_over_with(&present);
     }
     memory.settings = Some(text);
 }
 
-/// Copies a bridge into the updater's directory.
-pub(super) fn keep(bridge: &VerifiedRelease, package: &Package) -> Result<(), Failure> {
-    let dir = kept_directory(bridge.offer.release.version);
-    package::download(package, &bridge.source, &dir)?;
-    file::replace(&dir.join(release::FILE), bridge.description.text.as_bytes(), 0o644)?;
+/// The publishers in these settings, if the memory still has others.
+fn find_new_publishers(memory: &Memory, settings: &str) -> Option<PublisherSet> {
+    let earlier: PublisherSet = toml::from_str(memory.settings.as_ref()?).ok()?;
+    let present: PublisherSet = toml::from_str(settings).ok()?;
+    (!present.is_same_as(&earlier)).then_some(present)
+}
+
+/// The number below which releases are refused. Only root's next run notes that the owner has named
+/// other publishers, and the download comes before that.
+pub(super) fn sequence_in_force(memory: &Memory) -> u64 {
+    match read(settings::FILE).and_then(|it| find_new_publishers(memory, &it)) {
+        Some(_) => 0,
+        None => memory.sequence,
+    }
+}
+
+/// Copies a bridge into the updater's directory. If its package cannot be had now, the description is
+/// enough to fetch it when it is needed.
+pub(super) fn keep(
+    description: &Description,
+    release: &Release,
+    package: &Package,
+    source: &Source,
+) -> Result<(), Failure> {
+    let dir = kept_directory(release.version);
+    fs::create_dir_all(&dir).map_err(|error| package::copy_failure(&dir, &error))?;
+    file::replace(&dir.join(release::FILE), description.text.as_bytes(), 0o644)?;
+    if let Err(failure) = package::download(package, source, &dir) {
+        let why = failure.message();
+        print_stderr(format_args!("the bridge's package is fetched later, if it is needed: {why}"));
+    }
 
     let mut versions = Vec::from_iter(kept_bridges().iter().map(|it| it.version));
     versions.sort_unstable();
@@ -106,13 +142,24 @@ pub(super) fn keep(bridge: &VerifiedRelease, package: &Package) -> Result<(), Fa
     Ok(())
 }
 
-/// Their signatures were checked when they were kept, and only root can have changed them since.
 pub(super) fn kept_bridges() -> Vec<Release> {
-    let read = |version| {
-        let source = Source::Directory(kept_directory(version));
-        Release::parse(&source.text(release::FILE, release::FILE_MAX).ok()?).ok()
-    };
-    kept_versions().filter_map(read).collect()
+    kept_versions().filter_map(read_kept).map(|it| it.release).collect()
+}
+
+/// Where the package of a kept bridge is: here, or else still at the old address.
+pub(super) fn find_package(version: Version, package: &Package) -> Whereabouts {
+    let dir = kept_directory(version);
+    let old_address = read_kept(version).and_then(|it| it.moved?.from.source.parse().ok());
+    match old_address {
+        Some(source) if !dir.join(&package.file).exists() => Whereabouts::OldAddress(source),
+        _ => Whereabouts::Kept(Source::Directory(dir)),
+    }
+}
+
+/// Its signatures were checked when it was kept, and only root can have changed it since.
+fn read_kept(version: Version) -> Option<Offer> {
+    let source = Source::Directory(kept_directory(version));
+    Offer::parse(&source.text(release::FILE, release::FILE_MAX).ok()?).ok()
 }
 
 /// Deletes the kept bridges that are not newer than this version.
@@ -123,7 +170,7 @@ pub(super) fn forget_up_to(version: Version) {
     }
 }
 
-pub(super) fn kept_directory(version: Version) -> PathBuf {
+fn kept_directory(version: Version) -> PathBuf {
     memory::path(BRIDGES_DIR).join(version.to_string())
 }
 

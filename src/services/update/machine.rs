@@ -36,12 +36,6 @@ impl Machine {
         Machine { version, channel, now: date_time(now), installed_release_sequence }
     }
 
-    /// The package of a release for this machine; `None` if the release is not newer.
-    pub(crate) fn package<'a>(&self, release: &'a Release) -> Result<Option<&'a Package>, Refusal> {
-        self.check_freshness(release)?;
-        self.installable_package(release)
-    }
-
     /// Refuses a release that may be an old copy, or was not meant for this machine.
     pub(super) fn check_freshness(&self, release: &Release) -> Result<(), Refusal> {
         if release.channel != self.channel {
@@ -140,8 +134,8 @@ blake2b = """#,
         let day: u64 = 24 * 3_600_000;
         let now = |days| Machine::local("stable".to_owned(), Timestamp(days * day), 0);
         // Without a battery a clock starts in 1970.
-        assert!(matches!(now(0).package(&release()), Ok(Some(_))));
-        assert!(matches!(now(20_819).package(&release()), Ok(Some(_))), "its last day");
-        assert!(matches!(now(20_820).package(&release()), Err(Refusal::Expired(_))));
+        assert_eq!(now(0).check_freshness(&release()), Ok(()));
+        assert_eq!(now(20_819).check_freshness(&release()), Ok(()), "its last day");
+        assert!(matches!(now(20_820).check_freshness(&release()), Err(Refusal::Expired(_))));
     }
 }

@@ -247,7 +247,7 @@ impl Refusal {
                 "look for a newer one: somebody may be showing you old files".to_owned()
             }
             Refusal::TooNew { .. } | Refusal::Format { .. } => {
-                "ask its publishers for a bridge from your version, or restore a backup on a new card or package".to_owned()
+                "first install the package of a version between with `apt install`, or restore a backup on the publishers' newest card".to_owned()
             }
         }
     }
@@ -277,7 +277,10 @@ impl fmt::Display for Refusal {
                 )
             }
             Refusal::TooNew { oldest, ours } => {
-                write!(f, "the release can follow hypernode {oldest} or later, and this is {ours}")
+                write!(
+                    f,
+                    "the release can only be installed over hypernode {oldest} or later, and this is {ours}"
+                )
             }
             Refusal::Format { of, theirs, ours } => write!(
                 f,

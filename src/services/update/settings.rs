@@ -29,7 +29,7 @@ const TRIAL_DURATION_MIN: Duration = Duration::from_secs(1);
 /// The default path of the updater's settings.
 pub const FILE: &str = TRUSTED_FILE;
 /// While this file exists, the machine keeps its publishers.
-pub(crate) const PIN_FILE: &str = "/etc/hypernode-update.pin";
+pub(super) const PIN_FILE: &str = "/etc/hypernode-update.pin";
 const DAY_MINUTES: u64 = 24 * 60;
 /// The most publisher keys that the settings may list.
 const PUBLISHER_KEYS_MAX: usize = 16;

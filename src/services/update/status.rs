@@ -134,7 +134,8 @@ impl Prospect {
 
 /// This machine, with the version that is installed if that is newer than this program.
 pub(super) fn describe_machine(settings: &Settings, memory: &Memory) -> Machine {
-    let mut machine = Machine::local(settings.channel.clone(), super::now(), memory.sequence);
+    let mut machine =
+        Machine::local(settings.channel.clone(), super::now(), bridge::sequence_in_force(memory));
     if let Some(installed) = system::installed_version() {
         machine.version = machine.version.max(installed);
     }

@@ -2,11 +2,11 @@
 
 use super::*;
 use crate::contract::registry_status::{ReaderState, ReaderStatus, RegistrySource};
-use crate::contract::status::NodeStatus;
 use crate::fixture;
 use crate::report::facts::Facts as NodeFacts;
 use crate::report::health::Reason;
 use crate::report::judge::judge;
+use crate::report::status::NodeStatus;
 use crate::rules::sealed::genesis_state;
 use crate::types::clock::{Round, Slot, Timestamp};
 use crate::types::extension::inquiry::{LedgerReport, Question};
