@@ -161,7 +161,8 @@
  * @typedef {{version: string, allowed: string | null, automatic: boolean,
  *   publishers: {state: "trusted" | "offered" | "unnamed" | "no_package", signers: Array<{name: string | null, key: string}>},
  *   checked_at: number | null, policy: string | null, waiting: {version: string, why: string, can_allow: boolean} | null,
- *   installing: string | null, rejected: {version: string, why: string} | null, problem: string | null}} Updates
+ *   installing: string | null, rejected: {version: string, why: string} | null, problem: string | null, remedy: string | null,
+ *   expires_at: number | null}} Updates
  * @typedef {{sender: Hex32, sender_address: string, sender_name: string | null, number: number, topic: string, content: string,
  *   id: Hex32 | null, height: number | null, timestamp: number | null, sealed: boolean}} Written
  */
