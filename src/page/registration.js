@@ -180,7 +180,12 @@ export function Registering(props) {
         html`<${Send} ...${props} transaction=${transaction} />${isByCommand && html`<${Addresses} ...${props} />`}`,
     },
     { id: "counted", title: "The network counts it", isDone: isCounted },
-    { id: "active", title: "This board earns", isDone: stage === "active", about: due("seen", next_at) || due("counted", next_at) },
+    {
+      id: "active",
+      title: "This board earns",
+      isDone: stage === "active",
+      about: due("seen", next_at) || due("counted", next_at),
+    },
     { id: "block", title: "It forges its first block", isDone: false, about: due("active", turn.at) },
   ];
   const aside = `${steps.filter((it) => it.isDone).length} of ${steps.length} done`;

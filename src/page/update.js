@@ -23,7 +23,11 @@ function state({ installing, waiting, allowed, policy, checked_at, problem, reme
     return ["bad", `The board has not looked for updates for ${duration(now - checked_at)}.`];
   if (installing)
     return ["idle", `Version ${installing} is being installed. If it does not work, the board goes back by itself.`];
-  if (remedy) return ["bad", html`<b>This board can get no further release.</b> ${problem && sentence(problem)} ${sentence(remedy)}`];
+  if (remedy)
+    return [
+      "bad",
+      html`<b>This board can get no further release.</b> ${problem && sentence(problem)} ${sentence(remedy)}`,
+    ];
   if (waiting && allowed === waiting.version)
     return ["good", `You have allowed version ${allowed}. The board begins within about 15 minutes.`];
   if (waiting) return ["idle", html`<b>Version ${waiting.version} is available.</b> ${sentence(waiting.why)}`];
