@@ -2,7 +2,7 @@
 
 import { advise } from "./advice.js";
 import { session } from "./api.js";
-import { count, duration, isOrAre, list, number, when } from "./format.js";
+import { count, isOrAre, list, number, when } from "./format.js";
 import { Fold, Icon, html, legend, sentence, softText } from "./ui.js";
 import { Ways, isEverybodyUp } from "./ways.js";
 
@@ -91,10 +91,9 @@ function ownTrouble(overview) {
     const tone = stage.kind === "rejected" ? "warn" : "idle";
     return { tone, title: stage.title, lines: [stage.text, ...clock], details };
   }
-  if (faults.length === 1 && faults[0].code === "votes_missing" && isEverybodyUp(overview)) {
-    const wait = overview.public ? `up to ${duration(3 * overview.round_ms)}` : "a few minutes";
-    const action = overview.public ? "Keep this board running." : "If it lasts, ask the others what their pages say.";
-    const text = `Every board answers, but too few of them vote, so nothing new can be saved. After a restore that takes ${wait}. ${action}`;
+  if (faults.length === 1 && faults[0].code === "votes_missing" && !overview.public && isEverybodyUp(overview)) {
+    const text =
+      "Every board answers, but too few of them vote, so nothing new can be saved. After a restore that takes a few minutes. If it lasts, ask the others what their pages say.";
     return { tone: "warn", title: "Waiting for votes", lines: [text], details };
   }
   const { title = "This board needs attention", link } = faults[0] ?? {};

@@ -164,8 +164,8 @@ export function Registering(props) {
       : `You need ${coins(transaction?.collateral ?? "")} coins and a small fee. Never enter a private key here.`,
     body: !isSent && html`<${Addresses} ...${props} isNeeded=${!hasAddress} />`,
   };
-  const due = (/** @type {string} */ during, /** @type {number | null} */ at) =>
-    stage === during && at !== null && `Expected ${expected(at, now)}.`;
+  const isActive = stage === "active";
+  const due = (/** @type {number | null} */ at) => at !== null && `Expected ${expected(at, now)}.`;
   const refused = cause?.startsWith("bad_") && data && html`The refused one had this data: <code>${data}</code>`;
   const steps = [
     ...(isByCommand ? [] : [address]),
@@ -180,13 +180,8 @@ export function Registering(props) {
         html`<${Send} ...${props} transaction=${transaction} />${isByCommand && html`<${Addresses} ...${props} />`}`,
     },
     { id: "counted", title: "The network counts it", isDone: isCounted },
-    {
-      id: "active",
-      title: "This board earns",
-      isDone: stage === "active",
-      about: due("seen", next_at) || due("counted", next_at),
-    },
-    { id: "block", title: "It forges its first block", isDone: false, about: due("active", turn.at) },
+    { id: "active", title: "This board earns", isDone: isActive, about: isSent && !isActive && due(next_at) },
+    { id: "block", title: "It forges its first block", isDone: false, about: isActive && due(turn.at) },
   ];
   const aside = `${steps.filter((it) => it.isDone).length} of ${steps.length} done`;
   return html`<${Card} id="registering" title="Register this board" aside=${aside}><${Checklist} steps=${steps} /><//>`;

@@ -18,16 +18,11 @@ const POLICIES = {
 };
 
 /** @param {any} update the answer of `/v1/update` @param {number} now @returns {[string, unknown]} */
-function state({ installing, waiting, allowed, policy, checked_at, problem, remedy, rejected }, now) {
+function state({ installing, waiting, allowed, policy, checked_at, problem, rejected }, now) {
   if (checked_at && now - checked_at > OVERDUE_MS)
     return ["bad", `The board has not looked for updates for ${duration(now - checked_at)}.`];
   if (installing)
     return ["idle", `Version ${installing} is being installed. If it does not work, the board goes back by itself.`];
-  if (remedy)
-    return [
-      "bad",
-      html`<b>This board can get no further release.</b> ${problem && sentence(problem)} ${sentence(remedy)}`,
-    ];
   if (waiting && allowed === waiting.version)
     return ["good", `You have allowed version ${allowed}. The board begins within about 15 minutes.`];
   if (waiting) return ["idle", html`<b>Version ${waiting.version} is available.</b> ${sentence(waiting.why)}`];
@@ -58,7 +53,7 @@ export function Update() {
         <${Button} class=${isAllowed ? "" : "primary"} action=${toggle}>${isAllowed ? "Take that back" : "Allow the update"}<//>
       <//>`
     }
-    ${waiting && problem && !answer.remedy && html`<p class="note bad">${sentence(problem)}</p>`}
+    ${waiting && problem && html`<p class="note bad">${sentence(problem)}</p>`}
     ${rejected && html`<p class="note warn">Version ${rejected.version} did not work here. ${sentence(rejected.why)}</p>`}
     <${Publishers} ...${publishers} />
     ${

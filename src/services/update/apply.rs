@@ -242,7 +242,10 @@ impl Run<'_> {
         }
 
         let problem = match (&self.dead_end, result) {
-            (Some(why), _) => Some(why.failure().message().to_owned()),
+            (Some(why), _) => {
+                let (failure, remedy) = (why.failure(), why.remedy().text());
+                Some(format!("{}. To get further releases, {remedy}", failure.message()))
+            }
             (None, Err(failure)) if ending::is_inconclusive(failure) => silence,
             (None, Err(failure)) if !self.is_unattended || failure.exit() != Exit::Unreachable => {
                 Some(failure.message().to_owned())

@@ -88,7 +88,7 @@ impl Remedy {
     pub(super) fn text(self) -> String {
         let file = settings::FILE;
         match self {
-            Remedy::Unpin => format!("to follow the publishers, delete {PIN_FILE}"),
+            Remedy::Unpin => format!("delete {PIN_FILE}"),
             Remedy::TrustByHand => format!(
                 "write the address and keys that the publishers show on their site into {file}, or \
                  restore a backup on their newest card"
