@@ -138,4 +138,18 @@ blake2b = """#,
         assert_eq!(now(20_819).check_freshness(&release()), Ok(()), "its last day");
         assert!(matches!(now(20_820).check_freshness(&release()), Err(Refusal::Expired(_))));
     }
+
+    #[test]
+    fn only_an_older_release_with_a_distant_expiry_is_taken_for_a_bridge() {
+        let machine = Machine::local("stable".to_owned(), Timestamp(20_819 * 86_400_000), 0);
+        let is_bridge = |version: Version, year| {
+            let expires = release().expires.replace_year(year).unwrap();
+            machine.has_outlived(&Release { version, expires, ..release() })
+        };
+        let older = "0.1.0".parse().unwrap();
+
+        assert!(is_bridge(older, 2046));
+        assert!(!is_bridge(older, 2028), "the owner has installed a newer one by hand");
+        assert!(!is_bridge(machine.version, 2046), "its publishers never want to renew");
+    }
 }

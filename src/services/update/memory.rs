@@ -294,4 +294,22 @@ mod tests {
             assert_eq!(memory.why_rejected(&renewed).is_some(), is_rejected, "after {version}");
         }
     }
+
+    #[test]
+    fn numbers_start_again_with_other_publishers_and_only_the_owner_clears_the_retired() {
+        let at = |source: &str| PublisherSet { source: source.into(), keys: vec![], names: None };
+        let mut memory = Memory { sequence: 9, ..Memory::default() };
+        let version = "9.0.0".parse().unwrap();
+        memory.reject(Rejected { sequence: 10, version, why: String::new() });
+
+        memory.retire(&Move { from: at("/1"), to: at("/2") });
+        memory.start_over_with(&at("/2"));
+
+        assert_eq!(memory.sequence, 0);
+        assert_eq!(memory.rejected.as_ref().unwrap().sequence, 0);
+        assert!(memory.has_rejected(version) && memory.has_retired(&at("/1")));
+
+        memory.start_over_with(&at("/mine"));
+        assert!(!memory.has_retired(&at("/1")));
+    }
 }
