@@ -4,7 +4,7 @@ use minisign_verify::PublicKey;
 use serde::Deserialize;
 
 use super::publisher_set::Move;
-use super::release::{Refusal, Release, check_majority, signers};
+use super::release::{Refusal, Release};
 
 /// The contents of a `release.toml` that enough publishers have signed.
 #[derive(Debug, Clone)]
@@ -23,13 +23,15 @@ struct LaterKeys {
 impl Offer {
     /// Verifies the signatures, and parses the description.
     pub(super) fn read(text: &str, signatures: &str, keys: &[PublicKey]) -> Result<Offer, Refusal> {
-        check_majority(signers(text, signatures, keys), keys.len())?;
-        Offer::parse(text)
+        Offer::complete(Release::read(text, signatures, keys)?, text)
     }
 
     /// Checks no signatures.
     pub(super) fn parse(text: &str) -> Result<Offer, Refusal> {
-        let release = Release::parse(text)?;
+        Offer::complete(Release::parse(text)?, text)
+    }
+
+    fn complete(release: Release, text: &str) -> Result<Offer, Refusal> {
         let malformed = |why: &str| Refusal::Malformed(format!("[moved]: {why}"));
 
         let LaterKeys { moved } = toml::from_str(text).map_err(|it| malformed(it.message()))?;
