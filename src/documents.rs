@@ -37,6 +37,7 @@ mod outages;
 mod overview;
 pub(crate) mod pasted;
 pub(crate) mod payout;
+pub(crate) mod payout_plan;
 mod port;
 mod presence;
 pub(crate) mod public_list;

@@ -19,6 +19,7 @@ use hypernode_core::types::pow::PowAddress;
 use serde::{Deserialize, Serialize};
 
 use super::payout::PayoutDocument;
+use super::payout_plan::NextPayoutDocument;
 use super::wallet::{UNKNOWN_PAYEE, WalletDocument, describe_large_payees, wallet_text};
 use super::{FigureDocument, PeriodDocument, TurnsDocument, bis_link};
 use crate::units::number::format_count;
@@ -71,6 +72,9 @@ pub(crate) struct SharesDocument {
     /// Null until a reader has reported a payout.
     #[serde(default)]
     pub last_payout: Option<PayoutDocument>,
+    /// Null unless a reader has announced a plan.
+    #[serde(default)]
+    pub next_payout: Option<NextPayoutDocument>,
 }
 
 /// What this node has earned and missed in some rounds, counted as `rewards` does.
@@ -160,7 +164,8 @@ impl MasternodeDocument {
 }
 
 impl SharesDocument {
-    /// Reads the shares. `day` counts days since 1970.
+    /// Reads the shares. `day` counts days since 1970. The next payout is left out, since it depends
+    /// on the time.
     pub(crate) fn read(
         db: &dyn Reader,
         (node, network): (&Node, &Network),
@@ -177,7 +182,7 @@ impl SharesDocument {
         };
         let (today, week) = (since(day), since(day.saturating_sub(6)));
         let last_payout = PayoutDocument::read(db, (node, network), departures);
-        SharesDocument { today, week, last_payout }
+        SharesDocument { today, week, last_payout, next_payout: None }
     }
 
     /// The reward addresses that get any of these shares.

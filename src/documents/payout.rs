@@ -19,12 +19,14 @@ use serde::{Deserialize, Serialize};
 
 use super::record_search::{PageRequest, RecordSearch};
 use super::wallet::unit_of;
-use super::{FigureDocument, NewRecord, PeriodDocument};
+use super::{FigureDocument, NewRecord, PeriodDocument, RecordDocument};
 use crate::units::number::format_count;
 
-const TOPIC: &str = "payout";
-/// How many of each reader's newest reports are compared, since an old period may be paid late.
-const REPORTS_PER_READER: usize = 4;
+pub(crate) const TOPIC: &str = "payout";
+/// How many of each reader's newest records are compared, since an old period may be paid late.
+const RECORDS_PER_READER: usize = 6;
+/// How many hex digits of the network's id are in a payout's name.
+pub(crate) const ID_DIGITS: usize = 8;
 /// Bitcoin's ids have 64 characters, and Bismuth's 56.
 const TRANSACTION_ID_CHARS_MAX: usize = 64;
 
@@ -43,6 +45,13 @@ pub(crate) struct PayoutReport {
     /// The reward addresses that have got nothing, or another amount than their shares give.
     #[serde(default)]
     pub except: Vec<String>,
+}
+
+/// The content of a record that takes back the reports about any of these rounds.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Withdrawal {
+    pub withdrawn_from: Round,
+    pub withdrawn_to: Round,
 }
 
 /// The last payout, and this node's part of it.
@@ -77,23 +86,14 @@ impl PayoutReport {
         })
     }
 
-    /// The sealed reports of the readers, each with its time. The first is the newest about the
-    /// latest period.
-    pub(super) fn read_all(
-        db: &dyn Reader,
-        (node, network): (&Node, &Network),
-    ) -> Vec<(PayoutReport, Option<Timestamp>)> {
-        let records = network.readers().iter().flat_map(|reader| {
-            let sender = Some(network.address_of(&reader.key));
-            let filter = Filter { topic: Some(TOPIC.to_owned()), prefix: None, sender };
-            let page = PageRequest { count: Some(REPORTS_PER_READER), skip: 0 };
-            let search = RecordSearch::new(db, node, &filter);
-            search.search_backward(Height(1), node.sealed_height().next(), page).document.records
-        });
-        let reports = records.filter_map(|it| Some((PayoutReport::parse(&it.content)?, it)));
-        let mut reports = Vec::from_iter(reports.filter(|it| it.0.to <= node.sealed_state().round));
-        reports.compact_sort_by_key(|(it, record)| Reverse((it.to, record.height, record.number)));
-        reports.into_iter().map(|(report, record)| (report, record.timestamp)).collect()
+    /// The sealed reports of the readers that still hold, each with its time. The first is about
+    /// the latest period.
+    pub(super) fn read_all(db: &dyn Reader, node: &Node) -> Vec<(PayoutReport, Option<Timestamp>)> {
+        let records = read_records_of_readers(db, node, TOPIC);
+        let mut reports =
+            list_standing(records.iter().map(|it| (it.content.as_str(), it.timestamp)));
+        reports.retain(|(report, _)| report.to <= node.sealed_state().round);
+        reports
     }
 
     /// Those among whom this payout was shared. `None` without exact figures of its rounds.
@@ -135,6 +135,56 @@ impl PayoutReport {
     }
 }
 
+impl Withdrawal {
+    pub(crate) fn to_record(&self) -> NewRecord {
+        let content = serde_json::to_string(self).expect("it is plain data");
+        NewRecord { topic: TOPIC.to_owned(), content, number: None }
+    }
+}
+
+/// The readers' last sealed records of a topic, the newest first.
+pub(super) fn read_records_of_readers(
+    db: &dyn Reader,
+    node: &Node,
+    topic: &str,
+) -> Vec<RecordDocument> {
+    let network = node.network();
+    let mut records = Vec::new();
+    for reader in network.readers() {
+        let sender = Some(network.address_of(&reader.key));
+        let filter = Filter { topic: Some(topic.to_owned()), prefix: None, sender };
+        let page = PageRequest { count: Some(RECORDS_PER_READER), skip: 0 };
+        let search = RecordSearch::new(db, node, &filter);
+        let found = search.search_backward(Height(1), node.sealed_height().next(), page);
+        records.extend(found.document.records);
+    }
+
+    records.compact_sort_by_key(|it| Reverse((it.height, it.number)));
+    records
+}
+
+/// The reports that no newer record has corrected or withdrawn, the latest period first. `records`
+/// has the newest first.
+fn list_standing<'a, T>(records: impl Iterator<Item = (&'a str, T)>) -> Vec<(PayoutReport, T)> {
+    let mut decided: Vec<(Round, Round)> = Vec::new();
+    let mut reports = Vec::new();
+    for (content, extra) in records {
+        if let Ok(Withdrawal { withdrawn_from, withdrawn_to }) = serde_json::from_str(content) {
+            decided.push((withdrawn_from, withdrawn_to));
+        } else if let Some(report) = PayoutReport::parse(content) {
+            let is_replaced =
+                decided.iter().any(|(from, to)| *from <= report.to && report.from <= *to);
+            if !is_replaced {
+                decided.push((report.from, report.to));
+                reports.push((report, extra));
+            }
+        }
+    }
+
+    reports.compact_sort_by_key(|(report, _)| Reverse(report.to));
+    reports
+}
+
 impl PayoutDocument {
     /// The newest sealed report of a reader about the latest period, if there is one.
     pub(crate) fn read(
@@ -143,8 +193,7 @@ impl PayoutDocument {
         departures: &mut Departures,
     ) -> Option<PayoutDocument> {
         let (newest, address) = (node.sealed_state().round, node.address().to_string());
-        let (report, reported_at) =
-            PayoutReport::read_all(db, (node, network)).into_iter().next()?;
+        let (report, reported_at) = PayoutReport::read_all(db, node).into_iter().next()?;
         let known = (network, node.ledger().registry());
         let paid = report.read_payees(db, known, departures);
         let received = paid.and_then(|it| report.received_by(&address, &it));
@@ -157,7 +206,7 @@ impl PayoutDocument {
             false => Some(0),
         };
         let received = received.map(|it| coins(it.into()));
-        let message = describe(&report, received.as_deref(), shares_since, unit_of(network));
+        let message = describe(&report, received.as_deref(), shares_since, network);
         Some(PayoutDocument { report, reported_at, received, shares_since, message })
     }
 }
@@ -166,12 +215,19 @@ fn describe(
     report: &PayoutReport,
     received: Option<&str>,
     since: Option<u64>,
-    unit: &str,
+    network: &Network,
 ) -> String {
     let PayoutReport { from, to, amount, transactions, .. } = report;
+    let unit = unit_of(network);
+
     let mut text = format!("The maintainers report {amount} {unit} paid for rounds {from} to {to}");
     text += &match &transactions[..] {
         [] => ".".to_owned(),
+        // On Bismuth each payee has a transaction of its own, so these are those of others.
+        [first, ..] if first.len() < TRANSACTION_ID_CHARS_MAX => {
+            let id = network.id().to_string();
+            format!(", in transactions with the data payout-{}-{from}-{to}.", &id[..ID_DIGITS])
+        }
         [only] => format!(", in transaction {only}."),
         [first, ..] => format!(", in transaction {first} and others."),
     };
@@ -186,7 +242,7 @@ fn describe(
     text
 }
 
-fn parse_units(text: &str) -> Option<u64> {
+pub(super) fn parse_units(text: &str) -> Option<u64> {
     units_of_decimal(text)?.try_into().ok()
 }
 
@@ -236,6 +292,29 @@ mod tests {
                 assert_eq!(parts.iter().sum::<u64>(), total, "{shares:?}");
             }
         }
+    }
+
+    #[test]
+    fn newer_record_corrects_or_withdraws_the_reports_about_its_rounds() {
+        let report = |from: u64, to: u64| {
+            format!(
+                r#"{{"from":{from},"to":{to},"amount":"1","at_least":"0","all_shares":1,"transactions":[]}}"#
+            )
+        };
+        let standing = |newest_first: &[&str]| {
+            let reports = list_standing(newest_first.iter().map(|it| (*it, ())));
+            Vec::from_iter(reports.iter().map(|(it, ())| (it.from.0, it.to.0)))
+        };
+
+        let paid_late = standing(&[&report(0, 9), &report(10, 19)]);
+        assert_eq!(paid_late, [(10, 19), (0, 9)]);
+        let corrected = standing(&[&report(10, 15), &report(10, 19), &report(0, 9)]);
+        assert_eq!(corrected, [(10, 15), (0, 9)]);
+
+        let withdrawal =
+            Withdrawal { withdrawn_from: Round(10), withdrawn_to: Round(19) }.to_record();
+        assert_eq!(standing(&[&withdrawal.content, &report(10, 19), &report(0, 9)]), [(0, 9)]);
+        assert_eq!(standing(&[&report(10, 19), &withdrawal.content]), [(10, 19)]);
     }
 
     #[test]

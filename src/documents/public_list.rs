@@ -136,8 +136,7 @@ impl PublicList {
         for payee in week.into_iter().flat_map(|(period, _)| period.into_payees()) {
             *shares.entry(payee.address).or_default() += payee.shares;
         }
-        let mut reports = PayoutReport::read_all(db, (node, network));
-        reports.dedup_by_key(|(it, _)| (it.from, it.to));
+        let reports = PayoutReport::read_all(db, node);
         let last = reports.first().map(|(report, _)| report);
         let payees =
             last.and_then(|it| it.read_payees(db, (network, node.ledger().registry()), departures));

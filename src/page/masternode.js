@@ -111,7 +111,7 @@ function Share({ shares }) {
   return html`<${Card} id="share" title="Your share of the rewards">
     <dl class="pair"><${Period} id="today" title="Today" shares=${shares.today} /><${Period} id="week" title="Last 7 days" shares=${shares.week} /></dl>
     ${shares.week?.paid_to.map((it) => html`<p class="payee">Earned for <code>${it}</code></p>`)}
-    ${shares.last_payout && html`<p id="payout">${shares.last_payout.message}</p>`}
+    <p id="payout">${shares.last_payout?.message} ${shares.next_payout?.message}</p>
     ${hint("Each sealed round in which this board is heard earns as many shares as its weight. Days are in UTC.")}
   <//>`;
 }

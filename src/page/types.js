@@ -41,9 +41,11 @@
  *   height: number | null, block: Hex32 | null}>, readers_needed: number, restart_keys: number}, given: {owner: string | null,
  *   reward: string | null, ip: string | null, configured: boolean}, shares: {today: Shares | null, week: Shares | null,
  *   last_payout: {from: number, to: number, amount: string, at_least: string, all_shares: number, transactions: Array<string>,
- *   except: Array<string>, reported_at: number | null, received: string | null, shares_since: number | null, message: string} | null},
- *   wallet: {coin: string | null, unit: string, choices: Array<{weight: number, amount: string, payload: string, command: string}>,
- *   leave_command: string | null, network_file: string | null} | null, large_payees: Array<string>, link: string | null}} Masternode
+ *   except: Array<string>, reported_at: number | null, received: string | null, shares_since: number | null, message: string} | null,
+ *   next_payout: {plan: {first_round: number, rounds: number, amount: string | null, per_round: string | null, earliest_end: number},
+ *   to: number, due_at: number, overdue_at: number, is_overdue: boolean, message: string} | null}, wallet: {coin: string | null,
+ *   unit: string, choices: Array<{weight: number, amount: string, payload: string, command: string}>, leave_command: string | null,
+ *   network_file: string | null} | null, large_payees: Array<string>, link: string | null}} Masternode
  * @typedef {{name: string, state: "new" | "up" | "away" | "void", unknown: boolean, silent: boolean, since: number | null, votes: boolean,
  *   own: boolean, connected: boolean, round_trip_ms: number | null}} Member
  * @typedef {{members: Array<Listed>, public: boolean, total: number, matching: number, follow_missing: Array<string>,

@@ -136,8 +136,11 @@ impl Storage {
             return false;
         }
         // After a jump all records are fetched, and a node that has evicted some has no room.
-        let avoids_jumps =
-            self.pruner.retention().keep == Keep::All || self.evicted_below.is_some();
+        let lacks_room = self.evicted_below.is_some();
+        // A jump loses the members' figures, which a reader needs to pay them.
+        let is_reader = replica.network.readers().iter().any(|it| it.key == replica.key.public());
+        let avoids_jumps = self.pruner.retention().keep == Keep::All || lacks_room || is_reader;
+
         let landing = self.jump.tick(ctx, replica.blocks.chain(), &mut replica.peers, avoids_jumps);
         let Some(landing) = landing
             .filter(|it| it.lands_above_seal(replica.blocks.chain().seals().adopted().index))

@@ -616,6 +616,7 @@ const REASONS: &[ReasonKind] = &[
     upkeep::PERMISSIONS,
     upkeep::KEY_DAMAGED,
     upkeep::PAYOUTS_STOPPED,
+    upkeep::PAYOUTS_OVERDUE,
     upkeep::PAYOUTS_WARNING,
     // Beside the core
     warning("space_down", "A key space is down")

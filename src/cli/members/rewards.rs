@@ -94,6 +94,15 @@ pub(crate) struct Rewards {
     /// for --announce: a reward address that has got nothing, or another amount; may be repeated
     #[argh(option)]
     pub except: Vec<String>,
+
+    /// for --announce: take back what was announced about the rounds of this file
+    #[argh(switch)]
+    pub withdraw: bool,
+
+    /// on a reader: tell all holders that you pay the amount every so many rounds, from --from on
+    /// and next after round --to at the earliest; 0 ends that
+    #[argh(option)]
+    pub every: Option<u32>,
 }
 
 /// One end of a period. A round belongs to the day on which it begins. Times are Unix seconds.
@@ -111,7 +120,8 @@ struct Answer {
     to: Round,
     amount: String,
     rewards: Vec<Reward>,
-    /// The payees of a payout whose collateral was spent some rounds before its end.
+    /// The members that a payout leaves out, since their collateral was spent some rounds before
+    /// its end.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     sold: Vec<String>,
     /// The payout file, if one was written.
@@ -139,6 +149,10 @@ impl Rewards {
         if let Some(file) = &self.announce {
             return announce::run(&self, file, &api, global.json, out);
         }
+        if let Some(rounds) = self.every {
+            return announce::run_for_plan(&self, rounds, &api, global.json, out);
+        }
+
         let is_percent = self.amount.or(self.per_round).is_none();
         let open = |path| PayoutDirectory::open(path, self.from.is_some());
         let payouts = self.payout.as_deref().map(open).transpose()?;
@@ -162,13 +176,8 @@ impl Rewards {
         let coin_addresses = period.coin_addresses.take();
         let sold =
             payouts.as_ref().and_then(|_| find_sold(&period.figures, &api)).unwrap_or_default();
-        if !sold.is_empty() {
-            print_stderr(format_args!(
-                "warning: these payees have spent their collateral, and stayed members while the list of members was stuck: {}",
-                sold.join(", ")
-            ));
-        }
-        let rewards = share(amount, period)?;
+        let mut rewards = share(amount, period)?;
+        leave_out_sold(&mut rewards, &sold)?;
         let amount = format_amount(amount);
         let mut answer = Answer { from, to, amount, rewards, sold, file: None };
         answer.file = payouts.map(|it| it.write(network_id, &answer)).transpose()?;
@@ -223,8 +232,13 @@ impl Rewards {
                 "--amount and --per-round exclude each other",
             ),
             (
-                self.announce.is_some() && self.transaction.is_empty(),
+                self.announce.is_some() && self.transaction.is_empty() && !self.withdraw,
                 "--announce needs the --transaction",
+            ),
+            (self.withdraw && self.announce.is_none(), "--withdraw needs --announce"),
+            (
+                self.every.is_some() && (self.announce.is_some() || self.payout.is_some()),
+                "--every excludes --announce and --payout",
             ),
             (
                 self.announce.is_some() && self.payout.is_some(),
@@ -309,6 +323,27 @@ fn find_sold(figures: &FiguresDocument, api: &ApiClient) -> Option<Vec<String>> 
         BTreeSet::from_iter(nodes_without_collateral(&ledger.extract).map(|it| it.to_string()));
     let is_sold = |it: &&FigureDocument| it.shares > 0 && spent.contains(&it.address);
     Some(figures.members.iter().filter(is_sold).map(|it| it.address.clone()).collect())
+}
+
+/// Gives nothing to members who were still listed after their sale. Their part is not shared again,
+/// so that all others get what any node computes.
+fn leave_out_sold(rewards: &mut [Reward], sold: &[String]) -> Result<(), Failure> {
+    if sold.is_empty() {
+        return Ok(());
+    }
+    print_stderr(format_args!(
+        "warning: these are left out, since they have spent their collateral, and stayed members \
+         only while the list of members was stuck: {}",
+        sold.join(", ")
+    ));
+
+    for reward in rewards.iter_mut().filter(|it| sold.contains(&it.address)) {
+        reward.amount = 0;
+    }
+    if rewards.iter().all(|it| it.amount == 0) {
+        return Err(Failure::new(Exit::Failed, "nobody", "nobody else was there in these rounds"));
+    }
+    Ok(())
 }
 
 /// Splits an amount among the payees, and sorts them for printing.
@@ -490,6 +525,24 @@ mod tests {
         {
             assert!(parse_bound(bad).is_err(), "{bad:?}");
         }
+    }
+
+    #[test]
+    fn seller_gets_nothing_and_the_others_no_more() {
+        let reward = |address: &str| Reward {
+            name: None,
+            address: address.to_owned(),
+            reward_address: None,
+            rounds: 1,
+            amount: 5,
+        };
+        let mut rewards = [reward("seller"), reward("holder")];
+
+        leave_out_sold(&mut rewards, &["seller".to_owned()]).unwrap();
+        assert_eq!(rewards.each_ref().map(|it| it.amount), [0, 5]);
+        assert!(
+            leave_out_sold(&mut rewards, &["holder".to_owned()]).unwrap_err().has_code("nobody")
+        );
     }
 
     #[test]

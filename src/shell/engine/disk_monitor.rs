@@ -7,6 +7,8 @@
 //! - one day, if less than one and a half times the reserve is left;
 //! - the last three or so rounds, if that has not made enough room.
 //!
+//! A reader keeps more than those 30 days if they do not cover the rounds that are not paid yet.
+//!
 //! Deleting needs room too, so a node whose map is full gets another 64 MiB to prune in, unless
 //! `keep` is `"all"`.
 //!
@@ -16,10 +18,11 @@
 use hypernode_core::contract::event::step::{DiskReserve, Input};
 use hypernode_core::contract::status::DiskStatus;
 use hypernode_core::node::Node;
-use hypernode_core::retention::policy::{Keep, Retention, Room};
+use hypernode_core::retention::policy::{DEFAULT_KEEP_MS, Keep, Retention, Room};
 use hypernode_core::types::clock::{DAY_MS, Monotonic, Now};
 
 use super::growth::{GrowthEstimator, SizeSample};
+use crate::documents::payout_plan::{ScheduleCache, is_reader};
 use crate::shell::disk::lmdb::{DiskUsage, Store};
 use crate::shell::host::ticker::period_end;
 
@@ -44,6 +47,9 @@ pub(crate) struct DiskMonitor {
     /// Whether the core was last told that the database has outgrown its disk.
     is_reported_outgrown: bool,
     next_measurement: Monotonic,
+    payout_schedule: ScheduleCache,
+    /// On a reader that has to prune: how long the sealed rounds that are not paid yet have taken.
+    unpaid_ms: u64,
 }
 
 impl DiskMonitor {
@@ -85,6 +91,10 @@ impl DiskMonitor {
         // Ignore the error: the next read or write reports a failing disk.
         self.usage = store.usage().ok();
         self.reserve = self.usage.map_or(self.reserve, |it| it.reserve_state(self.reserve));
+        if self.room() > Room::Ample && is_reader(node) {
+            self.unpaid_ms = self.measure_unpaid_rounds(store, node) * round_ms;
+        }
+
         let retention = self.retention();
         let is_short = retention.room >= Room::Short;
         let interval_ms = if is_short { SHORT_MEASURE_INTERVAL_MS } else { MEASURE_INTERVAL_MS };
@@ -133,9 +143,48 @@ impl DiskMonitor {
     }
 
     fn retention(&self) -> Retention {
-        Retention {
-            keep: self.keep,
-            room: self.usage.map(|usage| usage.disk_pressure()).unwrap_or_default(),
-        }
+        spare_unpaid_rounds(Retention { keep: self.keep, room: self.room() }, self.unpaid_ms)
+    }
+
+    fn room(&self) -> Room {
+        self.usage.map(|usage| usage.disk_pressure()).unwrap_or_default()
+    }
+
+    fn measure_unpaid_rounds(&mut self, store: &Store, node: &Node) -> u64 {
+        let first_unpaid = self.payout_schedule.read(&store.reader(), node).first_unpaid_round();
+        first_unpaid.map_or(0, |it| node.sealed_state().round.next().0.saturating_sub(it.0))
+    }
+}
+
+/// Keeps the blocks of the last `unpaid_ms`, unless the owner has chosen or the disk is almost full.
+fn spare_unpaid_rounds(usual: Retention, unpaid_ms: u64) -> Retention {
+    // Pruning goes by whole days, and a period also needs the figures of the round before it.
+    let needed_ms = unpaid_ms + 2 * DAY_MS;
+    let has_room = matches!(usual.room, Room::Low | Room::Short);
+    if usual.keep != Keep::Auto || !has_room || needed_ms <= DEFAULT_KEEP_MS {
+        return usual;
+    }
+
+    // Each change begins a new pass of pruning, so the time grows in large steps.
+    Retention { keep: Keep::For(needed_ms.next_multiple_of(DEFAULT_KEEP_MS)), ..usual }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unpaid_rounds_are_pruned_only_when_the_disk_is_almost_full() {
+        let kept_days = |keep, room, unpaid_days: u64| {
+            let retention = spare_unpaid_rounds(Retention { keep, room }, unpaid_days * DAY_MS);
+            retention.keep_ms().map(|ms| ms / DAY_MS)
+        };
+
+        assert_eq!(kept_days(Keep::Auto, Room::Ample, 100), None);
+        assert_eq!(kept_days(Keep::Auto, Room::Low, 7), Some(30));
+        assert_eq!(kept_days(Keep::Auto, Room::Low, 29), Some(60));
+        assert_eq!(kept_days(Keep::Auto, Room::Short, 100), Some(120));
+        assert_eq!(kept_days(Keep::Auto, Room::Exhausted, 100), Some(1));
+        assert_eq!(kept_days(Keep::For(5 * DAY_MS), Room::Low, 100), Some(5));
     }
 }

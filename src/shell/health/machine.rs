@@ -130,7 +130,7 @@ fn find_system_problems(updater_dir: &Path, now: Timestamp) -> Vec<Reason> {
         Reason::new("updates_stopped", format!("{why}; `hypernode update status` says more"))
     });
     let expiry = find_expiry(&status, now);
-    let payouts = payouts::find_problem(Path::new(payouts::STATUS_FILE), now, uptime_ms);
+    let payouts = payouts::find_problem(&payouts::TimerFiles::installed(), now, uptime_ms);
     let debian = runs_card_image()
         .then(|| debian_updates::find_problem(Path::new(debian_updates::APT_DIR), now, uptime_ms));
     [files, system, updates, expiry, debian.flatten(), payouts].into_iter().flatten().collect()

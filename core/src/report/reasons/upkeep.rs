@@ -179,6 +179,11 @@ pub(super) const PAYOUTS_STOPPED: ReasonKind = warning(
 .alerts()
 .local();
 
+pub(super) const PAYOUTS_OVERDUE: ReasonKind = warning("payouts_overdue", "A payout is overdue")
+    .when("on a reader: by the announced plan, a payout should have been reported by now")
+    .alerts()
+    .local();
+
 pub(super) const PAYOUTS_WARNING: ReasonKind =
     warning("payouts_warning", "The payouts need attention")
         .when("they go on, but their wallet will soon be short, or a payee needs a look")

@@ -35,6 +35,11 @@ pub(super) fn add_holder(
     }
     add_earlier_payees(lines, document);
     document.shares.last_payout.iter().for_each(|it| lines.add("paid", &it.message, true));
+    document
+        .shares
+        .next_payout
+        .iter()
+        .for_each(|it| lines.add("next pay", &it.message, !it.is_overdue));
     lines.add("coin", &ledger.message, ledger.fresh == Some(true));
     lines.add("trust", &registry.trust_text(), true);
     for trouble in registry.stuck_text().into_iter().chain(registry.reader_troubles()) {

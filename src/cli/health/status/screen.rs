@@ -182,6 +182,11 @@ fn add_earnings(lines: &mut Lines, holder: &MasternodeDocument) {
     add_earlier_payees(lines, holder);
     present_payee(&holder.status).iter().for_each(|it| lines.add_unwrapped("reward to", it));
     holder.shares.last_payout.iter().for_each(|it| lines.add("paid", &it.message, true));
+    holder
+        .shares
+        .next_payout
+        .iter()
+        .for_each(|it| lines.add("next pay", &it.message, !it.is_overdue));
 }
 
 fn add_network(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus) {

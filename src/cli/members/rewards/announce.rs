@@ -1,20 +1,23 @@
-//! `rewards --announce`: writes the record from which holders learn of a mined payout.
+//! `rewards --announce` and `--every`: write the records from which holders learn of a mined payout,
+//! and of the plan for the next ones.
 
 use std::path::Path;
 
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::pow::coins;
+use hypernode_core::types::record::LONG_CONTENT_MAX;
 use serde::Deserialize;
 
 use super::paid::FILE_BYTES_MAX;
-use super::{Rewards, check_exact, format_rounds, parse_amount};
+use super::{PeriodBound, Rewards, check_exact, format_rounds, parse_amount};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::ApiClient;
 use crate::base::input::file;
 use crate::base::text::output::{Output, escape_path};
-use crate::documents::payout::PayoutReport;
+use crate::documents::payout::{PayoutReport, Withdrawal};
+use crate::documents::payout_plan::PayoutPlan;
 use crate::documents::{MasternodeDocument, PeriodDocument};
 
 /// The length of Bismuth's ids, which are the shortest.
@@ -26,6 +29,16 @@ struct Published {
     network_id: Option<Hash>,
     from: Round,
     to: Round,
+    amount: String,
+    #[serde(default)]
+    rewards: Vec<PublishedReward>,
+    #[serde(default)]
+    sold: Vec<String>,
+}
+
+#[derive(Deserialize)]
+struct PublishedReward {
+    address: String,
     amount: String,
 }
 
@@ -40,40 +53,118 @@ pub(super) fn run(
     if let Some(text) = options.transaction.iter().find(|it| !is_id(it)) {
         return Err(Failure::usage(format!("--transaction: {text:?} is no id of a transaction")));
     }
-    let not_a_payout = || {
-        Failure::new(
-            Exit::Configuration,
-            "payout_unclear",
-            format!("{} is damaged, or no payout of this network", escape_path(path)),
-        )
-        .action("give the .json file that `rewards --payout` has written")
-    };
+
     let text = file::read_any_encoding(path, FILE_BYTES_MAX, "the payout")?;
-    let Published { network_id, from, to, amount } =
-        serde_json::from_str(&text).map_err(|_| not_a_payout())?;
-    let amount = parse_amount(&amount).map_err(|_| not_a_payout())?;
+    let published: Published = serde_json::from_str(&text).map_err(|_| not_a_payout(path))?;
+    let rounds = format_rounds(published.from, published.to);
     require_reader(api)?;
-    let period: PeriodDocument =
-        api.fetch_json(&format!("/v1/figures?from={from}&to={to}&left=1"))?;
-    if network_id.is_some_and(|it| Some(it) != period.network_id) {
-        return Err(not_a_payout());
+
+    if options.withdraw {
+        let withdrawal = Withdrawal { withdrawn_from: published.from, withdrawn_to: published.to };
+        api.post("/v1/records", &withdrawal.to_record())?;
+        match is_json {
+            true => out.json("rewards.withdrawn", &withdrawal)?,
+            false => out.line(format_args!(
+                "Boards will forget the payout for {rounds} once this round is sealed."
+            ))?,
+        }
+        return Ok(Exit::Done);
     }
-    check_exact(&period, api)?;
-    let report = PayoutReport {
-        from,
-        to,
-        amount: coins(amount.into()),
-        at_least: coins(options.at_least.unwrap_or_default().into()),
-        all_shares: period.into_payees().iter().map(|it| it.shares).sum(),
-        transactions: options.transaction.clone(),
-        except: options.except.clone(),
-    };
+
+    let report = make_report(options, path, published, api)?;
     api.post("/v1/records", &report.to_record())?;
     match is_json {
         true => out.json("rewards.announced", &report)?,
         false => out.line(format_args!(
-            "Boards will show the payout for {} once this round is sealed.",
-            format_rounds(from, to)
+            "Boards will show the payout for {rounds} once this round is sealed."
+        ))?,
+    }
+    Ok(Exit::Done)
+}
+
+fn make_report(
+    options: &Rewards,
+    path: &Path,
+    published: Published,
+    api: &ApiClient,
+) -> Result<PayoutReport, Failure> {
+    let Published { network_id, from, to, amount, rewards, mut sold } = published;
+    let amount = parse_amount(&amount).map_err(|_| not_a_payout(path))?;
+
+    let period: PeriodDocument =
+        api.fetch_json(&format!("/v1/figures?from={from}&to={to}&left=1"))?;
+    if network_id.is_some_and(|it| Some(it) != period.network_id) {
+        return Err(not_a_payout(path));
+    }
+    check_exact(&period, api)?;
+    let payees = period.into_payees();
+
+    // Release 0.6.0 has named sellers too, but paid them.
+    let is_paid = |it: &PublishedReward| parse_amount(&it.amount).is_ok();
+    sold.retain(|seller| !rewards.iter().any(|it| it.address == *seller && is_paid(it)));
+    let mut except = options.except.clone();
+    let left_out = payees.iter().filter(|it| sold.contains(&it.address));
+    except.extend(
+        left_out.filter_map(|it| it.reward.clone()).filter(|it| !options.except.contains(it)),
+    );
+
+    let mut report = PayoutReport {
+        from,
+        to,
+        amount: coins(amount.into()),
+        at_least: coins(options.at_least.unwrap_or_default().into()),
+        all_shares: payees.iter().map(|it| it.shares).sum(),
+        transactions: options.transaction.clone(),
+        except,
+    };
+    if report.to_record().content.len() > LONG_CONTENT_MAX {
+        // No board has these figures, so each sends its holder to the wallet.
+        report.all_shares = 0;
+        report.except.clear();
+    }
+    Ok(report)
+}
+
+fn not_a_payout(path: &Path) -> Failure {
+    let message = format!("{} is damaged, or no payout of this network", escape_path(path));
+    Failure::new(Exit::Configuration, "payout_unclear", message)
+        .action("give the .json file that `rewards --payout` has written")
+}
+
+/// `rewards --every`.
+pub(super) fn run_for_plan(
+    options: &Rewards,
+    rounds: u32,
+    api: &ApiClient,
+    is_json: bool,
+    out: &mut Output,
+) -> CommandResult {
+    let round_of = |bound: Option<PeriodBound>| match bound {
+        None => Ok(Round(0)),
+        Some(PeriodBound::Round(round)) => Ok(Round(round)),
+        Some(PeriodBound::Time(..)) => {
+            Err(Failure::usage("with --every, --from and --to take rounds"))
+        }
+    };
+    let plan = PayoutPlan {
+        first_round: round_of(options.from)?,
+        rounds: rounds.into(),
+        amount: options.amount.map(|it| coins(it.into())),
+        per_round: options.per_round.map(|it| coins(it.into())),
+        earliest_end: round_of(options.to)?,
+    };
+    if rounds > 0 && (options.from.is_none() || options.amount.or(options.per_round).is_none()) {
+        return Err(Failure::usage("--every needs --from, and --amount or --per-round"));
+    }
+
+    require_reader(api)?;
+    api.post("/v1/records", &plan.to_record())?;
+    match (is_json, rounds) {
+        (true, _) => out.json("rewards.plan", &plan)?,
+        (false, 0) => out.line("Boards will expect no payout once this round is sealed.")?,
+        (false, _) => out.line(format_args!(
+            "Boards will expect {} once this round is sealed.",
+            plan.describe("coins")
         ))?,
     }
     Ok(Exit::Done)

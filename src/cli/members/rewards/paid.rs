@@ -19,9 +19,8 @@ use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::file;
 use crate::base::text::output::escape_path;
+use crate::documents::payout::ID_DIGITS;
 
-/// How many hex digits of the network's id are in a payout's name.
-pub(super) const ID_DIGITS: usize = 8;
 /// It is hidden, so that `mv *` and `rm *` leave it in place.
 pub(super) const RECORD_NAME: &str = ".paid-rounds";
 const RECORD_HEAD: &str = "# These payouts count as paid, wherever their files are.\n\

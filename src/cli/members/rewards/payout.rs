@@ -14,12 +14,13 @@ use hypernode_core::types::name::title;
 use rustix::fs::{FlockOperation, flock};
 use serde::Serialize;
 
-use super::paid::{self, ID_DIGITS, Payout, Payouts, RECORD_NAME};
+use super::paid::{self, Payout, Payouts, RECORD_NAME};
 use super::{Answer, Reward, format_amount, format_rounds};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::file;
 use crate::base::text::output::{escape_path, print_stderr};
+use crate::documents::payout::ID_DIGITS;
 
 /// A directory of payouts, locked so that two commands cannot pay the same rounds.
 pub(super) struct PayoutDirectory {

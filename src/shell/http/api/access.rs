@@ -19,6 +19,7 @@ use super::error::ApiError;
 use super::login::{self, Visitor};
 use super::service::ApiState;
 use crate::documents::NewRecord;
+use crate::documents::{payout, payout_plan};
 use crate::settings::value::HttpPortConfig;
 use crate::shell::disk::tokens::TokenFile;
 
@@ -154,8 +155,10 @@ impl Access {
                 "run the program on the node's machine",
             ));
         }
-        // An order of a cold key makes the members vote, and a monitor makes their boards probe.
-        if [cold_key::TOPIC, MONITORS_TOPIC].contains(&topic.as_str()) && self < Access::Write {
+        // An order of a cold key makes the members vote, a monitor makes their boards probe, and
+        // holders believe what a reader says about payouts.
+        let statements = [cold_key::TOPIC, MONITORS_TOPIC, payout::TOPIC, payout_plan::TOPIC];
+        if statements.contains(&topic.as_str()) && self < Access::Write {
             Err(data_only_token_error())
         } else {
             Ok(())

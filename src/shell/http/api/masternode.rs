@@ -90,7 +90,9 @@ pub(super) fn describe(
         });
         *cache = shares.ok().map(|shares| (key, shares));
     }
-    let shares = cache.as_ref().map(|(_, shares)| shares.clone()).unwrap_or_default();
+    let mut shares = cache.as_ref().map(|(_, shares)| shares.clone()).unwrap_or_default();
+    shares.next_payout = request.service.next_payout(&engine);
+
     let settings = &request.handle.settings;
     let given = GivenDocument {
         intended: settings.registration(),

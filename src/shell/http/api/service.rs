@@ -21,6 +21,7 @@ use super::history::StatusHistory;
 use super::login::Login;
 use super::{ApiContext, AppRoutes, NodeHandle};
 use crate::documents::SharesDocument;
+use crate::documents::payout_plan::{NextPayoutDocument, ScheduleCache, is_reader};
 use crate::documents::public_list::PublicList;
 use crate::settings::value::HttpPortConfig;
 use crate::shell::disk::lmdb::StoreError;
@@ -57,6 +58,7 @@ pub(crate) struct ApiState {
     pub shares: RefCell<Option<((SealRef, u64), SharesDocument)>>,
     pub public_list: RefCell<Option<PublicList>>,
     departures: RefCell<Departures>,
+    payout_schedule: RefCell<ScheduleCache>,
     pub change: NodeChange,
     pub long_body_permits: Semaphore,
     pub apps: Vec<AppRoutes>,
@@ -94,6 +96,7 @@ impl ApiState {
             blocks: RefCell::default(),
             sealed_answers: RefCell::default(),
             shares: RefCell::default(),
+            payout_schedule: RefCell::default(),
             public_list: RefCell::default(),
             departures: RefCell::default(),
             change: NodeChange::new(),
@@ -191,8 +194,24 @@ impl ApiState {
         if let Some(machine) = &mut *self.machine.borrow_mut() {
             problems.extend_from_slice(machine.find_problems(&self.updater_dir, now));
         }
+        problems.extend(self.find_overdue_payout(&engine, &problems));
         engine.board.problems = problems;
         self.health_checked_at.set(now.mono);
+    }
+
+    /// When the next payout is expected. `None` without a plan.
+    pub(super) fn next_payout(&self, engine: &Engine) -> Option<NextPayoutDocument> {
+        let (node, now) = (engine.node().ok()?, self.handle.now().wall);
+        let mut schedule = self.payout_schedule.borrow_mut();
+        engine.read(|db| schedule.read(db, node).next_payout(engine.network(), now)).ok()?
+    }
+
+    /// Only the maintainers can do something about it, and they run the readers.
+    fn find_overdue_payout(&self, engine: &Engine, known: &[Reason]) -> Option<Reason> {
+        if !is_reader(engine.node().ok()?) {
+            return None;
+        }
+        health::find_overdue_payout(&self.next_payout(engine)?, known)
     }
 
     /// The reason about a damaged database, if a restart would offer its repair.

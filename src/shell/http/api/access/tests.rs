@@ -310,3 +310,17 @@ fn login_that_cannot_be_saved_works_until_it_is_revoked() {
     board.service.tokens().unwrap().revoke_logins().unwrap();
     assert!(!board.is_logged_in(&owner));
 }
+
+#[test]
+fn token_for_data_cannot_speak_of_payouts() {
+    let may_write = |access: Access, topic: &str| {
+        let record = NewRecord { topic: topic.to_owned(), content: "{}".to_owned(), number: None };
+        access.check_may_write_record(&record).is_ok()
+    };
+
+    for topic in ["payout", "payout-plan"] {
+        assert!(!may_write(Access::WriteData, topic));
+        assert!(may_write(Access::Write, topic));
+    }
+    assert!(may_write(Access::WriteData, "notes"));
+}
