@@ -76,17 +76,25 @@ class ChainMarks:
         covered = ledger.execute("SELECT * FROM payout_marks_range").fetchone() if has_table else None
         first, last = covered or (shared + 1, shared)
         last = min(last, shared)
-        if self.height - max(last, pruned_below) > BLOCKS_BEHIND_MAX:
-            raise Unavailable(f"the ledger ends at block {last} of {self.height}; let `follow` catch up first")
+
+        # The blocks that the table lacks, and that the node can deliver.
+        earlier = range(max(network.start_height, pruned_below), min(first, last + 1))
+        later = range(max(last + 1, pruned_below), self.height + 1)
+        if len(earlier) + len(later) > BLOCKS_BEHIND_MAX:
+            problem = f"the ledger lacks the marks of {len(earlier) + len(later)} blocks"
+            raise Unavailable(f"{problem}; let `follow` catch up first")
+
         # The ranges of blocks that neither the table has nor the node can deliver.
         gaps = [range(network.start_height, min(first, pruned_below)), range(last + 1, pruned_below)]
         self.gaps = [it for it in gaps if it]
-        kept = f"SELECT * FROM payout_marks WHERE block_height <= {last} UNION ALL " if has_table else ""
+        kept = (
+            f"SELECT * FROM payout_marks WHERE block_height BETWEEN {first} AND {last} UNION ALL " if has_table else ""
+        )
         ledger.executescript(
             "DROP VIEW IF EXISTS temp.marks; DROP TABLE IF EXISTS temp.new_marks;"
             f"CREATE TEMP TABLE new_marks ({MARK_COLUMNS}); CREATE TEMP VIEW marks AS {kept}SELECT * FROM new_marks;"
         )
-        for height in range(max(last + 1, pruned_below), self.height + 1):
+        for height in [*earlier, *later]:
             add_marks(ledger, "new_marks", fetch_block(rpc, height))
 
     def find_shared_height(self, rpc: Rpc) -> int:
@@ -106,9 +114,6 @@ class ChainMarks:
         bounds = [min(it, ROUND_MAX) for it in (first_round, last_round)]
         rows = self.db.execute(f"{query} ORDER BY last_round DESC, block_height DESC", [network_id, *bounds])
         return [Sighting(txid, Mark.decode(mark), self.height - height + 1) for txid, mark, height in rows]
-
-    def overlapping(self, period: Period) -> list[Sighting]:
-        return [it for it in self.newest_first(period.network, period.first) if it.mark.period.overlaps(period)]
 
     def amounts_of(self, sighting: Sighting) -> dict[str, Decimal]:
         period, query = sighting.mark.period, "SELECT amounts FROM marks WHERE network = ? AND last_round = ?"

@@ -9,8 +9,8 @@ from collections.abc import Callable
 from decimal import Decimal
 from functools import cached_property
 
+from .bitcoin_history import require_whole_history
 from .blocks import fetch_block
-from .books import require_whole_history
 from .coins import KNOWN_COINS, ask_address_form, require_same_coin
 from .collateral import find_collaterals, find_vault_obstacle, list_free_coins
 from .common import Failure, Json

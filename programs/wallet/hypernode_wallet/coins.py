@@ -1,9 +1,9 @@
 """Finds the coin's node on this machine, and tells which coin a node runs."""
 
-import argparse
 import os
 import sys
 from dataclasses import dataclass
+from decimal import Decimal
 from pathlib import Path
 
 from .common import Failure, read_text
@@ -19,20 +19,37 @@ class KnownCoin:
     rpc_port: int
     # P2PKH-BYTE,P2SH-BYTE[,BECH32-PREFIX]
     address_form: str
+    # Its nodes relay no smaller output.
+    dust: Decimal
 
 
 KNOWN_COINS = {
-    "bitcoin": KnownCoin("Bitcoin", 8332, "0,5,bc"),
-    "litecoin": KnownCoin("Litecoin", 9332, "48,50,ltc"),
-    "dogecoin": KnownCoin("Dogecoin", 22555, "30,22"),
-    "dash": KnownCoin("DashCore", 9998, "76,16"),
+    "bitcoin": KnownCoin("Bitcoin", 8332, "0,5,bc", Decimal("0.00000546")),
+    "litecoin": KnownCoin("Litecoin", 9332, "48,50,ltc", Decimal("0.0000546")),
+    "dogecoin": KnownCoin("Dogecoin", 22555, "30,22", Decimal("0.01")),
+    "dash": KnownCoin("DashCore", 9998, "76,16", Decimal("0.00000546")),
 }
+# This is above the dust of most forks. For the others there is --at-least.
+USUAL_DUST = Decimal("0.0001")
 
 
-def connect(options: argparse.Namespace, network: Network) -> Rpc:
+@dataclass(frozen=True)
+class NodeAccess:
+    """The options --rpc, --cookie and --wallet."""
+
+    url: str | None = None
+    cookie: Path | None = None
+    wallet: str | None = None
+
+
+def connect(access: NodeAccess, network: Network) -> Rpc:
     """The coin's node, with the wallet that the options name."""
-    rpc = locate_node(network, options.rpc, options.cookie)
-    return rpc if options.wallet is None else rpc.for_wallet(options.wallet)
+    rpc = locate_node(network, access.url, access.cookie)
+    return rpc if access.wallet is None else rpc.for_wallet(access.wallet)
+
+
+def dust_of(network: Network) -> Decimal:
+    return KNOWN_COINS[network.coin].dust if network.coin in KNOWN_COINS else USUAL_DUST
 
 
 def locate_node(network: Network, url: str | None, cookie: Path | None) -> Rpc:

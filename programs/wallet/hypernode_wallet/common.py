@@ -1,6 +1,7 @@
 """What all commands share: failures, messages, and reading text files."""
 
 import argparse
+import os
 import re
 import sys
 from decimal import Decimal
@@ -8,6 +9,8 @@ from pathlib import Path
 from typing import Any
 
 Json = dict[str, Any]
+# The smallest amount of any coin.
+UNIT = Decimal("1e-8")
 # The largest network file.
 TEXT_BYTES_MAX = 2 << 20
 
@@ -36,9 +39,16 @@ def read_text(path: Path, bytes_max: int = TEXT_BYTES_MAX) -> str:
 
 
 def write_text(path: Path, text: str) -> None:
-    """Replaces a file, so that no reader sees a part of it."""
+    """Replaces a file, so that no reader sees a part of it, even after a power cut."""
     draft = path.with_name(f".{path.name}.new")
-    draft.write_text(text)
+    # A draft that root has left could not be written.
+    draft.unlink(missing_ok=True)
+    with draft.open("x", encoding="utf-8") as file:
+        file.write(text)
+        file.flush()
+        os.fsync(file.fileno())
+    # The timer's user and the node must be able to read it, whoever has written it.
+    draft.chmod(0o644)
     draft.replace(path)
 
 

@@ -9,12 +9,11 @@ import re
 from dataclasses import dataclass
 from decimal import Decimal
 
-from .common import Failure, Json, log, parse_coins
+from .common import UNIT, Failure, Json, log, parse_coins
 from .network import Network
 from .rpc import Rpc
-from .wallet import CoinId, sign
+from .wallet import CoinId, broadcast, sign
 
-UNIT = Decimal("1e-8")
 # A fee above both this part of the amount and this many coins is paid only if --max-fee allows it.
 USUAL_SHARE_MAX, SMALL_FEE = Decimal("0.2"), Decimal("0.001")
 RAISE_ADVICE = "to raise its fee, run this again with --raise-fee"
@@ -28,10 +27,12 @@ class Fees:
     rate: Decimal | None = None
     limit: Decimal | None = None
     may_raise: bool = False
+    # What has been paid already, and counts towards the limit.
+    spent: Decimal = Decimal(0)
 
     @staticmethod
     def of(options: argparse.Namespace) -> "Fees":
-        return Fees(options.fee_rate and options.fee_rate * 1000 * UNIT, options.max_fee, options.raise_fee)
+        return Fees(rate_of(options.fee_rate), options.max_fee, options.raise_fee)
 
     @property
     def funding_options(self) -> Json:
@@ -39,6 +40,7 @@ class Fees:
 
     def approve(self, network: Network, fee: Decimal, amount: Decimal) -> None:
         """Shows a fee before anything is sent, and refuses one that is too high."""
+        fee += self.spent
         text = f"the fee would be {network.show(fee)}, which is {100 * fee / max(amount, UNIT):.1f} % of the amount"
         if fee > (limit := max(USUAL_SHARE_MAX * amount, SMALL_FEE) if self.limit is None else self.limit):
             advice = f"give a higher --max-fee than {network.show(limit)}, or else wait until fees have fallen"
@@ -52,9 +54,18 @@ def parse_rate(text: str) -> Decimal:
     return Decimal(text)
 
 
+def rate_of(satoshis_per_byte: Decimal | None) -> Decimal | None:
+    return satoshis_per_byte and satoshis_per_byte * 1000 * UNIT
+
+
+def add_rate_option(command: argparse.ArgumentParser) -> None:
+    meaning = "satoshis for each byte; by default the wallet chooses"
+    command.add_argument("--fee-rate", type=parse_rate, metavar="N", help=meaning)
+
+
 def add_fee_options(command: argparse.ArgumentParser) -> None:
+    add_rate_option(command)
     add = command.add_argument
-    add("--fee-rate", type=parse_rate, metavar="N", help="satoshis for each byte; by default the wallet chooses")
     add("--max-fee", type=parse_coins, metavar="COINS", help="the highest fee to pay; by default 20 %% of the amount")
     add("--raise-fee", action="store_true", help="pay a higher fee for a transaction that is not mined")
 
@@ -101,7 +112,7 @@ def raise_fee(network: Network, rpc: Rpc, txid: str, free: dict[CoinId, Decimal]
         # What is left must be worth more than it costs to spend.
         if sum(free[it] for it in coins) > fee + rate / 2:
             fees.approve(network, paid + fee, amount)
-            return str(rpc.call("sendrawtransaction", make_child(coins, fee)))
+            return broadcast(rpc, make_child(coins, fee))
     raise Failure(f"the wallet lacks the {network.show(fee)} to raise the fee of transaction {txid}; add coins first")
 
 

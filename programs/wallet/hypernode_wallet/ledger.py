@@ -62,7 +62,24 @@ class Ledger:
                     return False
                 self.add_block(block)
                 tip = block["hash"]
-        return bool(self.tip()[0] >= chain["blocks"])
+
+            if self.tip()[0] < chain["blocks"]:
+                return False
+            return self.fetch_earlier_marks(chain.get("pruneheight") or 0)
+
+    def fetch_earlier_marks(self, pruned_below: int) -> bool:
+        """Adds the marks of some blocks that release 0.5.0 has written. Returns whether the node has no more."""
+        [first] = self.db.execute("SELECT first_height FROM payout_marks_range").fetchone()
+        lowest = max(self.network.start_height, pruned_below)
+        heights = range(max(lowest, first - BLOCKS_PER_COMMIT), first)
+        if not heights:
+            return True
+
+        self.db.execute("DELETE FROM payout_marks WHERE block_height BETWEEN ? AND ?", [heights[0], heights[-1]])
+        for height in heights:
+            add_marks(self.db, "payout_marks", fetch_block(self.rpc, height))
+        self.db.execute("UPDATE payout_marks_range SET first_height = ?", [heights[0]])
+        return heights[0] == lowest
 
     def begin_marks(self, height: int) -> None:
         """Release 0.5.0 keeps no marks, so the range begins anew if it has written blocks."""

@@ -64,7 +64,7 @@ class Mark:
     """What a transaction says in its OP_RETURN output about the payout that it belongs to."""
 
     period: Period
-    # A hash of the file's amounts. It is empty for a payout of release 0.4.0, which has only a comment.
+    # A hash of the payments that were split into parts together. A payout of release 0.4.0 has only a comment instead.
     digest: bytes = b""
     part: int = 0
     part_count: int = 1
@@ -87,11 +87,6 @@ class Mark:
                 return Mark.decode(script[2:])
         return None
 
-    def excludes(self, other: "Mark") -> bool:
-        """Whether somebody could be paid twice if transactions with both marks were mined."""
-        is_same_file = (self.period, self.digest) == (other.period, other.digest)
-        return self.part == other.part if is_same_file else self.period.overlaps(other.period)
-
 
 @dataclass(frozen=True)
 class Payment:
@@ -100,8 +95,6 @@ class Payment:
     address: str
     script: str
     coins: Decimal
-    # The amount of the file, if `coins` is rounded up.
-    owed: Decimal | None = None
 
 
 @dataclass(frozen=True)
@@ -122,8 +115,11 @@ class Part:
 
 
 def amounts_by_script(transaction: Json) -> dict[str, Decimal]:
+    amounts: dict[str, Decimal] = defaultdict(Decimal)
     # Litecoin's confidential outputs have no script.
-    return {it["scriptPubKey"]["hex"]: it["value"] for it in transaction["vout"] if "scriptPubKey" in it}
+    for output in (it for it in transaction["vout"] if "scriptPubKey" in it):
+        amounts[output["scriptPubKey"]["hex"]] += Decimal(output["value"])
+    return dict(amounts)
 
 
 def split_payout(period: Period, owed: list[Payment], at_least: Decimal) -> list[Part]:
@@ -131,7 +127,7 @@ def split_payout(period: Period, owed: list[Payment], at_least: Decimal) -> list
     # The smallest amounts come first, so that the wallet refuses dust before any part is sent.
     owed = sorted(owed, key=lambda it: (it.coins, it.script))
     digest = hashlib.sha256("".join(f"{it.script},{it.coins:.8f}\n" for it in owed).encode()).digest()[:8]
-    payments = [Payment(it.address, it.script, max(it.coins, at_least), it.coins) for it in owed]
+    payments = [Payment(it.address, it.script, max(it.coins, at_least)) for it in owed]
     groups = [payments[start : start + OUTPUTS_PER_PART] for start in range(0, len(payments), OUTPUTS_PER_PART)]
     return [Part(Mark(period, digest, number, len(groups)), group) for number, group in enumerate(groups)]
 
@@ -175,8 +171,9 @@ class PayoutFile:
         return sorted(files.values(), key=lambda it: (it.period.last, it.period.first))
 
     @staticmethod
-    def find_beside(file: "PayoutFile") -> list["PayoutFile"]:
-        return [PayoutFile(path, it) for path in file.path.parent.glob("*.csv") if (it := Period.parse(path.name))]
+    def find_in(directory: Path) -> list["PayoutFile"]:
+        """The files at the top of a directory."""
+        return [PayoutFile(path, it) for path in directory.glob("*.csv") if (it := Period.parse(path.name))]
 
     def beside(self, extension: str) -> Path:
         """Another file of this payout. The .csv may be a renamed copy."""

@@ -6,7 +6,7 @@ from .common import Failure, Json
 from .fees import Fees
 from .payout import Part
 from .payout_history import Attempt
-from .rpc import Rpc, RpcFailure
+from .rpc import Rpc, RpcFailure, Unavailable
 from .wallet import CoinId, coins_spent_by, fund, sign
 
 
@@ -59,13 +59,15 @@ def explain_refusal(failure: RpcFailure) -> Failure:
     """Adds what to do to the reason for which a transaction was not funded or not sent."""
     reason = str(failure)
     if "too small" in reason or "dust" in reason:
-        advice = "round small amounts up with --at-least 0.0001, or 0.01 on Dogecoin"
+        advice = "round small amounts up with --at-least, such as --at-least 0.01"
     elif "too large" in reason or "tx-size" in reason:
         return failure
-    elif "mempool chain" in reason or "too-long-mempool-chain" in reason:
-        advice = "run the same command again after the next block"
+    elif any(it in reason for it in ("mempool chain", "too-long-mempool-chain", "too-large-cluster")):
+        return Unavailable(f"{reason}; run the same command again after the next block", failure.code)
+    elif "maxtxfee" in reason:
+        advice = "set a higher maxtxfee in the .conf of the coin's node, and restart it; or wait until fees have fallen"
     elif "fee not met" in reason:
-        advice = "run the same command again with --raise-fee"
+        advice = "give a higher --fee-rate, and by hand also --raise-fee"
     else:
         advice = "it is safe to try again"
     return type(failure)(f"{reason}; {advice}", failure.code)

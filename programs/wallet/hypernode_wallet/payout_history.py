@@ -1,16 +1,16 @@
 """Finds the earlier attempts to pay, in the wallet and in the store, and what has become of each."""
 
-import math
 from collections import defaultdict
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
+from decimal import Decimal
 from functools import cached_property
 
 from .chain_marks import Sighting
 from .common import Json
-from .payout import Mark, Part, Period
+from .payout import Mark, Period
 from .payout_store import PayoutStore
 from .rpc import Rpc
-from .wallet import CoinId, coins_spent_by, is_sent
+from .wallet import CoinId, coins_spent_by, find_transaction, is_sent
 
 # An attempt has failed for good once a transaction that conflicts with it has this many confirmations.
 CONFLICT_DEPTH = 6
@@ -89,34 +89,34 @@ class PayoutHistory:
         # The wallet reports no conflicts for a transaction that it has never seen.
         return not self.is_spendable(attempt) and bool(inputs & self.coins_spent_for_good)
 
-    def find_rivals(self, mark: Mark) -> list[Attempt]:
-        """The attempts that must not be mined together with a new transaction that has this mark."""
-        return [attempt for attempt in self.attempts.values() if attempt.mark.excludes(mark)]
+    def list_lineage(self, attempt: Attempt) -> dict[str, str]:
+        """An attempt, and those of its ancestors in this wallet that have left the mempool, by id. A transaction that
+        spends a coin of any of them cannot be mined together with the attempt."""
+        lineage, unvisited = {attempt.txid: attempt.signed}, [attempt.signed]
+        while unvisited:
+            for txid, _ in sorted(self.inputs_of(unvisited.pop())):
+                if txid not in lineage and self.is_dropped(txid):
+                    lineage[txid] = self.rpc.call("gettransaction", txid)["hex"]
+                    unvisited.append(lineage[txid])
+        return lineage
 
-    def find_accepted(self, mark: Mark) -> Attempt | None:
-        return next(filter(self.is_accepted, self.find_rivals(mark)), None)
+    def is_dropped(self, txid: str) -> bool:
+        return txid in self.sent and self.confirmations[txid] == 0 and txid not in self.mempool
 
-    def find_unfinished_periods(self) -> list[Period]:
-        """The payouts that this wallet has begun, and that have a part without an accepted transaction."""
-        begun = (it for it in self.attempts.values() if it.txid in self.confirmations or self.is_spendable(it))
-        marks = (replace(it.mark, part=part) for it in begun for part in range(it.mark.part_count))
-        return list(dict.fromkeys(mark.period for mark in marks if not self.find_accepted(mark)))
+    def holds_coins_for(self, txid: str) -> bool:
+        """Whether the wallet keeps coins for a transaction that has left the mempool."""
+        return self.is_dropped(txid) and not self.sent[txid][0].get("abandoned", False)
+
+    def is_untraceable(self, attempt: Attempt) -> bool:
+        """Whether the coins of an attempt are gone, and were another wallet's. This one then never sees it fail."""
+        parents = {txid for txid, _ in self.inputs_of(attempt.signed)}
+        if attempt.txid in self.sent or self.is_spendable(attempt):
+            return False
+        return not any(find_transaction(self.rpc, it) for it in parents)
 
     def is_spendable(self, attempt: Attempt) -> bool:
         return all(self.rpc.call("gettxout", *coin) for coin in self.inputs_of(attempt.signed))
 
-    def find_unmarked_twin(self, part: Part, *, any_amount: bool = False) -> str | None:
-        """A transaction that does not say for which rounds it is, if such ones have made most of these payments.
-
-        It may have been sent by hand, or by release 0.4.0, whose comment Dash ignores and a restored wallet has lost.
-        Rounds are paid in order, so a transaction that is older than a payout of earlier rounds is no suspect.
-        """
-        earlier = [it for it in self.attempts.values() if it.mark.period.precedes(part.mark.period)]
-        depth = min((self.confirmations.get(it.txid, 0) for it in earlier if self.is_accepted(it)), default=math.inf)
-        payments = {payment.address: payment.coins for payment in part.payments}
-        twins: dict[str, str] = {}
-        for txid, outputs in self.sent.items():
-            if txid not in self.attempts and 0 <= self.confirmations[txid] <= depth:
-                paid = {(it["address"], -it["amount"]) for it in outputs if it.get("address") in payments}
-                twins |= {address: txid for address, coins in paid if any_amount or coins == payments[address]}
-        return next(iter(twins.values())) if 2 * len(twins) > len(payments) else None
+    def fee_of(self, txid: str) -> Decimal:
+        """0 if another wallet has sent it."""
+        return -Decimal(self.sent[txid][0].get("fee", 0)) if txid in self.sent else Decimal(0)

@@ -6,10 +6,12 @@ from pathlib import Path
 
 from .common import Failure, Json, log
 from .registration import PAYABLE_SCRIPT
-from .rpc import RPC_INVALID_ADDRESS_OR_KEY, Rpc, RpcFailure
+from .rpc import RPC_INVALID_ADDRESS_OR_KEY, Rpc, RpcFailure, Unavailable
 
 # The transaction that made a coin, and the number of its output.
 CoinId = tuple[str, int]
+# How nodes of various ages refuse a fee above their own limit.
+FEE_LIMIT_WORDS = ("absurdly-high-fee", "max-fee-exceeded", "Fee exceeds maximum")
 
 
 def coins_spent_by(transaction: Json) -> set[CoinId]:
@@ -84,6 +86,23 @@ def sign(rpc: Rpc, unsigned: str) -> str:
     if not signed["complete"]:
         raise Failure("this wallet lacks a key for its coins, so nothing is sent; use the wallet that has the keys")
     return str(signed["hex"])
+
+
+def broadcast(rpc: Rpc, signed: str) -> str:
+    """Sends a transaction whose fee the user has approved, even if the node's own limit is lower."""
+    try:
+        return str(rpc.call("sendrawtransaction", signed))
+    except RpcFailure as failure:
+        if not any(it in str(failure) for it in FEE_LIMIT_WORDS):
+            raise
+
+    # The second argument is the highest rate since Bitcoin 0.19, where 0 means any. Before, it allows high fees.
+    try:
+        return str(rpc.call("sendrawtransaction", signed, 0))
+    except Unavailable:
+        raise
+    except RpcFailure:
+        return str(rpc.call("sendrawtransaction", signed, True))
 
 
 def make_psbt(rpc: Rpc, unsigned: str) -> str:

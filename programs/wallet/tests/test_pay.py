@@ -1,4 +1,4 @@
-"""The rules of `pay` that need no coin's node. tests/system/test_paying.py has those that do."""
+"""Marks, files, the store and signing. tests/system/test_paying.py has the rules that need a real coin's node."""
 
 import tempfile
 import unittest
@@ -7,13 +7,14 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
-from hypernode_wallet.books import require_whole_history
+from hypernode_wallet.bitcoin_history import require_whole_history
 from hypernode_wallet.common import Failure, Json
 from hypernode_wallet.fees import Fees
+from hypernode_wallet.notes import Answer, Beginning, Notes
 from hypernode_wallet.payout import Mark, Part, Payment, Period, read_payout, split_payout
 from hypernode_wallet.payout_funding import choose_coins, fund_part
 from hypernode_wallet.payout_history import PayoutHistory
-from hypernode_wallet.payout_store import open_store
+from hypernode_wallet.payout_store import StoreChoice, notes_path_of, open_chosen_store, open_store, timer_store_path
 from hypernode_wallet.rpc import Rpc
 
 PERIOD = Period("0123abcd", 10, 19)
@@ -37,14 +38,6 @@ class Marks(unittest.TestCase):
         [part] = split_payout(PERIOD, [Payment("address", "0014", Decimal(7))], Decimal(0))
         expected = "484e5059 0123abcd 000000000000000a 0000000000000013 18d8b5a55662093c 0000 0001"
         self.assertEqual(part.mark.encode(), bytes.fromhex(expected))
-
-    def test_one_common_round_excludes_unless_it_is_another_part_of_the_same_file(self) -> None:
-        for first, last, expected in [(0, 9, False), (0, 10, True), (12, 13, True), (19, 30, True), (20, 30, False)]:
-            self.assertEqual(MARK.excludes(Mark(Period(PERIOD.network, first, last))), expected)
-        self.assertTrue(MARK.excludes(MARK))
-        self.assertFalse(MARK.excludes(Mark(Period("ffffffff", 10, 19))))
-        self.assertFalse(MARK.excludes(Mark(PERIOD, MARK.digest, 1, 2)))
-        self.assertTrue(MARK.excludes(Mark(PERIOD, b"modified", 1, 2)))
 
     def test_sorted_lines_and_rounded_amounts_give_the_same_parts(self) -> None:
         def outline(owed: list[Payment], at_least: int) -> list[tuple[Mark, list[str]]]:
@@ -83,6 +76,34 @@ class Files(WithFile):
         with open_store(self.path, create=False) as store:
             self.assertEqual(store.read(), [("payout", MARK, "00")])
 
+    def test_notes_are_kept_beside_the_store_and_damaged_ones_are_refused(self) -> None:
+        notes = Notes(PERIOD.network, [PERIOD], answers=[Answer(3, ["txid"], 9)], beginning=Beginning(1, 2))
+        with open_store(self.path, create=True) as store:
+            store.write_notes(notes)
+        with open_store(self.path, create=False) as store:
+            self.assertEqual(store.read_notes(PERIOD.network), notes)
+            store.write_notes(Notes(PERIOD.network))
+
+        file = notes_path_of(self.path)
+        self.assertIn("txid", file.read_text(), "a command that only looks must change nothing")
+        for damaged in "", "[]1", file.read_text().replace("settled", "x"), file.read_text().replace("10", "null"):
+            file.write_text(damaged)
+            with self.assertRaisesRegex(Failure, "is damaged"), open_store(self.path, create=True):
+                pass
+
+    def test_commands_find_the_timers_store_which_takes_in_the_users_own(self) -> None:
+        self.enterContext(patch("hypernode_wallet.payout_store.TIMER_DIRECTORY", self.path.parent))
+        choice = StoreChoice(None, usual=self.path, may_write=True, must_be_shared=True)
+        with open_chosen_store(choice) as store:
+            store.add("by hand", MARK, "00")
+        with open_store(timer_store_path(), create=True) as store:
+            store.add("by the timer", MARK, "01")
+
+        with open_chosen_store(choice) as store:
+            self.assertEqual((store.path, list(store.list_marks())), (timer_store_path(), ["by the timer", "by hand"]))
+        with patch("os.access", return_value=False), self.assertRaisesRegex(Failure, "add sudo"):
+            self.enterContext(open_chosen_store(choice))
+
     def test_damaged_store_is_not_taken_for_an_empty_one(self) -> None:
         self.path.write_text("damaged" * 100)
         with self.assertRaisesRegex(Failure, "--store"):
@@ -104,16 +125,13 @@ class History(WithFile):
 
     def test_mark_counts_only_if_the_wallet_has_spent_coins(self) -> None:
         for category, counts in [("send", True), ("coinjoin", True), ("receive", False), ("generate", False)]:
-            self.assertEqual(bool(self.read({"category": category}).find_accepted(MARK)), counts)
+            self.assertEqual("payout" in self.read({"category": category}).attempts, counts)
 
     def test_only_a_deep_conflict_ends_an_attempt(self) -> None:
         for own, of_parent, expected in [(0, 9, False), (-5, 9, False), (-6, 9, True), (0, -6, True)]:
             parent = {"txid": "parent", "category": "receive", "confirmations": of_parent}
             history = self.read({"confirmations": own, "abandoned": True}, parent)
             self.assertEqual(history.has_failed(history.attempts["payout"]), expected)
-
-    def test_payout_with_one_of_two_parts_is_unfinished(self) -> None:
-        self.assertEqual(self.read({}).find_unfinished_periods(), [PERIOD])
 
     def test_node_that_is_behind_and_wallet_that_rescans_are_refused(self) -> None:
         def check(chain: Json, wallet: Json) -> None:

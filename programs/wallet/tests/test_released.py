@@ -16,11 +16,13 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
-from hypernode_wallet.autopay import PATIENCE_SECONDS, Run, add_autopay_options, autopay
+from hypernode_wallet.autopay import PATIENCE_SECONDS, add_autopay_options, autopay, note_failure
+from hypernode_wallet.bismuth_payer import IS_FIRST
 from hypernode_wallet.common import Failure, Json
 from hypernode_wallet.ledger import Ledger
-from hypernode_wallet.maintainer import add_pay_options, pay
 from hypernode_wallet.network import Network
+from hypernode_wallet.own_node import OwnNode
+from hypernode_wallet.pay import add_pay_options, pay
 from hypernode_wallet.payout import Mark
 from hypernode_wallet.payout_store import open_store
 from hypernode_wallet.registration import Node, encode_payload, output_script, reward_address_of
@@ -28,11 +30,14 @@ from hypernode_wallet.rpc import Unavailable
 from samples import FakeNode
 
 RELEASED = Path(__file__).resolve().parents[3] / "tests/released"
+EMPTY_BLOCK = {"mediantime": 0, "tx": [{"vout": []}]}
 
 
 def parse(add_options: Callable[[ArgumentParser], None], *words: object) -> Namespace:
     add_options(parser := ArgumentParser())
-    return parser.parse_args(list(map(str, words)), Namespace(network="unused", rpc=None, json=True))
+    return parser.parse_args(
+        list(map(str, words)), Namespace(network="unused", rpc=None, cookie=None, wallet=None, json=True)
+    )
 
 
 def copy_recording(test: unittest.TestCase, name: str) -> Path:
@@ -40,6 +45,7 @@ def copy_recording(test: unittest.TestCase, name: str) -> Path:
     directory = Path(test.enterContext(tempfile.TemporaryDirectory()))
     shutil.copytree(RELEASED / name, directory, dirs_exist_ok=True)
     test.enterContext(patch.dict(os.environ, XDG_STATE_HOME=str(directory / "state")))
+    test.enterContext(patch("hypernode_wallet.payout_store.TIMER_DIRECTORY", directory / "no timer"))
     test.enterContext(patch("sys.stderr"))
     return directory
 
@@ -59,7 +65,8 @@ class RecordedNode(FakeNode):
         self.scripts = {output_script(it): it["scriptPubKey"] for each in decoded.values() for it in each["vout"]}
         self.methods |= {
             "getblockchaininfo": lambda: {"blocks": max(hashes), "headers": max(hashes)},
-            "getblockhash": hashes.__getitem__,
+            "getblockhash": lambda height: hashes.get(height, f"not recorded {height}"),
+            "getblock": lambda name, _: next((it for it in self.blocks if it["hash"] == name), EMPTY_BLOCK),
             "decoderawtransaction": decoded.__getitem__,
             "decodescript": self.scripts.__getitem__,
             "gettransaction": self.transactions.__getitem__,
@@ -84,7 +91,7 @@ class WalletOf050(unittest.TestCase):
     def pay_again(self) -> Json:
         [file] = self.directory.glob("payout-*.csv")
         options = parse(add_pay_options, file, "--ledger", self.directory / "ledger.db", "--send")
-        with patch("hypernode_wallet.maintainer.connect", return_value=self.node):
+        with patch("hypernode_wallet.payout_options.connect", return_value=self.node):
             return pay(options, self.network)
 
     def find_payout(self) -> Json:
@@ -116,8 +123,13 @@ class WalletOf050(unittest.TestCase):
         with db:
             db.execute("DELETE FROM transactions WHERE block_height >= ?", [self.node.blocks[0]["height"]])
             db.execute("DELETE FROM reward_scripts")
-        self.assertTrue(ledger.advance())
+        while not ledger.advance():
+            pass
         self.assertEqual(read_rows(db), released)
+
+        covered = db.execute("SELECT * FROM payout_marks_range").fetchone()
+        self.assertEqual(covered, (self.network.start_height, self.node.blocks[-1]["height"]))
+        self.assertEqual(db.execute("SELECT txid FROM payout_marks").fetchall(), [(self.find_payout()["txid"],)])
 
     def test_mark_on_the_chain_prevents_a_second_payout_without_the_store(self) -> None:
         shutil.rmtree(self.directory / "state")
@@ -126,8 +138,16 @@ class WalletOf050(unittest.TestCase):
         self.node.methods["listsinceblock"] = lambda *_: {"transactions": [entry]}
         self.assertRaisesRegex(Failure, f"rounds 10 to 19 are paid already, in transaction {txid}", self.pay_again)
 
+    def test_mark_in_a_block_prevents_a_second_payout_without_the_store_and_the_wallet(self) -> None:
+        shutil.rmtree(self.directory / "state")
+        txid = self.find_payout()["txid"]
+        self.assertRaisesRegex(Failure, f"rounds 10 to 19 are paid already, in transaction {txid}", self.pay_again)
+
     def test_transaction_in_the_store_is_sent_again_if_the_wallet_has_lost_it(self) -> None:
         payout = self.find_payout()
+        for block in self.node.blocks:
+            block["tx"] = [it for it in block["tx"] if it is not payout]
+
         self.assertEqual(self.pay_again(), {"transaction": payout["txid"], "total": "1.37345678"})
         self.assertEqual(self.node.sent, [payout["hex"]])
 
@@ -136,11 +156,6 @@ class WalletOf060(WalletOf050):
     """Its ledger also has the marks of payouts."""
 
     release = "0.6.0"
-
-    def test_mark_in_the_ledger_prevents_a_second_payout_without_the_store_and_the_wallet(self) -> None:
-        shutil.rmtree(self.directory / "state")
-        txid = self.find_payout()["txid"]
-        self.assertRaisesRegex(Failure, f"rounds 10 to 19 are paid already, in transaction {txid}", self.pay_again)
 
     def test_transaction_in_the_store_is_sent_again_if_the_wallet_has_lost_it(self) -> None:
         # With its mark in the ledger, the payout would count as mined.
@@ -162,15 +177,25 @@ class TimerOf060(unittest.TestCase):
         self.node = RecordedNode(chain)
         self.node.methods["listsinceblock"] = lambda *_: chain["history"]
         self.node.methods["gettransaction"] = {self.payout["txid"]: self.payout}.__getitem__
-        self.enterContext(patch("hypernode_wallet.maintainer.connect", return_value=self.node))
-        self.enterContext(patch.object(Run, "ask", self.answer_as_hypernode))
+        self.enterContext(patch("hypernode_wallet.payout_options.connect", return_value=self.node))
+        self.enterContext(patch.object(OwnNode, "ask", self.answer_as_hypernode))
 
     def answer_as_hypernode(self, *words: str | Path) -> Json:
         if words[:2] == ("join", "--check"):
             return {"id": json.loads(next(self.payouts.glob("*.json")).read_text())["network_id"]}
-        self.assertEqual(words[:2], ("rewards", "--announce"), "both periods have their files already")
-        self.announcements.append(words[2:])
-        return {}
+        if words == ("status",):
+            return {"seal": {"index": 4, "adopted": 4, "round": 3}}
+        if words[1] == "--announce":
+            self.announcements.append(words[2:])
+        if "--payout" not in words:
+            return {}
+
+        # Both rounds of each period have blocks, so the timer asks for the recorded amount, after 1 for each round.
+        [published] = RELEASED.glob(f"0.6.0/timer/payouts/*-{words[2]}-{words[4]}.json")
+        self.assertIn(words[5:7], [("--per-round", "1"), ("--amount", "4")])
+        for extension in ".json", ".csv":
+            file = shutil.copy(published.with_suffix(extension), words[-1])
+        return {"file": file, "to": int(words[4]), "amount": "4" if words[5] == "--amount" else "2"}
 
     def run_timer(self) -> Json:
         words = ["--ledger", self.directory / "ledger.db", "--store", self.directory / "signed.db"]
@@ -181,7 +206,7 @@ class TimerOf060(unittest.TestCase):
         return json.loads((self.payouts / ".status").read_text())
 
     def test_paid_period_is_neither_paid_nor_announced_again(self) -> None:
-        with patch("hypernode_wallet.autopay.log") as log:
+        with patch("hypernode_wallet.timer.log") as log:
             self.assertRaisesRegex(Failure, "Insufficient funds", self.run_timer)
 
         log.assert_called_once_with("rounds 0 to 1: mined")
@@ -193,14 +218,14 @@ class TimerOf060(unittest.TestCase):
         note.unlink()
 
         self.assertRaisesRegex(Failure, "Insufficient funds", self.run_timer)
-        self.assertEqual(self.announcements, [(str(note.with_suffix(".json")), "--transaction", self.payout["txid"])])
+        [(file, *words)] = self.announcements
+        self.assertEqual((file, words[-2:]), (str(note.with_suffix(".json")), ["--transaction", self.payout["txid"]]))
 
     def test_patience_counts_from_the_failure_that_the_release_has_noted(self) -> None:
         an_hour_later = self.read_status()["failing_since"] + PATIENCE_SECONDS
-        self.node.methods["getwalletinfo"] = lambda: {"scanning": True}
 
         with patch("time.time", return_value=an_hour_later):
-            self.assertRaises(Unavailable, self.run_timer)
+            note_failure(self.payouts, "the wallet is rescanning", Unavailable("rescanning"))
         self.assertIn("rescanning", self.read_status()["stopped"])
 
     def test_store_has_the_transaction_that_was_mined(self) -> None:
@@ -215,16 +240,23 @@ class BismuthOf060(unittest.TestCase):
     def setUp(self) -> None:
         self.directory = copy_recording(self, "0.6.0/bismuth")
         self.recorded = json.loads((self.directory / "sent.json").read_text())
-        self.node = self.enterContext(patch("hypernode_wallet.bismuth_pay.BismuthNode")).return_value
-        self.wallet = self.enterContext(patch("hypernode_wallet.bismuth_pay.BismuthWallet")).return_value
+        self.node = self.enterContext(patch("hypernode_wallet.payout_options.BismuthNode")).return_value
+        self.wallet = self.enterContext(patch("hypernode_wallet.payout_options.BismuthKey")).read.return_value
         self.wallet.address = self.recorded["payer"]
+        self.node.mempool.return_value = []
+        # A mempool takes a transaction for two hours.
+        self.enterContext(patch("time.time", return_value=float(self.recorded["dropped"][0]) + 600))
 
     def test_only_the_dropped_payment_is_sent_again_and_nothing_is_signed_anew(self) -> None:
         [file] = self.directory.glob("payout-*.csv")
         options = parse(add_pay_options, file, "--ledger", self.directory / "ledger.db", "--key", "unused", "--send")
 
-        # This would refuse to send if the store had lost the word that no other machine has signed.
         pay(options, Network.read(str(RELEASED / "0.6.0/public/network.toml")))
 
         self.node.send.assert_called_once_with(self.recorded["dropped"])
         self.wallet.sign.assert_not_called()
+
+    def test_store_keeps_the_word_that_no_other_machine_has_signed(self) -> None:
+        [path] = self.directory.rglob("payouts-bismuth-*.db")
+        with open_store(path, create=False) as store:
+            self.assertEqual(store.find(IS_FIRST), "yes")

@@ -1,0 +1,128 @@
+"""Reads the history of payouts on a relative of Bitcoin: from the wallet, the store, and the marks on the chain."""
+
+from decimal import Decimal
+
+from .chain_marks import ChainMarks, Sighting, read_amounts
+from .history import Amounts, History, Progress, Transfer
+from .payout import Mark, Period
+from .payout_history import CONFLICT_DEPTH, Attempt, PayoutHistory
+from .payout_store import PayoutStore
+from .registration import reward_address_of
+from .rpc import Rpc, Unavailable
+from .wallet import find_transaction, is_sent
+
+
+def require_whole_history(rpc: Rpc) -> None:
+    """A wallet that has not seen all blocks would take paid rounds for unpaid ones."""
+    chain = rpc.call("getblockchaininfo")
+    # Each block's header arrives a moment before the block.
+    if chain.get("initialblockdownload") or chain["headers"] > chain["blocks"] + 1:
+        raise Unavailable("the coin's node is not in sync, so it may not know all payouts; try again when it is")
+    if rpc.call("getwalletinfo").get("scanning"):
+        raise Unavailable("the wallet is rescanning the chain, so it may not know all payouts; try again later")
+
+
+def find_own_final(rpc: Rpc, sightings: list[Sighting]) -> Sighting | None:
+    """The first of these that this wallet has sent, and that is deep in the chain."""
+    for it in sightings:
+        known = find_transaction(rpc, it.txid) if it.confirmations >= CONFLICT_DEPTH else None
+        if known and any(map(is_sent, known["details"])):
+            return it
+    return None
+
+
+def by_payee(amounts_by_script: dict[str, Decimal]) -> Amounts:
+    return {reward_address_of(script): coins for script, coins in amounts_by_script.items()}
+
+
+class BitcoinHistory:
+    """The payouts of one network from the period `start` on."""
+
+    def __init__(self, rpc: Rpc, store: PayoutStore, chain: ChainMarks, start: Period) -> None:
+        self.rpc, self.chain, self.start = rpc, chain, start
+
+        # Nothing can matter that is older than both our last payout before `start`, and `start` itself.
+        settled = find_own_final(rpc, chain.newest_first(start.network, last_round=start.first - 1))
+        height = min(chain.height - settled.confirmations, chain.height_before(start)) if settled else 0
+        since = rpc.call("getblockhash", height) if height else None
+
+        self.wallet = PayoutHistory(rpc, store, since, settled.mark.period if settled and since else None)
+        self.wallet.learn(chain.newest_first(start.network))
+
+    def read(self) -> History:
+        transfers = [*self.list_own_marked(), *self.list_own_unmarked(), *self.list_foreign()]
+        return History(transfers, self.chain.height, self.find_unseen_blocks())
+
+    def list_own_marked(self) -> list[Transfer]:
+        transfers = []
+        for attempt in self.wallet.attempts.values():
+            if attempt.mark.period.network == self.start.network and (progress := self.progress_of(attempt)):
+                transfer = Transfer(
+                    attempt.txid,
+                    attempt.mark.period,
+                    self.amounts_of(attempt.signed),
+                    progress,
+                    is_ours=True,
+                    height=self.height_at(self.wallet.confirmations.get(attempt.txid, 0)),
+                    fee=self.wallet.fee_of(attempt.txid),
+                    is_abandoned=attempt.is_abandoned,
+                )
+                transfers.append(transfer)
+        return transfers
+
+    def progress_of(self, attempt: Attempt) -> Progress | None:
+        """None if it can never be mined."""
+        if self.wallet.is_accepted(attempt):
+            return progress_at(self.wallet.confirmations.get(attempt.txid, 0))
+        if self.wallet.has_failed(attempt):
+            return None
+        return Progress.UNTRACEABLE if self.wallet.is_untraceable(attempt) else Progress.SIGNED
+
+    def list_own_unmarked(self) -> list[Transfer]:
+        transfers = []
+        for txid in self.wallet.sent:
+            depth = self.wallet.confirmations[txid]
+            # One with a conflict may come back after a reorganisation.
+            if txid not in self.wallet.attempts and depth > -CONFLICT_DEPTH:
+                amounts = self.amounts_of(self.rpc.call("gettransaction", txid)["hex"])
+                height, time = self.height_at(depth), self.wallet.sent[txid][0]["time"]
+                transfers.append(
+                    Transfer(txid, None, amounts, progress_at(depth), is_ours=True, height=height, time=time)
+                )
+        return transfers
+
+    def list_foreign(self) -> list[Transfer]:
+        transfers = []
+        for it in self.chain.newest_first(self.start.network, self.start.first):
+            if it.txid not in self.wallet.attempts:
+                amounts, depth = by_payee(self.chain.amounts_of(it)), it.confirmations
+                transfers.append(
+                    Transfer(it.txid, it.mark.period, amounts, progress_at(depth), False, self.height_at(depth))
+                )
+
+        # A restored wallet takes its own unmined payout for a stranger's payment to its change address.
+        for txid, depth in self.wallet.confirmations.items():
+            if depth or txid in self.wallet.sent or txid in self.wallet.attempts or txid not in self.wallet.mempool:
+                continue
+            transaction = self.rpc.call("decoderawtransaction", self.rpc.call("gettransaction", txid)["hex"])
+            if mark := Mark.find(transaction):
+                amounts = by_payee(read_amounts(transaction))
+                transfers.append(Transfer(txid, mark.period, amounts, Progress.IN_MEMPOOL, is_ours=False))
+        return transfers
+
+    def find_unseen_blocks(self) -> tuple[range, ...]:
+        """A wallet has seen all blocks since its oldest transaction."""
+        seen_from = self.chain.height + 1 - max(self.wallet.confirmations.values(), default=0)
+        return tuple(it for it in self.chain.gaps if it.start < seen_from)
+
+    def amounts_of(self, signed: str) -> Amounts:
+        return by_payee(read_amounts(self.rpc.call("decoderawtransaction", signed)))
+
+    def height_at(self, confirmations: int) -> int | None:
+        return self.chain.height + 1 - confirmations if confirmations > 0 else None
+
+
+def progress_at(confirmations: int) -> Progress:
+    if confirmations >= CONFLICT_DEPTH:
+        return Progress.FINAL
+    return Progress.MINED if confirmations > 0 else Progress.IN_MEMPOOL

@@ -1,0 +1,164 @@
+"""The maintainer's own hypernode, which has the members' figures, and tells the holders."""
+
+import json
+import os
+import subprocess
+import tempfile
+import time
+from dataclasses import dataclass
+from decimal import Decimal
+from functools import cached_property
+from pathlib import Path
+
+from .common import Failure, Json, read_text
+from .history import Amounts
+from .join_line import LINE_PREFIX
+from .notes import Report
+from .payout import PayoutFile, Period, read_payout
+from .plan import Plan
+from .rpc import Unavailable
+
+NODE_TIMEOUT_SECONDS, ADOPTION_SECONDS = 300, 10
+# The exit codes with which hypernode says that its node is down, unwell or busy.
+TEMPORARY_EXIT_CODES = (3, 69, 75)
+
+
+class Refusal(Failure):
+    """hypernode has refused a command."""
+
+    def __init__(self, text: str, code: str) -> None:
+        super().__init__(text)
+        self.code = code
+
+
+class NoFigures(Failure):
+    """The node has pruned or skipped rounds that are sealed."""
+
+
+@dataclass(frozen=True)
+class Shares:
+    """An amount, shared among the members as `hypernode rewards --payout` does."""
+
+    # Periods end at seals, so this may be later than the round that was asked for.
+    last_round: int
+    amount: Decimal
+    parts: Amounts
+    # The members who are left out, because they have sold their collateral.
+    sold: list[str]
+    # The texts of the two files.
+    csv: str
+    published: str
+
+
+@dataclass(frozen=True)
+class OwnNode:
+    program: str
+    # The join line, or the path of the network file.
+    network: str
+    api: str | None = None
+    config: str | None = None
+
+    @cached_property
+    def network_id(self) -> str:
+        """The start of the id, as marks have it."""
+        return str(self.ask("join", "--check", self.network)["id"][:8])
+
+    def join_line(self) -> str:
+        if not os.path.exists(path := os.path.expanduser(self.network)):
+            return self.network.strip()
+        text = read_text(Path(path))
+        if text.strip().startswith(LINE_PREFIX):
+            return "".join(text.split())
+        return str(self.ask("network", "line", path)["line"])
+
+    def require_reader(self) -> None:
+        status = self.ask_node("status")
+        readers = (status.get("holder") or {}).get("registry", {}).get("readers", [])
+        if all(it["key"] != status["public_key"] for it in readers):
+            advice = "set the timer up on one of the readers that `hypernode network trust` lists"
+            raise Failure(f"this node is no reader, so the holders' boards would not believe its reports; {advice}")
+
+    def sealed_round(self) -> int | None:
+        """None before the first seal."""
+        # A node knows of a seal a moment before it has its figures.
+        for _ in range(ADOPTION_SECONDS):
+            seal = self.ask_node("status").get("seal")
+            if seal and seal["adopted"] == seal["index"]:
+                return int(seal["round"]) if seal["index"] else None
+            time.sleep(1)
+        raise Unavailable("the node has not caught up with its network; see `hypernode status`")
+
+    def count_rounds_with_blocks(self, period: Period) -> tuple[int, int]:
+        """Returns the last round of the period, which must be sealed, and how many of its rounds have blocks."""
+        shares = self.run_rewards(period, "--per-round", "1")
+        return (shares.last_round, int(shares.amount)) if shares else (period.last, 0)
+
+    def share(self, period: Period, amount: Decimal) -> Shares | None:
+        """None if nobody was there."""
+        return self.run_rewards(period, "--amount", f"{amount:f}")
+
+    def announce(self, published: Path, report: Report) -> None:
+        words = ["--announce", str(published), "--at-least", report.at_least]
+        words += [word for it in report.transactions for word in ("--transaction", it)]
+        words += [word for it in report.exceptions for word in ("--except", it)]
+        self.ask_node("rewards", *words)
+
+    def announce_plan(self, words: list[str]) -> None:
+        self.ask_node("rewards", *words)
+
+    def run_rewards(self, period: Period, *amount: str) -> Shares | None:
+        # In a directory of its own, the command has no earlier payouts to continue.
+        with tempfile.TemporaryDirectory() as directory:
+            bounds = "--from", str(period.first), "--to", str(period.last)
+            try:
+                answer = self.ask_node("rewards", *bounds, *amount, "--payout", directory)
+            except Refusal as refusal:
+                if refusal.code in ("nobody", "sealed_together"):
+                    return None
+                if refusal.code in ("pruned", "not_found"):
+                    raise NoFigures(str(refusal)) from None
+                raise
+
+            file = Path(answer["file"])
+            if PayoutFile.at(file).period.network != self.network_id:
+                raise Failure("the node runs another network than --network names; check that option")
+            texts = file.read_text(), file.with_suffix(".json").read_text()
+            return Shares(answer["to"], Decimal(answer["amount"]), read_payout(file), answer.get("sold", []), *texts)
+
+    def ask_node(self, *words: str) -> Json:
+        node = ["--api", self.api] if self.api else ["--config", self.config] if self.config else []
+        return self.ask(*words, *node)
+
+    def ask(self, *words: str) -> Json:
+        try:
+            command = [self.program, *words, "--json"]
+            done = subprocess.run(command, capture_output=True, text=True, timeout=NODE_TIMEOUT_SECONDS, check=False)
+            answer = dict(json.loads(done.stdout or done.stderr.splitlines()[-1]))
+        except FileNotFoundError:
+            raise Failure(f"there is no program {self.program}; name it with --hypernode") from None
+        except (IndexError, ValueError, subprocess.TimeoutExpired):
+            raise Unavailable(f"`hypernode {words[0]}` gives no answer; see `hypernode status`") from None
+
+        if error := answer.get("error"):
+            text = "; ".join(filter(None, [error["message"], error.get("action")]))
+            raise Unavailable(text) if done.returncode in TEMPORARY_EXIT_CODES else Refusal(text, error["code"])
+        return answer
+
+
+def describe_plan(plan: Plan, next_end: int) -> list[str]:
+    """The options of `hypernode rewards` that announce a plan, whose next period ends with the round `next_end`."""
+    amount = "--per-round" if plan.is_per_round else "--amount"
+    return [
+        "--every",
+        str(plan.rounds),
+        "--from",
+        str(plan.first_round),
+        "--to",
+        str(next_end),
+        amount,
+        f"{plan.coins:f}",
+    ]
+
+
+# The options that tell the holders that there is no plan any more.
+NO_PLAN = ["--every", "0"]

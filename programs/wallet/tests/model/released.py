@@ -1,0 +1,53 @@
+"""The wallet tool of release 0.6.0, taken from the history, for stories with a rollback."""
+
+import atexit
+import shutil
+import subprocess
+import sys
+import tempfile
+from argparse import ArgumentParser, Namespace
+from contextlib import ExitStack, suppress
+from functools import cache
+from importlib import import_module
+from pathlib import Path
+from unittest.mock import patch
+
+from .world import SMALL_LIMITS
+
+REPOSITORY = Path(__file__).resolve().parents[4]
+PACKAGE = "wallet_of_0_6_0"
+
+
+@cache
+def unpack():
+    commit = (REPOSITORY / "tests/released/0.6.0/commit").read_text().strip()
+    folder = Path(tempfile.mkdtemp())
+    atexit.register(shutil.rmtree, folder)
+
+    source = f"{commit}:programs/wallet/hypernode_wallet"
+    archive = subprocess.check_output(["git", "-C", REPOSITORY, "archive", f"--prefix={PACKAGE}/", source])
+    subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
+    sys.path.append(str(folder))
+
+
+def load(module):
+    unpack()
+    return import_module(f"{PACKAGE}.{module}")
+
+
+def pay(world, file):
+    """Runs its `pay --send` with the timer's store. On Bismuth it would send more than the model's peers take."""
+    if world.coin.key_file or not (world.state / "signed.db").exists():
+        return
+    world.coin.follow()
+    (node := world.coin.connect()).failure = load("rpc").RpcFailure
+
+    maintainer = load("maintainer")
+    maintainer.add_pay_options(parser := ArgumentParser())
+    words = [file.path, "--ledger", world.ledger_file, "--store", world.state / "signed.db", "--send"]
+    options = parser.parse_args(list(map(str, words)), Namespace(json=True))
+
+    with ExitStack() as patches, suppress(load("common").Failure):
+        patches.enter_context(patch.object(maintainer, "connect", return_value=node))
+        patches.enter_context(patch.object(load("payout"), "OUTPUTS_PER_PART", SMALL_LIMITS["payout.OUTPUTS_PER_PART"]))
+        maintainer.pay(options, world.network)

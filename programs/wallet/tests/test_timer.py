@@ -1,0 +1,138 @@
+"""Rules of the timer that the model's judge does not look at: periods, reports, warnings and the status file."""
+
+import json
+import subprocess
+import sys
+import tempfile
+import unittest
+from dataclasses import replace
+from decimal import Decimal
+from pathlib import Path
+
+from hypernode_wallet.common import Failure
+from hypernode_wallet.payout import Period
+from model import events
+from model.bismuth import Bismuth
+from model.bitcoin import Bitcoin
+from model.judge import pay_all
+from model.world import NETWORK_ID, World
+
+TOOL = Path(__file__).resolve().parents[3] / "examples/bitcoin_ledger.py"
+
+
+class OnBitcoin(unittest.TestCase):
+    family = Bitcoin
+
+    def setUp(self):
+        self.world = self.enterContext(World(self.family))
+
+    def list_reports(self):
+        return [(it.period.first, it.period.last, amount, it.exceptions) for it, amount in self.world.node.reports]
+
+    def test_standstill_delays_the_sum_until_a_quarter_of_the_rounds_had_blocks(self):
+        self.world.pass_rounds(7, has_blocks=False, has_seals=False)
+        self.world.pass_rounds(1)
+        self.assertEqual(pay_all(self.world), 0)
+        self.assertEqual(self.world.node.plans[-1][:6], ["--every", "4", "--from", "0", "--to", "11"])
+
+        self.world.pass_rounds(4)
+        self.assertEqual(pay_all(self.world), 12)
+        self.assertEqual(self.list_reports(), [(0, 11, 120, [])])
+
+    def test_period_ends_at_a_seal_and_is_paid_in_proportion(self):
+        self.world.pass_rounds(5, has_seals=False)
+        self.world.pass_rounds(3)
+        pay_all(self.world)
+        self.assertEqual(self.list_reports(), [(0, 5, 60, []), (6, 7, 20, [])])
+
+    def test_amount_for_each_round_leaves_out_rounds_without_blocks(self):
+        self.world.plan = replace(self.world.plan, coins=Decimal(3), is_per_round=True)
+        self.world.pass_rounds(7, has_blocks=False, has_seals=False)
+        self.world.pass_rounds(1)
+        pay_all(self.world)
+        self.assertEqual(self.list_reports(), [(0, 7, 3, [])])
+
+    def test_report_has_the_amount_that_was_paid_by_hand(self):
+        self.world.pass_rounds(2)
+        events.early_payout(self.world)
+        self.world.pass_rounds(2)
+        pay_all(self.world)
+        self.assertEqual(self.list_reports(), [(0, 1, 14, []), (2, 3, 20, [])])
+
+    def test_report_names_whoever_has_got_another_amount(self):
+        self.world.pass_rounds(4)
+        events.strangers_gift(self.world)
+        pay_all(self.world)
+        self.assertEqual(self.list_reports(), [(0, 3, 40, [self.world.coin.payees[1]])])
+
+    def test_strangers_mark_stops_nothing(self):
+        events.strangers_dust(self.world)
+        self.world.make_final()
+        self.world.pass_rounds(4)
+        self.assertEqual(self.world.run_timer()["from"], 0)
+
+    def test_second_payout_from_another_wallet_is_reported(self):
+        self.world.pass_rounds(4)
+        pay_all(self.world)
+        self.world.pass_rounds(4)
+        for _ in range(2):
+            self.world.run_timer()
+            self.world.pass_minutes(1)
+        self.world.coin.send_as_stranger(Period(NETWORK_ID, 4, 7), self.world.split(Decimal(40)))
+
+        self.world.make_final()
+        self.assertIn("rounds 4 to 7 were paid twice", self.world.run_timer()["warning"])
+
+    def test_rounds_without_figures_are_asked_about_and_hold_up_no_others(self):
+        self.world.run_timer()
+        self.world.pass_rounds(8)
+        self.world.node.skipped.add(1)
+        self.assertIn("--paid 0-3", str(self.world.run_timer()))
+        self.assertTrue(all(it.period.first == 4 for it in self.world.payments.values()) and self.world.payments)
+
+        self.assertRaisesRegex(Failure, "lacks their figures", self.world.answer, not_paid_from=0)
+        self.assertRaisesRegex(Failure, "was not over", self.world.answer, paid=(0, 30))
+        self.world.answer(paid=(0, 3))
+        self.assertEqual(pay_all(self.world), 8)
+
+    def test_earlier_first_round_needs_an_answer(self):
+        self.world.plan = replace(self.world.plan, first_round=4)
+        self.world.pass_rounds(5)
+        self.world.run_timer()
+
+        self.world.plan = replace(self.world.plan, first_round=0)
+        self.assertIn("rounds 0 to 3 may be paid", self.world.run_timer()["warning"])
+        self.assertEqual(self.world.payments, {})
+
+    def test_directory_has_no_files_that_overlap(self):
+        self.world.pass_rounds(4)
+        events.wallet_emptied(self.world)
+        self.world.run_timer()
+        events.length_changed(self.world)
+        self.world.run_timer()
+        self.assertEqual(
+            [it.name for it in (self.world.state / "payouts").glob("*.csv")], [f"payout-{NETWORK_ID}-0-2.csv"]
+        )
+
+
+class OnBismuth(OnBitcoin):
+    family = Bismuth
+
+
+class Status(unittest.TestCase):
+    def run_tool(self, *words):
+        """Returns the exit code, and why the node is told that the timer has stopped."""
+        with tempfile.TemporaryDirectory() as folder:
+            options = ["--payouts", folder, "--ledger", "missing.db", "--first-round", "0", "--rounds", "5", *words]
+            done = subprocess.run([sys.executable, "-B", TOOL, "autopay", *options], capture_output=True)
+            return done.returncode, json.loads(Path(folder, ".status").read_text())["stopped"]
+
+    def test_node_is_told_of_wrong_options(self):
+        code, reason = self.run_tool("--network", "missing.toml", "--amount", "0,5")
+        self.assertEqual(code, 2)
+        self.assertIn("--amount", reason)
+
+    def test_node_is_told_of_a_network_that_cannot_be_read(self):
+        code, reason = self.run_tool("--network", "missing.toml", "--amount", "5")
+        self.assertEqual(code, 1)
+        self.assertIn("missing.toml", reason)
