@@ -20,6 +20,14 @@ pub fn signatures_of_last_event(node: &crate::node::Node) -> u64 {
     node.signatures_of_last_event as u64
 }
 
+/// The restarts in a database, in the order of their arrival.
+pub fn stored_restarts(
+    db: &dyn crate::contract::tables::Reader,
+) -> Vec<crate::types::extension::restart::Restart> {
+    let rows = crate::contract::pruned::rows(db, crate::contract::tables::RowKind::Restart, &[]);
+    rows.map(|(_, restart)| restart).collect()
+}
+
 pub mod homes {
     pub use crate::homes::*;
 }

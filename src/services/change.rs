@@ -1,5 +1,5 @@
 //! Changes that a node cannot make while it runs: becoming a new node, listing a checkpoint,
-//! correcting its sign state, and replacing a damaged file (`repair`).
+//! correcting its sign state, fetching its chain again, and replacing a damaged file (`repair`).
 //!
 //! Each has two halves. The running node prepares files in the folder `next` (`prepare`), and
 //! writes a [`Plan`] there last. Until then nothing has changed, so a bad invitation costs nothing.
@@ -42,6 +42,8 @@ enum Plan {
     ReplaceNetworkFile,
     /// Treat the key like one from a backup file, which signs once all members have answered.
     SignAgain,
+    /// Set the database aside, so that the node fetches the chain again.
+    FetchChain,
     /// Put back the node's own key, in place of a damaged file.
     ReplaceKey,
     /// Put back the last good copy of each damaged configuration file.
@@ -72,6 +74,7 @@ impl NextFolder {
             "revert configuration" => Some(Plan::RevertConfiguration),
             "keep configuration" => Some(Plan::KeepConfiguration),
             "sign again" => Some(Plan::SignAgain),
+            "fetch chain" => Some(Plan::FetchChain),
             text => text.strip_prefix("start over ")?.parse().ok().map(Plan::StartOver),
         }
     }
@@ -85,6 +88,7 @@ impl NextFolder {
             Plan::RevertConfiguration => "revert configuration",
             Plan::KeepConfiguration => "keep configuration",
             Plan::SignAgain => "sign again",
+            Plan::FetchChain => "fetch chain",
         };
         write_private(&self.join(PLAN_FILE), text.as_bytes())
     }

@@ -4,6 +4,7 @@
 //! May import: `host`.
 
 pub(crate) mod backup_file;
+pub(crate) mod carried_evidence;
 pub(crate) mod cold_key_file;
 pub mod directory;
 pub(crate) mod draft;

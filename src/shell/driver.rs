@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use hypernode_core::contract::event::step::{Input, Output};
 use hypernode_core::contract::event::{Answer, Effect, Event, Request, RequestId, StopReason};
-use hypernode_core::internal::trust::list_input;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Height, Timestamp};
 use hypernode_core::types::endpoint::Endpoint;
@@ -28,6 +27,7 @@ use smol::channel::{Receiver, Sender};
 use smol::future::{FutureExt, yield_now};
 
 use super::apps::{AppFrame, Apps, FallbackWorker};
+use super::disk::carried_evidence::CarriedEvidence;
 use super::disk::ledger::Watch;
 use super::disk::lmdb::Store;
 use super::disk::sign_state_file::SignStateFile;
@@ -241,12 +241,13 @@ fn open_files(
     let way_back = WayBack::read(&settings.data_dir, network).map_err(RunError::System)?;
     way_back.restore_contact(&settings.data_dir);
     let mut entry_points = settings.peers.clone();
-    // An older database has its own addresses of the members.
-    if store.mirrored_sign_state().map_err(RunError::Store)?.is_none() {
+    // A database that is up to date has its own addresses of the members.
+    if lost_history::may_lack_members(&store, &guard.state()) {
         entry_points
             .extend(way_back.hosts.iter().filter(|it| !settings.peers.contains(it)).cloned());
     }
     lost_history::mirror_into_new_database(&mut store, key.public(), &guard.state())?;
+    CarriedEvidence::deliver(&settings.data_dir, &mut store).map_err(RunError::Store)?;
     mount::remember(&settings.sign_dir, &settings.data_dir);
     let parts = Parts {
         network: Rc::clone(network),
@@ -289,7 +290,7 @@ impl Driver {
             &way_back,
             &engine.borrow(),
         )?;
-        way_back.lists.iter().for_each(|it| engine.borrow_mut().tell(list_input(it.clone())));
+        way_back.inputs().for_each(|input| engine.borrow_mut().tell(input));
         let mut tcp = Tcp::new(executor, network.id(), &launch.bounds);
         tcp.listen_with(&tasks, listener).map_err(RunError::System)?;
         let (sender, submissions) = smol::channel::bounded(QUEUED_SUBMISSIONS_MAX);
@@ -630,7 +631,7 @@ impl Driver {
     }
 
     async fn stop(mut self) {
-        self.safeguards.maintain_key(&self.engine.borrow());
+        self.safeguards.bring_up_to_date(self.clock.now().mono, &self.engine.borrow());
         self.handle_input(Input::Stopping);
         let Driver { clock, engine, mut tcp, api, apps, ledger_poller, .. } = self;
         if let (Some(watch), Ok(node)) = (&ledger_poller, engine.borrow().node()) {

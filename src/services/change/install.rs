@@ -36,7 +36,7 @@ use crate::shell::disk::draft::Draft;
 use crate::shell::disk::settings::{self, SettingsFile};
 use crate::shell::disk::sign_state_file;
 use crate::shell::disk::small_file::{COPY_EXTENSION, SmallFile};
-use crate::shell::disk::{key_copy, last_record_file, way_back};
+use crate::shell::disk::{carried_evidence, key_copy, last_record_file, way_back};
 use crate::shell::http::api::node_change::MEMBERS_TO_DROP_FILE;
 
 /// What belongs to one network in the data directory. All else belongs to the owner, and stays.
@@ -51,6 +51,7 @@ const NETWORK_DATA: &[&str] = &[
     "archive-state.json",
     MEMBERS_TO_DROP_FILE,
     way_back::FILE,
+    carried_evidence::FILE,
 ];
 /// What belongs to one key in the directory of the sign state.
 const KEY_DATA: &[&str] = &[sign_state_file::FILE, last_record_file::FILE, key_copy::FILE];
@@ -83,6 +84,9 @@ pub(crate) fn all(layers: &Layers) -> Result<(), Failure> {
         }
         replaced => replaced?,
     }
+    if plan == Plan::FetchChain {
+        repair::set_chain_aside(layers, false)?;
+    }
     if let Plan::StartOver(number) = plan {
         replace_data(layers, &next, number)?;
     }
@@ -94,7 +98,7 @@ pub(crate) fn all(layers: &Layers) -> Result<(), Failure> {
 pub(crate) fn configuration(layers: &Layers) -> Result<(), Failure> {
     let next = NextFolder::in_dir(&layers.sign_state_dir());
     match next.read_plan() {
-        None | Some(Plan::SignAgain) => Ok(()),
+        None | Some(Plan::SignAgain | Plan::FetchChain) => Ok(()),
         Some(Plan::KeepConfiguration) => keep_configuration(layers),
         Some(plan) => replace_files(&new_configuration(layers, &next, plan)?),
     }
@@ -136,7 +140,7 @@ fn new_configuration(
             files.retain(|it| it.change == Change::Damaged || plan == Plan::RevertConfiguration);
             return Ok(files.into_iter().map(|it| (it.path, it.good_text)).collect());
         }
-        Plan::SignAgain | Plan::KeepConfiguration => return Ok(Vec::new()),
+        Plan::SignAgain | Plan::FetchChain | Plan::KeepConfiguration => return Ok(Vec::new()),
         Plan::StartOver(_) | Plan::ReplaceNetworkFile => {}
     }
     network_file::load_file(&next.join(NETWORK_FILE))?;

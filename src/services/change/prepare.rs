@@ -195,6 +195,10 @@ impl ChangeFiles for Preparer {
         Ok(self.next.write_plan(Plan::SignAgain)?)
     }
 
+    fn plan_fetching_chain(&mut self) -> Result<(), ApiError> {
+        Ok(self.next.write_plan(Plan::FetchChain)?)
+    }
+
     fn cancel(&mut self) -> Result<(), ApiError> {
         self.stop_attempt();
         Ok(self.next.clear()?)

@@ -35,6 +35,9 @@ const AUTOMATIC_MARK_FILE: &str = "chain/set-aside-by-itself";
 /// Nobody tidies up after automatic repairs, so each deletes the database of the one before.
 pub(crate) fn set_chain_aside(layers: &Layers, is_automatic: bool) -> Result<(), Failure> {
     let chain = layers.data_dir().join("chain");
+    if !file::exists(&chain)? {
+        return Ok(());
+    }
     let _lock = Lock::acquire(&chain.join("lock")).map_err(|error| {
         Failure::new(Exit::Later, "in_use", "the database cannot be moved").with_cause(&error)
     })?;

@@ -122,6 +122,14 @@ impl<'a> SmallFile<'a> {
         Ok(T::default())
     }
 
+    /// What the copy holds, even if the original has been replaced since.
+    pub(crate) fn read_copy<T>(self, parse: impl Fn(&[u8]) -> Option<T>) -> Option<T> {
+        match SecondCopy::read(&self.copy_path(), None) {
+            SecondCopy::Valid { text, .. } | SecondCopy::Void { text } => parse(&text),
+            SecondCopy::Damaged | SecondCopy::Missing => None,
+        }
+    }
+
     /// Replaces the file. Its directory must exist.
     pub(crate) fn write(self, text: &[u8]) -> io::Result<()> {
         // Replacing the original flushes the directory, and this deletion with it.

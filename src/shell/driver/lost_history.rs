@@ -7,6 +7,7 @@
 use std::path::Path;
 
 use hypernode_core::contract::event::step::RestoredKey;
+use hypernode_core::contract::tables;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::sign::{ProtectionState, SignState, UnprovenReason};
 
@@ -16,6 +17,14 @@ use crate::shell::disk::restore_file::PendingRestore;
 use crate::shell::disk::sign_state_mirror;
 use crate::shell::disk::way_back::WayBack;
 use crate::shell::engine::Engine;
+
+/// Whether the database may not know today's members: it is new, half fetched, or an old copy. Only
+/// the key's last vote can show that it is none of these.
+pub(super) fn may_lack_members(store: &Store, signed: &SignState) -> bool {
+    let Ok(Some(seal)) = tables::last_seal(&store.reader()) else { return true };
+    let Some(vote) = signed.vote else { return true };
+    signed.protection != ProtectionState::Proven || vote.index > seal.checkpoint().index + 1
+}
 
 /// Gives a new database its usual mirror before the next signature, since the sign state may be
 /// lost while only a part of the chain is fetched.

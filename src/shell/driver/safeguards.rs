@@ -3,10 +3,10 @@
 
 use std::path::PathBuf;
 
+use hypernode_core::internal::stored_restarts;
 use hypernode_core::internal::trust::{list_number, recent_hosts, stored_lists};
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{DAY_MS, Monotonic};
-use hypernode_core::types::contact::Contact;
 
 use crate::settings::Settings;
 use crate::shell::disk::key_copy::KeyFiles;
@@ -23,9 +23,6 @@ const STARTED_AT: Monotonic = Monotonic(1_000);
 const FIRST_HOSTS_MS: u64 = 60_000;
 /// Peers come and go all day, and each write wears the card.
 const HOSTS_INTERVAL_MS: u64 = DAY_MS / 4;
-const HOSTS_MAX: usize = 8;
-/// Twice as many as one database holds.
-const LISTS_MAX: usize = 256;
 
 /// What `run --rescue` gives to the node that it starts.
 pub(crate) struct Rescue {
@@ -40,8 +37,9 @@ pub(super) struct Safeguards {
     data_dir: PathBuf,
     /// `None` if the key is not to be copied.
     key_files: Option<KeyFiles>,
-    /// What is on disk.
     way_back: WayBack,
+    /// Whether `way_back` has changes that are not on disk.
+    is_unsaved: bool,
     rescue: Option<Rescue>,
     /// The numbers of the trust list and of the seal at the last check.
     checked: (u32, u64),
@@ -60,6 +58,7 @@ impl Safeguards {
             data_dir: settings.data_dir.clone(),
             key_files: Some(KeyFiles::of(settings)).filter(KeyFiles::may_be_copied),
             way_back,
+            is_unsaved: false,
             rescue,
             checked: (0, 0),
             next_check_at: Monotonic(0),
@@ -81,63 +80,80 @@ impl Safeguards {
                 rescue.mark.update(|it| (it.early_deaths, it.repairs) = (0, 0));
             }
         }
+
         let is_due = now >= self.next_check_at;
         if let Ok(node) = engine.node() {
             let numbers = (list_number(node.network()), node.newest_seal().index);
-            if std::mem::replace(&mut self.checked, numbers) != numbers || is_due {
-                self.update_way_back(now, node, engine.contact());
+            if std::mem::replace(&mut self.checked, numbers) != numbers && !is_due {
+                self.note_chain(node);
+                self.save_way_back();
             }
         }
         if !is_due {
             return false;
         }
+
         self.next_check_at = now.plus(CHECK_INTERVAL_MS);
-        self.maintain_key(engine);
+        self.bring_up_to_date(now, engine);
         engine.has_found_damage()
             && self.rescue.as_ref().is_some_and(|it| (it.may_fetch_chain)())
             && RepairRequest::Check.leave(&self.data_dir).is_ok()
     }
 
+    /// Saves all that has changed. Call it also before the node stops.
+    pub(super) fn bring_up_to_date(&mut self, now: Monotonic, engine: &Engine) {
+        self.maintain_key(engine);
+        let Ok(node) = engine.node() else { return };
+
+        self.note_chain(node);
+        let contact = engine.contact().cloned();
+        self.is_unsaved |= contact != self.way_back.contact;
+        self.way_back.contact = contact;
+        if let Ok(restarts) = engine.read(stored_restarts) {
+            self.is_unsaved |= self.way_back.add_restarts(restarts);
+        }
+        if now >= self.next_hosts_at {
+            self.next_hosts_at = now.plus(HOSTS_INTERVAL_MS);
+            self.is_unsaved |= self.way_back.add_hosts(&Vec::from_iter(recent_hosts(node)));
+        }
+        self.save_way_back();
+    }
+
     /// Ignores a failure, since the node's health reports a bad key file.
-    pub(super) fn maintain_key(&self, engine: &Engine) {
+    fn maintain_key(&self, engine: &Engine) {
         if let Some(Ok(true)) = self.key_files.as_ref().map(|it| it.maintain(engine.secret_key())) {
             log::warn!("the key file was damaged, and is repaired");
             Repair::Key.note(&self.data_dir);
         }
     }
 
-    fn update_way_back(&mut self, now: Monotonic, node: &Node, contact: Option<&Contact>) {
-        let mut next = self.way_back.clone();
-        next.contact = contact.cloned();
-        // Saved lists stay, since a new database has none until it has been given them.
-        for signed in stored_lists(node).filter(|it| !self.way_back.lists.contains(it)) {
-            let at = next.lists.partition_point(|it| it.list.number <= signed.list.number);
-            next.lists.insert(at, signed.clone());
+    /// Notes the trust lists, whether the node is alone, and hosts that cannot wait.
+    fn note_chain(&mut self, node: &Node) {
+        self.is_unsaved |= self.way_back.add_lists(stored_lists(node));
+
+        let hosts = Vec::from_iter(recent_hosts(node));
+        if self.way_back.has_stale_hosts(&hosts) {
+            self.is_unsaved |= self.way_back.add_hosts(&hosts);
         }
-        next.lists.drain(..next.lists.len().saturating_sub(LISTS_MAX));
-        if node.newest_seal().index > 0 {
-            let has_others = node.connected_members().next().is_some()
-                || node.sealed_state().registry.iter().any(|it| it.address != node.address());
-            // A node that fetches its chain passes through the time in which the founder was alone.
-            let is_past_known = node.knows_own_past() && node.restore_progress().is_none();
-            if has_others || is_past_known || next.is_alone.is_none() {
-                next.is_alone = Some(!has_others);
-            }
+
+        if node.newest_seal().index == 0 {
+            return;
         }
-        if now >= self.next_hosts_at || next.hosts.is_empty() {
-            let known = std::mem::take(&mut next.hosts);
-            for host in recent_hosts(node).chain(known) {
-                if next.hosts.len() < HOSTS_MAX && !next.hosts.contains(&host) {
-                    next.hosts.push(host);
-                }
-            }
+        let has_others = node.connected_members().next().is_some()
+            || node.sealed_state().registry.iter().any(|it| it.address != node.address());
+        // A node that fetches its chain passes through the time in which the founder was alone.
+        let is_past_known = node.knows_own_past() && node.restore_progress().is_none();
+        if has_others || is_past_known || self.way_back.is_alone.is_none() {
+            let is_alone = Some(!has_others);
+            self.is_unsaved |= is_alone != self.way_back.is_alone;
+            self.way_back.is_alone = is_alone;
         }
-        if now >= self.next_hosts_at {
-            self.next_hosts_at = now.plus(HOSTS_INTERVAL_MS);
-        }
-        // After a failure, the next check tries again.
-        if next != self.way_back && next.write(&self.data_dir).is_ok() {
-            self.way_back = next;
+    }
+
+    /// After a failure, the next check tries again.
+    fn save_way_back(&mut self) {
+        if self.is_unsaved {
+            self.is_unsaved = self.way_back.write(&self.data_dir).is_err();
         }
     }
 }

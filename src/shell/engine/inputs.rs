@@ -55,8 +55,9 @@ impl InputQueue {
 fn is_same_subject(one: &Input, other: &Input) -> bool {
     match (one, other) {
         (Input::MemberMoved { member: a, .. }, Input::MemberMoved { member: b, .. }) => a == b,
-        // Each trust list is a subject of its own.
+        // Each trust list and each restart is a subject of its own.
         (Input::Received { message: a, .. }, Input::Received { message: b, .. }) => a == b,
+        (Input::Restart(a), Input::Restart(b)) => a == b,
         _ => discriminant(one) == discriminant(other),
     }
 }

@@ -34,6 +34,8 @@ pub(crate) trait ChangeFiles {
     /// Takes a newer join line or file of the present network.
     fn plan_newer_line(&mut self, text: &str) -> Result<(), ApiError>;
     fn plan_signing_again(&mut self) -> Result<(), ApiError>;
+    /// The next start sets the database aside. Key, sign state and `way-back.json` stay.
+    fn plan_fetching_chain(&mut self) -> Result<(), ApiError>;
     /// Deletes all that was prepared.
     fn cancel(&mut self) -> Result<(), ApiError>;
 }

@@ -1,5 +1,5 @@
 //! The routes with which an owner without a terminal gets a node out of a dead end: start over, go
-//! on without members that are gone, sign again, restart.
+//! on without members that are gone, sign again, fetch the chain again, restart.
 //!
 //! A change can take minutes, or days if nobody answers an invitation. So a request only begins it,
 //! and [`work`] does the rest. Each change ends with a restart of the node.
@@ -26,6 +26,7 @@ use super::request::ApiRequest;
 use super::{ApiError, ApiState, members};
 use crate::documents::{Invitation, find_member};
 use crate::shell::disk::backup_file::CarriedMonitor;
+use crate::shell::disk::carried_evidence::CarriedEvidence;
 use crate::shell::disk::json_file;
 use crate::shell::disk::repair_request::RepairRequest;
 use crate::shell::disk::restore_file::PendingRestore;
@@ -70,6 +71,7 @@ enum NodeAction {
     StartOver,
     GoOnWithout,
     SignAgain,
+    FetchChain,
     Restart,
     Cancel,
     SkipMonitors,
@@ -96,7 +98,7 @@ pub(super) async fn preview(request: &ApiRequest<'_>) -> ApiResult {
 pub(super) async fn begin(request: &ApiRequest<'_>) -> ApiResult {
     let NodeOrder { action, password, wish, new_key, gone } =
         request.parse_json_body("bad_change")?;
-    if !matches!(action, NodeAction::Restart | NodeAction::Cancel | NodeAction::SkipMonitors) {
+    if matches!(action, NodeAction::StartOver | NodeAction::GoOnWithout | NodeAction::SignAgain) {
         check_owner(request, &password).await?;
     }
     let change = &request.service.change;
@@ -113,6 +115,10 @@ pub(super) async fn begin(request: &ApiRequest<'_>) -> ApiResult {
                 return Err(ApiError::unprocessable("not_needed", message, "leave it running"));
             }
             change.files()?.plan_signing_again()?;
+            (ChangeState::Restarting, Vec::new())
+        }
+        NodeAction::FetchChain => {
+            plan_fetching_chain(request)?;
             (ChangeState::Restarting, Vec::new())
         }
         NodeAction::SkipMonitors => {
@@ -132,6 +138,20 @@ pub(super) async fn begin(request: &ApiRequest<'_>) -> ApiResult {
     // If the channel is full, the task wakes anyway.
     let _ = change.wake.0.try_send(());
     show(request)
+}
+
+/// Has the next start set the database aside, if the node has lost the others for good without that.
+fn plan_fetching_chain(request: &ApiRequest<'_>) -> Result<(), ApiError> {
+    let engine = request.engine();
+    if !is_left_behind(engine.node()?) {
+        let message = "this node has no proof that the network has gone on without its chain";
+        return Err(ApiError::unprocessable("not_needed", message, "see `hypernode status`"));
+    }
+
+    let mut files = request.service.change.files()?;
+    files.cancel()?;
+    engine.read(CarriedEvidence::gather)?.write(files.next_data_dir()).map_err(disk_error)?;
+    files.plan_fetching_chain()
 }
 
 /// A start reads little of the database, and might not meet the damage that this process has met.
