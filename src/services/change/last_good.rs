@@ -2,8 +2,8 @@
 //!
 //! People edit these files, so they can carry no checksum. But an editor changes a file's time, and
 //! a bad card does not. So the copy has the inode, size and time of each file, and other bytes under
-//! the same ones are damage. A file that has vanished or lost its end may be either, and then the
-//! owner chooses. `review.rs` says what is in force meanwhile.
+//! the same ones are damage. A file with another time may be either, even if it is full of zeros, and
+//! then the owner chooses. `review.rs` says what is in force meanwhile.
 //!
 //! The copy lies beside the configuration. The package's node cannot write there, so it cannot use
 //! a repair to change what root's commands obey. `hypernode-change.service` makes the copy for it.
@@ -73,7 +73,15 @@ pub(crate) struct ChangedFile {
 impl LastGood {
     /// Reads the copy that belongs to the main configuration file `config`.
     pub(crate) fn read(config: &Path) -> LastGood {
-        LastGood::paths(config).iter().find_map(|it| LastGood::read_file(it)).unwrap_or_default()
+        // If the two differ, the older one could lack a setting that guards the node.
+        match LastGood::paths(config).map(|it| LastGood::read_file(&it)) {
+            [Some(first), Some(second)] if second.last_edit() > first.last_edit() => second,
+            [first, second] => first.or(second).unwrap_or_default(),
+        }
+    }
+
+    fn last_edit(&self) -> Option<(i64, i64)> {
+        self.stamps.values().map(|it| it.modified).max()
     }
 
     pub(crate) fn paths(config: &Path) -> [PathBuf; 2] {
@@ -143,30 +151,39 @@ impl Stamp {
     }
 }
 
-/// `None` if the file has its good text, or if we may not read it.
-fn find_change(path: &Path, good: &str, before: Option<&Stamp>) -> Option<Change> {
-    let text = match read_text(path) {
-        Ok(text) if text == good => return None,
-        Err(failure) if failure.exit() == Exit::Permission => return None,
-        Err(failure) if failure.exit() == Exit::Missing => return Some(Change::Cut),
-        read => read.ok(),
-    };
-    let now = Stamp::of(&fs::metadata(path).ok()?);
-    if let Some(before) = before.filter(|it| it.inode == now.inode) {
-        // No editor writes a run of zeros. The size shows that the file was not edited before that.
-        let has_zeros = || fs::read(path).is_ok_and(|it| it.windows(4).any(|it| it == [0; 4]));
-        if before.modified == now.modified || before.bytes == now.bytes && has_zeros() {
-            return Some(Change::Damaged);
+impl Change {
+    /// Compares what reading a file has given with its `good` text. `is_untouched` says that it has
+    /// the inode and the time of its copy. `None` if it has that text, or if we may not read it.
+    pub(crate) fn between(
+        good: &str,
+        found: &Result<String, Failure>,
+        is_untouched: bool,
+    ) -> Option<Change> {
+        match found {
+            Ok(text) if text == good => None,
+            Err(failure) if failure.exit() == Exit::Permission => None,
+            Err(failure) if failure.exit() == Exit::Missing => Some(Change::Cut),
+            _ if is_untouched => Some(Change::Damaged),
+            Ok(text) if is_mere_beginning(text, good) => Some(Change::Cut),
+            Ok(_) | Err(_) => Some(Change::Edited),
         }
     }
-    // Reading an invalid file may change its blanks and line ends.
-    let squeeze = |text: &str| String::from_iter(text.split_whitespace());
-    let is_cut = |found: String| found != squeeze(good) && squeeze(good).starts_with(&found);
-    Some(if text.as_deref().map(squeeze).is_some_and(is_cut) {
-        Change::Cut
-    } else {
-        Change::Edited
-    })
+}
+
+fn find_change(path: &Path, good: &str, before: Option<&Stamp>) -> Option<Change> {
+    // The text is read first, so that an edit at this moment does not look like damage.
+    let found = read_text(path);
+    let is_untouched = match (before, fs::metadata(path).map(|it| Stamp::of(&it))) {
+        (Some(before), Ok(now)) => before.inode == now.inode && before.modified == now.modified,
+        _ => false,
+    };
+    Change::between(good, &found, is_untouched)
+}
+
+/// Blanks do not count, since reading an invalid file may change them.
+fn is_mere_beginning(text: &str, whole: &str) -> bool {
+    let [text, whole] = [text, whole].map(|it| String::from_iter(it.split_whitespace()));
+    text != whole && whole.starts_with(&text)
 }
 
 fn read_text(path: &Path) -> Result<String, Failure> {

@@ -1,15 +1,17 @@
 //! Decides which configuration is in force while the files differ from their copy.
 //!
-//! A file that has vanished or lost its end may be an owner's edit, so it counts. It may also be
-//! damage, which must let nobody in. So each setting that guards the node has the stricter of its
-//! two values, until the owner has chosen.
+//! A file that has vanished or lost its end may be an owner's edit, or damage. Damage must neither end
+//! the alerts nor delete old blocks, so each lost setting keeps its last value until the owner has
+//! chosen. Neither may let anybody in, so a setting that guards the node has the stricter of its two
+//! values.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::path::{Path, PathBuf};
 
 use hypernode_core::types::endpoint::Endpoint;
 
-use super::{Change, LastGood, read_text};
+use super::{Change, ChangedFile, LastGood, read_text};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::config::Layers;
@@ -51,44 +53,40 @@ pub(crate) enum Finding {
     Damaged(Failure),
     /// The files are no valid configuration of this node, and that may be the owner's doing.
     Unusable(Failure),
-    /// The node can run, but these settings are missing.
+    /// The node can run, but the files lack these settings.
     Doubt(String),
+}
+
+/// The configuration files and their copies, as they were read.
+pub(crate) struct Texts {
+    /// An error if not even the names of the drop-ins can be read.
+    pub found: Result<BTreeMap<PathBuf, Result<String, Failure>>, Failure>,
+    pub copies: BTreeMap<PathBuf, String>,
+    pub changed: Vec<ChangedFile>,
 }
 
 impl Review {
     /// Fails if neither the files nor their copy can be used.
     pub(crate) fn of(config: &Path) -> Result<Review, Failure> {
-        let copy = LastGood::read(config);
-        let changed = copy.changed_files(config);
-        let good_texts = |changes: &[Change]| {
-            let chosen = changed.iter().filter(|it| changes.contains(&it.change));
-            BTreeMap::from_iter(chosen.map(|it| (it.path.clone(), it.good_text.clone())))
-        };
-        let first = |change| changed.iter().find(|it| it.change == change).map(|it| &it.path);
-        let found = read_with(config, good_texts(&[Change::Damaged]));
-        let uncut = read_with(config, good_texts(&[Change::Damaged, Change::Cut]));
-        let cut =
-            first(Change::Cut).map(|it| format!("{} has vanished or lost its end", it.display()));
-        let (failure, found) = match (found, uncut) {
+        Review::judge(config, &Texts::read(config))
+    }
+
+    /// Like [`Review::of`], for files that have been read.
+    pub(crate) fn judge(config: &Path, texts: &Texts) -> Result<Review, Failure> {
+        let found = texts.merge_with_copies(config, &[Change::Damaged]);
+        let uncut = texts.merge_with_copies(config, &[Change::Damaged, Change::Cut]);
+        let found = match (found, uncut) {
             (Ok(found), Ok(uncut))
                 if is_usable(&found) && differing(&IDENTITY, &found, &uncut).is_empty() =>
             {
-                let lost = differing(&Vec::from_iter(SettingKey::all()), &found, &uncut);
-                let doubt = cut.filter(|_| !lost.is_empty()).map(|cut| {
-                    let advice = advice_for_an_edit(config);
-                    Finding::Doubt(format!("{cut}, which changes {}; {advice}", lost.join(", ")))
-                });
-                let damaged = first(Change::Damaged).map(|path| {
-                    Finding::Damaged(configuration_failure(format!(
-                        "{} is damaged",
-                        path.display()
-                    )))
-                });
-                return Ok(Review { layers: restrict(found, &uncut), finding: damaged.or(doubt) });
+                return Ok(Review::of_same_node(config, texts, found, &uncut));
             }
-            (found, _) => (describe(&found, cut, config), found),
+            (found, _) => found,
         };
-        let Some(good) = copy.layers(config) else { return Err(failure) };
+
+        let failure = describe(&found, texts.describe_cut(), config);
+        let good = texts.copies.contains_key(config).then(|| merge(config, texts.copies.clone()));
+        let Some(Ok(good)) = good else { return Err(failure) };
         // The owner may have closed the page in the same edit in which a line was mistyped.
         let layers = match found {
             Ok(found) => restrict(good, &found),
@@ -96,17 +94,85 @@ impl Review {
         };
         Ok(Review { layers, finding: Some(Finding::Unusable(failure)) })
     }
+
+    /// The review of files that describe the same node with and without their lost ends.
+    fn of_same_node(config: &Path, texts: &Texts, mut found: Layers, uncut: &Layers) -> Review {
+        let lost = differing(&Vec::from_iter(SettingKey::all()), &found, uncut);
+        let finding = match (texts.first_with(Change::Damaged), texts.describe_cut()) {
+            (Some(path), _) => {
+                let message = format!("{} is damaged", path.display());
+                Some(Finding::Damaged(configuration_failure(message)))
+            }
+            (None, Some(cut)) if !lost.is_empty() => {
+                Some(Finding::Doubt(describe_doubt(&cut, &lost, config)))
+            }
+            (None, _) => None,
+        };
+
+        for key in lost.into_iter().filter(|key| !is_guard(*key)) {
+            if let Some(setting) = uncut.raw.get(key) {
+                found.raw.set(key, setting.clone());
+            }
+        }
+        Review { layers: restrict(found, uncut), finding }
+    }
 }
 
-impl LastGood {
-    fn layers(&self, config: &Path) -> Option<Layers> {
-        let texts = self
-            .configuration
-            .iter()
-            .map(|(name, text)| (config.with_file_name(name), text.clone()));
-        let texts = BTreeMap::from_iter(texts);
-        texts.contains_key(config).then(|| merge(config, texts).ok())?
+impl Finding {
+    pub(crate) fn to_failure(&self) -> Failure {
+        match self {
+            Finding::Damaged(failure) | Finding::Unusable(failure) => failure.clone(),
+            Finding::Doubt(text) => configuration_failure(text.clone()),
+        }
     }
+}
+
+impl Texts {
+    fn read(config: &Path) -> Texts {
+        let read_all = |drop_ins: Vec<PathBuf>| {
+            let paths = [config.to_owned()].into_iter().chain(drop_ins);
+            paths.map(|path| (path.clone(), read_text(&path))).collect()
+        };
+        let copy = LastGood::read(config);
+        let with_path =
+            |(name, text): (&String, &String)| (config.with_file_name(name), text.clone());
+        Texts {
+            found: drop_in_files(config).map(read_all),
+            copies: copy.configuration.iter().map(with_path).collect(),
+            changed: copy.changed_files(config),
+        }
+    }
+
+    /// The settings of the files, with their copies in place of those that have these changes.
+    fn merge_with_copies(&self, config: &Path, changes: &[Change]) -> Result<Layers, Failure> {
+        let replaced = self.changed.iter().filter(|it| changes.contains(&it.change));
+        let mut texts =
+            BTreeMap::from_iter(replaced.map(|it| (it.path.clone(), it.good_text.clone())));
+        for (path, text) in self.found.clone()? {
+            if let Entry::Vacant(entry) = texts.entry(path) {
+                entry.insert(text?);
+            }
+        }
+        merge(config, texts)
+    }
+
+    fn first_with(&self, change: Change) -> Option<&Path> {
+        self.changed.iter().find(|it| it.change == change).map(|it| &*it.path)
+    }
+
+    fn describe_cut(&self) -> Option<String> {
+        Some(format!("{} has vanished or lost its end", self.first_with(Change::Cut)?.display()))
+    }
+}
+
+fn describe_doubt(cut: &str, lost: &[SettingKey], config: &Path) -> String {
+    let names = Vec::from_iter(lost.iter().map(|key| key.name())).join(", ");
+    let exception = match lost.iter().any(|key| is_guard(*key)) {
+        true => ", unless the new ones let fewer in",
+        false => "",
+    };
+    let advice = advice_for_an_edit(config);
+    format!("{cut}, which set {names}. The last values count until you choose{exception}; {advice}")
 }
 
 /// What an owner with a shell does if the files are right as they are.
@@ -148,16 +214,6 @@ fn find_mistake(layers: &Layers) -> Option<Failure> {
     fault.or_else(|| layers.http().err()).or_else(|| layers.api_socket().err())
 }
 
-/// Reads the configuration files, with these texts in place of some of them.
-fn read_with(config: &Path, mut texts: BTreeMap<PathBuf, String>) -> Result<Layers, Failure> {
-    for path in [vec![config.to_owned()], drop_in_files(config)?].concat() {
-        if !texts.contains_key(&path) {
-            texts.insert(path.clone(), read_text(&path)?);
-        }
-    }
-    merge(config, texts)
-}
-
 fn merge(config: &Path, mut texts: BTreeMap<PathBuf, String>) -> Result<Layers, Failure> {
     let mut raw = Raw::default();
     for (path, text) in texts.remove_entry(config).into_iter().chain(texts) {
@@ -167,11 +223,14 @@ fn merge(config: &Path, mut texts: BTreeMap<PathBuf, String>) -> Result<Layers, 
     Layers::of(raw, Some(config))
 }
 
-/// The names of those of these settings whose values differ.
-fn differing(keys: &[SettingKey], one: &Layers, other: &Layers) -> Vec<&'static str> {
-    let differs =
-        |key: &&SettingKey| one.text_and_source(**key).0 != other.text_and_source(**key).0;
-    keys.iter().filter(differs).map(|key| key.name()).collect()
+/// Those of these settings whose values differ.
+fn differing(keys: &[SettingKey], one: &Layers, other: &Layers) -> Vec<SettingKey> {
+    let differs = |key: &SettingKey| one.text_and_source(*key).0 != other.text_and_source(*key).0;
+    keys.iter().copied().filter(differs).collect()
+}
+
+fn is_guard(key: SettingKey) -> bool {
+    GUARDS.iter().any(|(guard, _)| *guard == key)
 }
 
 /// Takes over each guard that `other` sets to a stricter value.

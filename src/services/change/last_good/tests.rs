@@ -4,6 +4,7 @@ use std::fs::File;
 
 use super::review::{Finding, Review};
 use super::*;
+use crate::settings::SettingKey;
 
 const MAIN: &str = "key = 'k.pem'\nhttp = 'home:80'\nlog = 'warn'\nrequire_token = 'on'\n";
 const DROP_IN: &str = "http = '127.0.0.1:80'\n";
@@ -44,11 +45,28 @@ fn other_bytes_at_the_same_time_are_damage_even_if_they_parse_or_the_first_copy_
 }
 
 #[test]
-fn zeros_are_damage_at_any_time() {
+fn zeros_with_a_new_date_may_have_been_an_edit() {
     with_files(|config, _| {
         fs::write(config, [0; MAIN.len()]).unwrap();
-        assert!(matches!(review(config).finding, Some(Finding::Damaged(_))));
+        assert!(matches!(review(config).finding, Some(Finding::Unusable(_))));
     });
+}
+
+#[test]
+fn newer_of_two_copies_counts() {
+    for older in 0..2 {
+        with_files(|config, drop_in| {
+            let path = &LastGood::paths(config)[older];
+            let bytes = fs::read(path).unwrap();
+            fs::write(drop_in, format!("{DROP_IN}keep = 'all'\n")).unwrap();
+            LastGood::save(config, &Layers::read(Some(config)).unwrap()).unwrap();
+
+            fs::write(path, bytes).unwrap();
+            fs::remove_file(drop_in).unwrap();
+
+            assert!(review(config).layers.raw.get(SettingKey::Keep).is_some());
+        });
+    }
 }
 
 #[test]
@@ -69,14 +87,26 @@ fn file_that_is_cut_at_any_place_or_has_vanished_lets_nobody_in() {
 }
 
 #[test]
-fn removed_line_that_guards_nothing_counts_at_once() {
+fn lost_setting_keeps_its_last_value() {
     with_files(|config, _| {
         fs::write(config, &MAIN[..MAIN.find("log").unwrap()]).unwrap();
         let Review { layers, finding: Some(Finding::Doubt(text)) } = review(config) else {
             panic!()
         };
-        assert!(text.contains("changes log, require_token"), "{text}");
-        assert_eq!(layers.raw.get(crate::settings::SettingKey::Log), None);
+        assert!(text.contains("set log, require_token"), "{text}");
+        assert_eq!(layers.raw.get(SettingKey::Log).unwrap().text, "warn");
+    });
+}
+
+#[test]
+fn lost_line_that_opened_a_port_leaves_it_closed() {
+    with_files(|config, drop_in| {
+        fs::write(drop_in, format!("{DROP_IN}etcd = '0.0.0.0:2379'\n")).unwrap();
+        LastGood::save(config, &Layers::read(Some(config)).unwrap()).unwrap();
+
+        fs::write(drop_in, DROP_IN).unwrap();
+
+        assert_eq!(review(config).layers.raw.get(SettingKey::Etcd), None);
     });
 }
 
