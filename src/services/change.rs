@@ -16,11 +16,13 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::config::Layers;
 use crate::base::input::file;
-use crate::shell::disk::directory;
-use crate::shell::disk::file_io::if_found;
+use crate::shell::disk::directory::{self, Lock, LockError};
+use crate::shell::disk::file_io::{if_found, read_small};
+use crate::shell::disk::file_permissions;
 
 pub(crate) mod install;
 pub(crate) mod last_good;
@@ -107,15 +109,37 @@ fn old_folder(dir: &Path, number: u32) -> PathBuf {
     dir.join(format!("old/{number}"))
 }
 
-/// Copies those of these files that exist into a new folder for old files, and returns its number.
-fn keep(layers: &Layers, files: &[(&Path, &str)]) -> Result<u32, Failure> {
+/// The first number that no folder for old files has.
+fn free_number(layers: &Layers) -> u32 {
     let dirs = [layers.sign_state_dir(), layers.data_dir()];
     let is_free = |number: &u32| dirs.iter().all(|dir| !old_folder(dir, *number).exists());
-    let number = (1..).find(is_free).expect("there are more numbers than folders");
-    let folder = old_folder(&dirs[0], number);
-    let mut found = files.iter().filter(|(path, _)| path.exists());
-    found.try_for_each(|(path, name)| copy(path, &folder.join(name)))?;
-    Ok(number)
+    (1..).find(is_free).expect("there are more numbers than folders")
+}
+
+/// Copies those of these files that can be read into a new folder for old files, and returns its
+/// number. A file that the card cannot deliver is lost already, and must not block its own repair.
+fn keep(layers: &Layers, files: &[(&Path, &str)]) -> Result<u32, Failure> {
+    let number = free_number(layers);
+    let folder = old_folder(&layers.sign_state_dir(), number);
+
+    let kept = files.iter().try_for_each(|(path, name)| match read_small(path) {
+        Ok(bytes) => write_private(&folder.join(name), &bytes),
+        Err(error) if file_permissions::is_denied(&error) => Err(read_failure(path, &error)),
+        Err(_) => Ok(()),
+    });
+    if kept.is_err() {
+        // On a full disk, each attempt would leave another folder.
+        let _ = fs::remove_dir_all(&folder);
+    }
+    kept.map(|()| number)
+}
+
+/// Takes a lock. `if_held` is the error if another process has it, and any other error is the disk's.
+fn lock(path: &Path, if_held: &str) -> Result<Lock, Failure> {
+    Lock::acquire(path).map_err(|error| match error {
+        LockError::Held { .. } => Failure::new(Exit::Later, "in_use", if_held).with_cause(&error),
+        LockError::Io(error) => file::write_failure(path, &error),
+    })
 }
 
 /// Writes a file that only its owner may read, and makes its folder if needed.
@@ -125,9 +149,11 @@ fn write_private(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
 }
 
 fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
-    let unreadable =
-        |it| file::io_failure("file", format!("{} cannot be read", from.display()), &it);
-    write_private(to, &fs::read(from).map_err(unreadable)?)
+    write_private(to, &fs::read(from).map_err(|error| read_failure(from, &error))?)
+}
+
+fn read_failure(path: &Path, error: &io::Error) -> Failure {
+    file::io_failure("file", format!("{} cannot be read", path.display()), error)
 }
 
 /// Renames a file or a folder, and flushes both names.

@@ -1,10 +1,10 @@
 //! Starts a node whose files may be damaged (`docs/operate/damaged-card.md`).
 //!
 //! The owner of a board may have only a phone, and may be away. So with `run --rescue`, a start that
-//! fails or dies does not end in an exit code. `examine` finds the first damaged part, and `database`
-//! checks the largest one. If a repair loses nothing, it is made at once. Otherwise `page` serves the
-//! buttons at the node's address, behind the node's login. After a repair the process starts again,
-//! which shows whether another part is damaged too.
+//! fails or dies does not end in an exit code. `examine` gathers the `facts` about each file, and
+//! `next` decides from them. If a repair loses nothing, `board` takes its `steps` at once. Otherwise
+//! `page` serves the buttons at the node's address, behind the node's login. After a repair the
+//! process starts again, which shows whether another part is damaged too. Read `next` first.
 //!
 //! The node's socket stays closed meanwhile. So commands, the watcher and the updater see a node
 //! that is down, and a release that cannot start is still rolled back.
@@ -14,9 +14,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::change::install;
+use super::change::install::{self, Installed};
 use super::change::last_good::LastGood;
-use super::change::last_good::review::Review;
+use super::change::last_good::review::{Finding, Review};
 use crate::base::failure::Failure;
 use crate::base::input::config::raw::drop_in_files;
 use crate::base::input::config::{self, Layers};
@@ -27,12 +27,18 @@ use crate::shell::disk::directory::{Lock, LockError};
 use crate::shell::disk::file_permissions::restore_owner_bits;
 use crate::shell::disk::sign_state_file;
 use crate::shell::driver::{AfterStop, Rescue};
-use examine::Board;
+use board::Board;
+use next::Next;
 
+mod backup;
+mod board;
 mod database;
 mod examine;
+mod facts;
+mod next;
 mod page;
 mod routes;
+mod steps;
 mod trouble;
 
 /// The main configuration file, also if the installed one has vanished.
@@ -77,36 +83,66 @@ pub(crate) fn supervise(
         // This fails with the usual error, and leaves the files of the running node alone.
         return run_node(layers, None);
     }
+
     let installed = install::all(&layers);
-    let mut board = Board::new(config, review(config)?)?;
-    let trouble = match installed {
-        Err(failure) => board.explain(failure)?,
-        Ok(()) => match board.examine()? {
-            Some(trouble) => trouble,
-            None => {
+    let board = Board::new(config, review(config)?)?;
+    match installed {
+        Ok(Installed::All) => {}
+        Ok(Installed::GivenUp(failure)) => board.note_failed_repair(failure),
+        Err(failure) => {
+            board.note_failed_repair(failure.clone());
+            board.note_failed_start(failure);
+        }
+    }
+
+    // After a start has failed, no step is another start.
+    let mut run_node = Some(run_node);
+    loop {
+        match board.next_step() {
+            Next::Start => {
+                let run_node = run_node.take().expect("a process starts its node once");
                 save_good_files(config);
                 match run_node(Review::of(config)?.layers, Some(board.begin_run())) {
                     Ok(after) => {
                         board.mark.delete();
                         return Ok(after);
                     }
-                    Err(failure) => board.explain(failure)?,
+                    Err(failure) => board.note_failed_start(failure),
                 }
             }
-        },
-    };
-    if board.repair_by_itself(&trouble) {
-        return Ok(AfterStop::Restart);
+            Next::CheckDatabase => board.check_database(),
+            Next::Repair(repair, trouble) => {
+                if board.repair_by_itself(repair, &trouble) {
+                    return Ok(AfterStop::Restart);
+                }
+            }
+            Next::Ask(trouble) => return page::serve(&board, trouble),
+            Next::Exit(cause) => return Err(board.failure_of(cause)),
+        }
     }
-    page::serve(&board, &trouble)
+}
+
+/// The configuration for a running node that reloads it. Lost settings keep their values, as they did
+/// at its start.
+pub(crate) fn reload(config: &Path) -> Result<Layers, Failure> {
+    let Review { layers, finding } = Review::of(config)?;
+    match finding {
+        Some(Finding::Unusable(failure)) => Err(failure),
+        Some(Finding::Damaged(_) | Finding::Doubt(_)) | None => Ok(layers),
+    }
 }
 
 /// Renews the copy of the configuration and the network file, if nothing speaks against either.
 pub(crate) fn save_good_files(config: &Path) {
     let (Ok(layers), Ok(review)) = (Layers::read(Some(config)), Review::of(config)) else { return };
+    let is_network_file_intact = || {
+        examine::network_file(&layers, &LastGood::read(config))
+            .is_intact(examine::sign_state(&layers))
+    };
     let is_intact = layers.settings().is_ok()
         && review.finding.is_none()
-        && (install::is_starting_over(&layers) || examine::is_network_file_intact(config, &layers));
+        && (install::is_starting_over(&layers) || is_network_file_intact());
+
     if let Some(Err(failure)) = is_intact.then(|| LastGood::save(config, &layers)) {
         print_stderr(failure.after("the configuration has no up-to-date copy").message());
     }

@@ -51,7 +51,7 @@ use crate::settings::value::HttpPortConfig;
 use crate::shell::health::machine::MachineHealth;
 
 mod error;
-mod lost_history;
+pub(crate) mod lost_history;
 mod reload;
 mod report;
 mod safeguards;

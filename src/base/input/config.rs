@@ -123,6 +123,13 @@ impl Layers {
         Ok(Settings { network, api_socket: self.api_socket()?, ..settings })
     }
 
+    /// The settings with this network, for a node whose own files may be damaged. An invalid value
+    /// has its default.
+    pub(crate) fn valid_settings(&self, network: Network) -> Result<Settings, Failure> {
+        let valid = Vec::from_iter(SettingKey::all().filter(|key| self.parse(&[*key]).is_ok()));
+        Ok(Settings { network: Rc::new(network), ..self.parse(&valid)? })
+    }
+
     /// Parses one value, for a command that must work although others are invalid.
     pub(crate) fn value<T>(&self, key: SettingKey, pick: fn(Settings) -> T) -> Result<T, Failure> {
         self.parse(&[key]).map(pick)

@@ -169,7 +169,10 @@ impl Run {
     }
 
     fn config_layers(&self, global: &GlobalOptions) -> Result<Layers, Failure> {
-        let mut layers = Layers::read(global.config())?;
+        let mut layers = match rescue::main_file(global.config()).filter(|_| self.rescue) {
+            Some(config) => rescue::reload(&config)?,
+            None => Layers::read(global.config())?,
+        };
         layers.raw.set_by_flag("--log", SettingKey::Log, self.log.clone());
         Ok(layers)
     }

@@ -18,10 +18,9 @@ use toml::de::DeTable;
 
 use super::last_good::{Change, LastGood};
 use super::{
-    KEY_FILE, NETWORK_FILE, NextFolder, Plan, copy, move_if_found, old_folder, repair,
+    KEY_FILE, NETWORK_FILE, NextFolder, Plan, copy, lock, move_if_found, old_folder, repair,
     write_private,
 };
-use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::config::raw::Raw;
 use crate::base::input::config::{self, CONFIG_FILE_NAME, Layers};
@@ -31,8 +30,9 @@ use crate::services::first_boot::wish_files::{Progress, WishFiles};
 use crate::services::new_node::DATA_DIR_NAME;
 use crate::settings::SettingKey;
 use crate::settings::value::parse_peers;
-use crate::shell::disk::directory::{self, Lock};
+use crate::shell::disk::directory;
 use crate::shell::disk::draft::Draft;
+use crate::shell::disk::file_io::read_small;
 use crate::shell::disk::settings::{self, SettingsFile};
 use crate::shell::disk::sign_state_file;
 use crate::shell::disk::small_file::{COPY_EXTENSION, SmallFile};
@@ -61,29 +61,46 @@ const NETWORK_KEYS: [&str; 7] =
 /// Exists once the old node's files are away. Files of those names are the new node's from then on.
 const MOVED_MARKER_FILE: &str = "old-files-moved";
 const TEXT_BYTES_MAX: u64 = 64 * 1024;
+const INSTALL_ADVICE: &str = "the configuration's disk needs room, and a service that may not write \
+                              there must run `hypernode run --install-only` before each start";
+
+/// What has become of a prepared change.
+pub(crate) enum Installed {
+    /// It is carried out, or there was none.
+    All,
+    /// It has changed nothing, and is dropped.
+    GivenUp(Failure),
+}
 
 /// Carries out the change that the node has prepared, if there is one.
-pub(crate) fn all(layers: &Layers) -> Result<(), Failure> {
+pub(crate) fn all(layers: &Layers) -> Result<Installed, Failure> {
     let sign_dir = layers.sign_state_dir();
     let next = NextFolder::in_dir(&sign_dir);
-    let Some(plan) = next.read_plan() else { return Ok(()) };
+    let Some(plan) = next.read_plan() else { return Ok(Installed::All) };
     if plan == Plan::SignAgain {
-        return repair::wait_for_members(layers, false).and_then(|()| next.clear());
+        repair::begin_wait(layers, false)?;
+        repair::mark_sign_state_incomplete(layers)?;
+        return next.clear().map(|()| Installed::All);
     }
     if plan == Plan::KeepConfiguration {
         // The plan goes even if that fails, since the page can offer it again.
-        return keep_configuration(layers).and(next.clear());
+        return keep_configuration(layers).and(next.clear()).map(|()| Installed::All);
     }
-    let _lock = Lock::acquire(&sign_dir.join(sign_state_file::LOCK_FILE)).map_err(|error| {
-        Failure::new(Exit::Later, "in_use", "this node runs already").with_cause(&error)
-    })?;
-    let files = new_configuration(layers, &next, plan)?;
+
+    let _lock = lock(&sign_dir.join(sign_state_file::LOCK_FILE), "this node runs already")?;
+    let files = match new_configuration(layers, &next, plan) {
+        Ok(files) => files,
+        // Starting over may be half done. Any other plan that is damaged can be made again.
+        Err(failure) if matches!(plan, Plan::StartOver(_)) => return Err(failure),
+        Err(failure) => return give_up(&next, failure),
+    };
     match replace_files(&files) {
         Err(failure) if files.first().is_some_and(|it| !has_text(it)) => {
-            return give_up(&next, &failure);
+            return give_up(&next, failure.action(INSTALL_ADVICE));
         }
         replaced => replaced?,
     }
+
     if plan == Plan::FetchChain {
         repair::set_chain_aside(layers, false)?;
     }
@@ -91,7 +108,7 @@ pub(crate) fn all(layers: &Layers) -> Result<(), Failure> {
         replace_data(layers, &next, number)?;
     }
     copy_new_data(&next.join(DATA_DIR_NAME), &layers.data_dir())?;
-    next.clear()
+    next.clear().map(|()| Installed::All)
 }
 
 /// Installs only the key, the network file and the configuration of a prepared change.
@@ -110,14 +127,17 @@ pub(crate) fn is_starting_over(layers: &Layers) -> bool {
 }
 
 /// Lets the old node run on, with the reason on its page.
-fn give_up(next: &NextFolder, failure: &Failure) -> Result<(), Failure> {
-    let advice = "the configuration's disk needs room, and a service that may not write there \
-                  must run `hypernode run --install-only` before each start";
-    let message = format!("nothing was changed: {}; {advice}", failure.message());
+fn give_up(next: &NextFolder, failure: Failure) -> Result<Installed, Failure> {
+    let message = format!("nothing was changed: {}", failure.message_and_advice());
     print_stderr(&message);
     next.clear()?;
-    directory::make(&next.0).map_err(|error| file::write_failure(&next.0, &error))?;
-    WishFiles::in_dir(&next.0).report(&Progress::Failed { code: "not_installed".into(), message })
+
+    // The node runs on without the reason if there is no room for it.
+    let progress = Progress::Failed { code: "not_installed".into(), message };
+    if directory::make(&next.0).is_ok() {
+        let _ = WishFiles::in_dir(&next.0).report(&progress);
+    }
+    Ok(Installed::GivenUp(failure))
 }
 
 fn keep_configuration(layers: &Layers) -> Result<(), Failure> {
@@ -184,7 +204,7 @@ fn with_new_network(text: &str, peers: &[HostPort]) -> String {
 }
 
 fn has_text((path, text): &(PathBuf, String)) -> bool {
-    fs::read(path).is_ok_and(|found| found == text.as_bytes())
+    read_small(path).is_ok_and(|found| found == text.as_bytes())
         && (!is_key(text) || secret::read(path).is_ok())
 }
 

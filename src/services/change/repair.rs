@@ -14,16 +14,16 @@ use hypernode_core::types::sign::{ProtectionState, SignState, UnprovenReason};
 
 use super::last_good::LastGood;
 use super::{
-    KEY_FILE, NETWORK_FILE, NextFolder, Plan, keep, move_if_found, old_folder, write_private,
+    KEY_FILE, NETWORK_FILE, NextFolder, Plan, free_number, keep, lock, move_if_found, old_folder,
+    write_private,
 };
-use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::config::Layers;
 use crate::base::input::{file, secret, sign_state};
-use crate::shell::disk::directory::Lock;
-use crate::shell::disk::lmdb::Store;
+use crate::shell::disk::file_io::read_small;
+use crate::shell::disk::lmdb::{self, Store};
 use crate::shell::disk::restore_file::PendingRestore;
-use crate::shell::disk::sign_state_file::SignStateFile;
+use crate::shell::disk::sign_state_file::{self, SignStateFile};
 use crate::shell::disk::sign_state_mirror;
 use crate::shell::driver::RunError;
 
@@ -34,24 +34,36 @@ const AUTOMATIC_MARK_FILE: &str = "chain/set-aside-by-itself";
 ///
 /// Nobody tidies up after automatic repairs, so each deletes the database of the one before.
 pub(crate) fn set_chain_aside(layers: &Layers, is_automatic: bool) -> Result<(), Failure> {
-    let chain = layers.data_dir().join("chain");
+    let data_dir = layers.data_dir();
+    let chain = data_dir.join("chain");
     if !file::exists(&chain)? {
         return Ok(());
     }
-    let _lock = Lock::acquire(&chain.join("lock")).map_err(|error| {
-        Failure::new(Exit::Later, "in_use", "the database cannot be moved").with_cause(&error)
-    })?;
-    let earlier = find_automatic_set_asides(&layers.data_dir());
-    let old = old_folder(&layers.data_dir(), keep(layers, &[])?);
-    move_if_found(&chain, &old.join("chain")).map_err(|error| file::write_failure(&old, &error))?;
+    let _lock = lock(&chain.join("lock"), "the database cannot be moved")?;
+
+    // The mark moves with the database, so that no automatic repair goes uncounted.
+    let mark = data_dir.join(AUTOMATIC_MARK_FILE);
+    if is_automatic { write_private(&mark, b"") } else { file::remove(&mark) }?;
+    let earlier = find_automatic_set_asides(&data_dir);
+    let old = old_folder(&data_dir, free_number(layers));
+    if let Err(error) = move_if_found(&chain, &old.join("chain")) {
+        let _ = fs::remove_dir(&old);
+        return Err(file::write_failure(&old, &error));
+    }
+
     if is_automatic {
         for (folder, _) in earlier {
             // Whatever else the folder holds stays, and so does the folder then.
             let _ = fs::remove_dir_all(folder.join("chain")).and_then(|()| fs::remove_dir(folder));
         }
-        write_private(&old.join(AUTOMATIC_MARK_FILE), b"")?;
     }
     Ok(())
+}
+
+pub(crate) fn salvage_journal(layers: &Layers) -> Result<(), Failure> {
+    let chain = layers.data_dir().join("chain");
+    let _lock = lock(&chain.join("lock"), "the journal cannot be repaired")?;
+    lmdb::salvage_journal(&chain).map_err(|error| file::write_failure(&chain, &error))
 }
 
 /// The folders with databases that the board has set aside by itself, and when it did.
@@ -67,43 +79,49 @@ pub(crate) fn find_automatic_set_asides(data_dir: &Path) -> Vec<(PathBuf, Timest
 
 /// Treats the key like one from a backup file, which signs once the other members have answered.
 /// If the node `has_kept_chain`, the command `sign-state wait` can end that wait.
-pub(crate) fn wait_for_members(layers: &Layers, has_kept_chain: bool) -> Result<(), Failure> {
+pub(crate) fn begin_wait(layers: &Layers, has_kept_chain: bool) -> Result<(), Failure> {
     change_pending_restore(layers, |pending| {
         // A wait from before, such as that of a restored backup, is not shortened.
         pending.has_kept_chain =
             has_kept_chain && (pending.wait.is_none() || pending.has_kept_chain);
         pending.wait = Some(RestoredKey::new(pending.wait.as_ref().map_or(0, |it| it.seal), None));
-    })?;
-    let protection = ProtectionState::Unproven(UnprovenReason::Missing);
-    sign_state::mark(&layers.settings()?, secret::read(&layers.key())?.public(), protection)
-        .map(drop)
+    })
 }
 
-/// Lets the key sign after the usual listening.
-pub(crate) fn listen(layers: &Layers) -> Result<(), Failure> {
-    sign_state::mark_waiting(&layers.settings()?, secret::read(&layers.key())?.public()).map(drop)
+pub(crate) fn end_wait(layers: &Layers) -> Result<(), Failure> {
+    change_pending_restore(layers, |pending| (pending.wait, pending.has_kept_chain) = (None, false))
 }
 
-/// Like [`listen`], for an owner who has said that there is no other member to wait for. The key
-/// forgets its votes on the seals that are lost.
-pub(crate) fn sign_alone(layers: &Layers) -> Result<(), Failure> {
-    change_pending_restore(layers, |pending| {
-        (pending.wait, pending.has_kept_chain) = (None, false)
-    })?;
-    // The database's mirror would hand those votes back to the new sign state.
+/// Makes the sign state say that it lacks signatures. Call [`begin_wait`] first, or nothing ends that.
+pub(crate) fn mark_sign_state_incomplete(layers: &Layers) -> Result<(), Failure> {
+    let (settings, key) = (layers.settings()?, secret::read(&layers.key())?.public());
+    sign_state::mark(&settings, key, ProtectionState::Unproven(UnprovenReason::Missing)).map(drop)
+}
+
+pub(crate) fn put_sign_state_aside(layers: &Layers) -> Result<(), Failure> {
+    let dir = layers.sign_state_dir();
+    if file::exists(&dir.join(sign_state_file::FILE))? {
+        SignStateFile::put_aside(&dir).map_err(sign_state::sign_state_failure)?;
+    }
+    Ok(())
+}
+
+/// Makes an empty sign state, from which the key signs after the usual listening.
+pub(crate) fn begin_sign_state(layers: &Layers) -> Result<(), Failure> {
+    let (network, key) = (layers.network()?.id(), secret::read(&layers.key())?.public());
+    SignStateFile::create_waiting(&layers.sign_state_dir(), network, key)
+        .map_err(sign_state::sign_state_failure)
+}
+
+/// Empties the database's mirror of the sign state.
+pub(crate) fn forget_votes(layers: &Layers) -> Result<(), Failure> {
     let (settings, key) = (layers.settings()?, secret::read(&layers.key())?.public());
     let store = Store::open(&settings.data_dir, settings.network.id(), settings.bounds().map_bytes);
     let forgotten = store.and_then(|mut store| {
         store.mirror_sign_state(sign_state_mirror::encode(key, &SignState::default()));
         store.close()
     });
-    forgotten
-        .map_err(|it| Failure::from_run_error("the repair has failed", &RunError::Store(it)))?;
-    let dir = layers.sign_state_dir();
-    if SignStateFile::look(&dir).is_ok() {
-        SignStateFile::put_aside(&dir).map_err(sign_state::sign_state_failure)?;
-    }
-    listen(layers)
+    forgotten.map_err(|it| Failure::from_run_error("the votes stay", &RunError::Store(it)))
 }
 
 fn change_pending_restore(
@@ -148,7 +166,14 @@ pub(crate) fn plan_keeping_configuration(layers: &Layers) -> Result<(), Failure>
 
 /// Keeps the damaged files, and drops any other change, which the plan would install in part.
 fn begin(layers: &Layers, damaged: &[(&Path, &str)]) -> Result<NextFolder, Failure> {
-    keep(layers, damaged)?;
+    // A repair that does not last is tried each minute, and must not fill the disk with copies.
+    let newest = old_folder(&layers.sign_state_dir(), free_number(layers) - 1);
+    let is_kept = |(path, name): &(&Path, &str)| {
+        read_small(path).is_ok_and(|bytes| read_small(&newest.join(name)).ok() == Some(bytes))
+    };
+    let new = Vec::from_iter(damaged.iter().copied().filter(|it| !is_kept(it)));
+    keep(layers, &new)?;
+
     let next = NextFolder::in_dir(&layers.sign_state_dir());
     next.clear().map(|()| next)
 }

@@ -1,11 +1,11 @@
-//! Serves the page of a node that cannot start, until there is a reason to try again.
+//! Serves the page of a node that cannot start, and tries again each minute.
 
 use smol::Timer;
 use smol::future::FutureExt;
 
-use super::examine::Board;
+use super::board::Board;
 use super::routes::{POLL_INTERVAL, RescueRoutes};
-use super::trouble::{Damage, Trouble};
+use super::trouble::Trouble;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::text::output::print_stderr;
@@ -21,10 +21,11 @@ use crate::shell::net::tcp;
 const RETRY_MS: u64 = 60_000;
 
 /// Returns the trouble's failure if the node has no page.
-pub(super) fn serve(board: &Board<'_>, trouble: &Trouble) -> Result<AfterStop, Failure> {
-    let failure = &trouble.failure;
-    board.mark.update(|it| it.trouble = Some(trouble.describe().to_owned()));
-    let Ok(Some(port)) = board.layers.http() else { return Err(failure.clone()) };
+pub(super) fn serve(board: &Board<'_>, trouble: Trouble) -> Result<AfterStop, Failure> {
+    let routes = RescueRoutes::new(board, trouble);
+    let failure = routes.failure();
+    let Ok(Some(port)) = board.layers().http() else { return Err(failure) };
+
     // The address may come up later, so the exit code has to let systemd try again.
     let cannot_listen = |error: std::io::Error| match failure.exit() {
         Exit::Failed => failure.clone(),
@@ -37,44 +38,41 @@ pub(super) fn serve(board: &Board<'_>, trouble: &Trouble) -> Result<AfterStop, F
     let listener = tcp::bind(port.at).and_then(TryInto::try_into).map_err(cannot_listen)?;
     print_stderr(failure.line());
     print_stderr(format_args!("the node cannot start: repair it at {}", port_url(port.at)));
-    let routes = RescueRoutes::new(board, trouble);
-    let repaired = async {
-        let (mut manager, clock) = (ServiceManager::new(), SystemClock::start());
-        // The updater is patient with a service that is still starting, so ours must not seem to be.
-        manager.ready();
-        let mut retry_at = clock.now().mono.plus(RETRY_MS);
-        while !routes.is_done() {
-            let now = clock.now().mono;
-            // A restart would end a login that the disk could not save.
-            if routes.was_visited.take() {
-                retry_at = now.plus(RETRY_MS);
-            }
-            if now >= retry_at {
-                retry_at = now.plus(RETRY_MS);
-                let may_pass = matches!(trouble.damage, Damage::Disk | Damage::Unknown);
-                if may_pass || board.repair_by_itself(trouble) {
-                    break;
-                }
-            }
-            manager.turn(now, || failure.message_and_advice());
-            Timer::after(POLL_INTERVAL).await;
-        }
-        AfterStop::Restart
-    };
+
     let signalled = async {
         loop {
             match signals.next().await {
                 Control::Stop(_) => return AfterStop::Exit,
                 Control::Reload => return AfterStop::Restart,
-                Control::Report => print_stderr(failure.line()),
+                Control::Report => print_stderr(routes.failure().line()),
             }
         }
     };
-    let data_dir = board.layers.data_dir();
+    let data_dir = board.layers().data_dir();
     let server = Server::new(&port, &data_dir, &routes);
-    let after = smol::block_on(server.serve_during(listener, repaired.or(signalled)));
+    let after = smol::block_on(server.serve_during(listener, keep_trying(&routes).or(signalled)));
+
     if after == AfterStop::Exit {
         board.mark.update(|it| it.trouble = None);
     }
     Ok(after)
+}
+
+/// Returns when the owner or the board has made a repair, or when another start is worth a try.
+async fn keep_trying(routes: &RescueRoutes<'_>) -> AfterStop {
+    let (mut manager, clock) = (ServiceManager::new(), SystemClock::start());
+    // The updater is patient with a service that is still starting, so ours must not seem to be.
+    manager.ready();
+
+    let mut retry_at = clock.now().mono.plus(RETRY_MS);
+    while !routes.is_done() {
+        let now = clock.now().mono;
+        if now >= retry_at {
+            retry_at = now.plus(RETRY_MS);
+            routes.try_again();
+        }
+        manager.turn(now, || routes.failure().message_and_advice());
+        Timer::after(POLL_INTERVAL).await;
+    }
+    AfterStop::Restart
 }

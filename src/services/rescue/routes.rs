@@ -1,32 +1,30 @@
 //! Answers the requests of the rescue page, and carries out the repair that the owner chooses.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::body::Incoming;
 use hyper::http::request::Parts;
 use hyper::{Method, StatusCode};
-use hypernode_core::types::network::Network;
 use hypernode_http::server::FullResponse;
 use serde::{Deserialize, Serialize};
 use smol::Timer;
 use smol::lock::Mutex;
 
-use super::database::read_way_back;
-use super::examine::{self, Board};
+use super::backup;
+use super::board::Board;
+use super::next::Next;
+use super::steps::steps_of_way;
 use super::trouble::{self, Damage, Way};
+use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::config::Layers;
-use crate::base::input::secret;
 use crate::services::change::prepare::Preparer;
-use crate::services::change::repair;
 use crate::services::setup::restore::refuse;
 use crate::services::setup::server::{Routes, Server, json};
-use crate::settings::SettingKey;
-use crate::shell::disk::backup_file::{Backup, BackupError};
-use crate::shell::disk::settings::SettingsFile;
-use crate::shell::host::clock::SystemClock;
+use crate::shell::disk::backup_file::Backup;
+use crate::shell::disk::file_io::DiskState;
 use crate::shell::host::random;
 use crate::shell::host::worker::run_in_turn;
 use crate::shell::http::api::ApiError;
@@ -37,14 +35,16 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The route `/rescue`.
 pub(super) struct RescueRoutes<'a> {
     board: &'a Board<'a>,
-    trouble: &'a trouble::Trouble,
+    /// What the page shows, and the error for its details.
+    shown: RefCell<(trouble::Trouble, Failure)>,
+    disk_at_first: DiskState,
     /// Held during a repair, so that two browsers cannot mix their repairs.
     repairing: Mutex<()>,
     /// Held while a backup file is encrypted or decrypted.
     cipher_turn: Arc<Mutex<()>>,
     is_done: Cell<bool>,
-    /// Set whenever the owner looks at the page.
-    pub was_visited: Cell<bool>,
+    /// Whether the owner has looked at the page since the last try.
+    was_visited: Cell<bool>,
 }
 
 /// The answer to `GET /rescue` and `POST /rescue` (`hypernode.rescue/1`).
@@ -114,14 +114,63 @@ impl Routes for RescueRoutes<'_> {
 }
 
 impl<'a> RescueRoutes<'a> {
-    pub(super) fn new(board: &'a Board<'a>, trouble: &'a trouble::Trouble) -> Self {
-        let (repairing, cipher_turn, is_done, was_visited) = Default::default();
-        RescueRoutes { board, trouble, repairing, cipher_turn, is_done, was_visited }
+    pub(super) fn new(board: &'a Board<'a>, trouble: trouble::Trouble) -> Self {
+        board.begin_asking(&trouble);
+        let failure = board.explain(&trouble);
+        RescueRoutes {
+            board,
+            shown: RefCell::new((trouble, failure)),
+            disk_at_first: board.facts().disk,
+            repairing: Mutex::default(),
+            cipher_turn: Arc::default(),
+            is_done: Cell::default(),
+            was_visited: Cell::default(),
+        }
     }
 
     /// Whether the node should start again.
     pub(super) fn is_done(&self) -> bool {
         self.is_done.get()
+    }
+
+    pub(super) fn failure(&self) -> Failure {
+        self.shown.borrow().1.clone()
+    }
+
+    fn trouble(&self) -> trouble::Trouble {
+        self.shown.borrow().0.clone()
+    }
+
+    /// Looks whether the trouble has passed, unless the owner is busy with it at this moment.
+    pub(super) fn try_again(&self) {
+        let Some(_turn) = self.repairing.try_lock() else { return };
+        let (trouble, was_visited) = (self.trouble(), self.was_visited.take());
+        self.board.forget_repairs();
+        if trouble.part != Damage::Unknown {
+            return self.decide_again();
+        }
+
+        // Only another start can tell. That closes the page, and ends a login that the disk could
+        // not save. So it waits for the owner to leave, unless the disk works again.
+        let has_recovered = self.board.facts().disk < self.disk_at_first;
+        self.is_done.set(has_recovered || !was_visited);
+    }
+
+    fn decide_again(&self) {
+        let mut next = self.board.next_step();
+        if let Next::Repair(repair, trouble) = &next {
+            if self.board.repair_by_itself(*repair, trouble) {
+                return self.is_done.set(true);
+            }
+            next = self.board.next_step();
+        }
+
+        let Next::Ask(trouble) = next else { return self.is_done.set(true) };
+        if trouble != self.trouble() {
+            self.board.begin_asking(&trouble);
+        }
+        let failure = self.board.explain(&trouble);
+        self.shown.replace((trouble, failure));
     }
 
     fn state(&self, is_owner: bool) -> FullResponse {
@@ -130,70 +179,64 @@ impl<'a> RescueRoutes<'a> {
             let (title, text) = way.describe();
             Offer { way, title, text }
         };
+        let (trouble, failure) = &*self.shown.borrow();
         let trouble = is_owner.then(|| Trouble {
-            damage: self.trouble.damage,
-            text: self.trouble.describe(),
-            details: self.trouble.failure.message_and_advice(),
-            ways: self.trouble.ways.iter().map(offer).collect(),
+            damage: trouble.damage(),
+            text: trouble.describe(),
+            details: failure.message_and_advice(),
+            ways: trouble.ways.iter().map(offer).collect(),
         });
         json("hypernode.rescue/1", &RescueDocument { trouble })
     }
 
-    async fn carry_out(
-        &self,
-        RescueOrder { way, file, password }: RescueOrder,
-    ) -> Result<FullResponse, ApiError> {
-        let (layers, _turn) = (&self.board.layers, self.repairing.lock().await);
-        let not_offered = || {
-            ApiError::conflict(
-                "not_offered",
-                "the board does not offer this at present",
-                "reload the page",
-            )
-        };
-        match way {
-            _ if self.is_done() || !self.trouble.ways.contains(&way) => return Err(not_offered()),
-            Way::Download => {
-                let (backup, salt) = (gather_backup(layers)?, random::bytes()?);
-                let encrypt = move || backup.encrypt(&password, salt);
-                let file = run_in_turn(&self.cipher_turn, encrypt).await;
-                return Ok(json("hypernode.backup_file/1", &serde_json::json!({ "file": file })));
-            }
+    async fn carry_out(&self, order: RescueOrder) -> Result<FullResponse, ApiError> {
+        let RescueOrder { way, file, password } = order;
+        let _turn = self.repairing.lock().await;
+        let trouble = self.trouble();
+        if self.is_done() || !trouble.ways.contains(&way) {
+            let message = "the board does not offer this at present";
+            return Err(ApiError::conflict("not_offered", message, "reload the page"));
+        }
+
+        let repaired = match way {
+            Way::Download => return self.download(password).await,
             Way::Backup => {
                 let decrypt = move || Backup::decrypt(&file, &password);
-                self.repair_from(&run_in_turn(&self.cipher_turn, decrypt).await.map_err(refuse)?)?;
+                let opened = run_in_turn(&self.cipher_turn, decrypt).await.map_err(refuse)?;
+                backup::check_origin(self.board, trouble.part, &opened)?;
+                backup::restore(self.board, trouble.part, &opened).map_err(|it| self.on_failure(it))
             }
-            Way::NewNetwork => self.plan_new_network().await?,
-            _ => self.board.repair(self.trouble.damage, way, false)?,
-        }
+            // If the disk is the cause of a failure, the page says so from now on.
+            Way::NewNetwork => self.plan_new_network().await.inspect_err(|_| self.decide_again()),
+            _ => {
+                self.board.take_steps(steps_of_way(way, &trouble)).map_err(|it| self.on_failure(it))
+            }
+        };
+        repaired?;
+
         self.is_done.set(true);
         Ok(self.state(true))
     }
 
-    /// Takes the damaged file from a backup, which has to match the parts that are intact.
-    fn repair_from(&self, backup: &Backup) -> Result<(), ApiError> {
-        let (layers, key) = (&self.board.layers, secret::parse(&backup.key, "the backup")?);
-        let network = Network::parse(&backup.network).map_err(|_| refuse(BackupError::Newer))?;
-        let is_ours = match (examine::identity(layers), self.trouble.damage) {
-            (Some(own), _) => (own.public_key, own.network_id) == (key.public(), network.id()),
-            (None, Damage::Key) => layers.network()?.id() == network.id(),
-            (None, _) => {
-                secret::read(&layers.key()).ok().is_none_or(|it| it.public() == key.public())
-            }
-        };
-        if !is_ours {
-            let message = "this backup is of another board, or of an earlier network";
-            return Err(ApiError::unprocessable("other_backup", message, "choose another file"));
+    /// Lets the page offer the backup after a repair has failed. A file that is in use is no fault
+    /// of the disk.
+    fn on_failure(&self, failure: Failure) -> ApiError {
+        if failure.exit() != Exit::Later {
+            self.board.note_failed_repair(failure.clone());
+            self.decide_again();
         }
-        Ok(match self.trouble.damage {
-            Damage::Key => repair::plan_key(layers, &key),
-            _ => repair::plan_network_file(layers, &backup.network),
-        }?)
+        failure.into()
+    }
+
+    async fn download(&self, password: String) -> Result<FullResponse, ApiError> {
+        let (backup, salt) = (backup::gather(self.board)?, random::bytes()?);
+        let file = run_in_turn(&self.cipher_turn, move || backup.encrypt(&password, salt)).await;
+        Ok(json("hypernode.backup_file/1", &serde_json::json!({ "file": file })))
     }
 
     /// Starts over with the same names. The key is new, so it cannot sign anything twice.
     async fn plan_new_network(&self) -> Result<(), ApiError> {
-        let settings = self.board.layers.settings()?;
+        let settings = self.board.layers().settings()?;
         let name = settings.network.founders.first().and_then(|it| it.name);
         let mut preparer = Preparer::new(Layers::read(Some(self.board.config))?, &settings);
         preparer
@@ -211,22 +254,4 @@ impl<'a> RescueRoutes<'a> {
         // Otherwise a later start would finish a change that the owner has seen fail.
         planned.or_else(|error| preparer.cancel().and(Err(error)))
     }
-}
-
-/// A backup of what is known without the chain. It has neither monitors nor a cold key.
-fn gather_backup(layers: &Layers) -> Result<Backup, Failure> {
-    let configured = layers.settings()?;
-    let mut settings = SettingsFile::in_dir(&configured.data_dir).read().unwrap_or_default();
-    let in_force = configured.with_saved(&settings);
-    SettingKey::on_page().for_each(|key| settings.copy(key, &in_force));
-    (settings.allowed_update, settings.has_asked_to_leave) = (None, false);
-    Ok(Backup {
-        made_at: SystemClock::start().now().wall,
-        network: layers.network_in_force()?.to_toml(),
-        peers: [configured.peers.clone(), read_way_back(layers).hosts].concat(),
-        port: configured.listen.port,
-        key: secret::read(&configured.key)?.to_pem(),
-        settings,
-        ..Backup::default()
-    })
 }

@@ -2,17 +2,42 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::failure::Failure;
-use crate::shell::disk::repair_note::Repair;
-
 /// Why a node does not start.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Trouble {
-    pub damage: Damage,
-    pub failure: Failure,
+    /// The part that the buttons repair.
+    pub part: Damage,
+    pub cause: Cause,
+    /// Whether the disk has to work before that part can be repaired.
+    pub is_disk_at_fault: bool,
     /// The buttons. The one that loses most comes last.
     pub ways: Vec<Way>,
-    /// Set if the first of the ways loses nothing, and so needs no owner.
-    pub repair: Option<Repair>,
+}
+
+/// What was found. The error for the log and the page's details is made from it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Cause {
+    /// What the review of the configuration files has found.
+    Configuration,
+    NetworkFileDamaged,
+    NetworkFileUnusable,
+    NetworkFileCut,
+    OtherNetwork,
+    KeyUnusable,
+    KeyExposed,
+    OtherKey,
+    DatabaseGone,
+    DatabaseDamaged,
+    /// The database is intact, but the node that ran with it could not go on.
+    RepairRequested,
+    /// The same on a lone board.
+    SealsLost,
+    SignStateLost,
+    /// The key waits for other members, and the board knows of none.
+    NobodyToAsk,
+    DiedTwice,
+    CheckFailed,
+    StartFailed,
 }
 
 /// The part that has to be repaired first. Each repair relies on the parts listed before it.
@@ -45,28 +70,38 @@ pub(super) enum Way {
 }
 
 impl Trouble {
-    /// A trouble for which the page offers these ways, and to try again.
-    pub(super) fn new(
-        damage: Damage,
-        failure: Failure,
-        ways: impl IntoIterator<Item = (Way, bool)>,
-    ) -> Trouble {
-        let offered = ways.into_iter().filter(|(_, is_offered)| *is_offered).map(|(way, _)| way);
-        let mut ways = Vec::from_iter(offered);
-        let harmless = ways.iter().take_while(|it| !it.loses_records()).count();
-        ways.insert(harmless, Way::Retry);
-        Trouble { damage, failure, ways, repair: None }
+    /// A trouble without buttons.
+    pub(super) fn new(part: Damage, cause: Cause) -> Trouble {
+        Trouble { part, cause, is_disk_at_fault: false, ways: Vec::new() }
     }
 
-    pub(super) fn repaired_if(self, loses_nothing: bool, repair: Repair) -> Trouble {
-        Trouble { repair: loses_nothing.then_some(repair), ..self }
+    pub(super) fn offer(self, way: Way) -> Trouble {
+        self.offer_if(true, way)
+    }
+
+    pub(super) fn offer_if(mut self, is_offered: bool, way: Way) -> Trouble {
+        if is_offered {
+            self.ways.push(way);
+        }
+        self
+    }
+
+    /// What the owner is told is damaged.
+    pub(super) fn damage(&self) -> Damage {
+        if self.is_disk_at_fault { Damage::Disk } else { self.part }
     }
 
     pub(super) fn describe(&self) -> &'static str {
-        match self.damage {
+        match self.damage() {
+            Damage::Disk if self.ways.contains(&Way::Download) => {
+                "The card is full, has turned read-only, or fails. Download a backup before you \
+                 switch the board off. The board tries again each minute. If that does not help, \
+                 write a new card and restore your backup on it."
+            }
             Damage::Disk => {
-                "The card is full, has turned read-only, or cannot be read. If switching the board \
-                 off and on does not help, write a new card and restore your backup on it."
+                "The card is full, has turned read-only, or fails, and the board's key or network \
+                 file is lost. The board tries again each minute. If that does not help, write a \
+                 new card and restore an earlier backup on it. Without one, you must join again."
             }
             Damage::Configuration => {
                 "The board's configuration is damaged, has lost a part, or has a mistake."
@@ -87,11 +122,13 @@ impl Trouble {
                 "The board's database, with its copy of the chain, is damaged or cannot be used."
             }
             Damage::SignState if self.ways.contains(&Way::Listen) => {
-                "The board's record of what it has signed is damaged."
+                "The board has lost its record of what it has signed, and knows of no other member \
+                 that could tell it. If its files come from an old copy, and somebody has joined \
+                 since, wait for the other members. Otherwise go on with what is left."
             }
             Damage::SignState => {
-                "The board's record of what it has signed is damaged, or does not fit its chain. \
-                 The newest records may be lost, and there is no other member that could have them."
+                "The board's record of what it has signed does not fit its chain. The newest \
+                 records may be lost, and the board knows of no other member that could have them."
             }
             Damage::Unknown => {
                 "The program on the board cannot start, and has found no damaged file. It keeps \
@@ -125,10 +162,11 @@ impl Way {
                  This works only if the network has another member.",
             ),
             Way::Listen => (
-                "Listen, then sign again",
-                "The board first finds out what it has signed. That can take half an hour among \
-                 friends, and takes up to three rounds on a coin's network, usually three or six \
-                 hours. Its page then shows the time. Make sure that no other board runs with a copy of this card or its backup.",
+                "Wait for the other members",
+                "This works only if the network has another member. The board first finds out from \
+                 them what it has signed. That can take half an hour among friends, and some hours \
+                 on a coin's network. Make sure that no other board runs with a copy of this card \
+                 or its backup. To choose another way later, restart the board.",
             ),
             Way::Download => (
                 "Download a backup",

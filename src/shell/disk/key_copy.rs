@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 
 use hypernode_core::types::key::SecretKey;
 
-use super::file_io::read_with_metadata;
+use super::file_io::{read_small, read_with_metadata};
 use super::small_file::SecondCopy;
 use super::{directory, text_encoding};
 use crate::settings::Settings;
@@ -53,6 +53,11 @@ impl KeyFiles {
         KeyFiles::new(&settings.key, &settings.sign_dir)
     }
 
+    /// The key in the key file, whoever has access to that.
+    pub(crate) fn read_original(&self) -> Option<SecretKey> {
+        parse(read_small(&self.key).ok()?)
+    }
+
     /// The key in the copy, and how the key file compares with it. `None` without an intact copy.
     pub(crate) fn read_copy(&self) -> Option<(SecretKey, KeyFileState)> {
         let (text, is_same_file) = match self.second_copy() {
@@ -82,7 +87,7 @@ impl KeyFiles {
             return Ok(false);
         }
         let (path, damaged) =
-            (fs::canonicalize(&self.key)?, fs::read(&self.key).unwrap_or_default());
+            (fs::canonicalize(&self.key)?, read_small(&self.key).unwrap_or_default());
         directory::replace(&path, |file| file.write_all(key.to_pem().as_bytes()))?;
         self.write_copy(key, KeyFileState::Intact)?;
         directory::replace(&self.sign_dir.join(REMAINS_FILE), |file| file.write_all(&damaged))?;
@@ -93,8 +98,7 @@ impl KeyFiles {
         let Ok(Some((bytes, metadata))) = read_with_metadata(&self.key) else {
             return KeyFileState::Gone;
         };
-        let found = text_encoding::decode(bytes).ok().and_then(|it| SecretKey::from_pem(&it).ok());
-        let Some(found) = found else { return KeyFileState::Damaged };
+        let Some(found) = parse(bytes) else { return KeyFileState::Damaged };
         match found.to_pem().bytes().zip(key.to_pem().bytes()).filter(|(a, b)| a != b).count() {
             0 if metadata.mode() & 0o077 == 0 => KeyFileState::Intact,
             0 => KeyFileState::Exposed,
@@ -124,6 +128,10 @@ impl KeyFiles {
             &fs::metadata(original)?,
         )
     }
+}
+
+fn parse(bytes: Vec<u8>) -> Option<SecretKey> {
+    SecretKey::from_pem(&text_encoding::decode(bytes).ok()?).ok()
 }
 
 #[cfg(test)]

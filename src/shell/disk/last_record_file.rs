@@ -4,11 +4,12 @@
 //! reveals that some are missing. The file is never flushed, since each write would wait for that.
 //! After a power cut it may be too low, and is corrected from the database.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
+use super::file_io::read_small;
 use super::file_permissions;
 
 pub(crate) const FILE: &str = "last-record";
@@ -26,7 +27,8 @@ impl LastRecordFile {
     /// Reads the file beside this sign state. One that is missing or unreadable counts as 0.
     pub(crate) fn beside(sign_state: &Path) -> LastRecordFile {
         let path = sign_state.with_file_name(FILE);
-        let number = fs::read_to_string(&path).ok().and_then(|text| text.trim().parse().ok());
+        let text = read_small(&path).ok().and_then(|bytes| String::from_utf8(bytes).ok());
+        let number = text.and_then(|text| text.trim().parse().ok());
         LastRecordFile { path, file: None, number: number.unwrap_or(0), has_warned: false }
     }
 

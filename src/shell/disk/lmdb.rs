@@ -54,6 +54,9 @@ use self::changes::Changes;
 pub use self::error::StoreError;
 pub use self::inspect::{Depth, Inspection, inspect};
 use self::journal::damage::JournalDamage;
+pub(crate) use self::journal::damage::{
+    has_bad_page as has_bad_journal, salvage as salvage_journal,
+};
 use self::journal::{JOURNAL_BYTES, Journal, JournalId};
 use self::kept_txn::{KeptTxn, ReadTxn};
 pub use self::reader::StoreReader;

@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 use hypernode_core::types::hash::hash;
 
 use super::directory;
-use crate::shell::disk::file_io::if_found;
+use crate::shell::disk::file_io::{if_found, read_small};
 
 /// The note in the directory of the sign state: the mount point, and `data_dir` as it was
 /// configured, a line each. A third line has their hash, which releases up to 0.5.0 leave out.
@@ -40,7 +40,7 @@ pub struct Unmounted {
 pub fn check(sign_dir: &Path, data_dir: &Path) -> Result<(), Unmounted> {
     let mount_point_file = sign_dir.join(MOUNT_POINT_FILE);
     // Without a note, or with one that cannot be read, nothing is known.
-    let Ok(text) = fs::read(&mount_point_file) else { return Ok(()) };
+    let Ok(text) = read_small(&mount_point_file) else { return Ok(()) };
     let mut lines = text.split(|byte| *byte == b'\n').map(OsStr::from_bytes).map(Path::new);
     // A damaged note would name a place at which nothing is ever mounted.
     let is_intact = |point| [lines_of(point, data_dir), note_of(point, data_dir)].contains(&text);
@@ -59,7 +59,7 @@ pub fn remember(sign_dir: &Path, data_dir: &Path) {
     let written = match mount_point(data_dir) {
         Some(point) => {
             let text = note_of(&point, data_dir);
-            match fs::read(&note) {
+            match read_small(&note) {
                 Ok(before) if before == text => Ok(()),
                 _ => directory::replace(&note, |file| file.write_all(&text)),
             }

@@ -12,16 +12,18 @@ pub(crate) enum Repair {
     NetworkFile,
     Key,
     KeyPermissions,
+    Journal,
     Database,
     SignState,
 }
 
 impl Repair {
-    pub(crate) const ALL: [Repair; 6] = [
+    pub(crate) const ALL: [Repair; 7] = [
         Repair::Configuration,
         Repair::NetworkFile,
         Repair::Key,
         Repair::KeyPermissions,
+        Repair::Journal,
         Repair::Database,
         Repair::SignState,
     ];
@@ -51,6 +53,9 @@ impl Repair {
                 "key-permissions",
                 "Other users of the board had access to its key, which it has taken away",
             ),
+            Repair::Journal => {
+                ("journal", "The board has saved what it could read of its newest writes")
+            }
             Repair::Database => ("database", "The board has begun to fetch its chain again"),
             Repair::SignState => (
                 "sign-state",

@@ -1,4 +1,4 @@
-//! Empty files with which a running node asks its next start to look into some damage.
+//! Empty files with which a node asks its next start to look into some damage.
 //!
 //! A request counts once. So neither a power cut nor an update stops a node that could still work,
 //! and the owner can decline the repair.
@@ -17,6 +17,8 @@ pub(crate) enum RepairRequest {
     Check,
     /// The owner wants to choose between the configuration and its copy.
     Configuration,
+    /// The owner of a board that seems alone wants it to wait for other members.
+    Wait,
 }
 
 impl RepairRequest {
@@ -24,9 +26,16 @@ impl RepairRequest {
         file_permissions::open_or_make(&data_dir.join(self.file())).map(drop)
     }
 
-    /// Deletes the request, and returns whether there was one.
-    pub(crate) fn take(self, data_dir: &Path) -> bool {
-        fs::remove_file(data_dir.join(self.file())).is_ok()
+    pub(crate) fn exists(self, data_dir: &Path) -> bool {
+        data_dir.join(self.file()).exists()
+    }
+
+    /// Call this when the requests have been answered. On a read-only disk they stay.
+    pub(crate) fn delete_all(data_dir: &Path) {
+        use RepairRequest::{Check, Configuration, Database, Wait};
+        for request in [Database, Check, Configuration, Wait] {
+            let _ = fs::remove_file(data_dir.join(request.file()));
+        }
     }
 
     /// A request about the database lies in its folder, so that it never applies to another one.
@@ -35,6 +44,7 @@ impl RepairRequest {
             RepairRequest::Database => "chain/needs-repair",
             RepairRequest::Check => "chain/needs-check",
             RepairRequest::Configuration => "needs-choice",
+            RepairRequest::Wait => "may-wait",
         }
     }
 }

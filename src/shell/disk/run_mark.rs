@@ -6,7 +6,7 @@
 //! the two apart. The package's sandbox hides that id.
 
 use std::fs::{self, Permissions};
-use std::io::Write;
+use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
@@ -27,13 +27,13 @@ pub(crate) struct RunMark {
     pub needs_check: bool,
     /// How many starts in a row have died, or may still die, at their beginning.
     pub early_deaths: u32,
-    /// How many repairs the board has made by itself since the node last started.
+    /// How many repairs the board has begun by itself since the node last started, or served its page.
     pub repairs: u32,
     /// What is wrong, in words for the owner. Set while the page with the repairs is served.
     pub trouble: Option<String>,
 }
 
-/// The file with a [`RunMark`]. Errors are ignored, since a node must start without it too.
+/// The file with a [`RunMark`]. Most errors are ignored, since a node must start without it too.
 #[derive(Debug, Clone)]
 pub(crate) struct RunMarkFile(PathBuf);
 
@@ -53,14 +53,29 @@ impl RunMarkFile {
         mark.filter(is_of_this_boot).unwrap_or_default()
     }
 
+    pub(crate) fn folder(&self) -> &Path {
+        directory::folder_of(&self.0)
+    }
+
     pub(crate) fn update(&self, change: impl FnOnce(&mut RunMark)) {
+        let _ = self.try_update(change);
+    }
+
+    /// Fails unless the next process can read the new count.
+    pub(crate) fn count_repair(&self) -> io::Result<()> {
+        let count = self.read().repairs.saturating_add(1);
+        self.try_update(|it| it.repairs = count)?;
+        if self.read().repairs == count { Ok(()) } else { Err(io::Error::other("it is not kept")) }
+    }
+
+    fn try_update(&self, change: impl FnOnce(&mut RunMark)) -> io::Result<()> {
         let mut mark = RunMark { boot: boot_id(), ..self.read() };
         change(&mut mark);
-        let _ = directory::replace(&self.0, |file| {
+        directory::replace(&self.0, |file| {
             // The watcher is in the node's group.
             file.set_permissions(Permissions::from_mode(0o640))?;
             file.write_all(&serde_json::to_vec(&mark)?)
-        });
+        })
     }
 
     /// Lets a panic in the first minute count as an early death. A signal counts only in the first

@@ -27,7 +27,7 @@
 //! file that is truncated and rewritten.
 
 use std::fs::{self, File, OpenOptions};
-use std::io;
+use std::io::{self, Seek, SeekFrom};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
@@ -39,6 +39,7 @@ pub use self::error::SignStateError;
 use self::identity::{Identity, Origin};
 use self::page::{Content, PAGE_BYTES, PageError};
 use crate::shell::disk::directory::{self, Lock, LockError};
+use crate::shell::disk::file_io::{is_bad_block, read_up_to};
 use crate::shell::disk::{draft, file_permissions};
 use crate::shell::host::crash;
 
@@ -106,7 +107,7 @@ impl SignStateFile {
     /// whole at any moment.
     pub fn look(dir: &Path) -> Result<Look, SignStateError> {
         let path = dir.join(FILE);
-        let bytes = fs::read(&path).map_err(|error| match error.kind() {
+        let bytes = read_pages(&path).map_err(|error| match error.kind() {
             io::ErrorKind::NotFound => SignStateError::Missing { path: path.clone() },
             _ => SignStateError::io(&path, "read")(error),
         })?;
@@ -121,6 +122,21 @@ impl SignStateFile {
         let _lock = take_lock(&path, &dir.join(LOCK_FILE))?;
         let aside = draft::move_aside(&path, &path.with_extension("damaged"));
         aside.and_then(|aside| directory::sync(dir).map(|()| aside)).map_err(io("put aside"))
+    }
+
+    /// Makes an empty file that is *waiting* from its first moment, for a key whose file was put aside.
+    pub(crate) fn create_waiting(
+        dir: &Path,
+        network_id: Hash,
+        public_key: PublicKey,
+    ) -> Result<(), SignStateError> {
+        let path = dir.join(FILE);
+        directory::make(dir).map_err(SignStateError::io(&path, "make"))?;
+        let _lock = take_lock(&path, &dir.join(LOCK_FILE))?;
+
+        let state = SignState { protection: ProtectionState::Waiting, ..SignState::default() };
+        let content = Content { sequence: 0, network_id, public_key, state, file: None };
+        create(&path, content).map_err(SignStateError::io(&path, "make"))
     }
 
     /// Opens the file. If there is none, makes one in the state `missing`, or fails when that is
@@ -166,9 +182,9 @@ impl SignStateFile {
                 .and_then(|()| directory::sync(dir))
                 .map_err(io("make"))?;
         }
-        let file = OpenOptions::new().read(true).write(true).open(&path).map_err(io("open"))?;
-        let bytes = fs::read(&path).map_err(io("read"))?;
+        let bytes = read_pages(&path).map_err(io("open"))?;
         let mut content = newest(&path, &bytes)?;
+        let file = OpenOptions::new().read(true).write(true).open(&path).map_err(io("open"))?;
         if content.public_key != public_key {
             return Err(SignStateError::OtherKey { path, found: content.public_key });
         }
@@ -248,6 +264,24 @@ fn take_lock(path: &Path, lock_path: &Path) -> Result<Lock, SignStateError> {
         LockError::Held { by } => SignStateError::Locked { path: path.to_path_buf(), by },
         LockError::Io(source) => SignStateError::io(path, "lock")(source),
     })
+}
+
+/// Reads the file, or one page more than it should have. A page that the card cannot deliver is
+/// returned as zeros, so that it counts as damaged and the other one is used.
+fn read_pages(path: &Path) -> io::Result<Vec<u8>> {
+    let mut file = match File::open(path) {
+        Err(error) if is_bad_block(&error) => return Ok(vec![0; FILE_BYTES]),
+        opened => opened?,
+    };
+    let mut bytes = Vec::new();
+    for offset in (0..file.metadata()?.len()).step_by(PAGE_BYTES).take(PAGE_COPIES + 1) {
+        file.seek(SeekFrom::Start(offset))?;
+        bytes.extend(match read_up_to(&file, PAGE_BYTES as u64) {
+            Err(error) if is_bad_block(&error) => vec![0; PAGE_BYTES],
+            read => read?,
+        });
+    }
+    Ok(bytes)
 }
 
 /// Makes the file. It appears whole or not at all.

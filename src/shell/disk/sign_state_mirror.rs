@@ -38,6 +38,12 @@ pub fn decode(stored: &[u8], key: PublicKey) -> SignState {
     }
 }
 
+/// The key that these bytes belong to, if they know a vote of it.
+pub(crate) fn voter(stored: &[u8]) -> Option<PublicKey> {
+    let (key, _, _, vote) = decode_mirror(stored)?;
+    vote.map(|_| key)
+}
+
 /// Whether these bytes are undamaged, whichever key they belong to.
 pub fn is_whole(stored: &[u8]) -> bool {
     decode_mirror(stored).is_some()

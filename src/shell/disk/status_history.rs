@@ -14,7 +14,7 @@ use hypernode_core::types::hash::hash;
 
 use super::{directory, small_file};
 use crate::documents::HistoryRow;
-use crate::shell::disk::file_io::{if_found, read_up_to};
+use crate::shell::disk::file_io::{if_found, is_bad_block, read_up_to};
 
 /// The hours of a leap year.
 pub(crate) const HOURS_KEPT: u64 = 366 * 24;
@@ -58,7 +58,10 @@ impl HistoryFile {
     /// end in one.
     pub(crate) fn repair(&self) -> io::Result<()> {
         let Some(file) = if_found(File::open(&self.path))? else { return Ok(()) };
-        let bytes = read_up_to(file, HOURS_KEPT * ENTRY_BYTES as u64)?;
+        let bytes = match read_up_to(file, HOURS_KEPT * ENTRY_BYTES as u64) {
+            Err(error) if is_bad_block(&error) => Vec::new(),
+            read => read?,
+        };
         let entries = || bytes.chunks(ENTRY_BYTES);
         if entries().next_back().is_some_and(is_intact)
             && entries().all(|it| it == [0; ENTRY_BYTES] || is_intact(it))

@@ -39,6 +39,20 @@ pub(super) fn mirror_into_new_database(
     Ok(())
 }
 
+/// Whether the key may have voted, although neither its sign state nor a chain shows how.
+pub(crate) fn is_all_lost(
+    protection: ProtectionState,
+    has_record: bool,
+    has_had_chain: bool,
+) -> bool {
+    let may_have_voted = match protection {
+        ProtectionState::Waiting => true,
+        ProtectionState::New | ProtectionState::Unproven(UnprovenReason::Missing) => has_had_chain,
+        ProtectionState::Proven | ProtectionState::Unproven(_) => false,
+    };
+    may_have_voted && !has_record
+}
+
 /// Makes the key wait like one from a backup file, if nothing shows how it has voted. The wait is
 /// saved, so that it outlasts a restart with half a chain.
 pub(super) fn wait_if_all_is_lost(
@@ -50,14 +64,8 @@ pub(super) fn wait_if_all_is_lost(
     let has_chain = engine.node().is_ok_and(|node| node.newest_seal().index > 0);
     let before = PendingRestore::read(data_dir).unwrap_or_default();
     let mut pending = before.clone();
-    let may_have_voted = match signed.protection {
-        ProtectionState::Waiting => true,
-        ProtectionState::New | ProtectionState::Unproven(UnprovenReason::Missing) => {
-            way_back.has_had_chain()
-        }
-        ProtectionState::Proven | ProtectionState::Unproven(_) => false,
-    };
-    if !has_chain && signed.vote.is_none() && may_have_voted {
+    if is_all_lost(signed.protection, signed.vote.is_some() || has_chain, way_back.has_had_chain())
+    {
         log::warn!(
             "sign state and chain are both lost: nothing is signed until other members answer"
         );

@@ -7,7 +7,7 @@
 //! Damage in the last flush before a power cut looks like the ordinary end, and is not reported.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
@@ -15,6 +15,8 @@ use super::{
     CHECKSUM_BYTES, COPY_OFFSETS, Checksum, JOURNAL_BYTES, JOURNAL_FILE, JournalId, LENGTH_BYTES,
     PAGE_BYTES, checksum, decode_length, replay_copies,
 };
+use crate::shell::disk::directory;
+use crate::shell::disk::file_io::is_bad_block;
 
 /// The name under which the last damaged journal is kept.
 const DAMAGED_FILE: &str = "journal.damaged";
@@ -126,6 +128,37 @@ impl FlushMark {
         let starts_alike = |found: &&[u8]| found[0] == self.tag[0];
         bytes.windows(FLUSH_MARK_BYTES).filter(starts_alike).filter_map(decode).max().unwrap_or(0)
     }
+}
+
+/// Whether the card cannot deliver some page of the journal in `dir`.
+pub(crate) fn has_bad_page(dir: &Path) -> bool {
+    read_what_is_left(dir).is_ok_and(|(_, has_bad_page)| has_bad_page)
+}
+
+/// Writes the journal in `dir` anew, with zeros for the pages that the card cannot deliver. The
+/// caller holds the lock. A running node never does this: it waits for a read error to pass.
+pub(crate) fn salvage(dir: &Path) -> io::Result<()> {
+    let (bytes, _) = read_what_is_left(dir)?;
+    directory::replace(&dir.join(JOURNAL_FILE), |file| file.write_all(&bytes))
+}
+
+/// Reads both copies, and says whether a page was bad.
+fn read_what_is_left(dir: &Path) -> io::Result<(Vec<u8>, bool)> {
+    let file = match File::open(dir.join(JOURNAL_FILE)) {
+        Err(error) if is_bad_block(&error) => return Ok((Vec::new(), true)),
+        opened => opened?,
+    };
+    let length = usize::try_from(file.metadata()?.len()).unwrap_or(usize::MAX);
+    let mut bytes = vec![0; length.min(COPY_OFFSETS.len() * JOURNAL_BYTES)];
+
+    let mut has_bad_page = false;
+    for (page, at) in bytes.chunks_mut(PAGE_BYTES).zip((0..).step_by(PAGE_BYTES)) {
+        match file.read_exact_at(page, at) {
+            Err(error) if is_bad_block(&error) => has_bad_page = true,
+            read => read?,
+        }
+    }
+    Ok((bytes, has_bad_page))
 }
 
 /// Whether the file has its full length. It always has while a database holds its salt.

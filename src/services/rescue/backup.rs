@@ -1,0 +1,70 @@
+//! Makes a backup of a node that cannot start, and takes a damaged file from one.
+
+use hypernode_core::types::network::Network;
+
+use super::board::Board;
+use super::trouble::Damage;
+use crate::base::failure::Failure;
+use crate::base::input::secret;
+use crate::services::change::repair;
+use crate::services::setup::restore::refuse;
+use crate::settings::SettingKey;
+use crate::shell::disk::backup_file::{Backup, BackupError};
+use crate::shell::disk::settings::SettingsFile;
+use crate::shell::disk::way_back::WayBack;
+use crate::shell::host::clock::SystemClock;
+use crate::shell::http::api::ApiError;
+
+/// A backup of what is known without the chain. It has neither monitors nor a cold key. It needs no
+/// write, and no file but one with the key and one with the network.
+pub(super) fn gather(board: &Board<'_>) -> Result<Backup, Failure> {
+    let (key, network) = (board.own_key()?, board.own_network()?);
+    let data_dir = board.layers().data_dir();
+    let way_back = WayBack::read(&data_dir, &network).unwrap_or_default();
+
+    let configured = board.layers().valid_settings(network.clone())?;
+    let mut settings = SettingsFile::in_dir(&data_dir).read().unwrap_or_default();
+    let in_force = configured.with_saved(&settings);
+    SettingKey::on_page().for_each(|key| settings.copy(key, &in_force));
+    (settings.allowed_update, settings.has_asked_to_leave) = (None, false);
+
+    Ok(Backup {
+        made_at: SystemClock::start().now().wall,
+        network: way_back.network_in_force(network).to_toml(),
+        peers: [configured.peers.clone(), way_back.hosts].concat(),
+        port: configured.listen.port,
+        key: key.to_pem(),
+        settings,
+        ..Backup::default()
+    })
+}
+
+/// Fails unless the backup matches the parts of the node that are intact.
+pub(super) fn check_origin(
+    board: &Board<'_>,
+    part: Damage,
+    backup: &Backup,
+) -> Result<(), ApiError> {
+    let key = secret::parse(&backup.key, "the backup")?.public();
+    let network = Network::parse(&backup.network).map_err(|_| refuse(BackupError::Newer))?.id();
+
+    let facts = board.facts();
+    let fits_other_file = match part {
+        Damage::Key => board.own_network().is_ok_and(|own| own.id() == network),
+        _ => facts.key_origin().is_none() || board.own_key()?.public() == key,
+    };
+    let fits_key = facts.own_key().is_none_or(|own| own == key);
+    if fits_other_file && fits_key && facts.sign_state.allows(network) {
+        return Ok(());
+    }
+    let message = "this backup is of another board, or of an earlier network";
+    Err(ApiError::unprocessable("other_backup", message, "choose another file"))
+}
+
+/// Plans to replace the key or the network file.
+pub(super) fn restore(board: &Board<'_>, part: Damage, backup: &Backup) -> Result<(), Failure> {
+    match part {
+        Damage::Key => repair::plan_key(board.layers(), &secret::parse(&backup.key, "the backup")?),
+        _ => repair::plan_network_file(board.layers(), &backup.network),
+    }
+}
