@@ -78,7 +78,7 @@ pub(crate) fn all(layers: &Layers) -> Result<Installed, Failure> {
     let next = NextFolder::in_dir(&sign_dir);
     let Some(plan) = next.read_plan() else { return Ok(Installed::All) };
     if plan == Plan::SignAgain {
-        repair::begin_wait(layers, false)?;
+        repair::begin_wait(layers, true)?;
         repair::mark_sign_state_incomplete(layers)?;
         return next.clear().map(|()| Installed::All);
     }

@@ -177,3 +177,68 @@ fn begin(layers: &Layers, damaged: &[(&Path, &str)]) -> Result<NextFolder, Failu
     let next = NextFolder::in_dir(&layers.sign_state_dir());
     next.clear().map(|()| next)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::input::config::raw::Raw;
+    use crate::services::change::install;
+
+    fn layers_in(dir: &Path) -> Layers {
+        let (config, mut raw) = (dir.join("hypernode.toml"), Raw::default());
+        raw.read_text(&config, "key = 'key.pem'\ndata_dir = 'data'\nsign_dir = 'sign'");
+        Layers::of(raw, Some(&config)).unwrap()
+    }
+
+    #[test]
+    fn repair_that_is_tried_again_keeps_the_damaged_file_once() {
+        let dir = tempfile::tempdir().unwrap();
+        let (layers, key) = (layers_in(dir.path()), SecretKey::from_seed([5; 32]));
+        fs::write(layers.key(), "damaged").unwrap();
+
+        for _ in 0..3 {
+            plan_key(&layers, &key).unwrap();
+        }
+
+        assert_eq!(fs::read_dir(dir.path().join("sign/old")).unwrap().count(), 1);
+        assert_eq!(fs::read(dir.path().join("sign/old/1/key.pem")).unwrap(), b"damaged");
+    }
+
+    #[test]
+    fn file_that_cannot_be_read_does_not_block_its_repair() {
+        let dir = tempfile::tempdir().unwrap();
+        let layers = layers_in(dir.path());
+        // The first page of a process is not mapped, so reading it fails as a bad sector does.
+        std::os::unix::fs::symlink("/proc/self/mem", layers.key()).unwrap();
+        assert!(read_small(&layers.key()).is_err());
+
+        plan_key(&layers, &SecretKey::from_seed([5; 32])).unwrap();
+    }
+
+    #[test]
+    fn plan_whose_key_is_damaged_is_given_up() {
+        let dir = tempfile::tempdir().unwrap();
+        let layers = layers_in(dir.path());
+        plan_key(&layers, &SecretKey::from_seed([5; 32])).unwrap();
+        fs::write(dir.path().join("sign/next/key.pem"), "").unwrap();
+
+        assert!(matches!(install::all(&layers), Ok(install::Installed::GivenUp(_))));
+        assert!(matches!(install::all(&layers), Ok(install::Installed::All)));
+    }
+
+    #[test]
+    fn plan_to_fetch_the_chain_keeps_the_old_one_also_if_it_is_carried_out_twice() {
+        let dir = tempfile::tempdir().unwrap();
+        let layers = layers_in(dir.path());
+        write_private(&dir.path().join("data/chain/data.mdb"), b"old").unwrap();
+
+        for _ in 0..2 {
+            NextFolder::in_dir(&layers.sign_state_dir()).write_plan(Plan::FetchChain).unwrap();
+            assert!(matches!(install::all(&layers), Ok(install::Installed::All)));
+        }
+
+        assert!(!dir.path().join("data/chain").exists());
+        assert_eq!(fs::read(dir.path().join("data/old/1/chain/data.mdb")).unwrap(), b"old");
+        assert!(find_automatic_set_asides(&layers.data_dir()).is_empty());
+    }
+}

@@ -177,7 +177,9 @@ impl<'a> Board<'a> {
             Step::SalvageJournal => repair::salvage_journal(layers)?,
             Step::SetChainAside { is_automatic } => repair::set_chain_aside(layers, is_automatic)?,
             Step::SkipCheck => self.mark.update(|it| it.needs_check = false),
-            Step::BeginWait => repair::begin_wait(layers, self.facts().has_own_chain())?,
+            Step::BeginWait { is_chosen } => {
+                repair::begin_wait(layers, is_chosen || self.facts().has_own_chain())?;
+            }
             Step::MarkIncomplete => repair::mark_sign_state_incomplete(layers)?,
             Step::AllowWait => {
                 let left = RepairRequest::Wait.leave(&data_dir);

@@ -42,6 +42,7 @@ pub(super) fn gather_facts(config: &Path, review: &Review, known: Known) -> Fact
     let layers = &review.layers;
     let (data_dir, sign_dir) = (layers.data_dir(), layers.sign_state_dir());
     let copy = LastGood::read(config);
+    let pending = PendingRestore::read(&data_dir).unwrap_or_default();
 
     let database = Database {
         file: database::find_file(&data_dir),
@@ -58,7 +59,8 @@ pub(super) fn gather_facts(config: &Path, review: &Review, known: Known) -> Fact
             && mount::check(&sign_dir, &data_dir).is_ok(),
         database,
         sign_state: sign_state(layers),
-        is_waiting: PendingRestore::read(&data_dir).is_ok_and(|it| it.wait.is_some()),
+        is_waiting: pending.wait.is_some(),
+        has_kept_chain: pending.has_kept_chain,
         role: role(layers),
         requests: known.requests,
         attempts: known.attempts,

@@ -29,6 +29,8 @@ pub(super) struct Facts {
     pub sign_state: SignState,
     /// Whether the key waits for the other members, as one from a backup file does.
     pub is_waiting: bool,
+    /// Whether that wait has begun with a chain in the database.
+    pub has_kept_chain: bool,
     pub role: Role,
     pub requests: Requests,
     pub attempts: Attempts,

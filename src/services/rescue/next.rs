@@ -254,10 +254,10 @@ fn judge_sign_state(facts: &Facts) -> Option<Next> {
 }
 
 /// A founder's key from a backup file waits too, and seems alone while it fetches its first seals.
-/// But its database knows no vote.
+/// But it has begun without a chain, and its database knows no vote.
 fn is_waiting_with_own_chain(facts: &Facts) -> bool {
     let is_incomplete = matches!(facts.sign_state, SignState::Intact { is_incomplete: true, .. });
-    is_incomplete && facts.is_waiting && facts.has_own_chain()
+    is_incomplete && facts.is_waiting && (facts.has_kept_chain || facts.has_own_chain())
 }
 
 /// Without any seal, the key would sign its first seal again.

@@ -26,8 +26,11 @@ pub(super) enum Step {
     },
     /// Lets the next start use the database as it is.
     SkipCheck,
-    /// Makes the key wait for the other members, as one from a backup file does.
-    BeginWait,
+    /// Makes the key wait for the other members, as one from a backup file does. An owner who has
+    /// chosen that can choose again after a restart.
+    BeginWait {
+        is_chosen: bool,
+    },
     /// Makes the sign state say that it lacks signatures. A damaged one is put aside.
     MarkIncomplete,
     /// Lets the next start wait, although it knows of no other member.
@@ -49,7 +52,7 @@ pub(super) fn steps_of_repair(repair: Repair) -> Vec<Step> {
         Repair::Key | Repair::KeyPermissions => &[Step::RestoreKey],
         Repair::Journal => &[Step::SalvageJournal],
         Repair::Database => &[Step::SetChainAside { is_automatic: true }],
-        Repair::SignState => &[Step::BeginWait, Step::MarkIncomplete],
+        Repair::SignState => &[Step::BeginWait { is_chosen: false }, Step::MarkIncomplete],
     };
     [&[Step::CountRepair], steps].concat()
 }
@@ -62,7 +65,9 @@ pub(super) fn steps_of_way(way: Way, trouble: &Trouble) -> &'static [Step] {
         Way::LastGood => &[Step::RevertConfiguration],
         Way::Keep => &[Step::KeepConfiguration],
         Way::FetchChain => &[Step::SetChainAside { is_automatic: false }],
-        Way::Listen => &[Step::BeginWait, Step::MarkIncomplete, Step::AllowWait],
+        Way::Listen => {
+            &[Step::BeginWait { is_chosen: true }, Step::MarkIncomplete, Step::AllowWait]
+        }
         // Until the votes are forgotten, a start that was cut short leads to this question again.
         Way::SignAlone => {
             &[Step::PutSignStateAside, Step::EndWait, Step::BeginSignState, Step::ForgetVotes]

@@ -71,6 +71,7 @@ mod tests {
     use hypernode_core::types::key::PublicKey;
 
     use super::*;
+    use crate::documents::keepers::RestartDocument;
 
     #[test]
     fn new_core_gets_its_last_record_then_the_settings_then_one_input_for_each_subject() {
@@ -84,6 +85,21 @@ mod tests {
         queue.start_over(9);
         let expected = [Input::LastRecordNumber(9), setting, moved(2), moved(1)];
         assert_eq!(format!("{:?}", queue.waiting), format!("{expected:?}"));
+    }
+
+    #[test]
+    fn several_restarts_all_wait() {
+        let released = include_str!("../../../tests/released/0.6.0/public/restart.json");
+        let document: RestartDocument = serde_json::from_str(released).unwrap();
+        let mut queue = InputQueue::default();
+
+        for index in [1, 2, 2] {
+            let mut restart = document.restart.clone();
+            restart.checkpoint.index = index;
+            queue.push(Input::Restart(Box::new(restart)));
+        }
+
+        assert_eq!(queue.waiting.len(), 2);
     }
 
     #[test]

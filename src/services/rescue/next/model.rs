@@ -167,10 +167,13 @@ fn try_all_states(kind: Kind) {
     let whole = [World::stopped(kind), World::killed(kind)];
     let after_one = strike(&whole, &all_mishaps());
 
-    // The disk can also fail in the middle of a repair.
     let during_repairs = search.explore([&whole[..], &after_one].concat());
-    search.explore(strike(&during_repairs, &Disk::FAULTS.map(Mishap::Disk)));
     search.explore(strike(&after_one, &all_mishaps()));
+
+    // The disk and the files that the node writes can also fail at any moment of a repair.
+    let mut later = all_mishaps();
+    later.retain(|it| !matches!(it, Mishap::Harm(file, _) if *file < File::Key));
+    search.explore(strike(&during_repairs, &later));
 
     println!("{kind:?}: {} states", search.advised.len());
     search.assert_advice_never_loops();

@@ -135,6 +135,10 @@ impl World {
         let has_record = vote > 0 || self.database.seal > 0;
         let has_had_chain = self.believes_it_is_alone().is_some();
         self.is_waiting |= is_all_lost(protection.to_shipped(), has_record, has_had_chain);
+        self.has_kept_chain &= self.database.seal > 0;
+        if self.has_kept_chain && protection == Protection::Waiting {
+            (self.is_waiting, self.has_kept_chain) = (false, false);
+        }
 
         self.learn_of_vote(self.database.vote);
         self.database.vote = self.database.vote.max(vote);
@@ -187,7 +191,8 @@ impl World {
     fn catch_up(&mut self) {
         self.sign_state = SignFile::Intact { protection: Protection::Proven, vote: LAST_SEAL };
         (self.database.seal, self.database.vote) = (LAST_SEAL, LAST_SEAL);
-        (self.is_waiting, self.excuses.may_sign_twice) = (false, false);
+        (self.is_waiting, self.has_kept_chain) = (false, false);
+        self.excuses.may_sign_twice = false;
     }
 }
 

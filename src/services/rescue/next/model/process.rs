@@ -136,7 +136,7 @@ impl Process {
             Damage::NetworkFile => !world.texts[NETWORK].text.is_meant(),
             Damage::Key => world.key != KeyText::Holds(Key::Own),
             Damage::Database => !world.database.has_seals(),
-            Damage::SignState => !is_proven,
+            Damage::SignState => !is_proven || world.database.vote > world.database.seal,
             Damage::Unknown => false,
         };
         assert!(is_true, "the page says {trouble:?}: {world:#?}");
@@ -189,7 +189,9 @@ impl Process {
     fn install(&mut self) {
         let Some(plan) = self.world.plan else { return };
         let installed = match plan {
-            Plan::SignAgain => self.take_steps(&[Step::BeginWait, Step::MarkIncomplete]),
+            Plan::SignAgain => {
+                self.take_steps(&[Step::BeginWait { is_chosen: true }, Step::MarkIncomplete])
+            }
             _ if self.world.disk == Disk::Locked => Err(Refused),
             _ => self.write(|world| replace_files(world, plan)),
         };
@@ -259,10 +261,16 @@ impl Process {
                     (it.database, it.has_fetched_lately) = (NO_DATABASE, is_automatic)
                 })?;
             }
-            Step::BeginWait => self.write(|it| it.is_waiting = true)?,
+            Step::BeginWait { is_chosen } => self.write(|it| {
+                let has_chain = is_chosen || it.database.vote > 0;
+                it.has_kept_chain = has_chain && (!it.is_waiting || it.has_kept_chain);
+                it.is_waiting = true;
+            })?,
             Step::MarkIncomplete => self.mark_incomplete()?,
             Step::AllowWait => self.write(|it| it.requests.wait = true)?,
-            Step::EndWait => self.write(|it| it.is_waiting = false)?,
+            Step::EndWait => {
+                self.write(|it| (it.is_waiting, it.has_kept_chain) = (false, false))?
+            }
             Step::ForgetVotes => self.write(|it| it.database.vote = 0)?,
             Step::PutSignStateAside => self.write(|it| it.sign_state = SignFile::Missing)?,
             Step::BeginSignState => self.write(|it| {
@@ -320,6 +328,7 @@ impl Process {
             },
             sign_state: sign_state(world),
             is_waiting: world.is_waiting,
+            has_kept_chain: world.has_kept_chain,
             role: role(world),
             requests: self.requests,
             attempts: Attempts {
