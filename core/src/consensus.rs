@@ -77,8 +77,8 @@ use open_instance::OpenInstance;
 use timing::SealTiming;
 use verification_queue::{ConsensusItem, SignatureCheck, VerificationQueue};
 
-/// Among this many voters, a vote may wait for `BATCH_WAIT_MS` to be verified together with others.
-/// That is little beside the hop that it has just made.
+/// Among this many voters, votes are asked for (`vote_polling.rs`), and each may wait for
+/// `BATCH_WAIT_MS` to be verified with others. That is little beside the hop that it has just made.
 const VOTERS_FOR_BATCHES_MIN: usize = 64;
 const BATCH_WAIT_MS: u64 = 10;
 
@@ -124,6 +124,8 @@ pub(crate) struct Consensus {
     open: Option<OpenInstance>,
     timing: SealTiming,
     pub mute_voters: MuteVoters,
+    /// [`VOTERS_FOR_BATCHES_MIN`], unless a simulation has lowered it.
+    pub voters_for_batches_min: usize,
     verification_queue: VerificationQueue,
     /// Votes and proposals for an instance that is about to open here, and the indices for which
     /// they are kept. Quick seals follow each other faster than lost votes are repeated.
@@ -148,6 +150,7 @@ impl Consensus {
             open: None,
             timing: SealTiming::default(),
             mute_voters: MuteVoters::default(),
+            voters_for_batches_min: VOTERS_FOR_BATCHES_MIN,
             verification_queue: VerificationQueue::default(),
             next_instance_queue: VerificationQueue::default(),
             next_instance_indices: 0..0,
@@ -198,7 +201,7 @@ impl Consensus {
     pub(crate) fn handle_vote(&mut self, now: Monotonic, from: PeerId, vote: &Vote) {
         if let Some(open) = self.open.as_ref().filter(|open| open.is_vote_useful(now, vote)) {
             self.verification_queue.push(from, ConsensusItem::Vote(*vote));
-            let may_wait = open.electorate.voters().len() >= VOTERS_FOR_BATCHES_MIN
+            let may_wait = open.electorate.voters().len() >= self.voters_for_batches_min
                 && self.verification_queue.len() < SIGNATURES_PER_EVENT_MAX;
             match may_wait {
                 true => self.due = self.due.min(now.plus(BATCH_WAIT_MS)),
@@ -436,8 +439,13 @@ impl Consensus {
         self.open = ready.then(|| {
             let electorate = inputs.certificates.electorate().clone();
             let own = may_vote.then(|| self.key.public());
+            let polls = electorate.voters().len() >= self.voters_for_batches_min
+                && !inputs.chain.seals().uses_quick_seals();
             let mut open =
                 OpenInstance::new(inputs.chain, electorate, own, signed.vote, ctx.now, &ctx.db);
+            if polls {
+                open.begin_polling(ctx.now.mono);
+            }
             let base_ms = timeout_ms(self.network.clock.slot_ms, 0);
             open.earliest_start =
                 self.timing.begin_instance(ctx.now.mono, base_ms, inputs, &ctx.db);

@@ -28,6 +28,11 @@ pub fn stored_restarts(
     rows.map(|(_, restart)| restart).collect()
 }
 
+/// Lets a node ask for votes among so few voters, as it otherwise does only among many.
+pub fn set_voters_for_polling(node: &mut crate::node::Node, voters: usize) {
+    node.set_voters_for_polling(voters);
+}
+
 pub mod homes {
     pub use crate::homes::*;
 }
@@ -49,7 +54,9 @@ pub mod report {
 }
 
 pub mod trust {
-    pub use crate::node::division::{check_list, is_left_behind, voided_restarts};
+    pub use crate::node::division::{
+        Consent, check_list, is_left_behind, next_list, voided_restarts,
+    };
     pub use crate::node::restart::{Objection, Standstill};
     pub use crate::node::trust::{
         follow_lists, list_input, recent_hosts, rival_list, stored_lists,

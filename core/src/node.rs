@@ -224,6 +224,10 @@ impl Node {
         }
     }
 
+    pub(crate) fn set_voters_for_polling(&mut self, voters: usize) {
+        self.signing.set_voters_for_polling(voters);
+    }
+
     /// The node sleeps until a part has work, or until what it reports may change without any input.
     fn schedule_wake(&mut self, now: Monotonic) {
         let clock_check = now.plus(match self.signing.is_clock_trusted() {
@@ -312,6 +316,7 @@ impl Node {
 
     /// Tells the parts that the chain has adopted a newer seal.
     fn on_seal_adopted(&mut self, ctx: &mut EventContext) {
+        self.trust.on_seal_adopted(ctx, self.replica.chain().sealed().seal.index);
         self.records.on_seal_adopted(ctx, &self.replica, &self.storage);
         self.signing.on_seal_adopted(&self.replica);
         self.connections.on_seal_adopted(ctx, &self.replica);

@@ -6,19 +6,28 @@
 //! | who holds what, and what happens when | `coin/story.rs` |
 //! | what the owners of nodes do about what they are told | `coin/owners.rs` |
 //! | what the keepers of the restart keys do | `coin/keepers.rs` |
+//! | how they follow the advice of `network restart` | `coin/way_out.rs` |
 //! | the commands with which they do it | `coin/commands.rs` |
+//! | whether a restart of theirs was needed | `coin/need.rs` |
+//! | restarts by hasty keepers and by thieves | `coin/strays.rs` |
 //! | who has run, and so must have earned | `coin/attendance.rs` |
 //! | whether the payouts are right | `coin/money.rs` |
 //!
 //! A run has a launch, then the rounds with faults, and then as many as the network and its people
-//! need to settle.
+//! need to settle. `coin/search.rs` draws nothing, but tries all short sequences of slips.
 
 pub(crate) mod attendance;
 pub(crate) mod commands;
 mod keepers;
+mod log;
 pub(crate) mod money;
+mod need;
 mod owners;
+#[cfg(feature = "scenarios")]
+pub(crate) mod search;
 mod story;
+mod strays;
+mod way_out;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -36,8 +45,10 @@ use super::router::Router;
 use super::world::{Task, World};
 use attendance::Attendance;
 use keepers::Keepers;
+use log::Log;
 use owners::Owners;
 use story::Story;
+use strays::Strays;
 
 /// Three founders, and one holder.
 pub const COIN_NODES_MIN: u32 = 4;
@@ -51,12 +62,14 @@ const LAUNCH_ROUNDS: u64 = 4;
 /// How often people look at their nodes.
 const LOOK_INTERVAL_MS: u64 = SLOT_MS / 2;
 /// The network must have settled this many rounds after the last thing that was drawn. That leaves
-/// time for a restart, a list and a new database, one after the other.
-const SETTLING_ROUNDS_MAX: u64 = 30;
+/// time for a list, a restart, a new database and the wait for a vote, one after the other.
+const SETTLING_ROUNDS_MAX: u64 = 50;
+/// Once all is healed, so many runs of the keepers' command must be enough.
+const RUNS_AFTER_HEALING_MAX: usize = 2;
 /// A network has settled when nothing is wrong with it for so many rounds.
 const SETTLED_ROUNDS: u64 = 3;
 /// The reasons that no node may give in the end.
-const LASTING_TROUBLES: [&str; 7] = [
+const LASTING_TROUBLES: [&str; 8] = [
     "halted",
     "not_heard",
     "registry_differs",
@@ -64,10 +77,8 @@ const LASTING_TROUBLES: [&str; 7] = [
     "restart_voided",
     "trust_differs",
     "trust_divided",
+    "vote_ahead",
 ];
-
-/// How often things have happened in a run, by their names in the output.
-type Counts = BTreeMap<&'static str, u64>;
 
 /// The result of a run of a coin's network.
 #[derive(Debug, Clone)]
@@ -76,6 +87,8 @@ pub struct CoinReport {
     pub report: Report,
     /// How often things have happened, such as sales and restarts, and how much was checked.
     pub counts: BTreeMap<&'static str, u64>,
+    /// The faults, what people have done, and the keepers' commands, each with its time.
+    pub story: Vec<String>,
 }
 
 struct Run {
@@ -83,8 +96,11 @@ struct Run {
     story: Story,
     owners: Owners,
     keepers: Keepers,
+    strays: Strays,
     attendance: Attendance,
-    counts: Counts,
+    log: Log,
+    /// The last time at which a fault lasted, or somebody had yet to switch a node on or off.
+    troubled_until: u64,
 }
 
 impl CoinReport {
@@ -99,7 +115,11 @@ impl CoinReport {
 /// A network for [`run_coin`], whose size, length and amount of faults the seed decides.
 pub fn draw_coin_options(seed: String) -> Options {
     let mut rng = Rng::from_text(&format!("coin {seed}"));
-    let nodes = 6 + rng.below_u32(13).min(rng.below_u32(13));
+    // In a small network each fault weighs more, and seals stall more often.
+    let nodes = match rng.one_in(2) {
+        true => COIN_NODES_MIN + rng.below_u32(4),
+        false => 6 + rng.below_u32(13).min(rng.below_u32(13)),
+    };
     let rounds = 14 + rng.below_u32(11);
     let faults = [10, 25, 50, 100][rng.index(4)];
     let faults = if faults == 100 { Mix::Default } else { Mix::Percent(faults) };
@@ -142,15 +162,18 @@ fn run_plan(options: &Options, plan: Vec<Fault>) -> CoinReport {
     let start = Timestamp(participants.network.clock.origin.0 - WARM_UP_MS);
     let mut world = World::new(participants, plan.clone(), start, rng.fork("world"));
     draw_machines(&mut world, story.founders, &mut options.rng().fork("machines"));
+    world.voters_for_polling = options.rng().fork("polling").one_in(3).then_some(1);
     story.launch(&mut world, &mut rng.fork("starts"));
     world.start_mining(POW_BLOCK_INTERVAL_MS);
     world.schedule_task(WARM_UP_MS, Task::Inspect);
     world.schedule_task(healing_time(options), Task::Heal);
     let mut run = Run {
         owners: Owners::new(rng.fork("owners")),
-        keepers: Keepers::new(rng.fork("keepers")),
+        keepers: Keepers::new(healing_time(options), rng.fork("keepers")),
+        strays: Strays::default(),
         attendance: Attendance::default(),
-        counts: Counts::new(),
+        log: Log::default(),
+        troubled_until: healing_time(options).max(story.last_time()),
         story,
         world,
     };
@@ -158,7 +181,10 @@ fn run_plan(options: &Options, plan: Vec<Fault>) -> CoinReport {
     if run.settle() {
         run.check();
     }
-    CoinReport { report: build_report(options, plan, &run.world), counts: run.counts }
+
+    run.log.tell_statuses(&run.world);
+    let story = run.log.story(&plan);
+    CoinReport { report: build_report(options, plan, &run.world), counts: run.log.counts, story }
 }
 
 fn draw_participants(story: &Story, hosts: usize, rng: &mut Rng) -> Participants {
@@ -194,16 +220,28 @@ fn draw_machines(world: &mut World, founders: usize, rng: &mut Rng) {
     }
 }
 
+/// What a host says of a trouble that must not last, if it has one.
+fn lasting_trouble(world: &World, host: usize) -> Option<String> {
+    let mut reasons = world.verdict(host)?.reasons.into_iter();
+    reasons.find(|it| LASTING_TROUBLES.contains(&&*it.code)).map(|it| it.text)
+}
+
 impl Run {
     fn run_until(&mut self, time: u64) {
-        let Run { world, story, owners, keepers, attendance, counts } = self;
+        let Run { world, story, owners, keepers, strays, attendance, log, troubled_until } = self;
         while world.now < time && !world.checks.should_stop() {
             world.run_until(time.min(world.now + LOOK_INTERVAL_MS));
             attendance.take(world);
-            story.play(world, owners, keepers, counts);
-            owners.act(world, counts);
-            keepers.act(world, counts);
+
+            story.play(world, owners, keepers, strays, log);
+            owners.act(world, log);
+            keepers.act(world, attendance, log);
+            strays.act(world, keepers, log);
             world.restrain_byzantine_hosts();
+
+            if owners.has_sellers() || keepers.is_busy() {
+                *troubled_until = world.now.max(*troubled_until);
+            }
         }
     }
 
@@ -211,8 +249,9 @@ impl Run {
     fn settle(&mut self) -> bool {
         // A clock that was ahead may have signed slots that are still to come.
         let signed = self.world.checks.signed_at.keys().map(|(_, round, _)| round.0 + 1).max();
-        let last_drawn = self.story.last_time().max(round_start(signed.unwrap_or(0)));
-        let first = (last_drawn.max(self.world.now) - WARM_UP_MS).div_ceil(ROUND_MS);
+        self.troubled_until = self.troubled_until.max(round_start(signed.unwrap_or(0)));
+        let first = (self.troubled_until.max(self.world.now) - WARM_UP_MS).div_ceil(ROUND_MS);
+
         let (mut good_rounds, mut trouble) = (0, String::new());
         for round in first..first + SETTLING_ROUNDS_MAX {
             // The seal of the round before has had time for some views by the end of the last slot.
@@ -242,13 +281,18 @@ impl Run {
         let trouble_of = |index: usize| {
             let host = &world.hosts[index];
             let Some(node) = host.node() else { return Some("does not run".to_owned()) };
-            let (state, reasons) = (node.sealed_state(), world.verdict(index)?.reasons);
+            let state = node.sealed_state();
             let holder = Facts::gather(node, host.clock.now(world.now)).holder?;
             let is_told_why = holder.registration.voting || holder.quorum.missing_weight.is_some();
-            if let Some(reason) = reasons.iter().find(|it| LASTING_TROUBLES.contains(&&*it.code)) {
-                Some(format!("says: {}", reason.text))
+            if let Some(text) = lasting_trouble(world, index) {
+                Some(format!("says: {text}"))
             } else if state.round < round {
-                Some(format!("has no seal after round {}", state.round))
+                let reason = world.verdict(index)?.reasons.into_iter().next().map(|it| it.text);
+                Some(format!(
+                    "has no seal after round {}: {}",
+                    state.round,
+                    reason.unwrap_or_default()
+                ))
             } else if state.registry != world.ledger.book().registry() {
                 Some("has not sealed the ledger's registry".to_owned())
             } else if state.registered(&node.address()).is_some() && !is_told_why {
@@ -260,8 +304,27 @@ impl Run {
         world.honest_hosts().find_map(|host| Some(format!("host {host} {}", trouble_of(host)?)))
     }
 
+    fn check_keepers_were_quick(&mut self) {
+        let Run { world, keepers, strays, log, .. } = self;
+        // The nodes that have just come back need a moment to connect.
+        let healed_at = self.troubled_until + 2 * SLOT_MS;
+        let runs = keepers.runs.iter().filter(|at| **at > healed_at).count();
+        log.counts.insert("runs_after_healing", runs as u64);
+        if runs > RUNS_AFTER_HEALING_MAX {
+            let what = format!("needs {runs} runs of the keepers' command after all is healed");
+            world.checks.report_violation(world.now, None, what);
+        }
+
+        if keepers.has_used_may_halt {
+            log.count("thieves_kept");
+        } else {
+            strays.check_thief_has_lost(world);
+        }
+    }
+
     fn check(&mut self) {
-        let Run { world, story, attendance, counts, .. } = self;
+        self.check_keepers_were_quick();
+        let Run { world, story, attendance, log: Log { counts, .. }, .. } = self;
         world.check_agreement(world.round().unwrap_or_default());
         world.check_disks();
         counts.insert("rounds_owed", attendance.check_shares(world));

@@ -7,6 +7,7 @@ use hypernode_core::contract::event::step::{Input, Output};
 use hypernode_core::contract::note::Note;
 use hypernode_core::contract::pruned::Floor;
 use hypernode_core::contract::tables::{self, Table};
+use hypernode_core::internal::trust::list_number;
 use hypernode_core::node::Node;
 use hypernode_core::node::supervisor::Supervisor;
 use hypernode_core::retention::policy::Retention;
@@ -93,6 +94,10 @@ pub(crate) struct Host {
     /// Whether the owner keeps the host switched off, whatever the fault plan says.
     pub is_unplugged: bool,
     pub ledger_view: LedgerView,
+    /// The trust lists and restarts of an earlier database, which the node is given at each start.
+    pub way_back: Vec<Input>,
+    /// The seal on which the key had last voted when the owner gave the database up.
+    pub last_vote_on_lost_chain: Option<u64>,
 }
 
 /// A scheduled crash, which waits for a trigger.
@@ -157,6 +162,8 @@ impl Host {
             should_run: false,
             is_unplugged: false,
             ledger_view: LedgerView::Frozen,
+            way_back: Vec::new(),
+            last_vote_on_lost_chain: None,
         }
     }
 
@@ -222,6 +229,10 @@ impl Host {
         let network = self.own_network();
         let last = network.and_then(|network| network.checkpoints.last());
         last.is_some_and(|last| last.checkpoint.index > adopted)
+    }
+
+    pub(crate) fn has_trust_list(&self) -> bool {
+        self.own_network().is_some_and(|it| list_number(it) > 0)
     }
 
     /// Whether the host's network file lists a checkpoint with new voters at this index.

@@ -157,6 +157,8 @@ pub(crate) struct World {
     pub event_observer: Option<EventObserver>,
     /// The memory limits of every node.
     pub limits: Limits,
+    /// From how many voters on nodes ask for votes, if that is not to be their own number.
+    pub voters_for_polling: Option<usize>,
     /// The addresses that the name server knows.
     pub names: BTreeMap<HostName, Vec<IpAddr>>,
 }
@@ -222,6 +224,7 @@ impl World {
             busy_loop_counters: vec![(0, 0); hosts.len()],
             event_observer: None,
             limits: Limits::default(),
+            voters_for_polling: None,
             names: BTreeMap::new(),
             participants,
             hosts,

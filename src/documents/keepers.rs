@@ -30,6 +30,9 @@ pub(crate) struct RestartDocument {
     /// Absent if the node follows the restart already.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub votes: Option<VoteChanges>,
+    /// How many seals of other members the restart would undo. Absent if they show none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub undone_seals: Option<u64>,
 }
 
 /// How a restart changes the voters of a node's last seal.

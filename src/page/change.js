@@ -111,10 +111,11 @@ export function Restart({ overview }) {
         <p>The board then asks all other members what it has signed. If none is left, <a href="#/settings/start-over">start over</a> instead.</p>
       <//>
     <//>`;
+  const lost = overview.reasons.find((it) => it.code === "restart_voided");
   return html`<${Card} id="restart" title="Restart">
-    <p>This stops the board's node and starts it again. Nothing is lost.</p>
+    <p>${lost ? sentence(lost.text) : "This stops the board's node and starts it again. Nothing is lost."}</p>
     <${IfWriting}>
-      <div class="fields"><button class="primary" aria-disabled=${isBusy} onClick=${() => run(() => change({ action: "restart" }))}>Restart now</button></div>
+      <div class="fields"><button class="primary" aria-disabled=${isBusy} onClick=${() => run(() => change({ action: lost ? "fetch_chain" : "restart" }))}>${lost?.link?.[0] ?? "Restart now"}</button></div>
     <//>
     <${Problem} error=${error} />
   <//>`;

@@ -29,7 +29,7 @@ function List() {
   document.title = `Masternodes of ${answer.network}`;
   return html`<${Header} title=${document.title} />
     <main>
-      <${Banner} ...${summary}><${Heard} ...${answer} /><//>
+      <${Banner} ...${summary}>${!isOld && html`<${Heard} ...${answer} />`}<//>
       <div class="view">
         <${Card} id="directory" title="Masternodes" aside=${number(matching)}>
           <${Field} type="search" label="Find yours by its address, owner or reward address" onInput=${typed(setSearch)} />

@@ -9,11 +9,7 @@ const WAYS = [
   ["Ask again", "start-over", "join_declined join_expired join_not_asked dropped"],
   ["Use another invitation", "start-over", "join_unknown join_waiting observer"],
   ["Let it vote again", "restart", "sign_state"],
-  [
-    "Restart",
-    "restart",
-    "sync_stuck tips_differ no_seal no_blocks storage database_damaged restart_voided space_down space_stuck task",
-  ],
+  ["Restart", "restart", "sync_stuck tips_differ stalled storage database_damaged space_down space_stuck task"],
   ["See updates", "update", "update_needed"],
   ["Connect again", "reconnect", "members_unreachable no_peers port_lost"],
   ["Is a board gone for good?", "members", "votes_missing few_peers voters_leaving away"],
@@ -33,7 +29,7 @@ export function isEverybodyUp({ members, member_count }) {
 }
 
 /** The codes of the node's reasons, and some of our own for states that have no reason. @param {Overview} overview */
-function findCodes({ reasons, members, tasks, leaving }) {
+function findCodes({ reasons, members, tasks, leaving, public: isPublic }) {
   if (leaving === "left") return ["left"];
   const codes = reasons.map((it) => it.code);
   // A board outside the network has no peers and no seals, and a restart would not change that.
@@ -44,6 +40,7 @@ function findCodes({ reasons, members, tasks, leaving }) {
   if (codes.includes("members_unreachable")) return ["members_unreachable", "away"];
   if (members.some((it) => it.state === "away")) codes.push("away");
   if (tasks.some((it) => it.down !== null)) codes.push("task");
+  if (!isPublic && /no_seal|no_blocks/.test(codes.join())) codes.push("stalled");
   // A member that answers is not gone, even if it does not vote yet, as after a restore.
   return members.every((it) => it.state === "up" && !it.silent && !it.unknown)
     ? codes.filter((it) => it !== "votes_missing")

@@ -256,6 +256,11 @@ impl Chain {
         self.has_work() || self.awaits_seal()
     }
 
+    /// Whether the chain has as many unsealed blocks as it may, so that nobody can forge.
+    pub(crate) fn is_full(&self) -> bool {
+        self.seals.exceeds_unsealed_limit(self.tip().point.height.next())
+    }
+
     /// Whether a header that entered the tree less than a slot ago promises a better chain, whose
     /// bodies are still missing.
     ///

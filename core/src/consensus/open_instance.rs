@@ -39,7 +39,7 @@ use super::verification_queue::{CheckedItem, ConsensusItem, SignatureCheck};
 use super::vote_polling::VotePolling;
 use super::voter_votes::IndexedVote;
 use super::votes::Agreement;
-use super::{ConsensusOutcome, VOTERS_FOR_BATCHES_MIN, VoterInputs};
+use super::{ConsensusOutcome, VoterInputs};
 use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
@@ -145,8 +145,6 @@ impl OpenInstance {
         let (may_vote, gossip) = (own.is_some(), VoteGossip::new(index, own));
         let own = own.and_then(|own| electorate.position(&own));
         let slot_ms = chain.network().clock.slot_ms;
-        let polls = electorate.voters().len() >= VOTERS_FOR_BATCHES_MIN
-            && !chain.seals().uses_quick_seals();
         let mut open = OpenInstance {
             index,
             signed,
@@ -176,7 +174,7 @@ impl OpenInstance {
             outgoing: OutgoingVotes::default(),
             gossip,
             served: BTreeMap::new(),
-            polling: polls.then(|| VotePolling::new(timeout_ms(slot_ms, 0).max(1), slot_ms)),
+            polling: None,
             electorate,
         };
         let stored = db.get(Table::Prepared, &tables::index_key(index));

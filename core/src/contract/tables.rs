@@ -146,6 +146,8 @@ impl Table {
 #[derive(Debug, Clone, Copy)]
 #[repr(u8)]
 pub(crate) enum RowKind {
+    /// Checkpoint id of a restart that the chain has adopted → its index. The row outlasts the seal.
+    AdoptedRestart = b'F',
     /// Key of an applicant ‖ why its request to join is over → when its invitation ran out.
     EndedRequest = b'J',
     /// A single row, which exists while the database may lack records that our key has signed.

@@ -8,7 +8,7 @@
 //! (`hypernode halt show`, `hypernode halt clear`).
 //!
 //! Only the first reason is kept, on disk, until the operator clears it: later ones may be nothing
-//! but its consequences.
+//! but its consequences. A halt over a restart also ends when a trust list voids that restart.
 
 use std::fmt;
 
@@ -87,6 +87,12 @@ impl Halt {
         self.record = Some(record);
     }
 
+    /// Ends the halt, because its cause is gone.
+    pub(crate) fn end(&mut self, ctx: &mut EventContext) {
+        self.record = None;
+        ctx.db.delete(Table::Halt, HALT_ROW_KEY.to_vec());
+    }
+
     /// What `status` shows of a halt.
     pub fn status(&self) -> Option<HaltStatus> {
         self.record.as_ref().map(|record| HaltStatus {
@@ -121,11 +127,16 @@ impl HaltReason {
 
     /// The index of the seal that the reason is about.
     pub fn index(&self) -> u64 {
+        self.disputed_checkpoint().index
+    }
+
+    /// The checkpoint that this node cannot follow.
+    pub(crate) fn disputed_checkpoint(&self) -> &Checkpoint {
         match self {
             HaltReason::Certificates { other: quorum, .. }
             | HaltReason::Refused { certificate: quorum, .. }
-            | HaltReason::State { certificate: quorum, .. } => quorum.checkpoint.index,
-            HaltReason::Listed { listed, .. } => listed.index,
+            | HaltReason::State { certificate: quorum, .. } => &quorum.checkpoint,
+            HaltReason::Listed { listed, .. } => listed,
         }
     }
 

@@ -239,8 +239,13 @@ impl NewestSeals {
     /// Whether a block of this height is too far above the newest certified seal to be forged or
     /// taken.
     pub(crate) fn exceeds_unsealed_limit(&self, height: Height) -> bool {
+        self.is_too_far_above(self.certified().height, height)
+    }
+
+    /// Whether a block is too far above a sealed one, if no later seal is certified.
+    pub(crate) fn is_too_far_above(&self, sealed: Height, height: Height) -> bool {
         let blocks = UNSEALED_ROUNDS_MAX * u64::from(self.network.clock.slots);
         self.anchor.state.rule_set().bounds_unsealed_blocks()
-            && height.0 > self.certified().height.0.saturating_add(blocks)
+            && height.0 > sealed.0.saturating_add(blocks)
     }
 }

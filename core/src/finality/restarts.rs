@@ -8,39 +8,70 @@
 //! contradict each other halt the node, since other nodes may have seen them in the other order.
 //! Both are passed on, so that those halt too.
 //!
-//! A restart that races with a trust list counts only where it arrives first. A chain may rest on
-//! it there, so it is never dropped. `node/division.rs` says what the keepers can do about that.
+//! A trust list voids each earlier restart that it does not name. What follows from that depends on
+//! our chain:
+//!
+//! | the voided restart is | so it is | and it |
+//! |---|---|---|
+//! | among our adopted seals | *followed* | stays listed, because the chain rests on it |
+//! | not among them | *dropped* | leaves the network, and any halt over it ends |
+//!
+//! A dropped restart stays stored, since a later list may name it. `node/division.rs` says what the
+//! keepers and owners can do when nodes follow different restarts.
 
-use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use super::trust_lists::{SIGNATURE_COST_BYTES, TrustLists, charge_member};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
-use crate::contract::pruned;
-use crate::contract::tables::{Reader, RowKind};
+use crate::contract::pruned::{self, Floor};
+use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
 use crate::p2p::peers::{Peer, Peers};
 use crate::types::checkpoint::{Checkpoint, voters_digest};
 use crate::types::extension::ExtensionMessage;
-use crate::types::extension::restart::{Restart, RestartMessage};
+use crate::types::extension::restart::{Restart, RestartMessage, VoidedRestart};
 use crate::types::hash::Hash;
-use crate::types::network::Network;
-use crate::types::network::trust_list::{ListMark, RESTARTS_MAX};
-use crate::types::point::SealRef;
+use crate::types::network::trust_list::{ListMark, RESTARTS_MAX, list_number};
+use crate::types::network::{Listed, Network};
 
 /// The restarts that this node holds, and the network that results from them.
 pub(crate) struct Restarts {
     /// The network as its file and the newest trust list describe it.
+    trusted: Rc<Network>,
+    /// `trusted` without the file's restarts that the list has voided.
     file: Rc<Network>,
-    /// `file` with the checkpoints of the restarts that count.
+    /// `file` with the checkpoints of the restarts that count or are followed.
     network: Rc<Network>,
-    /// The checkpoint ids of the stored restarts, in the order of their arrival. The position is
-    /// the key of the row.
+    /// The checkpoint ids of the stored restarts. The position is the key of the row.
     ids: Vec<Hash>,
-    /// The checkpoints of two restarts that contradict each other.
+    /// The restarts of the database and of the network file, by their checkpoint ids.
+    known: BTreeMap<Hash, KnownRestart>,
+    /// A checkpoint of `network`, and a restart that counts and contradicts it.
     contradiction: Option<[Checkpoint; 2]>,
-    /// The restarts that we follow, although the newest trust list has voided them.
-    unlisted: Vec<SealRef>,
+    /// The index of the newest round seal that the chain has adopted.
+    adopted_index: u64,
+}
+
+/// What a restart means to this node.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct KnownRestart {
+    pub checkpoint: Checkpoint,
+    pub standing: RestartStanding,
+    /// Whether the restart is among our adopted seals.
+    pub is_adopted: bool,
+}
+
+/// What the network file and the trust list in force make of a restart.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RestartStanding {
+    Counts,
+    /// The restart is signed, but the network file contradicts it.
+    Outranked,
+    Voided {
+        /// Whether most of the present keys have signed it under an earlier list.
+        is_by_present_keys: bool,
+    },
 }
 
 /// The network as a node with this database sees it: the file, and the trust lists and restarts
@@ -50,64 +81,83 @@ pub fn with_stored_restarts(file: &Network, db: &dyn Reader) -> Rc<Network> {
 }
 
 impl Restarts {
-    /// Reads the stored restarts. They count even if other keys are trusted by now, because the
-    /// chain rests on them.
+    /// Reads the stored restarts, and judges each by the trust list in force.
     pub(crate) fn open(lists: &TrustLists, db: &dyn Reader) -> Restarts {
-        let (file, network) = (lists.network().clone(), lists.network().clone());
-        // The owner may have installed the network file of a restart that was voided afterwards.
-        let newer_list = ListMark::of(&file).filter(|_| !lists.earlier_networks().is_empty());
-        let voided =
-            file.checkpoints.iter().filter(|it| newer_list.is_some_and(|list| list.voids(it)));
-        let unlisted = voided.map(|it| it.checkpoint.seal()).collect();
-        let mut restarts =
-            Restarts { file, network, ids: Vec::new(), contradiction: None, unlisted };
-        for (_, restart) in pruned::rows(db, RowKind::Restart, &[]) {
-            restarts.list(&restart);
-            if ListMark::of(&restarts.file).is_some()
-                && restarts.network.checkpoints.contains(&restart.to_listed())
-            {
-                let seal = restart.checkpoint.seal();
-                restarts.unlisted.retain(|it| *it != seal);
-                restarts.unlisted.extend((!counts_on(&restarts.file, &restart)).then_some(seal));
-            }
+        let trusted = lists.network().clone();
+        let file = without_voided_checkpoints(lists);
+        let mut restarts = Restarts {
+            network: file.clone(),
+            ids: Vec::new(),
+            known: BTreeMap::new(),
+            contradiction: None,
+            adopted_index: newest_adopted_index(db),
+            trusted: trusted.clone(),
+            file,
+        };
+
+        // The file has no signatures, so a stored restart overrules what we conclude from it.
+        let mut all = Vec::from_iter(trusted.checkpoints.iter().cloned());
+        all.retain(|it| it.voters.is_some());
+        for listed in &all {
+            let standing = match restarts.file.checkpoints.contains(listed) {
+                true => RestartStanding::Counts,
+                false => RestartStanding::Voided { is_by_present_keys: false },
+            };
+            restarts.learn(listed.checkpoint, standing, db);
+        }
+        for (_, restart) in pruned::rows::<Restart>(db, RowKind::Restart, &[]) {
+            restarts.ids.push(restart.checkpoint.id());
+            restarts.learn(restart.checkpoint, restarts.standing_of(&restart), db);
+            all.push(restart.to_listed());
+        }
+
+        // The chain rests on the adopted restarts, so they come first, and win each contradiction.
+        let (adopted, others): (Vec<Listed>, Vec<Listed>) =
+            all.into_iter().partition(|it| restarts.is_adopted(&it.checkpoint.id()));
+        for listed in adopted.iter().chain(&others) {
+            restarts.list(listed);
         }
         restarts
     }
 
-    /// Puts the newest trust list into force, and asks for the restarts that it names.
-    pub(crate) fn follow(&mut self, ctx: &mut EventContext, peers: &Peers, lists: &TrustLists) {
-        if Rc::ptr_eq(&self.file, lists.network()) {
-            return;
+    /// Puts the newest trust list into force, and asks for the restarts that it names. Returns
+    /// whether the list is new.
+    pub(crate) fn follow(
+        &mut self,
+        ctx: &mut EventContext,
+        peers: &Peers,
+        lists: &TrustLists,
+    ) -> bool {
+        if Rc::ptr_eq(&self.trusted, lists.network()) {
+            return false;
         }
         *self = Restarts::open(lists, &ctx.db);
+
         let named = ListMark::of(&self.file).into_iter().flat_map(|mark| &mark.restarts);
         for id in named.filter(|id| self.is_wanted(id)) {
             send(ctx, followers(peers), RestartMessage::Want(*id));
         }
+        if !self.ids.is_empty() {
+            send(ctx, followers(peers), self.announcement());
+        }
+        true
     }
 
-    pub(crate) fn unlisted(&self) -> &[SealRef] {
-        &self.unlisted
-    }
+    /// Notes the restarts that the chain has just passed, by adopting them or by a jump.
+    pub(crate) fn on_seal_adopted(&mut self, db: &mut Overlay, index: u64) {
+        let passed = self.adopted_index + 1..=index;
+        self.adopted_index = index;
 
-    /// Whether we follow this restart, although the newest trust list has voided it.
-    pub(crate) fn is_void(&self, id: &Hash) -> bool {
-        self.unlisted.iter().any(|it| it.checkpoint == *id)
-    }
-
-    /// Whether the network file itself lists a restart that the newest trust list has voided.
-    pub(crate) fn is_file_voided(&self) -> bool {
-        self.file.checkpoints.iter().any(|it| self.unlisted.contains(&it.checkpoint.seal()))
-    }
-
-    /// The restarts that connected members follow, and that our trust list has voided. The one on
-    /// which most was sealed comes first.
-    pub(crate) fn missed<'a>(&'a self, peers: &'a Peers) -> impl Iterator<Item = &'a Checkpoint> {
-        let mut members =
-            Vec::from_iter(peers.ready().filter(|it| it.masternode && it.void_restart.is_some()));
-        members.sort_by_key(|peer| Reverse(peer.tip.map(|tip| tip.seal.index)));
-        let shown = members.into_iter().filter_map(|peer| peer.void_restart.as_deref());
-        shown.filter(|checkpoint| !self.ids.contains(&checkpoint.id()))
+        let listed = self.network.checkpoints.iter().map(|it| it.checkpoint);
+        for checkpoint in listed.filter(|it| passed.contains(&it.index)) {
+            let id = checkpoint.id();
+            let is_other = tables::seal(db, checkpoint.index)
+                .is_some_and(|held| *held.checkpoint() != checkpoint);
+            if let Some(known) = self.known.get_mut(&id).filter(|_| !is_other) {
+                known.is_adopted = true;
+                pruned::put(db, RowKind::AdoptedRestart, &id.0, &checkpoint.index);
+            }
+        }
     }
 
     pub(crate) fn network(&self) -> &Rc<Network> {
@@ -118,11 +168,42 @@ impl Restarts {
         self.contradiction
     }
 
+    pub(crate) fn get(&self, id: &Hash) -> Option<&KnownRestart> {
+        self.known.get(id)
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = &KnownRestart> {
+        self.known.values()
+    }
+
+    /// The first restart on our chain that the trust list has voided. There our chain leaves that
+    /// of the other nodes.
+    pub(crate) fn first_followed_void(&self) -> Option<&Checkpoint> {
+        let followed = self.all().filter(|it| it.is_adopted && it.is_void());
+        followed.map(|it| &it.checkpoint).min_by_key(|it| it.index)
+    }
+
+    /// Whether two restarts count, and no chain can have both.
+    pub(crate) fn has_clash(&self) -> bool {
+        let counting = || self.all().filter(|it| it.counts()).map(|it| &it.checkpoint);
+        let excludes = |one: &Checkpoint, other: &Checkpoint| {
+            let is_in_order =
+                one.index < other.index && one.round < other.round && one.height < other.height;
+            one != other && one.index <= other.index && !is_in_order
+        };
+        counting().any(|one| counting().any(|other| excludes(one, other)))
+    }
+
+    /// Whether a further restart can be stored.
+    pub(crate) fn has_room(&self) -> bool {
+        self.free_position().is_some()
+    }
+
     /// Tells a new peer which restarts we hold. Call it before the peer is told our tip: then it
     /// has the restarts before it has any of our seals.
     pub(crate) fn greet(&self, ctx: &mut EventContext, peer: &Peer) {
         if !self.ids.is_empty() && peer.knows_readers_and_restarts() {
-            send(ctx, vec![peer.id], RestartMessage::Have(self.ids.clone()));
+            send(ctx, vec![peer.id], self.announcement());
         }
     }
 
@@ -134,89 +215,196 @@ impl Restarts {
         from: PeerId,
         message: &RestartMessage,
     ) {
-        let sent_before = ctx.out.count();
         match message {
-            RestartMessage::Have(ids) => {
-                for id in ids.iter().filter(|id| self.is_wanted(id) || self.is_void(id)) {
-                    send(ctx, vec![from], RestartMessage::Want(*id));
-                }
-            }
-            RestartMessage::Want(id) => {
-                let position = self.ids.iter().position(|held| held == id);
-                let read = |position| pruned::get(&ctx.db, RowKind::Restart, &row_key(position));
-                if let Some(restart) = position.and_then(read) {
-                    send(ctx, vec![from], RestartMessage::Restart(restart));
-                    charge_member(ctx, peers, from, ctx.out.frame_bytes_from_output(sent_before));
-                }
-            }
+            RestartMessage::Have(ids) => self.on_announcement(ctx, peers, from, ids),
+            RestartMessage::Want(id) => self.serve(ctx, peers, from, id),
             // Signatures that do not count are no offence: the peer's file may name other keys.
             RestartMessage::Restart(restart) => {
-                charge_member(
-                    ctx,
-                    peers,
-                    from,
-                    SIGNATURE_COST_BYTES * restart.signatures.len() as u64,
-                );
-                self.add(ctx, peers, restart);
-                self.note_if_void(ctx, peers.peer_mut(from), lists, restart);
+                let cost = SIGNATURE_COST_BYTES * restart.signatures.len() as u64;
+                charge_member(ctx, peers, from, cost);
+                self.add(ctx, peers, lists, restart);
+                if let Some(peer) = peers.peer_mut(from) {
+                    self.note_if_void(ctx, peer, lists, restart);
+                }
             }
         }
     }
 
-    /// Stores a restart and sends it to all peers, if it is new and counts. Keepers who sign again
-    /// after a list often sign the same checkpoint, which then takes the place of the voided one.
-    pub(crate) fn add(&mut self, ctx: &mut EventContext, peers: &Peers, restart: &Restart) {
+    /// Stores a restart and sends it to all peers, if it is new and counts.
+    pub(crate) fn add(
+        &mut self,
+        ctx: &mut EventContext,
+        peers: &Peers,
+        lists: &TrustLists,
+        restart: &Restart,
+    ) {
         let id = restart.checkpoint.id();
-        let voided = self.ids.iter().position(|held| *held == id).filter(|_| self.is_void(&id));
-        if (voided.is_none() && !self.is_wanted(&id)) || !restart.is_within_limits() {
+        let Some(position) = self.position_for(&id).filter(|_| restart.is_within_limits()) else {
             return;
-        }
+        };
         ctx.budget.spend(restart.signatures.len());
         if !counts_on(&self.file, restart) {
             return;
         }
-        let key = row_key(voided.unwrap_or(self.ids.len()));
-        pruned::put(&mut ctx.db, RowKind::Restart, &key, restart);
-        self.unlisted.retain(|it| it.checkpoint != id);
-        if voided.is_none() {
-            self.list(restart);
+
+        pruned::put(&mut ctx.db, RowKind::Restart, &row_key(position), restart);
+        if position < self.ids.len() || self.known.contains_key(&id) {
+            *self = Restarts::open(lists, &ctx.db);
+        } else {
+            self.ids.push(id);
+            self.learn(restart.checkpoint, self.standing_if_signed(restart), &ctx.db);
+            self.list(&restart.to_listed());
         }
         send(ctx, followers(peers), RestartMessage::Restart(Box::new(restart.clone())));
     }
 
-    /// Remembers that a peer holds a restart which would have counted under an earlier list.
+    /// The restarts that count here or are followed. So a peer that names a voided one follows it.
+    fn announcement(&self) -> RestartMessage {
+        let is_dropped = |id: &&Hash| self.get(id).is_some_and(KnownRestart::is_dropped);
+        RestartMessage::Have(self.ids.iter().filter(|id| !is_dropped(id)).copied().collect())
+    }
+
+    fn on_announcement(
+        &self,
+        ctx: &mut EventContext,
+        peers: &mut Peers,
+        from: PeerId,
+        ids: &[Hash],
+    ) {
+        if let Some(peer) = peers.peer_mut(from) {
+            let voided = ids.iter().filter_map(|id| self.get(id)?.to_voided());
+            peer.void_restart = voided.min_by_key(|it| it.checkpoint.index).map(Box::new);
+        }
+        for id in ids.iter().filter(|id| self.position_for(id).is_some()) {
+            send(ctx, vec![from], RestartMessage::Want(*id));
+        }
+    }
+
+    fn serve(&self, ctx: &mut EventContext, peers: &mut Peers, to: PeerId, id: &Hash) {
+        let Some(position) = self.ids.iter().position(|held| held == id) else { return };
+        let Some(restart) = pruned::get(&ctx.db, RowKind::Restart, &row_key(position)) else {
+            return;
+        };
+
+        let sent_before = ctx.out.count();
+        send(ctx, vec![to], RestartMessage::Restart(restart));
+        charge_member(ctx, peers, to, ctx.out.frame_bytes_from_output(sent_before));
+    }
+
+    /// Remembers that a peer follows a restart which would have counted under an earlier list.
     fn note_if_void(
         &self,
         ctx: &mut EventContext,
-        peer: Option<&mut Peer>,
+        peer: &mut Peer,
         lists: &TrustLists,
         restart: &Restart,
     ) {
-        let Some(peer) = peer.filter(|_| self.is_wanted(&restart.checkpoint.id())) else { return };
-        for network in lists.earlier_networks() {
+        let checkpoint = restart.checkpoint;
+        if self.get(&checkpoint.id()).is_some_and(|it| !it.is_void()) {
+            // The keepers may have signed a voided restart anew.
+            peer.void_restart.take_if(|it| it.checkpoint == checkpoint);
+            return;
+        }
+        if peer.void_restart.as_ref().is_some_and(|it| it.checkpoint.index <= checkpoint.index) {
+            return;
+        }
+
+        for earlier in lists.earlier_networks() {
             ctx.budget.spend(restart.signatures.len());
-            if counts_on(network, restart) {
-                peer.void_restart = Some(Box::new(restart.checkpoint));
+            if counts_on(earlier, restart) {
+                let is_by_present_keys = restart.is_signed_under(list_number(earlier), &self.file);
+                peer.void_restart =
+                    Some(Box::new(VoidedRestart { checkpoint, is_by_present_keys }));
                 return;
             }
         }
     }
 
-    fn is_wanted(&self, id: &Hash) -> bool {
-        !self.file.restart_keys().is_empty()
-            && self.ids.len() < RESTARTS_MAX
-            && !self.ids.contains(id)
+    fn is_adopted(&self, id: &Hash) -> bool {
+        self.get(id).is_some_and(|it| it.is_adopted)
     }
 
-    /// Adds the checkpoint of a stored restart to the network, unless something contradicts it.
-    fn list(&mut self, restart: &Restart) {
-        let (listed, new) = (restart.to_listed(), restart.checkpoint);
-        self.ids.push(new.id());
-        if self.file.listed(new.index).is_some() || self.file.with_checkpoint(&listed).is_err() {
+    /// Whether we lack the restart with this id, and would store it.
+    fn is_wanted(&self, id: &Hash) -> bool {
+        !self.ids.contains(id) && self.position_for(id).is_some()
+    }
+
+    /// The row in which we would store the restart with this id. Keepers who sign again after a
+    /// list often sign the same checkpoint, which then takes the place of the voided one.
+    fn position_for(&self, id: &Hash) -> Option<usize> {
+        if self.file.restart_keys().is_empty() {
+            return None;
+        }
+        match self.ids.iter().position(|held| held == id) {
+            Some(position) => self.get(id)?.is_void().then_some(position),
+            None => self.free_position(),
+        }
+    }
+
+    /// The next unused row, or else that of a dropped restart.
+    fn free_position(&self) -> Option<usize> {
+        if self.ids.len() < RESTARTS_MAX {
+            return Some(self.ids.len());
+        }
+        self.ids.iter().position(|id| self.get(id).is_some_and(KnownRestart::is_dropped))
+    }
+
+    /// Judges a stored restart. Until there is a list, its signatures are not checked again, since
+    /// the owner may have written other keys into the file.
+    fn standing_of(&self, restart: &Restart) -> RestartStanding {
+        let file = &self.file;
+        let has_no_list = ListMark::of(file).is_none();
+        if has_no_list
+            || file.checkpoints.contains(&restart.to_listed())
+            || counts_on(file, restart)
+        {
+            return self.standing_if_signed(restart);
+        }
+
+        let mut earlier_lists = (0..list_number(file)).rev();
+        let is_by_present_keys = earlier_lists.any(|number| restart.is_signed_under(number, file));
+        RestartStanding::Voided { is_by_present_keys }
+    }
+
+    fn standing_if_signed(&self, restart: &Restart) -> RestartStanding {
+        let listed = restart.to_listed();
+        let fits_file = match self.file.listed(listed.checkpoint.index) {
+            Some(in_file) => in_file.checkpoint == listed.checkpoint,
+            None => self.file.with_checkpoint(&listed).is_ok(),
+        };
+        if fits_file { RestartStanding::Counts } else { RestartStanding::Outranked }
+    }
+
+    /// Remembers a restart, and finds out whether our chain rests on it.
+    fn learn(&mut self, checkpoint: Checkpoint, standing: RestartStanding, db: &dyn Reader) {
+        let id = checkpoint.id();
+        let is_adopted = match tables::seal(db, checkpoint.index) {
+            _ if checkpoint.index > self.adopted_index => false,
+            Some(held) => *held.checkpoint() == checkpoint,
+            // The seal is pruned. Releases up to 0.6.0 have not noted what they adopted, so we
+            // assume that of a restart that counts.
+            None => {
+                let is_pruned = checkpoint.index < Floor::of(db).seal;
+                pruned::get::<u64>(db, RowKind::AdoptedRestart, &id.0).is_some()
+                    || is_pruned && standing == RestartStanding::Counts
+            }
+        };
+        self.known.insert(id, KnownRestart { checkpoint, standing, is_adopted });
+    }
+
+    /// Adds the checkpoint of a known restart to the network, unless something contradicts it.
+    fn list(&mut self, listed: &Listed) {
+        let new = listed.checkpoint;
+        let Some(known) = self.get(&new.id()).copied() else { return };
+        let is_listed = self.network.listed(new.index).is_some_and(|it| it.checkpoint == new);
+        if is_listed || known.is_dropped() || known.standing == RestartStanding::Outranked {
             return;
         }
-        match self.network.with_checkpoint(&listed) {
+
+        match self.network.with_checkpoint(listed) {
             Ok(network) => self.network = Rc::new(network),
+            // The file lists another checkpoint, over which the chain halts the node.
+            Err(_) if known.is_void() => {}
             Err(_) => {
                 let held = self.network.checkpoints.iter().map(|it| it.checkpoint);
                 let nearest = held.min_by_key(|it| it.index.abs_diff(new.index));
@@ -224,6 +412,46 @@ impl Restarts {
             }
         }
     }
+}
+
+impl KnownRestart {
+    pub(crate) fn counts(&self) -> bool {
+        self.standing == RestartStanding::Counts
+    }
+
+    /// Whether the restart is void, and our chain does not rest on it.
+    pub(crate) fn is_dropped(&self) -> bool {
+        self.is_void() && !self.is_adopted
+    }
+
+    pub(crate) fn is_void(&self) -> bool {
+        self.to_voided().is_some()
+    }
+
+    pub(crate) fn to_voided(self) -> Option<VoidedRestart> {
+        let RestartStanding::Voided { is_by_present_keys } = self.standing else { return None };
+        Some(VoidedRestart { checkpoint: self.checkpoint, is_by_present_keys })
+    }
+}
+
+/// The network of the newest list. The owner may have installed the network file of a restart that
+/// a later list has voided.
+fn without_voided_checkpoints(lists: &TrustLists) -> Rc<Network> {
+    let trusted = lists.network();
+    let is_newer_than_file = !lists.earlier_networks().is_empty();
+    let Some(list) = ListMark::of(trusted).filter(|_| is_newer_than_file) else {
+        return trusted.clone();
+    };
+
+    let mut network = Network::clone(trusted);
+    network.checkpoints.retain(|it| !list.voids(it));
+    Rc::new(network)
+}
+
+/// The index of the newest round seal that a database has adopted.
+fn newest_adopted_index(db: &dyn Reader) -> u64 {
+    let key = db.last(Table::States).and_then(|(key, _)| key.try_into().ok());
+    key.map_or(0, u64::from_be_bytes)
 }
 
 /// Whether the network's trust list names a restart, or its keys have signed it.

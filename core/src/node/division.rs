@@ -1,101 +1,226 @@
-//! Judges what the keepers may do when a trust list has voided a restart that some nodes follow
-//! (`docs/operate/trust.md`).
+//! Finds the way out when nodes follow different restarts (`docs/operate/restart.md`).
 //!
-//! A further list can name the restart, and then all nodes follow it. That is right while the others
-//! stand still. But if they have sealed on, each of them halts. Only a node that has *not* followed
-//! the restart can tell the two cases apart, so only such a node advises that list, or lets it be
-//! signed. If the others have sealed on, the few that followed the restart need new databases.
+//! A restart can come late, when the old voters have sealed on. Two can be sent for one seal, and a
+//! trust list can void one that some nodes follow. Each time there are two chains, and no node can
+//! tell which one the keepers want. So the keepers choose, by the node beside which they run their
+//! command:
+//!
+//! 1. If that node is [divided](Division) from others, they sign a list that names exactly the
+//!    restarts on its chain. That voids all others, and ends each halt over them.
+//! 2. If seals still do not come, they sign a restart on that chain (`node/restart.rs`).
+//! 3. A node on another chain sees the winners seal, and offers its owner to fetch the chain again.
+//!
+//! A list and a restart are never drafted together. If the keepers abandoned that pair, their next
+//! list could revive it.
+//!
+//! No node gives up its chain by itself. Even nodes that waited for a certificate could all delete
+//! the last good chain, one after the other.
 
-use super::restart::{Objection, Standstill};
-use super::{Node, RestartRefusal};
+use std::collections::BTreeSet;
+
+use super::Node;
 use crate::contract::note::Ruling;
-use crate::finality::halt::HaltReason;
+use crate::finality::restarts::KnownRestart;
+use crate::p2p::peers::Peer;
 use crate::report::facts::Division;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::Now;
+use crate::types::compact::CollectTree;
+use crate::types::extension::restart::VoidedRestart;
 use crate::types::hash::Hash;
 use crate::types::network::trust_list::{ListRefusal, RestartRisk, SignedList, TrustList};
 
+/// The risks that a keeper has accepted.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Consent {
+    /// `network restart --force`: the seals of other chains may be undone.
+    pub may_undo_seals: bool,
+    /// `--may-halt`: the restarts that a list names are wanted, whoever has signed them.
+    pub may_halt: bool,
+}
+
+/// The next list of a node, without any change of keys or hosts.
+pub fn next_list(node: &Node, now: Now) -> TrustList {
+    let mut list = TrustList::after(node.network());
+    if node.needs_list(now) {
+        let adopted = node.trust.restarts().all().filter(|it| it.is_adopted);
+        list.restarts = adopted.map(|it| it.checkpoint.id()).collect_tree();
+    }
+    list
+}
+
 /// What a keeper's node checks before a list is signed or sent. Peers check only the signatures, or
-/// they could come to different results. `may_halt` is the keeper's word that the restarts which the
-/// list adds are wanted, whoever halts.
+/// they could come to different results.
 pub fn check_list(
     node: &Node,
     signed: &SignedList,
-    may_halt: bool,
+    consent: Consent,
     now: Now,
 ) -> Result<(), ListRefusal> {
     signed.check(node.network())?;
-    let followed = TrustList::after(node.network()).restarts;
-    let risk = |id: &Hash| {
-        if followed.contains(id) {
-            let risk =
-                if is_left_behind(node) { RestartRisk::SealedOn } else { RestartRisk::Followed };
-            return node.trust.restarts().is_void(id).then_some(risk);
+    let named = &signed.list.restarts;
+
+    let needed = next_list(node, now).restarts;
+    if let Some(omitted) = needed.difference(named).next().filter(|_| !consent.may_undo_seals) {
+        return Err(ListRefusal::OmitsRestart(*omitted));
+    }
+    if consent.may_halt {
+        return Ok(());
+    }
+
+    let counting = node.counting_restarts();
+    for id in named.difference(&counting) {
+        if let Some(risk) = node.risk_of_naming(id, consent, now) {
+            return Err(ListRefusal::AddsRestart(*id, risk));
         }
-        let restart = node.missed_restarts().find(|it| it.id() == *id);
-        restart.map_or(Some(RestartRisk::Unknown), |it| node.risk_of_naming(it, now))
-    };
-    let mut named = signed.list.restarts.iter().filter(|_| !may_halt);
-    named.try_for_each(|id| risk(id).map_or(Ok(()), |it| Err(ListRefusal::AddsRestart(*id, it))))
+    }
+
+    let takes_our_side = node.needs_list(now) && *named == needed && !consent.may_undo_seals;
+    match node.seals_to_undo(now).filter(|_| takes_our_side) {
+        Some(seals) => Err(ListRefusal::UndoesSeals(seals)),
+        None => Ok(()),
+    }
 }
 
-/// Whether a node follows a voided restart, and has proof that the others have gone on without it:
-/// a certificate or another restart in its place. It then never seals with them again, unless it
-/// gets a new database.
-pub fn is_left_behind(node: &Node) -> bool {
+/// Whether the network goes on without this node's chain, so that the node must fetch theirs.
+pub fn is_left_behind(node: &Node, now: Now) -> bool {
+    let restarts = node.trust.restarts();
+    // While two restarts or two lists clash, nobody knows yet which side will win.
+    if restarts.has_clash() || node.trust.has_rival_list() {
+        return false;
+    }
+
+    let mut members = node.members_on_other_chains();
+    if let Some(winner) = node.halting_restart().filter(|it| it.counts()) {
+        return members.any(|peer| node.goes_on_after(peer, &winner.checkpoint, now));
+    }
+
+    // Only a certificate shows that the old voters have sealed on. A higher seal alone may be one
+    // of our own chain.
+    let Some(voided) = restarts.first_followed_void() else { return false };
     let conflicts = node.replica.blocks.conflicts().list();
-    let outsealed = conflicts.iter().filter(|it| it.ruling == Ruling::Listed).map(|it| it.held);
-    let replaced = node.trust.restarts().contradiction().map(|[held, _]| held.id());
-    let halted_on = node.halted().and_then(|halt| match &halt.reason {
-        HaltReason::Listed { listed, .. } => Some(listed.id()),
-        _ => None,
-    });
-    outsealed.chain(replaced).chain(halted_on).any(|id| node.trust.restarts().is_void(&id))
+    conflicts.iter().any(|it| it.ruling == Ruling::Listed && it.held == voided.id())
+        && members.any(|peer| peer.void_restart.is_none() && seal_index(peer) >= voided.index)
 }
 
 /// The ids of the restarts that a node follows, although its trust list has voided them.
 pub fn voided_restarts(node: &Node) -> Vec<Hash> {
-    node.trust.restarts().unlisted().iter().map(|it| it.checkpoint).collect()
+    let followed = node.trust.restarts().all().filter(|it| it.is_adopted && it.is_void());
+    followed.map(|it| it.checkpoint.id()).collect()
 }
 
 impl Node {
-    /// How this node and its peers differ in the restarts that they follow, if they do.
+    /// How restarts keep this node apart from others, if they do.
     pub(super) fn division(&self, now: Now) -> Option<Division> {
-        if !self.trust.restarts().unlisted().is_empty() {
-            return Some(if is_left_behind(self) {
-                Division::LeftBehind { is_in_file: self.trust.restarts().is_file_voided() }
-            } else {
-                Division::Follows
-            });
+        if is_left_behind(self, now) {
+            Some(Division::LeftBehind)
+        } else if self.halting_restart().is_some() {
+            Some(Division::Halted)
+        } else if self.trust.restarts().first_followed_void().is_some() {
+            Some(Division::FollowsVoided)
+        } else if self.waits_in_vain_for_restart(now) {
+            Some(Division::LacksRestartedChain)
+        } else {
+            self.voided_restarts_of_members().next().map(|_| Division::OthersFollowVoided)
         }
-        let restart = self.missed_restarts().next()?;
-        Some(Division::Missed(restart.id(), self.risk_of_naming(restart, now)))
     }
 
-    /// The voided restarts that connected members follow, and we do not.
-    pub(super) fn missed_restarts(&self) -> impl Iterator<Item = &Checkpoint> {
-        self.trust.restarts().missed(&self.replica.peers)
+    /// Whether the keepers must send a list before a restart from this node could help.
+    pub(super) fn needs_list(&self, now: Now) -> bool {
+        let is_own_chain_in_dispute =
+            self.division(now).is_some_and(|it| it != Division::OthersFollowVoided);
+        is_own_chain_in_dispute || self.trust.has_rival_list()
     }
 
-    /// Whether we have a seal in the place of a restart that we do not follow.
-    pub(super) fn has_sealed_past(&self, restart: &Checkpoint) -> bool {
-        self.replica.chain().certified_index() >= restart.index
+    /// How many seals members would lose if our chain won. `None` unless they have more seals than
+    /// we do, or are the side that goes on.
+    pub(super) fn seals_to_undo(&self, now: Now) -> Option<u64> {
+        let ours = self.replica.chain().seals().adopted().index;
+        let theirs = self.members_on_other_chains().map(seal_index).max()?;
+        if theirs <= ours && !is_left_behind(self, now) {
+            return None;
+        }
+
+        // The chains part at the first restart that only one of them has, or else at our end.
+        let restarts = self.trust.restarts();
+        let is_unproven =
+            |it: &&KnownRestart| it.is_adopted && !self.has_sealed_past(&it.checkpoint);
+        let disputed = (restarts.first_followed_void().into_iter())
+            .chain(self.halting_restart().map(|it| &it.checkpoint))
+            .chain(restarts.all().filter(is_unproven).map(|it| &it.checkpoint));
+        let shared = disputed.map(|it| it.index - 1).fold(ours, u64::min);
+        Some(theirs.saturating_sub(shared))
     }
 
-    /// What speaks against a list that names a restart which we do not follow.
-    fn risk_of_naming(&self, restart: &Checkpoint, now: Now) -> Option<RestartRisk> {
-        if self.has_sealed_past(restart) {
-            return Some(RestartRisk::SealedOn);
-        }
-        if restart.index > self.replica.chain().certified_index() + 1 {
-            return Some(RestartRisk::TooEarly);
-        }
-        let standstill = Standstill::find(self, &[], true, now);
-        Some(match standstill.and_then(|it| it.check_that_nobody_seals(Some(restart))).err()? {
-            Objection::Refused(RestartRefusal::VotersPresent) => RestartRisk::VotersPresent,
-            Objection::Refused(RestartRefusal::MayBeCutOff) => RestartRisk::MayBeCutOff,
-            _ => RestartRisk::TooEarly,
-        })
+    /// The restart over which this node has halted.
+    fn halting_restart(&self) -> Option<&KnownRestart> {
+        let checkpoint = self.halted()?.reason.disputed_checkpoint();
+        self.trust.restarts().get(&checkpoint.id())
     }
+
+    /// Whether a restart binds us to blocks that have not come for a round. The only node that had
+    /// them may be gone.
+    fn waits_in_vain_for_restart(&self, now: Now) -> bool {
+        let awaited = self.replica.chain().seals().unadopted_listed_seal();
+        let still_ms = now.mono.since(self.availability.progress().last_progress_at);
+        awaited.is_some_and(|it| self.trust.restarts().get(&it.id()).is_some())
+            && !self.network().restart_keys().is_empty()
+            && still_ms >= self.network().clock.round_ms()
+            && self.replica.member_peers().next().is_some()
+    }
+
+    /// The connected members whose newest seal is not ours.
+    fn members_on_other_chains(&self) -> impl Iterator<Item = &Peer> {
+        let ours = self.replica.chain().certified_seal();
+        self.replica.member_peers().filter(move |peer| peer.tip.is_some_and(|it| it.seal != ours))
+    }
+
+    /// Whether a member shows a seal after a restart, and a block from after our halt. The latter
+    /// tells the winners from nodes on a third chain, which have halted like us and forge nothing.
+    fn goes_on_after(&self, peer: &Peer, restart: &Checkpoint, now: Now) -> bool {
+        let (Some(tip), Some(halt)) = (peer.tip, self.halted()) else { return false };
+        let forged_at = self.network().clock.start_of(tip.round, tip.slot);
+        let was_clock_ahead = halt.at > now.wall;
+        tip.seal.index > restart.index && (forged_at > halt.at || was_clock_ahead)
+    }
+
+    /// The ids of the restarts that hold under the list in force, also those that we lack.
+    fn counting_restarts(&self) -> BTreeSet<Hash> {
+        let restarts = self.trust.restarts();
+        let mut ids = TrustList::after(self.network()).restarts;
+        ids.retain(|id| restarts.get(id).is_none_or(|it| !it.is_void()));
+        ids.extend(restarts.all().filter(|it| it.counts()).map(|it| it.checkpoint.id()));
+        ids
+    }
+
+    /// The voided restarts that connected members follow.
+    fn voided_restarts_of_members(&self) -> impl Iterator<Item = VoidedRestart> {
+        self.replica.member_peers().filter_map(|peer| peer.void_restart.as_deref().copied())
+    }
+
+    /// What speaks against a list that makes a restart count again.
+    fn risk_of_naming(&self, id: &Hash, consent: Consent, now: Now) -> Option<RestartRisk> {
+        let known = self.trust.restarts().get(id);
+        let shown = || self.voided_restarts_of_members().find(|it| it.checkpoint.id() == *id);
+        let Some(voided) = known.and_then(|it| it.to_voided()).or_else(shown) else {
+            return Some(RestartRisk::Unknown);
+        };
+        if !voided.is_by_present_keys {
+            return Some(RestartRisk::ReplacedKeys);
+        }
+
+        let is_followed = known.is_some_and(|it| it.is_adopted);
+        let has_own_seal = self.replica.chain().certified_index() >= voided.checkpoint.index;
+        let would_halt = !is_followed && (has_own_seal || !self.have_seals_stalled(now));
+        (would_halt && !consent.may_undo_seals).then_some(RestartRisk::SealedOn)
+    }
+
+    fn has_sealed_past(&self, restart: &Checkpoint) -> bool {
+        self.replica.chain().certified_index() > restart.index
+    }
+}
+
+/// The index of the newest seal that a peer shows.
+fn seal_index(peer: &Peer) -> u64 {
+    peer.tip.map_or(0, |tip| tip.seal.index)
 }

@@ -17,6 +17,8 @@ impl Facts {
             admission: node.own_admission(),
             holder: node.holder_answers(&status),
             lacks_quorum: node.lacks_quorum(&status),
+            is_chain_full: node.replica.chain().is_full(),
+            seals_until_vote: node.seals_until_vote(&status),
             has_only_ipv6: node.connections.reachability().has_only_ipv6(),
             ports: node.port_facts(),
             space: node.space_facts(),
@@ -57,6 +59,15 @@ impl Node {
         !self.availability.reaches_quorum(&self.replica, now)
     }
 
+    /// The last vote of a node that catches up is above its seals, too, but that ends in a moment.
+    fn seals_until_vote(&self, status: &NodeStatus) -> Option<u64> {
+        let replica = &self.replica;
+        let ours = replica.chain().certified_seal();
+        let is_up_to_date = !replica.chain().is_behind()
+            && replica.member_peers().any(|peer| peer.tip.is_some_and(|tip| tip.seal == ours));
+        self.signing.seals_until_vote(replica).filter(|_| status.masternode && is_up_to_date)
+    }
+
     pub(crate) fn space_facts(&self) -> SpaceFacts {
         let evicted_below = self.storage.evicted_below();
         SpaceFacts { evicted_below, ..self.reserve.facts(&self.replica) }
@@ -86,6 +97,8 @@ impl Node {
             is_mute: &|voter| self.signing.consensus().mute_voters.contains(voter),
             is_refused: &|entry| self.signing.earning().refuses(entry, inquiry.intended(), replica),
             are_heartbeats_lost: self.signing.earning().are_heartbeats_lost(replica),
+            is_chain_full: replica.chain().is_full(),
+            seals_until_vote: self.seals_until_vote(status),
             intended: inquiry.intended(),
             view: inquiry.view(members.ledger(), now),
             own_tip: members.ledger().readable_tip(),

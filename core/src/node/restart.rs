@@ -5,6 +5,8 @@
 //! the meantime. That is why each keeper's node checks the situation before a key signs. Nodes
 //! that get it from a peer check only the signatures, or they could come to different results.
 //!
+//! A node whose own chain is in dispute drafts no restart. It needs a list first (`division.rs`).
+//!
 //! The restart's block can also be a prepared one beside the best chain.
 //!
 //! Why not a row in the PoW ledger that yields to certificates: one late certificate, or one
@@ -17,11 +19,12 @@ use crate::contract::tables::Reader;
 use crate::rules::quorum::is_two_thirds;
 use crate::rules::sealed::Heard;
 use crate::types::address::Address;
-use crate::types::checkpoint::{Checkpoint, Voter};
+use crate::types::checkpoint::Voter;
 use crate::types::clock::{Now, Round};
 use crate::types::extension::restart::Restart;
 use crate::types::extension::trust::TrustSummary;
 use crate::types::key::PublicKey;
+use crate::types::network::trust_list::RESTARTS_MAX;
 use crate::types::point::Point;
 use crate::types::version::{FIRST_WITH_READERS, FIRST_WITH_TRUST_LISTS};
 
@@ -54,8 +57,14 @@ pub enum Objection {
     Refused(RestartRefusal),
     /// The voting has only just begun at this node, so it cannot tell who is mute.
     VotesPending,
-    /// Other nodes follow a restart that our trust list has voided. A second one would halt them.
-    Divided,
+    /// This node's chain is in dispute. The keepers must first sign its next trust list.
+    NeedsList,
+    /// A list is needed, but this node could not vote on its own chain afterwards.
+    CannotVote,
+    /// Members show so many seals that a restart would undo.
+    UndoesSeals(u64),
+    /// Nodes store only this many restarts, and have them all.
+    TooMany(usize),
     /// Of the weight that could vote, the restart keeps no quorum.
     LeavesOut {
         kept: u64,
@@ -95,6 +104,17 @@ impl Node {
         let standstill = Standstill::find(self, &[], is_forced, now);
         standstill.map_err(Objection::to_released)?.check(restart, db)
     }
+
+    pub(super) fn have_seals_stalled(&self, now: Now) -> bool {
+        let sealed_round = self.replica.chain().seals().certified().round;
+        self.first_unfinished_round(now).0 > sealed_round.0 + UNSEALED_ROUNDS_MIN
+    }
+
+    fn first_unfinished_round(&self, now: Now) -> Round {
+        let round = self.replica.voting_round(now);
+        let is_finished = now.wall >= self.replica.chain().seals().sealable_at(round);
+        if is_finished { round.next() } else { round }
+    }
 }
 
 impl<'a> Standstill<'a> {
@@ -106,35 +126,46 @@ impl<'a> Standstill<'a> {
         now: Now,
     ) -> Result<Standstill<'a>, Objection> {
         let (replica, consensus) = (&node.replica, node.signing.consensus());
-        let mut standstill = Standstill { node, now, left_out: BTreeSet::new() };
-        let sealed_round = replica.chain().seals().certified().round;
-        if standstill.first_unfinished_round().0 <= sealed_round.0 + UNSEALED_ROUNDS_MIN {
+        if node.needs_list(now) {
+            let can_vote = replica.is_masternode() && node.signing.can_vote_on_own_chain(replica);
+            return Err(if can_vote { Objection::NeedsList } else { Objection::CannotVote });
+        }
+        if !node.have_seals_stalled(now) {
             return Err(RestartRefusal::NotStalled.into());
         }
         if replica.blocks.halt().is_halted() || !node.signing.is_clock_trusted() {
             return Err(RestartRefusal::NotUpToDate.into());
         }
+        if !node.trust.restarts().has_room() {
+            return Err(Objection::TooMany(RESTARTS_MAX));
+        }
+
+        let mut standstill = Standstill { node, now, left_out: BTreeSet::new() };
         standstill.left_out.extend(without);
         // Only members are sent votes.
         if replica.is_masternode() && consensus.is_voting() {
             let mute = consensus.absent_voters(now.mono).ok_or(Objection::VotesPending)?;
             standstill.left_out.extend(mute.iter().map(|key| node.network().address_of(key)));
         }
+
         // A peer can claim anything, so the operator may overrule what rests on that.
         if !is_forced {
-            if node.missed_restarts().any(|it| !node.has_sealed_past(it)) {
-                return Err(Objection::Divided);
-            }
-            standstill.check_that_nobody_seals(None)?;
+            standstill.check_that_nobody_seals()?;
         }
         Ok(standstill)
+    }
+
+    /// How many seals of other members a restart would undo.
+    pub fn seals_to_undo(&self) -> Option<u64> {
+        self.node.seals_to_undo(self.now)
     }
 
     /// An unsigned restart whose voters are all members that would vote.
     fn draft(&self, db: &dyn Reader) -> Result<Restart, RestartRefusal> {
         let chain = self.node.replica.chain();
         let prepared = self.prepared_block(db).filter(|it| !chain.is_main(it, db));
-        let last = || Some(chain.last_before(self.first_unfinished_round(), db)?.point);
+        let last =
+            || Some(chain.last_before(self.node.first_unfinished_round(self.now), db)?.point);
         let point = prepared.or_else(last);
         let restart = point.and_then(|it| self.draft_at(it, db)).ok_or(RestartRefusal::NoBlock)?;
         self.check_followers(&restart.voters).map(|()| restart)
@@ -184,31 +215,24 @@ impl<'a> Standstill<'a> {
         Some(Restart { checkpoint, voters, signatures: BTreeMap::new() })
     }
 
-    /// Checks that the old voters cannot seal. Those who follow `restart` are heard, but do not
-    /// vote with them.
-    pub(super) fn check_that_nobody_seals(
-        &self,
-        restart: Option<&Checkpoint>,
-    ) -> Result<(), Objection> {
-        let (replica, chain) = (&self.node.replica, self.node.replica.chain());
-        // Whoever follows a voided restart has seals that we do not take.
-        let ours = replica.member_peers().filter(|peer| peer.void_restart.is_none());
-        let mut tips = ours.filter_map(|peer| peer.tip);
-        if chain.is_behind() || tips.any(|tip| tip.seal.index > chain.certified_index()) {
+    /// Checks that the old voters have not sealed on, and cannot do so.
+    fn check_that_nobody_seals(&self) -> Result<(), Objection> {
+        let replica = &self.node.replica;
+        if replica.chain().is_behind() {
             return Err(RestartRefusal::NotUpToDate.into());
         }
-        let follows = |key: &PublicKey| {
-            let shown = replica.peers.with_key(key).and_then(|peer| peer.void_restart.as_deref());
-            shown.is_some() && shown == restart
-        };
-        let voters = &replica.sealed_state().voters;
-        let (voting, all) = weigh(voters, |key| self.would_vote(key) && !follows(key));
-        let (following, _) = weigh(voters, follows);
-        match (is_two_thirds(voting, all), is_two_thirds(all - voting - following, all)) {
-            (true, _) => Err(RestartRefusal::VotersPresent.into()),
-            (_, true) => Err(RestartRefusal::MayBeCutOff.into()),
-            (false, false) => Ok(()),
+        if let Some(seals) = self.seals_to_undo() {
+            return Err(Objection::UndoesSeals(seals));
         }
+
+        let (voting, all) = weigh(&replica.sealed_state().voters, |key| self.would_vote(key));
+        if is_two_thirds(voting, all) {
+            return Err(RestartRefusal::VotersPresent.into());
+        }
+        if is_two_thirds(all - voting, all) {
+            return Err(RestartRefusal::MayBeCutOff.into());
+        }
+        Ok(())
     }
 
     /// Checks that a quorum of the new voters will follow the restart without their owners' help.
@@ -234,7 +258,15 @@ impl<'a> Standstill<'a> {
         if self.left_out.contains(&node.network().address_of(key)) {
             return false;
         }
-        let is_connected = *key == node.public_key() || node.replica.peers.with_key(key).is_some();
+
+        // Its earlier votes do not show that a member has gone on to another chain since.
+        let peer = node.replica.peers.with_key(key);
+        let ours = node.replica.chain().certified_index();
+        if peer.and_then(|it| it.tip).is_some_and(|tip| tip.seal.index > ours) {
+            return false;
+        }
+
+        let is_connected = *key == node.public_key() || peer.is_some();
         match self.has_recent_heartbeat(key) {
             true => is_connected || node.presence().away(key).is_none(),
             false => is_connected && has_voter(&node.sealed_state().voters, key),
@@ -254,24 +286,17 @@ impl<'a> Standstill<'a> {
         let point = self.node.signing.consensus().prepared_checkpoint()?.point();
         self.node.replica.chain().round_of_full(&point, db).map(|_| point)
     }
-
-    fn first_unfinished_round(&self) -> Round {
-        let replica = &self.node.replica;
-        let round = replica.voting_round(self.now);
-        if self.now.wall >= replica.chain().seals().sealable_at(round) {
-            round.next()
-        } else {
-            round
-        }
-    }
 }
 
 impl Objection {
     fn to_released(self) -> RestartRefusal {
         match self {
             Objection::Refused(refusal) => refusal,
-            Objection::VotesPending | Objection::Divided => RestartRefusal::NotUpToDate,
-            Objection::LeavesOut { .. } => RestartRefusal::Outdated,
+            Objection::VotesPending
+            | Objection::NeedsList
+            | Objection::CannotVote
+            | Objection::UndoesSeals(_) => RestartRefusal::NotUpToDate,
+            Objection::LeavesOut { .. } | Objection::TooMany(_) => RestartRefusal::Outdated,
         }
     }
 }

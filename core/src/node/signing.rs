@@ -109,6 +109,10 @@ impl Signing {
         &self.consensus
     }
 
+    pub(super) fn set_voters_for_polling(&mut self, voters: usize) {
+        self.consensus.voters_for_batches_min = voters;
+    }
+
     pub(super) fn schedule(&self) -> &SlotSchedule {
         &self.schedule
     }
@@ -152,7 +156,8 @@ impl Signing {
 
         let sealed_round = replica.chain().sealed().checkpoint.round;
         let lacks_seals = replica.blocks.round() > Some(sealed_round.next().next());
-        if !self.is_clock_trusted() || self.is_blocked(replica) || lacks_seals {
+        let has_voted_ahead = self.seals_until_vote(replica).is_some();
+        if !self.is_clock_trusted() || self.is_blocked(replica) || lacks_seals || has_voted_ahead {
             self.can_vote_since = ctx.now.wall;
         }
         is_steady
@@ -192,6 +197,20 @@ impl Signing {
     /// to be up to date.
     pub(super) fn is_blocked(&self, replica: &Replica) -> bool {
         replica.blocks.halt().is_halted() || self.sign_state.protection != ProtectionState::Proven
+    }
+
+    /// On a coin's network: how many more seals must come before our sign state lets us vote again.
+    /// Our key has voted on them already, on a chain that we no longer have.
+    pub(super) fn seals_until_vote(&self, replica: &Replica) -> Option<u64> {
+        let last_vote = self.sign_state.vote.filter(|_| !replica.is_membership_by_vote())?;
+        let open_index = replica.chain().seals().adopted().index + 1;
+        (last_vote.index > open_index).then(|| last_vote.index - open_index)
+    }
+
+    /// Whether our sign state would let us vote on the next seal of our chain.
+    pub(super) fn can_vote_on_own_chain(&self, replica: &Replica) -> bool {
+        self.sign_state.protection == ProtectionState::Proven
+            && self.seals_until_vote(replica).is_none()
     }
 
     /// Whether we may sign a ballot for this round.
@@ -314,6 +333,10 @@ impl Signing {
         let may_sign =
             self.sign_state.protection == ProtectionState::Proven && replica.knows_rules_of(round);
         if !replica.is_eligible_sender() || !may_sign || !self.is_clock_trusted() {
+            return None;
+        }
+        // A heartbeat would get us a vote that we cannot cast, and so could stop the seals.
+        if self.seals_until_vote(replica).is_some() {
             return None;
         }
         if has_strict_shares(&replica.network)

@@ -40,6 +40,8 @@ impl OperatorsList {
 pub(super) struct Trust {
     lists: TrustLists,
     restarts: Restarts,
+    /// Whether the chain has yet to hear which restarts the list in force has voided.
+    is_list_new: bool,
     /// The hosts of the configuration and of the network file. A list only adds to them, since
     /// they may be newer than it.
     own_entry_points: Vec<HostPort>,
@@ -74,6 +76,7 @@ impl Trust {
         Trust {
             restarts: Restarts::open(&lists, db),
             lists,
+            is_list_new: true,
             own_entry_points: [&setup.entry_points[..], &setup.network.peers].concat(),
         }
     }
@@ -87,6 +90,14 @@ impl Trust {
         &self.restarts
     }
 
+    pub(super) fn has_rival_list(&self) -> bool {
+        self.lists.rival().is_some()
+    }
+
+    pub(super) fn on_seal_adopted(&mut self, ctx: &mut EventContext, index: u64) {
+        self.restarts.on_seal_adopted(&mut ctx.db, index);
+    }
+
     pub(super) fn entry_points(&self) -> Vec<HostPort> {
         let listed = self.network().peers.iter().filter(|it| !self.own_entry_points.contains(it));
         self.own_entry_points.iter().chain(listed).cloned().collect()
@@ -98,12 +109,12 @@ impl Trust {
     }
 
     pub(super) fn add_restart(&mut self, ctx: &mut EventContext, peers: &Peers, restart: &Restart) {
-        self.restarts.add(ctx, peers, restart);
+        self.restarts.add(ctx, peers, &self.lists, restart);
     }
 
     pub(super) fn add_list(&mut self, ctx: &mut EventContext, peers: &Peers, list: OperatorsList) {
         self.lists.add(ctx, peers, list.0);
-        self.restarts.follow(ctx, peers, &self.lists);
+        self.is_list_new |= self.restarts.follow(ctx, peers, &self.lists);
     }
 
     pub(super) fn on_frame(
@@ -117,7 +128,7 @@ impl Trust {
             self.restarts.on_message(ctx, peers, &self.lists, from, message);
         } else if let Some(message) = TrustMessage::from_frame(frame) {
             self.lists.on_message(ctx, peers, from, message);
-            self.restarts.follow(ctx, peers, &self.lists);
+            self.is_list_new |= self.restarts.follow(ctx, peers, &self.lists);
         }
     }
 }
@@ -132,15 +143,23 @@ impl Node {
     /// contradict each other.
     pub(super) fn follow_trust(&mut self, ctx: &mut EventContext) {
         let Node { trust, replica, storage, members, .. } = self;
+        let mut has_dropped = false;
+        if std::mem::take(&mut trust.is_list_new) {
+            for voided in trust.restarts.all().filter(|it| it.is_dropped()) {
+                let peers = &mut replica.peers;
+                has_dropped |= replica.blocks.drop_restart(ctx, peers, &voided.checkpoint);
+            }
+        }
         if let Some(checkpoints) = trust.restarts.contradiction() {
             replica.blocks.halt_on_two_restarts(ctx, checkpoints);
         }
-        replica.blocks.set_contested_index(trust.restarts.unlisted().first().map(|it| it.index));
+        replica.blocks.set_contested_index(trust.restarts.first_followed_void().map(|it| it.index));
+
         let network = trust.network();
-        if Rc::ptr_eq(network, &replica.network) {
+        if Rc::ptr_eq(network, &replica.network) && !has_dropped {
             return;
         }
-        if network.checkpoints != replica.network.checkpoints {
+        if network.checkpoints != replica.network.checkpoints || has_dropped {
             if !replica.blocks.set_network(ctx, network, &replica.verifier) {
                 return;
             }
@@ -160,12 +179,14 @@ impl Node {
         let ours = TrustSummary::of(network);
         let theirs = replica.member_peers().filter_map(|peer| peer.trust);
         let differing = theirs.filter(|it| it.number >= ours.number && *it != ours).count();
-        let is_maintainer = network.founders.iter().any(|it| it.public_key == key)
-            || network.readers().iter().any(|it| it.key == key);
+        let is_reader = network.readers().iter().any(|it| it.key == key);
+        let is_maintainer = is_reader || network.founders.iter().any(|it| it.public_key == key);
         TrustFacts {
             number: ours.number,
             division: self.division(now),
-            has_rival: trust.lists.rival().is_some(),
+            has_rival: trust.has_rival_list(),
+            has_restart_keys: !network.restart_keys().is_empty(),
+            is_reader,
             is_outnumbered: 2 * differing > replica.member_peers().count(),
             maintains_older_form: is_maintainer && !begins_with_todays_rules(network),
         }

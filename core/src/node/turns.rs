@@ -120,7 +120,8 @@ impl TurnLog {
         let is_missed = replica.network.clock.is_forging(at.1)
             && start >= self.known_since
             && record_at(db, at).is_none()
-            && own_block(replica, db, at).is_none();
+            && own_block(replica, db, at).is_none()
+            && !was_chain_full(replica, db, at);
         // A node that ran has overlooked its slot because it lacked the seal of the draw.
         let why =
             if start < self.awake_since { MissReason::NotRunning } else { MissReason::Behind };
@@ -226,6 +227,17 @@ fn own_block(replica: &Replica, db: &dyn Reader, at: Place) -> Option<Point> {
     let mut of_slot = blocks.take_while(|it| (it.header.round, it.header.slot) == at);
     let first = of_slot.find(|it| !it.header.is_further())?;
     (first.header.forger == replica.key.public()).then(|| first.point())
+}
+
+/// Whether the chain before a slot had as many unsealed blocks as it may, so that nobody could forge.
+fn was_chain_full(replica: &Replica, db: &dyn Reader, at: Place) -> bool {
+    let chain = replica.chain();
+    let height = chain.first_height_from(Floor::of(db).height, at, db);
+    let Some(before) = pruned::header_at(db, Height(height.0 - 1)) else { return false };
+
+    let sealed = tables::seal(db, before.header.header.seal.index);
+    let sealed_height = sealed.map_or(Floor::of(db).height, |it| it.checkpoint().height);
+    chain.seals().is_too_far_above(sealed_height, height)
 }
 
 fn first_unsealed_round(replica: &Replica) -> Round {

@@ -8,8 +8,6 @@ use crate::contract::event::step::RestoreStage;
 use crate::homes::line::LineState;
 use crate::membership::admission::AdmissionProgress;
 use crate::types::clock::Height;
-use crate::types::hash::Hash;
-use crate::types::network::trust_list::RestartRisk;
 
 /// What is known about a node at one moment.
 pub struct Facts {
@@ -23,6 +21,10 @@ pub struct Facts {
     pub(crate) calendar: Option<Calendar>,
     /// Whether too few voters answer right now for a seal.
     pub(crate) lacks_quorum: bool,
+    /// Whether the chain has as many unsealed blocks as it may, so that nobody forges.
+    pub(crate) is_chain_full: bool,
+    /// How many seals must come before the node may vote again, if it has voted on a lost chain.
+    pub(crate) seals_until_vote: Option<u64>,
     pub(crate) has_only_ipv6: bool,
     pub(crate) ports: PortFacts,
     pub(crate) space: SpaceFacts,
@@ -91,22 +93,28 @@ pub(crate) struct TrustFacts {
     pub division: Option<Division>,
     /// Whether the keys have signed another list with this number.
     pub has_rival: bool,
+    pub has_restart_keys: bool,
+    /// Whether the list names this node as a reader.
+    pub is_reader: bool,
     /// Whether most connected members trust other keys, and are not merely behind.
     pub is_outnumbered: bool,
     /// Whether we are a founder or reader of a network whose file has the older form.
     pub maintains_older_form: bool,
 }
 
-/// Who follows a restart that the trust list has voided.
+/// How restarts keep a node apart from others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Division {
-    /// This node does.
-    Follows,
-    /// This node does, and has proof that the others have sealed on without it. If its network
-    /// file lists the restart, a new database alone would not help.
-    LeftBehind { is_in_file: bool },
-    /// A connected member does. Without a risk, a further list should name the restart with this id.
-    Missed(Hash, Option<RestartRisk>),
+    /// The network goes on without this node's chain.
+    LeftBehind,
+    /// The node has halted over a restart, and no side has won yet.
+    Halted,
+    /// The node follows a restart that the trust list has voided.
+    FollowsVoided,
+    /// A restart counts, and no member sends the blocks that lead to it.
+    LacksRestartedChain,
+    /// A connected member follows a restart that the trust list has voided.
+    OthersFollowVoided,
 }
 
 /// Those whose records are refused.
@@ -126,6 +134,8 @@ impl Facts {
             board: BoardFacts::default(),
             calendar: None,
             lacks_quorum: false,
+            is_chain_full: false,
+            seals_until_vote: None,
             has_only_ipv6: false,
             ports: PortFacts::default(),
             space: SpaceFacts::default(),

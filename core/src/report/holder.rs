@@ -94,6 +94,10 @@ pub(crate) struct HolderInputs<'a> {
     pub is_refused: &'a dyn Fn(&Registered) -> bool,
     /// Whether our last heartbeats have not counted, although their rounds are sealed.
     pub are_heartbeats_lost: bool,
+    /// Whether nobody may forge until the next seal.
+    pub is_chain_full: bool,
+    /// For how many seals we send no heartbeats, because our key has voted on a lost chain.
+    pub seals_until_vote: Option<u64>,
     pub intended: &'a IntendedRegistration,
     pub view: Option<LedgerView>,
     /// The end of our own ledger, also if `view` is from the readers.

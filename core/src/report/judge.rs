@@ -71,7 +71,7 @@ fn check_work(facts: &Facts) -> Vec<Reason> {
     let awaits_launch = clock_wait.is_some() && status.round.is_none();
 
     let mut found = vec![
-        signing::check_halt(status),
+        signing::explain_halt(facts),
         signing::check_sign_state(status),
         clock_wait.or(clock_fault).or_else(|| signing::check_late_clock(status)),
         connections::check_peers(facts),
@@ -90,15 +90,22 @@ fn check_work(facts: &Facts) -> Vec<Reason> {
     reasons.extend(found.into_iter().flatten().chain(of_table).map(excuse));
 
     let is_well = reasons.iter().all(|it| it.health == Health::Healthy);
-    if reasons.iter().any(|it| it.code == "restart_voided") {
+    if let Some(at) = reasons.iter().position(|it| it.code == "restart_voided") {
         // Peers and seals are missing because of that, and the advice for them would not help.
-        reasons.retain(|it| {
-            it.code == "restart_voided" || [Health::Healthy, Health::Halted].contains(&it.health)
-        });
+        let mut cause = reasons.remove(at);
+        reasons.retain(|it| [Health::Healthy, Health::Halted].contains(&it.health));
+        if status.halt.is_some() {
+            cause.health = Health::Halted;
+        }
+        reasons.insert(0, cause);
     } else if standing::has_lost_membership(status) {
         reasons.extend(standing::describe_loss(facts));
     } else if facts.lacks_quorum && is_well && !awaits_launch {
         reasons.push(excuse(progress::too_few_voters(facts)));
+    }
+
+    if progress::is_networks_standstill(facts, &reasons) {
+        reasons.retain(|it| !progress::SYMPTOMS_OF_STANDSTILL.contains(&&*it.code));
     }
     reasons
 }

@@ -1,9 +1,10 @@
 //! Checks that blocks arrive and rounds are sealed.
 
 use super::ages::{SEAL_OVERDUE_ROUNDS, seal_age, tip_age_rounds};
-use super::facts::Facts;
+use super::facts::{Division, Facts};
 use super::health::{Health, Reason};
 use super::status::NodeStatus;
+use super::trust::KEEPERS_ADVICE;
 use super::{connections, joining};
 use crate::contract::status::OpenSeal;
 use crate::homes::line::LineState;
@@ -19,11 +20,31 @@ const SYNC_STUCK_MS: u64 = 60_000;
 /// Among friends, a voter should have cast its first vote within this many rounds of its start.
 const FIRST_VOTE_GRACE_ROUNDS: u64 = 4;
 
+/// The reasons that send the owner to look for a fault of the board, although a standstill explains
+/// them: peers are gone, or have chains that lead nowhere.
+pub(super) const SYMPTOMS_OF_STANDSTILL: [&str; 3] = ["few_peers", "tips_differ", "sync_stuck"];
+
+/// Whether a coin's network stands still for a cause that this node can see, and cannot mend.
+pub(super) fn is_networks_standstill(facts: &Facts, reasons: &[Reason]) -> bool {
+    let says = |code: &str| reasons.iter().any(|it| it.code == code);
+    let knows_cause = facts.is_chain_full || facts.trust.division.is_some();
+    let has_reason = says("votes_missing") || knows_cause && (says("no_seal") || says("no_blocks"));
+    has_reason && facts.status.ledger.is_some() && facts.status.peers.masternodes > 0
+}
+
 /// What keeps blocks or seals from coming. With a wrong clock most checks are left out, since they
 /// would blame others for being late or silent.
 pub(super) fn check(facts: &Facts, is_clock_wrong: bool) -> [Option<Reason>; 2] {
     let status = &facts.status;
-    if status.is_fetching() {
+    if facts.trust.division == Some(Division::Halted) {
+        // The halt is the one reason.
+        return [None, None];
+    }
+
+    // The blocks of a chain that a restart has divided from ours never arrive.
+    let is_divided =
+        facts.trust.division.is_some() && seal_age(status) >= Some(SEAL_OVERDUE_ROUNDS);
+    if status.is_fetching() && !is_divided {
         // An old tip and an old seal say nothing about the network while newer ones are being
         // fetched. But a hostile member can keep us fetching blocks that never come, and that must
         // not hide that sealing has stopped.
@@ -142,11 +163,11 @@ fn check_seal_progress(facts: &Facts) -> Option<Reason> {
     let open = seal.open.as_ref().filter(|open| can_count_votes && open.late);
     if let Some(open) = open.filter(|open| open.voted_percent < open.needed_percent) {
         let text = format!(
-            "no round can be sealed: voters with {} % of the weight are heard, and {} % are needed; blocks go on and can \
-             still be taken back; {}",
+            "no round can be sealed: voters with {} % of the weight are heard, and {} % are needed; {}; {}",
             open.voted_percent,
             open.needed_percent,
-            describe_missing_voters(open, status)
+            describe_blocks(facts),
+            describe_missing_voters(open, facts)
         );
         return Some(votes_missing(facts, &text));
     }
@@ -159,7 +180,8 @@ fn check_seal_progress(facts: &Facts) -> Option<Reason> {
     }
 
     let tip_age = tip_age_rounds(status).unwrap_or(age);
-    if tip_age >= SEAL_OVERDUE_ROUNDS {
+    // A full chain has no blocks for lack of seals, so that stays the reason.
+    if tip_age >= SEAL_OVERDUE_ROUNDS && !facts.is_chain_full && facts.trust.division.is_none() {
         let text = format!(
             "no block for {tip_age} rounds: the network stands still, or this node is cut off from it; {}look at \
              `hypernode peers`",
@@ -167,14 +189,25 @@ fn check_seal_progress(facts: &Facts) -> Option<Reason> {
         );
         return Some(Reason::new("no_blocks", text));
     }
-    let text = format!(
-        "no round was sealed for {age} rounds: blocks go on and can still be taken back; {}",
-        status.by_network(
-            "`hypernode status` of a member says what the next seal waits for",
-            "keep the node running"
-        )
-    );
+    let action = match status.ledger {
+        Some(_) if facts.trust.has_restart_keys => KEEPERS_ADVICE,
+        Some(_) => "keep the node running",
+        None => "`hypernode status` of a member says what the next seal waits for",
+    };
+    let text =
+        format!("no round was sealed for {age} rounds: {}; {action}", describe_blocks(facts));
     Some(Reason::new("no_seal", text))
+}
+
+/// What becomes of blocks while seals are missing.
+fn describe_blocks(facts: &Facts) -> &'static str {
+    if facts.is_chain_full {
+        "blocks have stopped too, until the next seal"
+    } else if tip_age_rounds(&facts.status) >= Some(SEAL_OVERDUE_ROUNDS) {
+        "no blocks come either"
+    } else {
+        "blocks go on and can still be taken back"
+    }
 }
 
 /// Reports that no round is sealed yet, unless the node has waited long enough to call that a
@@ -196,8 +229,10 @@ fn check_first_seal(facts: &Facts) -> Option<Reason> {
 }
 
 /// Which voters are not heard, and what to do about it.
-fn describe_missing_voters(open: &OpenSeal, status: &NodeStatus) -> String {
-    if open.missing.contains(&status.address) {
+fn describe_missing_voters(open: &OpenSeal, facts: &Facts) -> String {
+    // On a coin's network, another reason says why this node does not vote.
+    let status = &facts.status;
+    if open.missing.contains(&status.address) && status.ledger.is_none() {
         return "this node itself does not vote: if its database was replaced by an older one, compare the last vote in \
                 `hypernode sign-state show` with the newest seal"
             .to_owned();
@@ -216,9 +251,16 @@ fn describe_missing_voters(open: &OpenSeal, status: &NodeStatus) -> String {
             "tell their operators, or see `hypernode members gone --help` if they will never come back"
         }
     };
-    let action = status.by_network(among_friends,
-        "keep this node running: seals go on when they are back, or when the network's maintainers restart it",
-    );
+    let among_strangers = match facts.trust.has_restart_keys {
+        true => {
+            "keep this node running: seals go on when they are back, or when the network's keepers \
+             run `hypernode network restart`"
+        }
+        false => {
+            "keep this node running: seals go on when they are back, or when the network's maintainers restart it"
+        }
+    };
+    let action = status.by_network(among_friends, among_strangers);
     format!("not heard: {}{more}; {action}", silent.join(", "))
 }
 
@@ -244,6 +286,9 @@ fn votes_missing(facts: &Facts, text: &str) -> Reason {
 fn check_first_vote(facts: &Facts) -> Option<Reason> {
     let status = &facts.status;
     status.beats.filter(|beats| beats.awaits_vote && status.sign_state.proven)?;
+    if facts.seals_until_vote.is_some() {
+        return None;
+    }
 
     let waiting = match facts.calendar {
         Some(calendar) => calendar.wait_for_first_vote(status),

@@ -17,6 +17,7 @@ use kind::{degraded, row, starting, suggestion, task, warning};
 
 mod checks;
 mod kind;
+mod restarts;
 mod upkeep;
 
 pub use kind::{AlertKind, Explanation, ReasonKind, is_wait};
@@ -206,8 +207,8 @@ const REASONS: &[ReasonKind] = &[
         )
         .among_strangers(
             "This board has halted",
-            "It saw the network contradict itself, and has stopped to be safe. Tell the network's \
-             maintainers, and keep its card as it is.",
+            "It saw the network contradict itself, and has stopped to be safe. Keep it running, \
+             do not erase its card, and see what the network's maintainers have announced.",
         )
         .alerts_at_once()
         .stops_seals(),
@@ -311,22 +312,9 @@ const REASONS: &[ReasonKind] = &[
         .about_network()
         .after_rounds(6)
         .for_maintainers(),
-    warning("trust_divided", "The network's nodes are divided")
-        .when("a trust list has [raced](../operate/trust.md#if-the-nodes-are-divided) with a restart, or with another list")
-        .advice("Keep this board running. The network's maintainers can end this for everybody.")
-        .alerts()
-        .about_network()
-        .check(trust::division),
-    degraded("restart_voided", "The network has gone on without this board")
-        .when("the node follows [a voided restart](../operate/trust.md#if-the-nodes-are-divided), and the others have sealed on")
-        .advice(
-            "It earns nothing until it has fetched the chain again. Paste the coin's newest join \
-             line if you have given it another lately. Then restart the board on its page, which \
-             offers the repair. The key and the registration stay.",
-        )
-        .link("Restart and repair", "#/settings/restart")
-        .alerts_at_once()
-        .check(trust::left_behind),
+    restarts::TRUST_DIVIDED,
+    restarts::LEFT_BEHIND,
+    restarts::VOTE_AHEAD,
     warning("trust_differs", "This board may need a newer join line")
         .when("most connected members [trust other keys](../operate/trust.md#if-most-keys-are-lost), and no trust list leads there")
         .advice("Take the line only from the coin's own site. The board keeps its registration.")

@@ -1,7 +1,9 @@
 //! Checks what keeps a node from signing: a halt, its sign state, its version and its clock.
 
+use super::facts::{Division, Facts};
 use super::health::{Health, Reason};
 use super::status::NodeStatus;
+use super::trust::KEEPERS_ADVICE;
 use crate::contract::note::ClockDistrust;
 use crate::types::clock::words;
 use crate::types::sign::UnprovenReason;
@@ -49,7 +51,35 @@ pub fn advice(reason: UnprovenReason) -> &'static str {
     }
 }
 
-pub(super) fn check_halt(status: &NodeStatus) -> Option<Reason> {
+/// Like `check_halt`, with the way out if a restart is the cause.
+pub(super) fn explain_halt(facts: &Facts) -> Option<Reason> {
+    let halt = facts.status.halt.as_ref()?;
+    let advice = match facts.trust.division {
+        Some(Division::Halted) if facts.trust.has_restart_keys => KEEPERS_ADVICE,
+        Some(Division::LeftBehind) => "`hypernode halt show` has the evidence",
+        _ => return check_halt(&facts.status),
+    };
+    let text = format!(
+        "a restart contradicts what this node holds for seal {}, so it has halted and signs \
+         nothing; {advice}",
+        halt.index
+    );
+    Some(Reason::new("halted", text))
+}
+
+/// Says when a node earns again whose key has voted on seals of a chain that was given up.
+pub(super) fn vote_ahead(facts: &Facts) -> Option<String> {
+    let (seals, status) = (facts.seals_until_vote?, &facts.status);
+    let wait = words(seals.saturating_mul(status.round_ms));
+    Some(format!(
+        "this node has voted on seals that the network has given up, and must not vote twice. So \
+         it waits for seal {}, and then votes and earns again by itself. That takes about {wait} \
+         while seals go on",
+        status.seal.adopted + seals
+    ))
+}
+
+fn check_halt(status: &NodeStatus) -> Option<Reason> {
     let halt = status.halt.as_ref()?;
     let text = format!(
         "{}: the node has halted and signs nothing; `hypernode halt show` has the evidence, send it to {}",

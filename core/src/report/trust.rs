@@ -1,8 +1,11 @@
-//! Says when the nodes of a public network do not trust the same keys, and what that network lacks.
+//! Says when the nodes of a public network are divided or do not trust the same keys, and what that
+//! network lacks. The keepers get one advice for all divisions, and their command does the rest.
 
 use super::ages::{SEAL_OVERDUE_ROUNDS, seal_age};
 use super::facts::{Division, Facts};
-use crate::types::network::trust_list::RestartRisk;
+
+pub(super) const KEEPERS_ADVICE: &str =
+    "keep this node running: the network's keepers can end this with `hypernode network restart`";
 
 /// What a coin's network lacks if its file has no table `[rules]`.
 pub const OLDER_FORM_FLAWS: &str = "a key can earn and vote without a node, a sold collateral can \
@@ -10,67 +13,41 @@ pub const OLDER_FORM_FLAWS: &str = "a key can earn and vote without a node, a so
 
 pub(super) fn division(facts: &Facts) -> Option<String> {
     let (trust, number) = (&facts.trust, facts.trust.number);
-    let rival = trust.has_rival.then(|| {
-        format!(
-            "there are two trust lists with the number {number}; the maintainers can reunite the \
-             nodes with a further one: see `hypernode network trust`"
-        )
-    });
-    let (who, advice) = match trust.division {
-        None | Some(Division::LeftBehind { .. }) => return rival,
-        Some(Division::Follows) => (
-            "this node follows",
-            "`hypernode status` on a node that has not followed it tells the maintainers what to \
-             do. If such nodes seal, this one needs a new database"
-                .to_owned(),
-        ),
-        Some(Division::Missed(id, None)) => (
-            "other nodes follow",
-            format!(
-                "the maintainers can reunite the nodes with `hypernode network trust --restart {id}`"
-            ),
-        ),
-        // While we seal, the trouble is only theirs, and their own nodes say so.
-        Some(Division::Missed(_, Some(RestartRisk::SealedOn)))
-            if seal_age(&facts.status) < Some(SEAL_OVERDUE_ROUNDS) =>
-        {
-            return rival;
-        }
-        Some(Division::Missed(id, Some(risk))) => {
-            ("other nodes follow", advise_despite(risk, &id.to_string()))
-        }
-    };
-    Some(format!("{who} a restart that trust list {number} does not name; {advice}"))
-}
+    let is_sealing = seal_age(&facts.status) < Some(SEAL_OVERDUE_ROUNDS);
 
-fn advise_despite(risk: RestartRisk, id: &str) -> String {
-    match risk {
-        RestartRisk::SealedOn => {
-            "this node has sealed on without it, so their owners must replace their databases"
-                .to_owned()
+    let what = match trust.division {
+        // These have reasons of their own.
+        Some(Division::LeftBehind | Division::Halted) => return None,
+        Some(Division::FollowsVoided) => {
+            format!("this node follows a restart that trust list {number} has voided")
         }
-        RestartRisk::MayBeCutOff => format!(
-            "this node hears too few voters to tell whether a list should name it. Its id is {id}"
-        ),
-        _ => {
-            "wait, since this node cannot tell yet whether the others seal on without it".to_owned()
+        Some(Division::LacksRestartedChain) => {
+            "the network was restarted on blocks that no connected member sends".to_owned()
         }
-    }
+        // While we seal, the trouble is only theirs, and their own nodes say so.
+        Some(Division::OthersFollowVoided) if !is_sealing => {
+            format!("other members follow a restart that trust list {number} has voided")
+        }
+        _ if trust.has_rival => format!("there are two trust lists with the number {number}"),
+        Some(Division::OthersFollowVoided) | None => return None,
+    };
+    Some(format!("{what}; {KEEPERS_ADVICE}"))
 }
 
 pub(super) fn left_behind(Facts { trust, .. }: &Facts) -> Option<String> {
-    let Some(Division::LeftBehind { is_in_file }) = trust.division else { return None };
-    let first = match is_in_file {
-        true => {
-            "its network file lists that restart, so first give the newest join line or file to `hypernode join`. Then "
-        }
+    if trust.division != Some(Division::LeftBehind) {
+        return None;
+    }
+
+    let caution = match trust.is_reader {
+        true => " This node is a reader, so ask the keepers first: they may want its chain.",
         false => "",
     };
     Some(format!(
-        "this node follows a restart that trust list {} has voided, and the others have sealed on \
-         without it; {first}stop the node, move the folder `chain` out of its data directory, and \
-         start it again",
-        trust.number
+        "after a restart by its keepers, the network goes on without the newest seals of this node. \
+         It earns nothing until it has fetched the chain again.{caution} Its key and its \
+         registration stay. Press \"Fetch the chain again\" on its page. Without a page, stop the \
+         node, move the folder `chain` out of its data directory, and start it again"
     ))
 }
 

@@ -151,9 +151,8 @@ fn may_forge(
     // not adopted yet holds us up in both halves.
     let patient =
         now.wall < clock.start_of(at.0, at.1).plus(clock.slot_ms * SYNC_WAIT_SLOT_PERCENT / 100);
-    let waits_for_seal = inputs.chain.seals().exceeds_unsealed_limit(best.point.height.next());
     if inputs.chain.is_behind()
-        || waits_for_seal
+        || inputs.chain.is_full()
         || (patient && inputs.chain.expects_bodies(now.mono))
     {
         return Err(MissReason::Behind);

@@ -242,7 +242,8 @@ impl SlotSchedule {
             }
             false => is_in_time && pace_ms.is_some(),
         };
-        if !is_duty {
+        // In a standstill nobody may forge, so nobody misses a turn.
+        if !is_duty || inputs.chain.is_full() {
             (self.pending_own_slot, self.last_failure) = (None, None);
             return None;
         }

@@ -194,7 +194,7 @@ impl InvariantChecker {
         }
         self.reload_seals(time, index, host);
         let tip = self.tip_on_disk(&host.disk);
-        if self.hosts_allowed_to_halt.contains(&index) {
+        if self.hosts_allowed_to_halt.contains(&index) || self.seals.halted.contains(&index) {
             // Its network file may list a checkpoint that conflicts with the chain on its disk.
             // Then it halts at its first event, and has followed that chain no further.
             self.tips[index] = tip;

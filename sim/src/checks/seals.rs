@@ -118,6 +118,9 @@ impl InvariantChecker {
                     self.on_evidence_written(time, index, host, value)
                 }
                 (Table::Halt, Some(value)) => self.on_halted(time, index, host, value),
+                (Table::Halt, None) => {
+                    self.seals.halted.remove(&index);
+                }
                 _ => {}
             }
         }
@@ -162,7 +165,9 @@ impl InvariantChecker {
         let adopted = adopted.map_or(0, |seal| seal.index);
         self.seals.stored_by_host.entry(index).or_default().remove(&number);
         let is_kept = host.honest && number >= Floor::of(&host.disk).seal;
-        if is_kept && (number <= adopted || !host.has_trusted_checkpoint_after(adopted)) {
+        // A trust list may have voided the restart on which the seal rested.
+        let may_discard = host.has_trusted_checkpoint_after(adopted) || host.has_trust_list();
+        if is_kept && (number <= adopted || !may_discard) {
             self.blame(time, index, format!("deletes seal {number}"));
         }
     }
@@ -282,9 +287,25 @@ impl InvariantChecker {
         }
         let broken =
             self.seals.conflicting_indices().next().is_some() || self.seals.may_break_agreement;
-        if host.honest && !broken && !self.hosts_allowed_to_halt.contains(&index) {
-            self.blame(time, index, "halts");
+        let reason = tables::parse::<HaltRecord>(value).map(|it| it.reason);
+        let is_excused = self.hosts_allowed_to_halt.contains(&index)
+            || reason.as_ref().is_some_and(|it| self.is_caused_by_restart(it));
+        if host.honest && !broken && !is_excused {
+            let why = reason.map(|it| it.to_string()).unwrap_or_default();
+            self.blame(time, index, format!("halts: {why}"));
         }
+    }
+
+    /// Whether a halt is over a restart, and a seal that is really not on the chain of that restart.
+    fn is_caused_by_restart(&self, reason: &HaltReason) -> bool {
+        let HaltReason::Listed { held, listed } = reason else { return false };
+        let is_on_chain_of = |seal: &Checkpoint, later: &Checkpoint| {
+            self.oracle.round_seals(&later.id()).iter().any(|it| it.checkpoint == *seal)
+        };
+        !self.participants.network.restart_keys().is_empty()
+            && self.oracle.is_listed(&listed.seal())
+            && !is_on_chain_of(&held.checkpoint, listed)
+            && !is_on_chain_of(listed, &held.checkpoint)
     }
 
     /// Whether a stored halt record proves its reason without any other data.

@@ -12,6 +12,7 @@ use hypernode_core::types::clock::Round;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::Message;
+use hypernode_core::types::network::Source;
 use hypernode_core::types::seal::{Proposal, Quorum, Step, Vote};
 use hypernode_core::types::sign::VoteRecord;
 
@@ -172,6 +173,15 @@ impl InvariantChecker {
                 self.blame(time, index, what);
             }
             None => {}
+        }
+    }
+
+    /// Checks that a host on a coin's network does not ask for a vote that it could not cast.
+    pub(crate) fn on_heartbeat_recorded(&mut self, time: u64, index: usize, host: &Host) {
+        let open = self.seals.next_seal_index(index);
+        let has_voted_ahead = host.disk.signed.vote.is_some_and(|it| it.index > open);
+        if host.honest && has_voted_ahead && self.participants.network.source == Source::Ledger {
+            self.blame(time, index, format!("sends a heartbeat, and cannot vote on seal {open}"));
         }
     }
 

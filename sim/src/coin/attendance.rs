@@ -51,6 +51,12 @@ impl Attendance {
         }
     }
 
+    /// Whether a host has had no trouble in all this time, and has followed the same restarts.
+    pub(crate) fn has_been_well(&self, host: usize, time: Range<u64>) -> bool {
+        let last = self.stretches.get(&host).and_then(|it| it.last());
+        last.is_some_and(|it| it.time.start <= time.start && time.end <= it.time.end)
+    }
+
     /// Checks the sealed chain, and returns how many rounds were owed to all hosts together.
     pub(crate) fn check_shares(&self, world: &mut World) -> u64 {
         let (oracle, mut owed, mut lost) = (&world.checks.oracle, 0, Vec::new());
@@ -117,7 +123,10 @@ fn is_well(world: &World, index: usize, since: u64) -> bool {
     let has_clock = !host.clock.is_wall_clock_wrong()
         && host.clock_jump_seen_at.is_none_or(|at| at < since)
         && world.silence_excused_until(index, since).is_none();
-    is_connected && !is_impaired && !is_cut && has_clock && !host.disk.full
+    // Such a host rightly sends no heartbeats.
+    let open = world.checks.seals.next_seal_index(index);
+    let has_voted_ahead = host.disk.signed.vote.is_some_and(|it| it.index > open);
+    !has_voted_ahead && is_connected && !is_impaired && !is_cut && has_clock && !host.disk.full
 }
 
 fn restarts_of(world: &World, host: usize) -> Vec<Hash> {

@@ -1,100 +1,172 @@
 //! `network restart` and `network trust` beside a simulated node. They call what the routes of these
-//! commands call, and check that a command which passes does not halt the network.
+//! commands call.
+
+use std::fmt;
 
 use hypernode_core::contract::event::Request;
 use hypernode_core::contract::event::step::Input;
 use hypernode_core::internal::trust::{
-    ListRefusal, Objection, SignedList, Standstill, TrustList, check_list, list_input,
+    Consent, ListRefusal, Objection, SignedList, Standstill, TrustList, check_list, list_input,
+    next_list,
 };
-use hypernode_core::node::RestartRefusal;
-use hypernode_core::types::checkpoint::Checkpoint;
+use hypernode_core::node::{Node, RestartRefusal};
+use hypernode_core::types::address::Address;
 use hypernode_core::types::extension::restart::Restart;
+use hypernode_core::types::key::SecretKey;
 
-use crate::honest_network::seal_of;
 use crate::participants::restart_keys;
 use crate::world::World;
 
-/// Has a running node check a restart or draft one, and adds the signature of a keeper.
-pub(crate) fn sign_restart(
-    world: &mut World,
-    (host, keeper): (usize, usize),
-    given: Option<&Restart>,
-    is_forced: bool,
-) -> Result<Restart, Objection> {
-    let machine = &world.hosts[host];
-    let node = machine.node().expect("the caller has chosen a running node");
-    let standstill = Standstill::find(node, &[], is_forced, machine.clock.now(world.now))?;
-    let mut examined = standstill.examine(given, &machine.disk);
-    if let Ok(restart) = &mut examined {
-        restart.sign(&restart_keys()[keeper], node.network());
-    } else if examined == Err(RestartRefusal::NoBlock.into()) {
-        world.request_blocking(host, Request::ForgeAlone);
+/// The options `--force`, and none at all.
+pub(crate) const FORCE: Consent = Consent { may_undo_seals: true, may_halt: false };
+pub(crate) const PLAIN: Consent = Consent { may_undo_seals: false, may_halt: false };
+
+/// What the keys have signed.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Signed {
+    Restart(Box<Restart>),
+    List(SignedList),
+}
+
+/// Why a command has signed nothing.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Refusal {
+    Restart(Objection),
+    List(ListRefusal),
+    /// The node trusts other keys than those that were given.
+    OtherKeys,
+}
+
+/// One call of a command beside a running node.
+pub(crate) struct Call<'a> {
+    pub host: usize,
+    pub keys: &'a [SecretKey],
+    pub consent: Consent,
+    /// The members that a restart leaves out.
+    pub without: &'a [Address],
+}
+
+/// Two of the first three restart keys. A thief may get them once they are replaced.
+pub(crate) fn first_keys() -> Vec<SecretKey> {
+    restart_keys()[1..].to_vec()
+}
+
+/// The two keys that replace [`first_keys`].
+pub(crate) fn later_keys() -> Vec<SecretKey> {
+    [4, 5].map(|byte| SecretKey::from_seed([byte; 32])).to_vec()
+}
+
+/// Changes a list so that it has [`later_keys`] in place of [`first_keys`].
+pub(crate) fn replace_keys(list: &mut TrustList) {
+    list.restart_keys.truncate(1);
+    list.restart_keys.extend(later_keys().iter().map(SecretKey::public));
+}
+
+impl<'a> Call<'a> {
+    pub(crate) fn new(host: usize, keys: &'a [SecretKey], consent: Consent) -> Call<'a> {
+        Call { host, keys, consent, without: &[] }
     }
-    examined
-}
 
-/// Hands a restart with all its signatures to a node.
-pub(crate) fn send_restart(world: &mut World, host: usize, restart: &Restart) {
-    if world.checks.oracle.add_listed_checkpoint(&restart.to_listed()) != Some(restart.checkpoint) {
-        world.checks.blame(world.now, host, "has drafted a restart with a wrong state");
-    }
-    check_few_would_halt(world, host, &restart.checkpoint, "a restart");
-    // The manual says that a node halts if it seals while the restart is on its way.
-    world.checks.hosts_allowed_to_halt.extend(0..world.hosts.len());
-    world.deliver(host, Input::Restart(Box::new(restart.clone())), 0);
-}
+    /// `network restart`, up to the moment before it sends. `given` is the file of another keeper.
+    pub(crate) fn restart(
+        &self,
+        world: &mut World,
+        given: Option<&Signed>,
+    ) -> Result<Signed, Refusal> {
+        let given = match given {
+            Some(Signed::List(signed)) => return self.sign_list(world, signed.list.clone()),
+            Some(Signed::Restart(restart)) => Some(&**restart),
+            None => None,
+        };
 
-/// The next list of a running node with a change, signed by two of the three keepers.
-pub(crate) fn sign_list(
-    world: &World,
-    host: usize,
-    change: impl FnOnce(&mut TrustList),
-) -> SignedList {
-    let network = world.hosts[host].node().expect("the caller has chosen a running node").network();
-    let mut signed = SignedList { list: TrustList::after(network), signatures: Default::default() };
-    change(&mut signed.list);
-    restart_keys()[1..].iter().for_each(|key| signed.sign(key, network));
-    signed
-}
+        let (node, machine) = (node_of(world, self.host), &world.hosts[self.host]);
+        let (now, is_forced) = (machine.clock.now(world.now), self.consent.may_undo_seals);
+        let examined = Standstill::find(node, self.without, is_forced, now)
+            .and_then(|standstill| standstill.examine(given, &machine.disk));
 
-/// Has a running node check a list, and then send it.
-pub(crate) fn send_list(
-    world: &mut World,
-    host: usize,
-    signed: &SignedList,
-    may_halt: bool,
-) -> Result<(), ListRefusal> {
-    let machine = &world.hosts[host];
-    let node = machine.node().expect("the caller has chosen a running node");
-    check_list(node, signed, may_halt, machine.clock.now(world.now))?;
-    for id in &signed.list.restarts {
-        if let Some(restart) = world.checks.oracle.seal_by_id(id).map(|it| it.checkpoint) {
-            check_few_would_halt(world, host, &restart, "a list that names a restart");
+        match examined {
+            Ok(mut restart) => {
+                self.keys.iter().for_each(|key| restart.sign(key, node.network()));
+                let is_signed = restart.missing_signatures(node.network()) == 0;
+                is_signed.then(|| Signed::Restart(Box::new(restart))).ok_or(Refusal::OtherKeys)
+            }
+            Err(Objection::NeedsList) if given.is_none() => self.trust(world, |_| {}),
+            Err(objection) => {
+                if objection == RestartRefusal::NoBlock.into() {
+                    world.request_blocking(self.host, Request::ForgeAlone);
+                }
+                Err(Refusal::Restart(objection))
+            }
         }
     }
-    world.deliver(host, list_input(signed.clone()), 0);
-    Ok(())
-}
 
-/// The running honest hosts that have another seal in the place of a restart.
-pub(super) fn hosts_sealed_against(world: &World, restart: &Checkpoint) -> usize {
-    let has_other =
-        |host: &usize| seal_of(world, *host, restart.index).is_some_and(|it| it != *restart);
-    running_hosts(world).filter(has_other).count()
-}
-
-/// The honest hosts whose nodes run and have not halted.
-pub(super) fn running_hosts(world: &World) -> impl Iterator<Item = usize> {
-    world
-        .honest_hosts()
-        .filter(|host| world.hosts[*host].node().is_some_and(|it| it.halted().is_none()))
-}
-
-/// A node cannot know of each seal that a few others have. But it must not halt most of them.
-fn check_few_would_halt(world: &mut World, host: usize, restart: &Checkpoint, what: &str) {
-    let (against, running) = (hosts_sealed_against(world, restart), running_hosts(world).count());
-    if 2 * against > running {
-        let what = format!("lets {what} be sent that halts {against} of {running} running nodes");
-        world.checks.blame(world.now, host, what);
+    /// `network trust` with a change, up to the moment before it sends.
+    pub(crate) fn trust(
+        &self,
+        world: &World,
+        change: impl FnOnce(&mut TrustList),
+    ) -> Result<Signed, Refusal> {
+        let now = world.hosts[self.host].clock.now(world.now);
+        let mut list = next_list(node_of(world, self.host), now);
+        change(&mut list);
+        self.sign_list(world, list)
     }
+
+    fn sign_list(&self, world: &World, list: TrustList) -> Result<Signed, Refusal> {
+        let (node, now) = (node_of(world, self.host), world.hosts[self.host].clock.now(world.now));
+        let mut signed = SignedList { list, signatures: Default::default() };
+        check_list(node, &signed, self.consent, now).map_err(Refusal::List)?;
+
+        self.keys.iter().for_each(|key| signed.sign(key, node.network()));
+        let is_signed = signed.is_signed_for(node.network());
+        is_signed.then_some(Signed::List(signed)).ok_or(Refusal::OtherKeys)
+    }
+}
+
+impl Signed {
+    /// Hands this to a node, which spreads it.
+    pub(crate) fn send(&self, world: &mut World, host: usize) {
+        let input = match self {
+            Signed::List(signed) => list_input(signed.clone()),
+            Signed::Restart(restart) => {
+                let expected = world.checks.oracle.add_listed_checkpoint(&restart.to_listed());
+                if expected != Some(restart.checkpoint) {
+                    world.checks.blame(world.now, host, "has drafted a restart with a wrong state");
+                }
+                Input::Restart(restart.clone())
+            }
+        };
+        world.deliver(host, input, 0);
+    }
+}
+
+impl fmt::Display for Signed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Signed::Restart(restart) => {
+                let (checkpoint, voters) = (restart.checkpoint, restart.voters.len());
+                let id = checkpoint.id().short();
+                write!(f, "restart {id} for seal {}, with {voters} voters", checkpoint.index)
+            }
+            Signed::List(SignedList { list, .. }) => {
+                let named = Vec::from_iter(list.restarts.iter().map(|it| it.short()));
+                write!(f, "list {}, which names the restarts [{}]", list.number, named.join(" "))
+            }
+        }
+    }
+}
+
+/// The honest hosts whose nodes run, halted or not.
+pub(super) fn running_hosts(world: &World) -> impl Iterator<Item = usize> {
+    world.honest_hosts().filter(|host| world.hosts[*host].node().is_some())
+}
+
+pub(super) fn node_of(world: &World, host: usize) -> &Node {
+    world.hosts[host].node().expect("the caller has chosen a running node")
+}
+
+/// Whether the status of a host has a reason with these words in its code or its text.
+pub(super) fn says(world: &World, host: usize, words: &str) -> bool {
+    let mut reasons = world.verdict(host).into_iter().flat_map(|it| it.reasons);
+    reasons.any(|it| it.code == words || it.text.contains(words))
 }

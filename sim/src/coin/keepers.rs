@@ -1,48 +1,69 @@
-//! What the keepers of the restart keys do: they follow the manual, and the advice of their nodes
-//! (`docs/operate/restart.md`, `docs/operate/trust.md`).
+//! What the keepers of the restart keys do in a drawn run: they replace readers and keys, and bring
+//! the seals back as `way_out.rs` describes.
 //!
-//! They talk to each other, so they never send two lists with one number. They take their time, and
-//! now and then a keeper's node loses its power just when it should pass a restart on.
+//! They take their time, and pass a file from one keeper to the next. While the faults last, they
+//! also slip: a node loses its power just when it should pass a restart on, or two of them send one
+//! each. Once all is healed, two runs of their command must be enough.
 
-use hypernode_core::internal::trust::{Objection, SignedList, TrustList, list_number};
-use hypernode_core::node::RestartRefusal;
-use hypernode_core::types::extension::restart::Restart;
-use hypernode_core::types::hash::Hash;
-use hypernode_core::types::network::Network;
+use hypernode_core::internal::trust::{SignedList, TrustList, list_number};
+use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::rng::Rng;
 
+use super::ROUND_MS;
+use super::attendance::Attendance;
 use super::commands::{
-    hosts_sealed_against, running_hosts, send_list, send_restart, sign_list, sign_restart,
+    Call, FORCE, PLAIN, Signed, first_keys, later_keys, node_of, replace_keys, running_hosts,
 };
-use super::{Counts, ROUND_MS};
-use crate::honest_network::adopted_seal_index;
+use super::log::Log;
+use super::need::is_restart_needed;
+use super::way_out::{Remedy, WayOut};
 use crate::world::World;
 
+/// The keepers run the first few nodes that are switched on.
 const KEEPERS: usize = 3;
-/// The reasons with which a node says that seals have stopped.
-const STANDSTILLS: [&str; 3] = ["no_blocks", "no_seal", "votes_missing"];
-/// If seals stay away for this many rounds although enough voters seem to run, the keepers force.
-const FORCE_AFTER_ROUNDS: u64 = 10;
 
 pub(super) struct Keepers {
+    way_out: WayOut,
+    /// The keys with which they sign.
+    keys: Vec<SecretKey>,
     /// Until when nobody looks.
     away_until: u64,
-    /// A restart with one signature, on its way to the second keeper.
-    half_signed: Option<Restart>,
-    /// The last restart that was sent, and the number of the list under which it was signed.
-    sent: Option<(Restart, u32)>,
-    /// All lists that were sent, oldest first.
+    /// What the first keeper has signed, on its way to the second.
+    half_signed: Option<Remedy>,
+    /// The lists that were sent, oldest first.
     lists: Vec<SignedList>,
     wanted_reader: Option<usize>,
+    wants_new_keys: bool,
+    /// Whether they want to void a restart that may have stayed at one node.
+    wants_to_void: bool,
     /// The keepers' nodes that have lost their power, each with the time at which it comes back.
     power_cuts: Vec<(usize, u64)>,
+    /// The end of the time in which they slip.
+    careful_from: u64,
+    /// When their command has sent something.
+    pub runs: Vec<u64>,
+    /// Whether they have kept a restart of replaced keys, because all members followed it.
+    pub has_used_may_halt: bool,
     rng: Rng,
 }
 
 impl Keepers {
-    pub(super) fn new(rng: Rng) -> Keepers {
-        let (half_signed, sent, lists, wanted_reader, power_cuts) = Default::default();
-        Keepers { away_until: 0, half_signed, sent, lists, wanted_reader, power_cuts, rng }
+    pub(super) fn new(careful_from: u64, mut rng: Rng) -> Keepers {
+        Keepers {
+            way_out: WayOut::new(rng.index(KEEPERS)),
+            keys: first_keys(),
+            away_until: 0,
+            half_signed: None,
+            lists: Vec::new(),
+            wanted_reader: None,
+            wants_new_keys: false,
+            wants_to_void: false,
+            power_cuts: Vec::new(),
+            careful_from,
+            runs: Vec::new(),
+            has_used_may_halt: false,
+            rng,
+        }
     }
 
     /// Lets the keepers replace the first reader by this host.
@@ -50,147 +71,172 @@ impl Keepers {
         self.wanted_reader = Some(host);
     }
 
+    /// Lets the keepers replace two of their three keys.
+    pub(super) fn want_new_keys(&mut self) {
+        self.wants_new_keys = true;
+    }
+
+    pub(super) fn keys(&self) -> &[SecretKey] {
+        &self.keys
+    }
+
+    pub(super) fn have_new_keys(&self) -> bool {
+        self.keys[0].public() != first_keys()[0].public()
+    }
+
     /// Whether a node of theirs is still off.
     pub(super) fn is_busy(&self) -> bool {
         !self.power_cuts.is_empty()
     }
 
-    /// Lets one keeper look at its node, and run at most one command.
-    pub(super) fn act(&mut self, world: &mut World, counts: &mut Counts) {
+    /// Lets one keeper look at a node, and run at most one command that signs.
+    pub(super) fn act(&mut self, world: &mut World, attendance: &Attendance, log: &mut Log) {
         let now = world.now;
-        self.power_cuts
-            .iter()
-            .filter(|(_, at)| *at <= now)
-            .for_each(|(host, _)| world.plug_in(*host));
+        for (host, _) in self.power_cuts.iter().filter(|(_, at)| *at <= now) {
+            log.tell(now, format!("host {host} has power again"));
+            world.plug_in(*host);
+        }
         self.power_cuts.retain(|(_, at)| *at > now);
+
         let nodes = Vec::from_iter(running_hosts(world).take(KEEPERS));
         if now < self.away_until || nodes.is_empty() {
             return;
         }
         self.away_until = now + self.rng.below(ROUND_MS / 2);
+
         let host = nodes[self.rng.index(nodes.len())];
-        let done = if let Some(list) = self.lists.get(list_number(network_of(world, host)) as usize)
-        {
-            send_list(world, host, list, false).ok().map(|()| "lists_repeated")
-        } else if reason_text(world, host, &["trust_divided"]).is_some() {
-            self.reunite(world, host)
-        } else if self.has_lost_restart(world, &nodes) {
-            self.send_next_list(world, host, false, |_| {}).then_some("restarts_voided")
-        } else if let Some(reader) = self.wanted_reader.take() {
-            let reader = world.participants.reader(reader);
-            self.send_next_list(world, host, false, |list| list.readers[0] = reader)
-                .then_some("reader_lists")
-        } else {
-            self.restart_if_stalled(world, host, &nodes)
-        };
-        done.into_iter().for_each(|name| *counts.entry(name).or_default() += 1);
+        if let Some(remedy) = self.half_signed.take() {
+            self.sign_and_send(world, remedy, host, attendance, log);
+        } else if !self.repeat_list(world, host, log) && !self.change_trust(world, host, log) {
+            self.half_signed = self.way_out.find(world, &self.keys);
+        }
     }
 
-    /// Returns whether the node has sent the list.
-    fn send_next_list(
-        &mut self,
-        world: &mut World,
-        host: usize,
-        may_halt: bool,
-        change: impl FnOnce(&mut TrustList),
-    ) -> bool {
-        let signed = sign_list(world, host, change);
-        let is_next = signed.list.number as usize == self.lists.len() + 1;
-        let is_sent = is_next && send_list(world, host, &signed, may_halt).is_ok();
-        if is_sent {
-            self.lists.push(signed);
-            self.half_signed = None;
+    /// Sends a list again beside a node that has missed it. Returns whether there was one.
+    fn repeat_list(&self, world: &mut World, host: usize, log: &mut Log) -> bool {
+        let number = list_number(node_of(world, host).network());
+        let Some(missed) = self.lists.iter().find(|it| it.list.number > number) else {
+            return false;
+        };
+
+        // Otherwise the node refuses it, and gets it from its peers.
+        let is_next = missed.list.number == number + 1 && node_of(world, host).halted().is_none();
+        if is_next {
+            log.count("lists_repeated");
+            log.tell(world.now, format!("list {} is repeated at host {host}", missed.list.number));
+            Signed::List(missed.clone()).send(world, host);
         }
-        is_sent
+        is_next
     }
 
-    /// Looks for a node whose status names a restart, and takes its advice.
-    fn reunite(&mut self, world: &mut World, own: usize) -> Option<&'static str> {
-        let says = |host: usize| Some((host, reason_text(world, host, &["trust_divided"])?));
-        let texts = Vec::from_iter(running_hosts(world).filter_map(says));
-        let id_after = |words: &str| {
-            texts.iter().find_map(|(host, text)| {
-                Some((*host, text.split_once(words)?.1.get(..64)?.parse::<Hash>().ok()?))
-            })
-        };
-        let name = |id: Hash| move |list: &mut TrustList| list.restarts.extend([id]);
-        if let Some((host, id)) = id_after("network trust --restart ") {
-            return self.send_next_list(world, host, false, name(id)).then_some("restarts_named");
+    /// Sends a list that the keepers have meant to, if their node allows it. Returns whether it has.
+    fn change_trust(&mut self, world: &mut World, host: usize, log: &mut Log) -> bool {
+        let is_wanted = self.wanted_reader.is_some() || self.wants_new_keys || self.wants_to_void;
+        if !is_wanted || world.now >= self.careful_from {
+            return false;
         }
-        // The flag is advised after a look from another place, or if all nodes follow the restart.
-        let is_unopposed = |id: &Hash| {
-            let restart = world.checks.oracle.seal_by_id(id);
-            restart.is_some_and(|it| hosts_sealed_against(world, &it.checkpoint) == 0)
-        };
-        let followers = texts.iter().filter(|(_, text)| text.starts_with("this node follows"));
-        let is_sent = match id_after("Its id is ").filter(|(_, id)| is_unopposed(id)) {
-            Some((host, id)) => self.send_next_list(world, host, true, name(id)),
-            None if followers.count() == running_hosts(world).count() => {
-                self.send_next_list(world, own, true, |_| {})
+
+        let mut keys = self.keys.clone();
+        if self.wants_new_keys {
+            keys.extend(later_keys());
+        }
+        let change = |list: &mut TrustList| {
+            if let Some(reader) = self.wanted_reader {
+                list.readers[0] = world.participants.reader(reader);
             }
-            None => false,
+            if self.wants_new_keys {
+                replace_keys(list);
+            }
         };
-        is_sent.then_some("restarts_named_by_flag")
+        let Ok(signed) = Call::new(host, &keys, PLAIN).trust(world, change) else { return false };
+
+        if self.wanted_reader.take().is_some() {
+            log.count("reader_lists");
+        }
+        if std::mem::take(&mut self.wants_new_keys) {
+            log.count("keys_replaced");
+            self.keys = later_keys();
+        }
+        if std::mem::take(&mut self.wants_to_void) {
+            log.count("restarts_voided");
+        }
+        self.send(world, host, &signed, "network trust", log);
+        true
     }
 
-    /// Whether a restart has all its signatures and is not void, and no node of the keepers follows it.
-    fn has_lost_restart(&self, world: &World, nodes: &[usize]) -> bool {
-        self.sent.as_ref().is_some_and(|(restart, number)| {
-            let follows =
-                |host: &usize| network_of(world, *host).checkpoints.contains(&restart.to_listed());
-            *number as usize == self.lists.len() && !nodes.iter().any(follows)
-        })
-    }
-
-    /// Signs a restart, as the first keeper or as the second, who also sends it.
-    fn restart_if_stalled(
+    /// The second keeper signs beside `host`. If that node refuses, the first keeper's node decides.
+    fn sign_and_send(
         &mut self,
         world: &mut World,
+        remedy: Remedy,
         host: usize,
-        nodes: &[usize],
-    ) -> Option<&'static str> {
-        let half_signed = self.half_signed.take();
-        reason_text(world, host, &STANDSTILLS)?;
-        let is_ahead =
-            |other: &usize| adopted_seal_index(world, *other) > adopted_seal_index(world, host);
-        if nodes.iter().any(is_ahead) {
-            return None;
-        }
-        let (given, keeper) = (half_signed.as_ref(), 1 + usize::from(half_signed.is_some()));
-        let is_sealing_elsewhere = running_hosts(world).any(|it| is_ahead(&it));
-        let stalled_rounds = world.round()?.0.saturating_sub(world.newest_sealed_round().0);
-        let signed = match sign_restart(world, (host, keeper), given, false) {
-            Err(Objection::Refused(refusal)) if !is_sealing_elsewhere => match refusal {
-                RestartRefusal::MayBeCutOff => sign_restart(world, (host, keeper), given, true),
-                RestartRefusal::VotersPresent if stalled_rounds > FORCE_AFTER_ROUNDS => {
-                    sign_restart(world, (host, keeper), given, true)
-                }
-                _ => return None,
-            },
-            other => other,
+        attendance: &Attendance,
+        log: &mut Log,
+    ) {
+        let mut hosts = [host, remedy.host].into_iter();
+        let accepted = hosts.find_map(|host| {
+            world.hosts[host].node()?;
+            let call = Call::new(host, &self.keys, remedy.consent);
+            Some((host, call.restart(world, Some(&remedy.signed)).ok()?))
+        });
+        let Some((host, signed)) = accepted else { return };
+
+        self.runs.push(world.now);
+        self.has_used_may_halt |= remedy.consent.may_halt;
+        self.away_until = world.now + 2 * ROUND_MS + self.rng.below(ROUND_MS);
+        let command = match remedy.consent {
+            PLAIN => "network restart",
+            FORCE => "network restart --force",
+            _ => "network restart --may-halt",
         };
-        let restart = signed.ok()?;
-        if half_signed.is_none() {
-            self.half_signed = Some(restart);
-            return None;
+        if matches!(signed, Signed::List(_)) {
+            log.count("reuniting_lists");
+            return self.send(world, host, &signed, command, log);
         }
-        send_restart(world, host, &restart);
-        self.sent = Some((restart, self.lists.len().try_into().ok()?));
-        self.away_until = world.now + ROUND_MS / 2 + self.rng.below(2 * ROUND_MS);
-        if self.rng.one_in(3) && world.hosts[host].disk.flush().is_ok() {
-            world.unplug(host);
-            self.power_cuts.push((host, world.now + self.rng.below(12 * ROUND_MS)));
+
+        log.count("restarts");
+        if !is_restart_needed(world, attendance, remedy.host) {
+            let what = "gets a restart, although a quorum of its voters has long been able to seal";
+            world.checks.blame(world.now, remedy.host, what);
         }
-        Some("restarts")
+        let may_slip = world.now < self.careful_from;
+        if may_slip && self.rng.one_in(4) {
+            self.send_rival(world, host, log);
+        }
+        self.send(world, host, &signed, command, log);
+        if may_slip && self.rng.one_in(3) {
+            self.lose_power(world, host, log);
+        }
     }
-}
 
-fn network_of(world: &World, host: usize) -> &Network {
-    world.hosts[host].node().expect("the keepers use running nodes").network()
-}
+    /// Another keeper has not heard that `first` is about to send a restart, and leaves it out.
+    fn send_rival(&mut self, world: &mut World, first: usize, log: &mut Log) {
+        let Some(host) = running_hosts(world).find(|host| *host != first) else { return };
+        let without = [world.participants.address(first)];
+        let call = Call { without: &without, ..Call::new(host, &self.keys, FORCE) };
+        if let Ok(signed) = call.restart(world, None) {
+            log.count("rival_restarts");
+            self.send(world, host, &signed, "a rival network restart", log);
+        }
+    }
 
-/// The text of the first reason with one of these codes in the status of a host.
-fn reason_text(world: &World, host: usize, codes: &[&str]) -> Option<String> {
-    let reasons = world.verdict(host)?.reasons;
-    reasons.into_iter().find(|it| codes.contains(&&*it.code)).map(|it| it.text)
+    /// A node goes off before it has passed a restart on. Only some keepers remember to void that.
+    fn lose_power(&mut self, world: &mut World, host: usize, log: &mut Log) {
+        if world.hosts[host].disk.flush().is_err() {
+            return;
+        }
+        log.count("late_restarts");
+        log.tell(world.now, format!("host {host} loses its power"));
+        world.unplug(host);
+        self.power_cuts.push((host, world.now + self.rng.below(12 * ROUND_MS)));
+        self.wants_to_void = self.rng.one_in(2);
+    }
+
+    fn send(&mut self, world: &mut World, host: usize, signed: &Signed, how: &str, log: &mut Log) {
+        log.tell(world.now, format!("{how} at host {host} sends {signed}"));
+        signed.send(world, host);
+        if let Signed::List(list) = signed {
+            self.lists.push(list.clone());
+        }
+    }
 }

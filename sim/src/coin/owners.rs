@@ -1,14 +1,15 @@
 //! What the owners of nodes do about what `status` tells them: sellers switch off, and a node that
-//! has halted or was left behind gets a new database.
+//! was left behind fetches the chain again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use hypernode_core::internal::report::facts::Facts;
 use hypernode_core::internal::report::holder::Stage;
-use hypernode_core::internal::report::judge::judge;
 use hypernode_core::types::rng::Rng;
 
-use super::{Counts, ROUND_MS};
+use super::ROUND_MS;
+use super::commands::says;
+use super::log::Log;
 use crate::world::World;
 
 pub(super) struct Owners {
@@ -16,7 +17,7 @@ pub(super) struct Owners {
     sellers: BTreeMap<usize, u64>,
     /// The hosts that their owners have switched off for good.
     gone: BTreeSet<usize>,
-    /// The hosts that need a new database, each with the time at which its owner gets to it.
+    /// The hosts that offer to fetch the chain again, each with the time at which its owner gets to it.
     repairs: BTreeMap<usize, u64>,
     rng: Rng,
 }
@@ -35,50 +36,56 @@ impl Owners {
         self.gone.contains(&host)
     }
 
+    /// Whether a seller has yet to switch a node off.
+    pub(super) fn has_sellers(&self) -> bool {
+        !self.sellers.is_empty()
+    }
+
     /// Whether somebody has yet to switch a node off, or to repair one.
     pub(super) fn is_busy(&self) -> bool {
         !self.sellers.is_empty() || !self.repairs.is_empty()
     }
 
-    pub(super) fn act(&mut self, world: &mut World, counts: &mut Counts) {
-        for index in 0..world.hosts.len() {
-            let host = &world.hosts[index];
-            let facts = host.node().map(|node| Facts::gather(node, host.clock.now(world.now)));
-            if let Some(until) = self.sellers.get(&index) {
-                let holder = facts.as_ref().and_then(|it| it.holder.as_ref());
-                let is_released = holder.is_some_and(|it| it.registration.stage == Stage::Ended);
-                if is_released || world.now >= *until {
-                    *counts
-                        .entry(if is_released { "sellers_released" } else { "sellers_impatient" })
-                        .or_default() += 1;
-                    self.sellers.remove(&index);
-                    self.gone.insert(index);
-                    world.unplug(index);
-                }
-            }
-            if facts.is_some_and(|it| needs_new_database(world, index, &it)) {
-                let at = world.now + self.rng.below(3 * ROUND_MS);
-                self.repairs.entry(index).or_insert(at);
-            }
-            if self.repairs.get(&index).is_some_and(|at| *at <= world.now) {
-                self.repairs.remove(&index);
-                *counts.entry("new_databases").or_default() += 1;
-                world.replace_database(index);
-            }
+    pub(super) fn act(&mut self, world: &mut World, log: &mut Log) {
+        for host in 0..world.hosts.len() {
+            self.switch_off_if_released(world, host, log);
+            self.repair_if_offered(world, host, log);
         }
     }
-}
 
-/// Whether the manual or `status` tells the owner to replace the database. Only a restart may be the
-/// cause of a halt.
-fn needs_new_database(world: &mut World, host: usize, facts: &Facts) -> bool {
-    let reasons = judge(facts).reasons;
-    let says = |code: &str| reasons.iter().any(|it| it.code == code);
-    let Some(halt) = &facts.status.halt else { return says("restart_voided") };
-    let is_by_restart =
-        halt.code == "listed_checkpoint" || says("restart_voided") || says("trust_divided");
-    if !is_by_restart && world.hosts[host].honest {
-        world.checks.blame(world.now, host, format!("halts: {}", halt.message));
+    fn switch_off_if_released(&mut self, world: &mut World, host: usize, log: &mut Log) {
+        let Some(until) = self.sellers.get(&host) else { return };
+        let machine = &world.hosts[host];
+        let facts = machine.node().map(|node| Facts::gather(node, machine.clock.now(world.now)));
+        let holder = facts.and_then(|it| it.holder);
+        let is_released = holder.is_some_and(|it| it.registration.stage == Stage::Ended);
+        if !is_released && world.now < *until {
+            return;
+        }
+
+        log.count(if is_released { "sellers_released" } else { "sellers_impatient" });
+        log.tell(world.now, format!("the seller switches host {host} off"));
+        self.sellers.remove(&host);
+        self.gone.insert(host);
+        world.unplug(host);
     }
-    true
+
+    /// The owner comes some time after the alert, and presses the button if it is still there.
+    fn repair_if_offered(&mut self, world: &mut World, host: usize, log: &mut Log) {
+        let is_offered = says(world, host, "restart_voided");
+        if is_offered {
+            let at = world.now + self.rng.below(3 * ROUND_MS);
+            self.repairs.entry(host).or_insert(at);
+        }
+        if self.repairs.get(&host).is_none_or(|at| *at > world.now) {
+            return;
+        }
+
+        self.repairs.remove(&host);
+        if is_offered {
+            log.count("new_databases");
+            log.tell(world.now, format!("host {host} fetches the chain again"));
+            world.fetch_chain_again(host);
+        }
+    }
 }

@@ -9,8 +9,10 @@ use hypernode_core::types::pow::PowAddress;
 use hypernode_core::types::rng::Rng;
 
 use super::keepers::Keepers;
+use super::log::Log;
 use super::owners::Owners;
-use super::{Counts, LAUNCH_ROUNDS, ROUND_MS, healing_time, round_start};
+use super::strays::{Author, Strays};
+use super::{LAUNCH_ROUNDS, ROUND_MS, healing_time, round_start};
 use crate::honest_network::START_WINDOW_MS;
 use crate::ledger::{Account, LedgerView, Transaction, address_of};
 use crate::report::Options;
@@ -35,6 +37,11 @@ enum Happening {
     RollBack(usize),
     /// The keepers want this host as a reader, in place of the first one.
     ReplaceReader(usize),
+    /// The keepers want to replace two of their keys.
+    ReplaceKeys,
+    /// A host loses its line, and somebody tries to send a restart beside it.
+    CutOff(usize, Author),
+    Reconnect(usize),
 }
 
 struct Holder {
@@ -77,6 +84,7 @@ impl Story {
         story.draw_refused_requests(&mut rng.fork("refused"));
         story.draw_absences(&mut rng.fork("absences"));
         story.draw_ledger_troubles(&mut rng.fork("ledgers"));
+        story.draw_stray_restarts(&mut rng.fork("strays"));
         story.happenings.make_contiguous().compact_sort_by_key(|(at, _)| *at);
         story
     }
@@ -117,7 +125,8 @@ impl Story {
         world: &mut World,
         owners: &mut Owners,
         keepers: &mut Keepers,
-        counts: &mut Counts,
+        strays: &mut Strays,
+        log: &mut Log,
     ) {
         while let Some((_, happening)) =
             self.happenings.front().copied().filter(|(at, _)| *at <= world.now)
@@ -139,8 +148,18 @@ impl Story {
                 }
                 Happening::RollBack(blocks) => world.ledger.roll_back(blocks),
                 Happening::ReplaceReader(host) => keepers.want_reader(host),
+                Happening::ReplaceKeys => keepers.want_new_keys(),
+                Happening::CutOff(host, author) => {
+                    world.set_internet_down(host, true);
+                    strays.begin_attempt(host, author);
+                }
+                Happening::Reconnect(host) => {
+                    world.set_internet_down(host, false);
+                    strays.end_attempt(host);
+                }
             }
-            happening.name().into_iter().for_each(|name| *counts.entry(name).or_default() += 1);
+            log.tell(world.now, format!("{happening:?}"));
+            happening.name().into_iter().for_each(|name| log.count(name));
         }
     }
 
@@ -251,6 +270,24 @@ impl Story {
                 if !is_for_good || has_ledger {
                     self.add(at + away_ms + rng.below(spread_ms), Happening::PlugIn(host));
                 }
+            }
+        }
+    }
+
+    /// Draws a keeper who restarts beside a node without a line, and a thief who does the same.
+    fn draw_stray_restarts(&mut self, rng: &mut Rng) {
+        let first = rng.index(self.holders.len());
+        let second = (first + 1) % self.holders.len();
+        for (host, author) in [(first, Author::HastyKeeper), (second, Author::Thief)] {
+            if !rng.one_in(4) {
+                continue;
+            }
+
+            let at = self.draw_time(rng);
+            self.add(at, Happening::CutOff(host, author));
+            self.add(at + (4 + rng.below(6)) * ROUND_MS, Happening::Reconnect(host));
+            if author == Author::Thief {
+                self.add(at + 1, Happening::ReplaceKeys);
             }
         }
     }

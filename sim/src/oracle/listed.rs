@@ -82,6 +82,10 @@ impl Oracle {
         !self.listed_checkpoints.is_empty()
     }
 
+    pub(crate) fn is_listed(&self, seal: &SealRef) -> bool {
+        self.listed_checkpoints.iter().any(|it| it.seal == *seal)
+    }
+
     /// The newest listed checkpoint that the forger of a block, or of one of its ancestors, knew.
     pub(super) fn listing_of(&self, header: &Header) -> Listing {
         let is_on = |it: &ListedCheckpoint| header.previous == it.block && header.seal == it.seal;

@@ -6,6 +6,8 @@ use std::rc::Rc;
 
 use hypernode_core::contract::event::step::Input;
 use hypernode_core::contract::event::{Effect, Event, Fault, PeerId};
+use hypernode_core::internal::stored_restarts;
+use hypernode_core::internal::trust::{list_input, stored_lists};
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::seal::Step;
@@ -57,6 +59,17 @@ impl World {
         self.restart(host, 1_000);
         self.hosts[host].disk.wipe();
         self.checks.seals.halted.remove(&host);
+    }
+
+    /// The owner presses the button with which a running node fetches the chain again. The shell
+    /// carries its trust lists and restarts over.
+    pub(crate) fn fetch_chain_again(&mut self, index: usize) {
+        let host = &mut self.hosts[index];
+        let lists = host.node().into_iter().flat_map(stored_lists).cloned().map(list_input);
+        let restarts = stored_restarts(&host.disk).into_iter().map(Box::new).map(Input::Restart);
+        host.way_back = lists.chain(restarts).collect();
+        host.last_vote_on_lost_chain = host.disk.signed.vote.map(|it| it.index);
+        self.replace_database(index);
     }
 
     /// Cuts the power of all running hosts at once. Each starts again within `BLACKOUT_MS_MAX`.

@@ -4,7 +4,7 @@
 use hypernode_core::contract::event::step::{Input, Output};
 use hypernode_core::contract::event::{Answer, Effect, Event, Fault as PeerFault};
 use hypernode_core::contract::note::Note;
-use hypernode_core::internal::signatures_of_last_event;
+use hypernode_core::internal::{set_voters_for_polling, signatures_of_last_event};
 use hypernode_core::node::supervisor::Supervisor;
 use hypernode_core::node::{Node, Setup};
 use hypernode_core::types::clock::Timestamp;
@@ -73,6 +73,9 @@ impl World {
         match Node::open(setup, host.clock.now(self.now), &host.disk) {
             Ok(mut node) => {
                 node.set_retention(host.retention, false);
+                if let Some(voters) = self.voters_for_polling {
+                    set_voters_for_polling(&mut node, voters);
+                }
                 match &mut host.supervisor {
                     Some(supervisor) => supervisor.run(node),
                     None => host.supervisor = Some(Supervisor::new(node)),
@@ -80,6 +83,9 @@ impl World {
                 host.note_restarts();
                 self.checks.on_started(self.now, index, &self.hosts[index]);
                 self.record_member_up(index);
+                for input in self.hosts[index].way_back.clone() {
+                    self.deliver(index, input, 0);
+                }
             }
             Err(error) => {
                 host.supervisor = None;
@@ -295,6 +301,9 @@ impl World {
                 self.hosts[index].spend_flushes(time, SIGN_STATE_FLUSHES);
                 if let SignRecord::Block(block) = &record {
                     self.checks.on_block_sign_recorded(time, index, &self.hosts[index], block);
+                }
+                if let SignRecord::Heartbeat(_) = record {
+                    self.checks.on_heartbeat_recorded(time, index, &self.hosts[index]);
                 }
                 self.hosts[index].disk.record_signature(record)?;
                 if let SignRecord::Vote(vote) = &record {

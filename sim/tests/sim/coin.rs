@@ -1,9 +1,13 @@
-//! Small networks of a coin with all faults. `tests/campaign 1 200 --coin` runs larger ones for longer.
+//! Small networks of a coin with all faults, and a part of the search for a way out of each restart.
+//! `tests/campaign 1 200 --coin` runs larger networks for longer, and `long.rs` has the whole search.
 
 use std::collections::BTreeSet;
 
-use hypernode_sim::internal::run_coin;
+use hypernode_sim::internal::{Outcome, SEQUENCES, run_coin, try_sequence};
 use hypernode_sim::{Mix, Options};
+
+/// It has no factor in common with the number of sequences, so its multiples reach them all.
+const STRIDE: u64 = 1_009;
 
 #[test]
 fn coins_networks_settle_and_pay_rightly() {
@@ -12,15 +16,24 @@ fn coins_networks_settle_and_pay_rightly() {
         let options = Options { seed: seed.to_string(), nodes: 7, rounds: 6, faults: Mix::Default };
         let run = run_coin(&options);
         let found: Vec<String> = run.report.violations.iter().map(ToString::to_string).collect();
-        assert!(found.is_empty(), "\n{}\nreplay: {}", found.join("\n"), run.command());
-        assert!(run.counts["rounds_owed"] > 0, "{}", run.command());
+        let (story, command) = (run.story.join("\n"), run.command());
+        assert!(found.is_empty(), "\n{story}\n{}\nreplay: {command}", found.join("\n"));
+        assert!(run.counts["rounds_owed"] > 0, "{command}");
         happened.extend(run.counts.into_keys());
     }
     if hypernode_seeds::is_full_run() {
-        for name in
-            ["sellers_released", "rollbacks", "restarts", "restarts_voided", "new_databases"]
+        for name in ["sellers_released", "rollbacks", "restarts", "late_restarts", "new_databases"]
         {
             assert!(happened.contains(name), "no seed has {name}");
+        }
+    }
+}
+
+#[test]
+fn coins_networks_have_a_way_out_of_some_sequences() {
+    for number in hypernode_seeds::seeds(0..500).map(|seed| seed % SEQUENCES * STRIDE % SEQUENCES) {
+        if let Outcome::Failed(story) = try_sequence(number) {
+            panic!("sequence {number}:\n{}", story.join("\n"));
         }
     }
 }

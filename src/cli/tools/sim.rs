@@ -216,6 +216,10 @@ fn run_coin(options: &Options, mut printer: Printer) -> CommandResult {
     let run = hypernode_sim::internal::run_coin(options);
     let counts = list(run.counts.clone().into_iter().collect());
     printer.line(&format!("on the coin's network: {}", counts.replace('_', " ")))?;
+    if !run.report.violations.is_empty() {
+        printer.line("the story of the run:")?;
+        run.story.iter().try_for_each(|it| printer.line(&format!("  {it}")))?;
+    }
     printer.shrink = Some(shrink_coin);
     printer.finish(&run.report, Some(Details::Coin(&run.counts)), &run.command())
 }

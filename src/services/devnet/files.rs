@@ -27,6 +27,8 @@ use crate::shell::disk::directory::folder_of;
 
 pub(crate) const NETWORK_FILE: &str = "network.toml";
 const KEY_FILE: &str = "key.pem";
+/// The only restart key of a coin's devnet, with which a keeper can rehearse.
+const RESTART_KEY_FILE: &str = "restart.pem";
 /// How many random loopback subnets are tried. Nearly all of the 64,516 are free.
 const SUBNET_ATTEMPTS: usize = 16;
 /// The index of the new board in a coin's devnet. Commands ask the first node by default.
@@ -153,7 +155,7 @@ pub(super) fn is_made_by_devnet(name: &str) -> bool {
     let is_ledger = name
         .strip_prefix(LEDGER_FILE)
         .is_some_and(|end| ["", "-journal", "-wal", "-shm"].contains(&end));
-    is_node || is_ledger || name == NETWORK_FILE
+    is_node || is_ledger || name == NETWORK_FILE || name == RESTART_KEY_FILE
 }
 
 impl DevnetFiles {
@@ -176,7 +178,13 @@ impl DevnetFiles {
             secret::create(&dir.join(KEY_FILE), &key)?;
             nodes.push((key.public(), endpoint(net, number)));
         }
-        let network = new_network(options, origin, &nodes)?.to_toml();
+        let mut network = new_network(options, origin, &nodes)?;
+        if options.kind == Kind::Coin {
+            let key = secret::generate()?;
+            secret::create(&root.join(RESTART_KEY_FILE), &key)?;
+            network.set_restart_keys(vec![key.public()]).expect("a coin's network takes one");
+        }
+        let network = network.to_toml();
         let text = format!("# The network of a devnet, made by `hypernode devnet`.\n{network}");
         write(&root.join(NETWORK_FILE), &text)?;
         let files = DevnetFiles::read(directory)?;

@@ -334,7 +334,9 @@ impl Memory {
         let new = new.filter(|duty| turn_of(duty).is_none_or(is_news));
         let missed: Vec<_> = new.filter_map(|duty| Some((duty, duty.missed?))).collect();
         let (last, why) = missed.last()?;
-        if facts.is_public && !coin::keeps_missing_turns(&facts.slots) {
+        // In a standstill turns fail for lack of peers, and the standstill has its own alert.
+        let is_standstill = facts.reasons.iter().any(|(event, _)| *event == Event::SealLate);
+        if facts.is_public && (is_standstill || !coin::keeps_missing_turns(&facts.slots)) {
             return None;
         }
 

@@ -6,6 +6,7 @@
 
 use super::broadcast::connected_members;
 use super::{OpenInstance, VoterInputs};
+use crate::consensus::vote_polling::VotePolling;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::types::clock::Monotonic;
@@ -21,6 +22,16 @@ pub(super) struct Served {
 }
 
 impl OpenInstance {
+    /// From now on we ask peers for votes, and pass none on unasked.
+    pub(crate) fn begin_polling(&mut self, now: Monotonic) {
+        let mut polling = VotePolling::new(self.base_timeout_ms().max(1), self.slot_ms);
+        if self.started.is_some() {
+            // The instance has resumed where it was before the node's start.
+            polling.on_news(now, None);
+        }
+        self.polling = Some(polling);
+    }
+
     /// We have entered a view or cast a vote, so the voting is not stalled.
     pub(super) fn on_own_step(&mut self, now: Monotonic) {
         self.outgoing.schedule_resend(now, self.base_timeout_ms());

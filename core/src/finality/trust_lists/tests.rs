@@ -125,7 +125,7 @@ fn first_of_two_lists_with_one_number_stays_until_a_list_is_signed_for_both() {
 }
 
 #[test]
-fn file_of_either_form_keeps_its_list_and_the_next_must_keep_its_restarts() {
+fn file_of_either_form_keeps_its_list_and_the_next_keeps_its_restarts() {
     let older = file([1, 2, 3]);
     for first in [with_todays_rules(&older, Profile::Ledger).expect("it is valid"), older] {
         let mut signed = Board::new(&first).next_list([2, 3, 4], &[]);
@@ -134,10 +134,9 @@ fn file_of_either_form_keeps_its_list_and_the_next_must_keep_its_restarts() {
         let text = format!("# Trust list: ask Anna\n{}", network.to_toml());
         assert_eq!((Network::parse(&text), network.id()), (Ok(network.clone()), first.id()));
         assert_eq!(signed.check(&network), Err(ListRefusal::OtherNumber(2)));
-        let mut next = Board::new(&network).next_list([2, 3, 4], &[]);
+        let next = Board::new(&network).next_list([2, 3, 4], &[]);
         assert_eq!(next.check(&network), Ok(()));
-        next.list.restarts.clear();
-        assert_eq!(next.check(&network), Err(ListRefusal::OmitsRestart(Hash([1; 32]))));
+        assert_eq!(next.list.restarts, signed.list.restarts);
     }
 }
 

@@ -167,6 +167,7 @@ impl Blocks {
             return;
         }
         let breach = self.chain.breach().copied();
+        let contradiction = contradiction.or_else(|| self.find_restart_of_other_chain(breach?));
         let index = match (contradiction, breach) {
             (Some((_, held)), _) => held.index,
             (None, Some(Breach::Refused { index, .. } | Breach::State { index, .. })) => index,
@@ -183,6 +184,18 @@ impl Blocks {
             (None, None) => return,
         };
         self.halt.halt(ctx, reason, &voters);
+    }
+
+    /// The restart at which the chain cannot go on, and our seal before it. Such a restart was made
+    /// on another chain, whose index and round only happen to follow ours.
+    fn find_restart_of_other_chain(&self, breach: Breach) -> Option<(Checkpoint, Checkpoint)> {
+        let (Breach::Refused { index, .. } | Breach::State { index, .. }) = breach;
+        let adopted = *self.chain.seals().adopted();
+        let next = self.network.listed(adopted.index + 1)?;
+
+        let is_restart = next.voters.is_some() && !self.network.restart_keys().is_empty();
+        let is_the_cause = index >= next.checkpoint.index && adopted.index > 0;
+        (is_restart && is_the_cause).then_some((next.checkpoint, adopted))
     }
 
     /// Halts the node, because the voters have sealed a history without a block that we hold as
@@ -208,6 +221,39 @@ impl Blocks {
     ) {
         let held = Box::new(Quorum::new(held, 0, &[]));
         self.halt.halt(ctx, HaltReason::Listed { held, listed }, &[]);
+    }
+
+    /// Undoes what a restart has done before we could adopt it: forgets its seal with all later ones,
+    /// and ends a halt over it. Returns whether there was anything to undo.
+    pub(in crate::node) fn drop_restart(
+        &mut self,
+        ctx: &mut EventContext,
+        peers: &mut Peers,
+        restart: &Checkpoint,
+    ) -> bool {
+        let is_stored =
+            tables::seal(&ctx.db, restart.index).is_some_and(|it| it.checkpoint() == restart);
+        if is_stored {
+            self.chain.discard(false);
+            self.drop_discarded_seals(ctx, peers);
+        }
+
+        let ends_halt = self.is_halted_only_over(restart);
+        if ends_halt {
+            self.halt.end(ctx);
+        }
+        is_stored || ends_halt
+    }
+
+    /// A halt keeps only its first reason, so this also looks for two certificates that came later.
+    fn is_halted_only_over(&self, restart: &Checkpoint) -> bool {
+        let Some(halt) = self.halt.record() else { return false };
+        let mut held = halt.reason.certificates().into_iter().map(|it| &it.checkpoint);
+        let is_over_it =
+            halt.reason.disputed_checkpoint() == restart || held.any(|it| it == restart);
+
+        let conflicts = self.conflicts.list();
+        is_over_it && !conflicts.iter().any(|it| it.ruling == Ruling::Halts && it.at >= halt.at)
     }
 
     /// Forgets the seals that the chain has discarded (`chain/finality.rs`).

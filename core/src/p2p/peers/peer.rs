@@ -7,9 +7,9 @@ use crate::contract::event::PeerId;
 use crate::contract::status::PeerStatus;
 use crate::rules::names::Names;
 use crate::types::address::Address;
-use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Height, Monotonic, Now, Timestamp};
 use crate::types::endpoint::Endpoint;
+use crate::types::extension::restart::VoidedRestart;
 use crate::types::extension::trust::TrustSummary;
 use crate::types::hash::{BlockHash, Hash};
 use crate::types::key::PublicKey;
@@ -64,8 +64,8 @@ pub struct Peer {
     pub sees_us_at: Option<IpAddr>,
     /// Whom the peer says that it trusts.
     pub(crate) trust: Option<TrustSummary>,
-    /// The checkpoint of a restart that the peer follows, and that our trust list has voided.
-    pub(crate) void_restart: Option<Box<Checkpoint>>,
+    /// The first restart that the peer follows, although our trust list has voided it.
+    pub(crate) void_restart: Option<Box<VoidedRestart>>,
     pub tip: Option<Tip>,
     /// The peer has all blocks from this height on. `None` if its version does not report that;
     /// such a version can neither jump over old blocks nor help others to.

@@ -21,6 +21,9 @@ impl HolderInputs<'_> {
                     "It signs nothing at present, and so earns nothing. Its health says why.";
                 (registration.next, registration.next_at) = (Some(next.to_owned()), None);
             }
+        } else if self.seals_until_vote.is_some() {
+            let next = "It earns again once it may vote. Its health says when.";
+            (registration.next, registration.next_at) = (Some(next.to_owned()), None);
         } else if self.are_heartbeats_lost {
             (registration.next, registration.next_at) = (None, None);
             answers.warnings.push(warning(
@@ -43,6 +46,9 @@ impl HolderInputs<'_> {
             Stage::NotSent | Stage::Refused => "it is not registered",
             Stage::Ended => "its registration has ended",
             Stage::Seen => "its registration does not count yet",
+            Stage::Counted | Stage::Active if self.seals_until_vote.is_some() => {
+                "it may not vote yet"
+            }
             Stage::Counted => "it waits for a seal with its heartbeat",
             Stage::Active if signing::is_held_back(self.status) => "it signs nothing",
             Stage::Active if warns("not_heard") => "its heartbeats do not arrive",

@@ -100,13 +100,14 @@ impl HolderInputs<'_> {
         let all: u64 = state.active().map(|it| tickets(&it.address)).sum();
         let every_ms =
             (all * clock.round_ms()).checked_div(tickets(address) * u64::from(clock.slots));
-        let next = duties.next.filter(|_| !self.is_catching_up());
+        let next = duties.next.filter(|_| !self.is_catching_up() && !self.is_chain_full);
         let mut message = match (next, every_ms) {
             (Some(next), _) => {
                 let wait_ms = next.starts_at.since(status.time).max(1_000);
                 format!("Its next turn is in {}.", words(wait_ms))
             }
             _ if self.is_catching_up() => "Its turns are known once it has caught up.".to_owned(),
+            _ if self.is_chain_full => "Nobody has a turn until seals go on.".to_owned(),
             _ if state.is_penalised(address, round) => {
                 "It gets no turns for now, because its key has signed twice.".to_owned()
             }
@@ -266,7 +267,7 @@ impl HolderInputs<'_> {
 
     fn would_not_vote(&self, voter: &PublicKey) -> bool {
         match *voter == self.status.public_key {
-            true => signing::is_held_back(self.status),
+            true => signing::is_held_back(self.status) || self.seals_until_vote.is_some(),
             false => (self.is_mute)(voter),
         }
     }

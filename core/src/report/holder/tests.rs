@@ -49,6 +49,8 @@ fn answers_in(
         is_back: &|_| false,
         is_mute: &|_| false,
         is_refused: &|_| false,
+        is_chain_full: false,
+        seals_until_vote: None,
         are_heartbeats_lost: false,
         intended: &IntendedRegistration { owner, ..Default::default() },
         view: Some(LedgerView { report, is_from_readers, is_fresh, is_balance_agreed }),

@@ -124,6 +124,7 @@ pub(super) const SEAL_CONFLICT: ReasonKind = suggestion(
 )
 .check(seal_conflict_hint)
 .alerts()
+.for_maintainers()
 .local();
 
 pub(super) const BANNED: ReasonKind = suggestion("banned", "This board has shut another node out")

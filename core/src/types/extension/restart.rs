@@ -37,36 +37,49 @@ pub struct Restart {
     pub signatures: BTreeMap<PublicKey, Signature>,
 }
 
+/// A restart that a trust list has voided.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct VoidedRestart {
+    pub checkpoint: Checkpoint,
+    /// Whether most of the present keys have signed it. If not, it may be a thief's.
+    pub is_by_present_keys: bool,
+}
+
 impl Restart {
     /// Adds the signature of a key.
     pub fn sign(&mut self, key: &SecretKey, network: &Network) {
-        let signature =
-            key.sign_tagged(SIGNATURE_TAG, &network.id(), &self.digest_to_sign(network));
-        self.signatures.insert(key.public(), signature);
+        let digest = self.digest_to_sign(list_number(network));
+        self.signatures
+            .insert(key.public(), key.sign_tagged(SIGNATURE_TAG, &network.id(), &digest));
     }
 
     /// How many more restart keys have to sign. It is never 0 on a network that has none.
     pub fn missing_signatures(&self, network: &Network) -> usize {
+        self.missing_signatures_under(list_number(network), network)
+    }
+
+    /// Whether most of the network's present keys have signed while this list was in force.
+    pub(crate) fn is_signed_under(&self, list: u32, network: &Network) -> bool {
+        self.missing_signatures_under(list, network) == 0
+    }
+
+    fn missing_signatures_under(&self, list: u32, network: &Network) -> usize {
         let needed = network.restart_keys().len() / 2 + 1;
         if voters_digest(&self.voters) != self.checkpoint.voters {
             return needed;
         }
+
+        let digest = self.digest_to_sign(list);
         let has_signed = |key: &&PublicKey| {
-            self.signatures.get(key).is_some_and(|signature| {
-                key.verify_tagged(
-                    SIGNATURE_TAG,
-                    &network.id(),
-                    &self.digest_to_sign(network),
-                    signature,
-                )
-            })
+            let signature = self.signatures.get(key);
+            signature.is_some_and(|it| key.verify_tagged(SIGNATURE_TAG, &network.id(), &digest, it))
         };
         needed - network.restart_keys().iter().filter(has_signed).take(needed).count()
     }
 
     /// Whether the voters are those of the checkpoint, and each signature is valid on this network.
     pub fn is_intact(&self, network: &Network) -> bool {
-        let (network_id, id) = (network.id(), self.digest_to_sign(network));
+        let (network_id, id) = (network.id(), self.digest_to_sign(list_number(network)));
         voters_digest(&self.voters) == self.checkpoint.voters
             && self
                 .signatures
@@ -81,8 +94,8 @@ impl Restart {
 
     /// A signature counts only under the trust list of its time, so a new list voids a restart that
     /// was signed and never sent.
-    fn digest_to_sign(&self, network: &Network) -> Hash {
-        match list_number(network) {
+    fn digest_to_sign(&self, list: u32) -> Hash {
+        match list {
             0 => self.checkpoint.id(),
             number => hash(SIGNATURE_TAG, &[&self.checkpoint.id().0, &number.to_be_bytes()]),
         }

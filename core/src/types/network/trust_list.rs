@@ -72,13 +72,15 @@ pub enum ListRefusal {
     OmitsRestart(Hash),
     /// The list adds the restart with this id, which may halt nodes.
     AddsRestart(Hash, RestartRisk),
+    /// The list would make this node's chain win, and undo so many seals that members show.
+    UndoesSeals(u64),
     /// Nodes keep only this many lists, and the network has had them all.
     TooMany(usize),
     Invalid(NetworkError),
 }
 
 impl TrustList {
-    /// The next list of a network, without any change.
+    /// The next list of a network, without any change. It names each restart that the network lists.
     pub fn after(network: &Network) -> TrustList {
         let mark = ListMark::of(network);
         let followed = network.checkpoints.iter().filter(|it| it.voters.is_some());
@@ -152,9 +154,6 @@ impl SignedList {
         if self.list.previous != next.previous {
             return Err(ListRefusal::OtherPrevious);
         }
-        if let Some(omitted) = next.restarts.difference(&self.list.restarts).next() {
-            return Err(ListRefusal::OmitsRestart(*omitted));
-        }
         self.apply_to(network).map(drop).map_err(ListRefusal::Invalid)
     }
 
@@ -216,21 +215,15 @@ impl ListMark {
     }
 }
 
-/// Why a node does not advise that a trust list names a restart, so that all nodes follow it.
+/// Why a trust list should not make a restart count again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RestartRisk {
-    /// No connected member has shown the restart.
+    /// Neither this node nor a connected member has the restart.
     Unknown,
-    /// This node follows the restart, and so does not see whether the others have sealed on.
-    Followed,
-    /// This node has a seal in the restart's place, or proof that others have one.
+    /// Most of the present keys have not signed the restart.
+    ReplacedKeys,
+    /// This node has a seal in the restart's place, or is about to get one.
     SealedOn,
-    /// Enough of the old voters vote to seal without the restart.
-    VotersPresent,
-    /// So few voters are heard that the others could be sealing.
-    MayBeCutOff,
-    /// This node cannot tell yet: it is behind, or seals have not been missing for long.
-    TooEarly,
 }
 
 /// The number of the list that is in force, or 0 while the network has had none.

@@ -38,12 +38,20 @@ impl FileKind {
     ) -> Result<Option<T>, Failure> {
         let Some(path) = path else { return Ok(None) };
         if !file::exists(path)? {
-            let (path, name) = (escape_path(path), self.name);
-            print_stderr(format_args!("there is no {path} yet: asking the node for a new {name}"));
             return Ok(None);
         }
         let text = file::read(path, FILE_BYTES_MAX, self.name)?;
         serde_json::from_slice(text.as_bytes()).map(Some).map_err(|error| self.damaged(&error))
+    }
+
+    /// Says that a mistyped name of a file begins anew. Call it before the node is asked for a draft.
+    pub(super) fn note_new_file(&self, path: Option<&Path>) {
+        if let Some(path) = path.map(escape_path) {
+            print_stderr(format_args!(
+                "there is no {path} yet: asking the node for a new {}",
+                self.name
+            ));
+        }
     }
 
     pub(super) fn write(&self, path: &Path, document: &impl Serialize) -> Result<(), Failure> {
@@ -114,6 +122,12 @@ impl<'a> Keys<'a> {
         }
         Ok(self.0.iter().map(|(_, key)| key))
     }
+}
+
+/// Whether a file is there and holds a trust list. Whoever reads it in full says what is wrong with it.
+pub(super) fn holds_list(path: &Path) -> bool {
+    let text = file::read(path, FILE_BYTES_MAX, "file").unwrap_or_default();
+    serde_json::from_str::<serde_json::Value>(&text).is_ok_and(|it| it["next"].is_object())
 }
 
 /// Has the keeper's node check something. `None` if no node runs, or its version lacks the route.

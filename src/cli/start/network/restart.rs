@@ -4,6 +4,8 @@
 //! A running node drafts the restart, and the keys sign it. They may be with several people, so a
 //! file can carry it from one to the next. A signed restart halts every node that has sealed since,
 //! so a signature is written only after the keeper's own node has accepted the restart.
+//!
+//! If the node answers that the nodes are divided, the command makes a trust list instead.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -17,6 +19,7 @@ use hypernode_core::types::network::Network;
 use serde::Serialize;
 
 use super::keeper::{self, FILE_MODE, FileKind, Keys};
+use super::trust::{Purpose, Trust};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::{api, file, network_file};
@@ -30,8 +33,9 @@ use crate::units::number::format_count;
 const FILE: FileKind =
     FileKind { name: "restart", schema: "hypernode.restart/1", code: "bad_restart" };
 
-/// Let a public network go on when a third of its voters are gone. More than half of the restart
+/// Bring the seals of a public network back, on the chain of this node. More than half of the restart
 /// keys sign, and all nodes follow by themselves. The members that run and vote become the voters.
+/// If earlier restarts have divided the nodes, it makes a trust list that reunites them.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "restart")]
 pub(crate) struct Restart {
@@ -44,11 +48,12 @@ pub(crate) struct Restart {
     #[argh(option)]
     pub file: Option<PathBuf>,
 
-    /// where to write the new network file; network-seal-INDEX.toml otherwise
+    /// where to write the new network file; network-seal-INDEX.toml or network-list-NUMBER.toml
+    /// otherwise
     #[argh(option)]
     pub out: Option<PathBuf>,
 
-    /// restart although the old voters might still seal; every node that has such a seal halts
+    /// go on although others have sealed on, or might; every node that has such a seal halts
     #[argh(switch)]
     pub force: bool,
 
@@ -59,6 +64,10 @@ pub(crate) struct Restart {
     /// sign on a machine without a node, after your node has checked the file
     #[argh(switch)]
     pub unchecked: bool,
+
+    /// keep a restart that replaced keys have signed, because all members follow it
+    #[argh(switch)]
+    pub may_halt: bool,
 }
 
 #[derive(Serialize)]
@@ -69,6 +78,8 @@ struct RestartReport {
     voters: usize,
     /// Null unless this run has had a node check the restart.
     votes: Option<VoteChanges>,
+    /// How many seals of other members it undoes. Null if the node sees none.
+    undone_seals: Option<u64>,
     missing_signatures: usize,
     /// The new network file. Null if the restart was not sent.
     network_file: Option<PathBuf>,
@@ -77,12 +88,20 @@ struct RestartReport {
 impl Restart {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let keys = Keys::read(&self.key)?;
+        if self.file.as_deref().is_some_and(keeper::holds_list) {
+            return self.reunite(global, out);
+        }
         let mut document = match FILE.read(self.file.as_deref())? {
             Some(document) => self.check(global, document)?,
-            None => self.draft(global)?,
+            None => match self.draft(global) {
+                Err(failure) if failure.has_code("needs_list") => return self.reunite(global, out),
+                drafted => drafted?,
+            },
         };
+
         // The changes stay out of the file, since each keeper must learn them from a node.
-        let (network, votes) = (FILE.parse_network(&document.network)?, document.votes.take());
+        let (votes, undone_seals) = (document.votes.take(), document.undone_seals.take());
+        let network = FILE.parse_network(&document.network)?;
         for key in keys.among(network.restart_keys(), &network)? {
             document.restart.sign(key, &network);
         }
@@ -95,15 +114,39 @@ impl Restart {
         if let Some(path) = &self.file {
             FILE.write(path, &document)?;
         }
+
         let (checkpoint, voters) = (document.restart.checkpoint, document.restart.voters.len());
         let (index, id, round) = (checkpoint.index, checkpoint.id(), checkpoint.round);
-        let report =
-            RestartReport { index, id, round, voters, votes, missing_signatures, network_file };
+        let report = RestartReport {
+            index,
+            id,
+            round,
+            voters,
+            votes,
+            undone_seals,
+            missing_signatures,
+            network_file,
+        };
         match global.json {
             true => out.json("network.restart", &report)?,
             false => self.print(&report, &network, out)?,
         }
         Ok(Exit::Done)
+    }
+
+    /// Drafts, signs or sends the list that makes the chain of the keeper's node win.
+    fn reunite(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let Restart { key, file, out: network_file, force, unchecked, may_halt, .. } = self;
+        let list = Trust {
+            key,
+            file,
+            out: network_file,
+            unchecked,
+            may_halt,
+            without_rival_keys: force,
+            ..Trust::default()
+        };
+        list.run_for(Purpose::Reunite { may_undo_seals: force }, global, out)
     }
 
     fn order(&self, restart: Option<&restart::Restart>) -> RestartOrder {
@@ -126,7 +169,7 @@ impl Restart {
             FILE.go_on_unchecked(
                 self.unchecked || self.key.is_empty() || list_number(&network) == 0,
             )?;
-            return Ok(RestartDocument { votes: None, ..given });
+            return Ok(RestartDocument { votes: None, undone_seals: None, ..given });
         };
         if !given.restart.is_intact(&FILE.own_network(&checked.network, &network)?) {
             let message = "this restart was signed under another trust list than the node's";
@@ -139,6 +182,7 @@ impl Restart {
     /// Asks the node for an unsigned restart. The blocks of the present round will be dropped, so
     /// if it is too late to forge others, this waits until the round can be sealed with them.
     fn draft(&self, global: &GlobalOptions) -> Result<RestartDocument, Failure> {
+        FILE.note_new_file(self.file.as_deref());
         let (node, order) = (global.client()?, self.order(None));
         let document: RestartDocument = api::parse(&node.post("/v1/restart", &order)?)?;
         let clock = FILE.parse_network(&document.network)?.clock;
@@ -205,6 +249,11 @@ impl Restart {
         out.line(format_args!(
             "It seals all rounds up to {round} with their rewards, and drops later blocks."
         ))?;
+        if let Some(seals) = report.undone_seals.map(|it| format_count(it, "seal")) {
+            out.line(format_args!(
+                "It undoes {seals} of other members. Their boards halt, and offer to fetch the chain again."
+            ))?;
+        }
         if let Some(VoteChanges { gained, lost }) = &report.votes {
             for (change, voters) in [("loses its vote", lost), ("gains a vote", gained)] {
                 for voter in voters {

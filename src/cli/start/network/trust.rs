@@ -32,7 +32,7 @@ const FILE: FileKind =
 
 /// Show or replace the readers, restart keys and hosts of a public network. More than half of the
 /// present restart keys sign, and each one that is added. All nodes follow by themselves.
-#[derive(FromArgs, ArgsInfo, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug, Default)]
 #[argh(subcommand, name = "trust")]
 pub(crate) struct Trust {
     /// a new reader, or a reader's new host, as PUBLIC-KEY@HOST; like the next five options, it may
@@ -52,7 +52,7 @@ pub(crate) struct Trust {
     #[argh(option)]
     pub remove: Vec<String>,
 
-    /// the id of a restart that all nodes are to follow, if `hypernode status` advises that
+    /// the id of a voided restart that all nodes are to follow. `network restart` finds that itself
     #[argh(option)]
     pub restart: Vec<Hash>,
 
@@ -93,9 +93,18 @@ pub(crate) struct Trust {
     #[argh(switch)]
     pub force: bool,
 
-    /// name a restart that your node does not advise; every node that has sealed without it halts
+    /// name a restart that your node refuses; every node that has sealed without it halts
     #[argh(switch)]
     pub may_halt: bool,
+}
+
+/// Why a list is made.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// `network trust`: to change readers, keys or hosts.
+    Change,
+    /// `network restart`: to make the chain of the keeper's node win.
+    Reunite { may_undo_seals: bool },
 }
 
 #[derive(Serialize)]
@@ -116,10 +125,21 @@ struct TrustReport {
 
 impl Trust {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        self.run_for(Purpose::Change, global, out)
+    }
+
+    pub(super) fn run_for(
+        &self,
+        purpose: Purpose,
+        global: &GlobalOptions,
+        out: &mut Output,
+    ) -> CommandResult {
         let keys = Keys::read(&self.key)?;
-        let (mut document, is_checked) = self.check(global, self.read_or_draft(global)?)?;
+        let given = self.read_or_draft(purpose, global)?;
+        let (mut document, is_checked) = self.check(purpose, global, given)?;
+
         let network = FILE.parse_network(&document.network)?;
-        let signers = Signers::of(&document, &network, &self);
+        let signers = Signers::of(&document, &network, self);
         let is_sent = list_number(&network) == document.next.list.number;
         if !is_sent {
             self.check_readers_stay(&document.next.list, &network)?;
@@ -127,10 +147,13 @@ impl Trust {
                 document.next.sign(key, &network);
             }
         }
+
         let mut report = TrustReport::new(&document, &network, &signers)?;
-        report.warnings.extend(document.voided.iter().map(|id| {
-            format!("this node follows restart {id}, but the list in force has voided it: see `hypernode status`")
-        }));
+        if purpose == Purpose::Change {
+            report.warnings.extend(document.voided.iter().map(|id| {
+                format!("this node follows restart {id}, but the list in force has voided it: see `hypernode status`")
+            }));
+        }
         if self.may_halt {
             let text = "with --may-halt, nobody checks the restarts that this list adds: each node that has sealed without one halts";
             report.warnings.push(text.to_owned());
@@ -138,8 +161,9 @@ impl Trust {
         if is_checked && !self.force && !self.no_visit {
             report.warnings.extend(new_readers::visit(&report.list, &network)?);
         }
+
         match report.missing_signatures {
-            0 if is_checked => report.network_file = Some(self.submit(global, &document)?),
+            0 if is_checked => report.network_file = Some(self.submit(purpose, global, &document)?),
             _ if self.file.is_some() || self.key.is_empty() => {}
             missing => {
                 return Err(keeper::unsigned(
@@ -152,9 +176,12 @@ impl Trust {
         if let Some(path) = self.file.as_ref().filter(|_| !is_sent) {
             FILE.write(path, &document)?;
         }
+
         if global.json {
             out.json("network.trust", &report)?;
-        } else if !self.only_shows() {
+        } else if purpose != Purpose::Change {
+            text::print_reunion(&report, &network, self.file.as_deref(), out)?;
+        } else if !self.only_shows(purpose) {
             text::print_change(&report, &network, self.file.as_deref(), out)?;
         } else {
             text::print_in_force(&report, &network, out)?;
@@ -163,13 +190,24 @@ impl Trust {
     }
 
     /// Whether the command only shows the list that is in force.
-    fn only_shows(&self) -> bool {
-        !self.has_changes() && self.file.is_none() && self.key.is_empty()
+    fn only_shows(&self, purpose: Purpose) -> bool {
+        purpose == Purpose::Change
+            && !self.has_changes()
+            && self.file.is_none()
+            && self.key.is_empty()
     }
 
-    /// The route with the keeper's word, if that is given. Nodes before version 0.6 take no option.
-    fn route(&self, path: &str) -> String {
-        format!("{path}{}", if self.may_halt { "?may_halt=1" } else { "" })
+    /// The route with the risks that the keeper has accepted. Older nodes refuse unknown options, so
+    /// only those that are set are sent.
+    fn route(&self, purpose: Purpose, path: &str) -> String {
+        let may_undo_seals = purpose == Purpose::Reunite { may_undo_seals: true };
+        let query = match (self.may_halt, may_undo_seals) {
+            (false, false) => "",
+            (true, false) => "?may_halt=1",
+            (false, true) => "?force=1",
+            (true, true) => "?may_halt=1&force=1",
+        };
+        format!("{path}{query}")
     }
 
     fn check_readers_stay(&self, list: &TrustList, network: &Network) -> Result<(), Failure> {
@@ -183,9 +221,17 @@ impl Trust {
         ))
     }
 
-    fn read_or_draft(&self, global: &GlobalOptions) -> Result<TrustDocument, Failure> {
+    fn read_or_draft(
+        &self,
+        purpose: Purpose,
+        global: &GlobalOptions,
+    ) -> Result<TrustDocument, Failure> {
         let Some(given) = FILE.read::<TrustDocument>(self.file.as_deref())? else {
-            if self.file.is_some() && !self.key.is_empty() && !self.has_changes() {
+            if purpose == Purpose::Change {
+                FILE.note_new_file(self.file.as_deref());
+            }
+            let is_idle = purpose == Purpose::Change && !self.has_changes();
+            if is_idle && self.file.is_some() && !self.key.is_empty() {
                 return Err(Failure::usage("no change is given for that list").action(
                     "check the file's name. To void a restart with a list that changes nothing, first \
                      make the file by running this without --key",
@@ -198,6 +244,7 @@ impl Trust {
         // The next keeper may repeat the first one's whole command.
         let network = FILE.parse_network(&given.network)?;
         let mut wanted = TrustList::after(&network);
+        wanted.restarts.clone_from(&given.next.list.restarts);
         self.edit(&mut wanted, &network)?;
         if self.has_changes() && wanted != given.next.list {
             return Err(Failure::usage("the file holds a list with other changes")
@@ -210,6 +257,7 @@ impl Trust {
     /// there is such a node.
     fn check(
         &self,
+        purpose: Purpose,
         global: &GlobalOptions,
         given: TrustDocument,
     ) -> Result<(TrustDocument, bool), Failure> {
@@ -217,10 +265,10 @@ impl Trust {
         if !given.next.is_intact(&network) {
             return Err(FILE.changed());
         }
-        if self.only_shows() {
+        if self.only_shows(purpose) {
             return Ok((given, true));
         }
-        let route = self.route("/v1/trust/check");
+        let route = self.route(purpose, "/v1/trust/check");
         let answer = keeper::ask_own_node::<TrustDocument>(global, &route, &given.next)?;
         let Some(own) = answer else {
             FILE.go_on_unchecked(self.unchecked || self.key.is_empty())?;
@@ -234,7 +282,12 @@ impl Trust {
     }
 
     /// Gives the list to the node, writes the new network file, and returns its path.
-    fn submit(&self, global: &GlobalOptions, document: &TrustDocument) -> Result<PathBuf, Failure> {
+    fn submit(
+        &self,
+        purpose: Purpose,
+        global: &GlobalOptions,
+        document: &TrustDocument,
+    ) -> Result<PathBuf, Failure> {
         let signed = &document.next;
         let default = || PathBuf::from(format!("network-list-{}.toml", signed.list.number));
         let path = self.out.clone().unwrap_or_else(default);
@@ -243,7 +296,7 @@ impl Trust {
             file::check_creatable(&path, "network file")?;
         }
         let answer: TrustDocument =
-            api::parse(&global.client()?.post(&self.route("/v1/trust"), signed)?)?;
+            api::parse(&global.client()?.post(&self.route(purpose, "/v1/trust"), signed)?)?;
         if !is_written {
             file::create(&path, &answer.network, FILE_MODE, "network file")?;
         }

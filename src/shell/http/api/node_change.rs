@@ -143,7 +143,7 @@ pub(super) async fn begin(request: &ApiRequest<'_>) -> ApiResult {
 /// Has the next start set the database aside, if the node has lost the others for good without that.
 fn plan_fetching_chain(request: &ApiRequest<'_>) -> Result<(), ApiError> {
     let engine = request.engine();
-    if !is_left_behind(engine.node()?) {
+    if !is_left_behind(engine.node()?, request.now()) {
         let message = "this node has no proof that the network has gone on without its chain";
         return Err(ApiError::unprocessable("not_needed", message, "see `hypernode status`"));
     }
@@ -155,11 +155,12 @@ fn plan_fetching_chain(request: &ApiRequest<'_>) -> Result<(), ApiError> {
 }
 
 /// A start reads little of the database, and might not meet the damage that this process has met.
-/// A node that a voided restart has left behind needs the same repair.
+/// A node that a restart has left behind needs the same repair.
 fn ask_for_repair(request: &ApiRequest<'_>) -> Result<(), ApiError> {
     let (service, engine) = (request.service, request.engine());
+    let is_left_behind = engine.node().is_ok_and(|it| is_left_behind(it, request.now()));
     let is_needed = service.find_repairable_damage(&engine).is_some()
-        || service.change.offers_repair.get() && engine.node().is_ok_and(is_left_behind);
+        || service.change.offers_repair.get() && is_left_behind;
     let Some(dir) = &request.handle.data_dir else { return Ok(()) };
     if service.change.offers_repair.get() && service.change.doubt.borrow().is_some() {
         RepairRequest::Configuration.leave(dir).map_err(disk_error)?;

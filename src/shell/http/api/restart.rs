@@ -16,6 +16,7 @@ use super::answer::{ApiResult, ask_core, ok};
 use super::request::ApiRequest;
 use crate::documents::keepers::{RestartDocument, RestartOrder, VoteChanges};
 use crate::documents::{VoterDocument, find_member};
+use crate::units::number::format_count;
 
 /// Drafts a restart, or takes a signed one and passes it to the core.
 pub(crate) async fn draft_or_submit(request: &ApiRequest<'_>) -> ApiResult {
@@ -52,11 +53,16 @@ async fn examine(
         let (engine, now) = (request.engine(), request.now());
         let (node, network) = (engine.node()?, engine.network());
         require_keys(network)?;
-        let document =
-            |restart, votes| RestartDocument { restart, network: network.to_toml(), votes };
+        let document = |restart| RestartDocument {
+            restart,
+            network: network.to_toml(),
+            votes: None,
+            undone_seals: None,
+        };
         if let Some(restart) = order.restart.clone().filter(|it| is_followed(it, network)) {
-            return Ok(document(restart, None));
+            return Ok(document(restart));
         }
+
         let without = find_members(node, &order.without)?;
         engine.read(|db| {
             let standstill = Standstill::find(node, &without, order.force, now)?;
@@ -64,7 +70,8 @@ async fn examine(
             let (old, new, names) = (&node.sealed_state().voters, &restart.voters, engine.names());
             let votes =
                 VoteChanges { gained: only_in(new, old, names), lost: only_in(old, new, names) };
-            Ok(document(restart, Some(votes)))
+            let undone_seals = standstill.seals_to_undo();
+            Ok(RestartDocument { votes: Some(votes), undone_seals, ..document(restart) })
         })?
     };
     if let Err(Objection::Refused(RestartRefusal::NoBlock)) = outcome {
@@ -121,10 +128,21 @@ fn objection_error(objection: Objection) -> ApiError {
             "this node cannot tell yet who votes",
             "ask again in two slots",
         ),
-        Objection::Divided => ApiError::unprocessable(
-            "divided",
-            "other nodes follow a restart already, and a second one would halt them",
-            "`hypernode status` says whether a trust list should name that one",
+        Objection::NeedsList => ApiError::unprocessable(
+            "needs_list",
+            "the nodes are divided, so a trust list must first say which restarts hold",
+            "run `hypernode network restart` of the node's version. If you have a file with a restart, delete all its copies first",
+        ),
+        Objection::CannotVote => ApiError::unprocessable(
+            "cannot_vote",
+            "the nodes are divided, and this one could not vote on its own chain",
+            "run this beside another member's node: one that signs, and has kept its database",
+        ),
+        Objection::UndoesSeals(seals) => undoes_seals_error("divided", seals),
+        Objection::TooMany(most) => ApiError::unprocessable(
+            "too_many_restarts",
+            format!("the network has had {most} restarts, and its nodes take no more"),
+            "list a checkpoint in the network file with `hypernode network checkpoint`, and give that file to each node",
         ),
         Objection::LeavesOut { kept, all } => ApiError::unprocessable(
             "leaves_out",
@@ -134,6 +152,18 @@ fn objection_error(objection: Objection) -> ApiError {
             "ask its author why; if you agree, name those that it leaves out with --without",
         ),
     }
+}
+
+/// The refusal when this node's chain would win against one with more seals.
+pub(super) fn undoes_seals_error(code: &'static str, seals: u64) -> ApiError {
+    let seals = format_count(seals, "seal");
+    ApiError::unprocessable(
+        code,
+        format!(
+            "other members have sealed on, and going on from this node would undo {seals} of theirs"
+        ),
+        "to keep those, run `hypernode network restart` beside one of those members. To give them up, run it here with --force",
+    )
 }
 
 fn refusal_error(refusal: RestartRefusal) -> ApiError {

@@ -2,7 +2,7 @@
 //! (`docs/operate/trust.md`).
 
 use hypernode_core::internal::trust::{
-    ListRefusal, RestartRisk, SignedList, TrustList, check_list, list_input, rival_list,
+    Consent, ListRefusal, RestartRisk, SignedList, check_list, list_input, next_list, rival_list,
     voided_restarts,
 };
 
@@ -19,7 +19,7 @@ pub(super) fn show(request: &ApiRequest<'_>) -> ApiResult {
         let action = "a coin's network can add them to its file, which each node then needs";
         return Err(ApiError::unprocessable("no_restart_keys", message, action));
     }
-    let next = SignedList { list: TrustList::after(network), signatures: Default::default() };
+    let next = SignedList { list: next_list(node, request.now()), signatures: Default::default() };
     let (network, rival) = (network.to_toml(), rival_list(node).cloned());
     ok("hypernode.trust/1", TrustDocument { next, network, rival, voided: voided_restarts(node) })
 }
@@ -28,8 +28,9 @@ pub(super) fn show(request: &ApiRequest<'_>) -> ApiResult {
 pub(super) fn check(request: &ApiRequest<'_>) -> ApiResult {
     let signed: SignedList = request.parse_json_body("bad_list")?;
     if !signed.is_in_force_on(request.engine().network()) {
-        let may_halt = request.query.number("may_halt").is_some_and(|it| it > 0);
-        let checked = check_list(request.engine().node()?, &signed, may_halt, request.now());
+        let is_set = |option| request.query.number(option).is_some_and(|it| it > 0);
+        let consent = Consent { may_undo_seals: is_set("force"), may_halt: is_set("may_halt") };
+        let checked = check_list(request.engine().node()?, &signed, consent, request.now());
         checked.map_err(refusal_error)?;
     }
     show(request)
@@ -74,9 +75,11 @@ fn refusal_error(refusal: ListRefusal) -> ApiError {
         ListRefusal::OmitsRestart(id) => (
             "omits_restart",
             format!("this list omits restart {id}, which the node follows"),
-            "see `hypernode status`. If that says nothing of the restart, delete all copies of the \
-             list's file, and begin again beside this node",
+            "delete all copies of the list's file, and begin again beside this node. If `hypernode \
+             network restart` has made the list, and the keepers agree to give that restart up, \
+             sign it with that command and --force",
         ),
+        ListRefusal::UndoesSeals(seals) => return restart::undoes_seals_error("may_halt", seals),
         ListRefusal::TooMany(most) => (
             "too_many_lists",
             format!("the network has had {most} trust lists, and its nodes take no more"),
@@ -91,30 +94,18 @@ fn refusal_error(refusal: ListRefusal) -> ApiError {
 fn explain_risk(risk: RestartRisk) -> (&'static str, &'static str) {
     match risk {
         RestartRisk::Unknown => (
-            "no member that this node is connected with follows it",
-            "copy the id from `hypernode status`, and sign beside the node that shows it",
+            "neither this node nor a connected member has it",
+            "run `hypernode network restart` beside a node that follows it",
         ),
-        RestartRisk::Followed => (
-            "this node follows it already, and cannot see whether the others would halt",
-            "see `hypernode status` beside a node that has not followed it, and sign there. If no \
-             such node is left, add --may-halt",
+        RestartRisk::ReplacedKeys => (
+            "most of the present keys have not signed it, so it may be a thief's",
+            "run `hypernode network restart` beside a member that does not follow it. Add \
+             --may-halt only if all members do, and you trust the voters that it names",
         ),
         RestartRisk::SealedOn => (
-            "the voters have sealed on without it, and each node that has such a seal would halt",
-            "send no such list. The nodes that follow the restart need new databases, as their \
-             `hypernode status` says",
-        ),
-        RestartRisk::VotersPresent => (
-            "enough voters are running to seal without it, and would halt once they have",
-            "wait a round, and see `hypernode status` again; if they still do not agree, add --may-halt",
-        ),
-        RestartRisk::MayBeCutOff => (
-            "this node hears less than a third of the voters, so the others may be sealing without it",
-            "make sure from another place that nothing is sealed without the restart, then add --may-halt",
-        ),
-        RestartRisk::TooEarly => (
-            "this node cannot tell yet whether the others seal without it",
-            "wait until `hypernode status` advises this list",
+            "the voters seal on without it, and each node that has such a seal would halt",
+            "send no such list. If seals have stopped, run `hypernode network restart` beside a \
+             node whose chain you want to keep",
         ),
     }
 }

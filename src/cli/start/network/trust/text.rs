@@ -16,7 +16,7 @@ use crate::units::number::format_count;
 pub(super) fn warnings(after: &Network, rival: Option<&TrustList>) -> Vec<String> {
     let risks = find_trust_risks(after).into_iter().map(|it| format!("{}: {}", it.key, it.message));
     let rival = rival.map(|it| {
-        format!("some nodes have another list {}, so most of its keys must sign too", it.number)
+        format!("some nodes have another list {}, so most of its keys must sign too, unless you add --force", it.number)
     });
     let old_nodes = (!begins_with_todays_rules(after)).then(|| {
         "nodes before version 0.5 follow neither a trust list nor a restart after it".to_owned()
@@ -51,6 +51,54 @@ pub(super) fn print_change(
             escape_path(path)
         ));
     }
+    print_next_signature(report, "trust", file, out)
+}
+
+/// What `network restart` prints when the nodes are divided, and need a list.
+pub(super) fn print_reunion(
+    report: &TrustReport,
+    network: &Network,
+    file: Option<&Path>,
+    out: &mut Output,
+) -> Result<(), Failure> {
+    let TrustReport { list, id, .. } = report;
+    out.line(format_args!(
+        "The nodes of {} are divided. Trust list {} makes one chain win: it keeps the restarts on that chain, and voids all others. Its id is\n{id}",
+        network.name, list.number
+    ))?;
+    for restart in &list.restarts {
+        out.line(format_args!("  keeps restart {restart}"))?;
+    }
+    if list.restarts.is_empty() {
+        out.line("  keeps no restart")?;
+    }
+
+    // A file from another keeper may hold more than a node's draft.
+    let unchanged = TrustList { restarts: list.restarts.clone(), ..TrustList::after(network) };
+    if *list == unchanged {
+        print_warnings(report, out)?;
+    } else {
+        out.line("It also changes whom the nodes trust:")?;
+        print_rows(report, network, out)?;
+    }
+
+    let Some(path) = &report.network_file else {
+        return print_next_signature(report, "restart", file, out);
+    };
+    out.line(format_args!(
+        "It is sent, and halts over the voided restarts end by themselves. Publish {} as the new network file.\n\
+         If no seal comes within two rounds, run `hypernode network restart` once more, beside the node that has drafted this list.",
+        escape_path(path)
+    ))
+}
+
+/// Says how a list that is not sent gets its other signatures, with this `network` command.
+fn print_next_signature(
+    report: &TrustReport,
+    command: &str,
+    file: Option<&Path>,
+    out: &mut Output,
+) -> Result<(), Failure> {
     if report.missing_signatures > 0 {
         let missing = format_count(report.missing_signatures as u64, "more signature");
         out.line(format_args!("Nothing is sent. It needs at least {missing} of these keys:"))?;
@@ -59,10 +107,10 @@ pub(super) fn print_change(
     match (file.map(shell_quote), report.missing_signatures) {
         (None, _) => out.line("Give --key for each, or collect the signatures with --file list.json."),
         (Some(file), 0) => out.line(format_args!(
-            "It has all its signatures, but is not sent. Run this where a node runs:\n  hypernode network trust --file {file}"
+            "It has all its signatures, but is not sent. Run this where a node runs:\n  hypernode network {command} --file {file}"
         )),
         (Some(file), _) => out.line(format_args!(
-            "The next keeper runs this beside their own node:\n  hypernode network trust --file {file} --key KEY"
+            "The next keeper runs this beside their own node:\n  hypernode network {command} --file {file} --key KEY"
         )),
     }
 }
@@ -76,6 +124,10 @@ fn print_rows(report: &TrustReport, network: &Network, out: &mut Output) -> Resu
     old.iter()
         .filter(|it| !new.contains(it))
         .try_for_each(|it| out.line(format_args!("- {it}")))?;
+    print_warnings(report, out)
+}
+
+fn print_warnings(report: &TrustReport, out: &mut Output) -> Result<(), Failure> {
     out.flush()?;
     report.warnings.iter().for_each(|it| print_stderr(format_args!("warning: {it}")));
     Ok(())

@@ -1,0 +1,59 @@
+//! Judges from the world alone whether a restart is needed. If the keepers send one that is not,
+//! the voters could have sealed and did not. That is a fault of the node, which the restart would hide.
+
+use hypernode_core::contract::tables;
+use hypernode_core::rules::quorum::is_two_thirds;
+use hypernode_core::types::checkpoint::{Checkpoint, Voter};
+use hypernode_core::types::sign::Lock;
+
+use super::ROUND_MS;
+use super::attendance::Attendance;
+use super::commands::{node_of, running_hosts};
+use crate::world::World;
+
+/// Voters that have had no trouble for so many rounds must have sealed.
+const ROUNDS_TO_SEAL: u64 = 3;
+
+/// Whether the voters of a host's chain have lacked a quorum that was able to seal.
+pub(super) fn is_restart_needed(world: &World, attendance: &Attendance, host: usize) -> bool {
+    let Some(sealed) = world.hosts[host].node().and(world.checks.seals.newest_adopted(host)) else {
+        return true;
+    };
+
+    let since = world.now.saturating_sub(ROUNDS_TO_SEAL * ROUND_MS);
+    let is_able = |voter: &&Voter| {
+        world.participants.host_of(&voter.public_key).is_some_and(|it| {
+            attendance.has_been_well(it, since..world.now) && can_vote_after(world, it, sealed)
+        })
+    };
+    let voters = &node_of(world, host).sealed_state().voters;
+    let weight = |voter: &Voter| u64::from(voter.weight);
+    !is_two_thirds(voters.iter().filter(is_able).map(weight).sum(), voters.iter().map(weight).sum())
+}
+
+/// Whether a host has this seal, and nothing that it has signed binds it to what is lost.
+fn can_vote_after(world: &World, host: usize, sealed: &Checkpoint) -> bool {
+    let (machine, open) = (&world.hosts[host], world.checks.seals.next_seal_index(host));
+    if world.checks.seals.newest_adopted(host) != Some(sealed) {
+        return false;
+    }
+    if machine.last_vote_on_lost_chain >= Some(open) {
+        return false;
+    }
+
+    match machine.disk.signed.vote {
+        Some(vote) if vote.index > open => false,
+        Some(vote) if vote.index == open => vote.lock.is_none_or(|it| is_kept(world, open, it)),
+        _ => true,
+    }
+}
+
+/// Whether a running host has a prepare quorum that a locked voter could follow, and its block.
+fn is_kept(world: &World, index: u64, lock: Lock) -> bool {
+    running_hosts(world).any(|host| {
+        let disk = &world.hosts[host].disk;
+        disk.prepare_quorum(index).is_some_and(|quorum| {
+            quorum.view >= lock.view && tables::header(disk, &quorum.checkpoint.point()).is_some()
+        })
+    })
+}

@@ -1,0 +1,309 @@
+//! Tries every short sequence of what can go wrong around a restart, and checks that each has a way
+//! out (`docs/operate/restart.md`).
+//!
+//! Four members run the shipped core. A cut has divided them into two pairs, and seals have stopped.
+//! Then come three [`Step`]s. Afterwards the cut ends, a keeper does what the command says, and
+//! owners press the button that their boards offer. Soon all four must vote on one chain again,
+//! after at most two runs of the command, and that chain must not be a thief's.
+//!
+//! The checks of every simulation run too, so nobody may sign twice, or halt without a cause.
+
+use std::rc::Rc;
+
+use hypernode_core::internal::trust::TrustList;
+use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::key::SecretKey;
+use hypernode_core::types::network::Profile;
+use hypernode_core::types::rng::Rng;
+
+use super::commands::{Call, PLAIN, first_keys, later_keys, replace_keys, says};
+use super::log::Log;
+use super::strays::{Author, Strays};
+use super::way_out::WayOut;
+use super::{RUNS_AFTER_HEALING_MAX, lasting_trouble};
+use crate::honest_network::{WARM_UP_MS, all_sealed_round, round_ms};
+use crate::ledger::LedgerView;
+use crate::participants::{NetworkSpec, Participants};
+use crate::world::World;
+
+/// Any three are a quorum, and no two are. One can be spared, so members regain their votes.
+const STAKES: [u64; MEMBERS] = [2, 2, 2, 1];
+const MEMBERS: usize = 4;
+/// The members on the far side of the first cut, one bit for each.
+const FIRST_CUT: u8 = 0b0110;
+const SLOT_SECONDS: u64 = 10;
+const SLOTS: u32 = 4;
+/// How long [`Step::Rounds`] lasts: enough for seals to stall, or for several to be made.
+const ROUNDS_PER_STEP: u64 = 4;
+/// For how long somebody who wants to send a restart asks a node that is not ready.
+const ROUNDS_OF_ASKING: u64 = 3;
+/// How long the way out may take.
+const ROUNDS_TO_SETTLE_MAX: u64 = 40;
+/// So many rounds in a row must be sealed, with all four as voters.
+const SETTLED_ROUNDS: u64 = 2;
+
+const STEPS_PER_SEQUENCE: u32 = 3;
+/// Eight ways to cut, the rounds, and three commands beside each member.
+const STEP_KINDS: u64 = 8 + 1 + 3 * MEMBERS as u64;
+/// How many sequences there are, including those with a step that the node refuses.
+pub const SEQUENCES: u64 = STEP_KINDS.pow(STEPS_PER_SEQUENCE);
+
+/// One thing that happens.
+#[derive(Debug, Clone, Copy)]
+enum Step {
+    /// The network is now divided so, with one bit for each member on the far side. 0 is no cut.
+    Cut(u8),
+    Rounds,
+    /// The keepers force a restart beside this member, which is cut off before it can pass it on.
+    Restart(usize),
+    /// The keepers send a list beside this member. Their first one replaces their keys.
+    List(usize),
+    /// Replaced keys make this member the only voter. If the keys are not replaced yet, that
+    /// happens first, beside a member on the other side of the cut.
+    Thief(usize),
+}
+
+/// How a sequence has ended.
+#[derive(Debug)]
+pub enum Outcome {
+    /// A node has refused one of the steps, so the sequence is as good as a shorter one.
+    Impossible,
+    /// The way out took so many runs of the keepers' command, and so many new databases.
+    Solved { runs: usize, new_databases: u64 },
+    /// The story of the sequence, and what was violated.
+    Failed(Vec<String>),
+}
+
+struct Trial {
+    world: World,
+    /// The side of each member.
+    sides: Vec<usize>,
+    keys: Vec<SecretKey>,
+    strays: Strays,
+    log: Log,
+}
+
+/// Runs the sequence with this number, which is below [`SEQUENCES`].
+pub fn try_sequence(number: u64) -> Outcome {
+    let mut trial = Trial::stalled();
+    for place in (0..STEPS_PER_SEQUENCE).rev() {
+        let step = Step::numbered(number / STEP_KINDS.pow(place) % STEP_KINDS);
+        trial.log.tell(trial.world.now, format!("step {step:?}"));
+        if !trial.take(step) && trial.world.checks.violations.is_empty() {
+            return Outcome::Impossible;
+        }
+    }
+
+    // Neighbouring sequences differ only in a member, so the keeper's node must not follow from that.
+    let home = Rng::from_text(&number.to_string()).index(MEMBERS);
+    let runs = trial.find_way_out(WayOut::new(home));
+    trial.strays.check_thief_has_lost(&mut trial.world);
+
+    let violations = &trial.world.checks.violations;
+    if violations.is_empty() {
+        let new_databases = trial.log.counts.get("new_databases").copied().unwrap_or(0);
+        return Outcome::Solved { runs, new_databases };
+    }
+    trial.log.tell_statuses(&trial.world);
+    let mut story = trial.log.story(&[]);
+    story.extend(violations.iter().map(ToString::to_string));
+    Outcome::Failed(story)
+}
+
+impl Step {
+    fn numbered(kind: u64) -> Step {
+        let kind = u8::try_from(kind).expect("there are few kinds");
+        let member = |first: u8| usize::from(kind - first);
+        match kind {
+            // Member 0 is always on the near side.
+            0..8 => Step::Cut(kind << 1),
+            8 => Step::Rounds,
+            9..13 => Step::Restart(member(9)),
+            13..17 => Step::List(member(13)),
+            _ => Step::Thief(member(17)),
+        }
+    }
+}
+
+impl Trial {
+    /// Four members that have sealed with their stakes, and have then been divided for three rounds.
+    fn stalled() -> Trial {
+        let spec = NetworkSpec {
+            slots: SLOTS,
+            slot_seconds: SLOT_SECONDS,
+            tests_per_slot: 0,
+            ledger: true,
+            profile: Some(Profile::Ledger),
+            ..NetworkSpec::new(MEMBERS)
+        };
+        let mut rng = Rng::from_text("search");
+        let participants = Participants::new(&spec, &mut rng).into_public(MEMBERS, &[0, 1, 2]);
+        let start = Timestamp(participants.network.clock.origin.0 - WARM_UP_MS);
+        let mut world = World::new(Rc::new(participants), Vec::new(), start, rng.fork("world"));
+        for (host, stake) in STAKES.into_iter().enumerate() {
+            world.ledger.register(host, stake);
+            world.hosts[host].ledger_view = LedgerView::True;
+            world.start_at(host, 0);
+        }
+        world.start_mining(SLOT_SECONDS * 1_000);
+        world.run_until(world.round_start_time(2));
+
+        let (strays, log) = Default::default();
+        let mut trial = Trial { world, sides: vec![0; MEMBERS], keys: first_keys(), strays, log };
+        trial.cut(FIRST_CUT);
+        trial.run_rounds(3);
+        trial
+    }
+
+    /// Returns false if a node refuses the step.
+    fn take(&mut self, step: Step) -> bool {
+        match step {
+            Step::Cut(far) => {
+                self.cut(far);
+                self.run_rounds(1);
+                true
+            }
+            Step::Rounds => {
+                self.run_rounds(ROUNDS_PER_STEP);
+                true
+            }
+            Step::Restart(host) => {
+                let is_sent = self.send_restart(host, Author::HastyKeeper, &self.keys.clone());
+                let mut sides = self.sides.clone();
+                sides[host] = 2 + host;
+                self.divide(sides);
+                self.run_slot();
+                is_sent
+            }
+            Step::List(host) => self.send_list(host),
+            Step::Thief(host) => {
+                let far = (0..MEMBERS).find(|it| self.sides[*it] != self.sides[host]);
+                let are_replaced = self.has_new_keys() || far.is_some_and(|it| self.send_list(it));
+                let is_sent = are_replaced && self.send_restart(host, Author::Thief, &first_keys());
+                self.run_slot();
+                is_sent
+            }
+        }
+    }
+
+    fn has_new_keys(&self) -> bool {
+        self.keys[0].public() != first_keys()[0].public()
+    }
+
+    fn send_restart(&mut self, host: usize, author: Author, keys: &[SecretKey]) -> bool {
+        let until = self.world.now + ROUNDS_OF_ASKING * round_ms(&self.world);
+        while !self.strays.send(&mut self.world, host, author, keys, &mut self.log) {
+            if self.world.now >= until {
+                return false;
+            }
+            self.run_slot();
+        }
+        true
+    }
+
+    fn send_list(&mut self, host: usize) -> bool {
+        let is_first = !self.has_new_keys();
+        let keys = if is_first { [first_keys(), later_keys()].concat() } else { later_keys() };
+        let change = |list: &mut TrustList| {
+            if is_first {
+                replace_keys(list);
+            }
+        };
+        let Ok(signed) = Call::new(host, &keys, PLAIN).trust(&self.world, change) else {
+            return false;
+        };
+
+        self.log.tell(self.world.now, format!("network trust at host {host} sends {signed}"));
+        signed.send(&mut self.world, host);
+        self.keys = later_keys();
+        self.run_slot();
+        true
+    }
+
+    /// Ends the cut, and lets the keeper and the owners follow the advice of their nodes. Returns
+    /// how often the keeper's command has sent something.
+    fn find_way_out(&mut self, mut keeper: WayOut) -> usize {
+        self.log.tell(self.world.now, format!("healed; the keeper is at host {}", keeper.home));
+        self.cut(0);
+        self.run_rounds(1);
+
+        let (mut runs, mut good_rounds, mut looks_from) = (0, 0, 0);
+        for round in 0..ROUNDS_TO_SETTLE_MAX {
+            self.run_rounds(1);
+            self.press_buttons();
+
+            let remedy = (round >= looks_from).then(|| keeper.find(&mut self.world, &self.keys));
+            if let Some(remedy) = remedy.flatten() {
+                let (host, signed) = (remedy.host, &remedy.signed);
+                let what =
+                    format!("network restart at host {host}, {:?}, sends {signed}", remedy.consent);
+                self.log.tell(self.world.now, what);
+                signed.send(&mut self.world, host);
+                (runs, looks_from) = (runs + 1, round + 2);
+            }
+
+            good_rounds = if self.find_trouble().is_none() { good_rounds + 1 } else { 0 };
+            if good_rounds == SETTLED_ROUNDS || runs > RUNS_AFTER_HEALING_MAX {
+                break;
+            }
+        }
+
+        let failure = match self.find_trouble() {
+            _ if runs > RUNS_AFTER_HEALING_MAX => Some(format!("needs {runs} runs of the command")),
+            trouble => trouble.map(|it| format!("has no way out: {it}")),
+        };
+        if let Some(failure) = failure {
+            self.world.checks.report_violation(self.world.now, None, failure);
+        }
+        runs
+    }
+
+    fn press_buttons(&mut self) {
+        for host in 0..MEMBERS {
+            if says(&self.world, host, "restart_voided") {
+                self.log.count("new_databases");
+                self.log.tell(self.world.now, format!("host {host} fetches the chain again"));
+                self.world.fetch_chain_again(host);
+            }
+        }
+    }
+
+    fn find_trouble(&self) -> Option<String> {
+        let world = &self.world;
+        let last_round = world.round()?.0 - 1;
+        (0..MEMBERS).find_map(|host| {
+            let Some(node) = world.hosts[host].node() else {
+                return Some(format!("host {host} does not run"));
+            };
+            let trouble = if let Some(text) = lasting_trouble(world, host) {
+                format!("says: {text}")
+            } else if !all_sealed_round(world, [host], last_round) {
+                let reasons = world.verdict(host)?.reasons;
+                format!("has no recent seal, and says: {reasons:?}")
+            } else if node.sealed_state().voters.len() < MEMBERS {
+                "has a seal in which not all members vote".to_owned()
+            } else {
+                return None;
+            };
+            Some(format!("host {host} {trouble}"))
+        })
+    }
+
+    fn cut(&mut self, far: u8) {
+        self.divide((0..MEMBERS).map(|host| usize::from(far >> host & 1)).collect());
+    }
+
+    fn divide(&mut self, sides: Vec<usize>) {
+        // The new cut comes first, so that nothing slips through between the two.
+        self.world.partition(&sides, true);
+        self.world.heal_partition(&std::mem::replace(&mut self.sides, sides));
+    }
+
+    fn run_slot(&mut self) {
+        self.world.run_until(self.world.now + SLOT_SECONDS * 1_000);
+    }
+
+    fn run_rounds(&mut self, rounds: u64) {
+        self.world.run_until(self.world.now + rounds * round_ms(&self.world));
+    }
+}

@@ -1,0 +1,161 @@
+//! What a keeper does who has read `docs/operate/restart.md`: runs `network restart` when a node
+//! advises it, and does what the command says. The keeper knows nothing else, apart from what
+//! anybody can see by asking other nodes for their status.
+
+use std::cmp::Reverse;
+
+use hypernode_core::internal::trust::{Consent, ListRefusal, Objection, RestartRisk};
+use hypernode_core::node::RestartRefusal;
+use hypernode_core::types::compact::CompactSort;
+use hypernode_core::types::key::SecretKey;
+
+use super::commands::{Call, FORCE, PLAIN, Refusal, Signed, running_hosts, says};
+use crate::honest_network::{adopted_seal_index, round_ms};
+use crate::world::World;
+
+/// "Wait a round; if they still do not agree, add --force." The keeper waits so many.
+const ROUNDS_BEFORE_FORCE: u64 = 3;
+
+/// What the command has signed, and how it was called.
+pub(super) struct Remedy {
+    pub host: usize,
+    pub consent: Consent,
+    pub signed: Signed,
+}
+
+/// What a refusal tells the keeper to do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Advice {
+    /// Do nothing for now.
+    Wait,
+    /// Run the command beside another member.
+    UseAnotherNode,
+    /// The same, or add `--may-halt` if all members follow the restart of replaced keys.
+    AvoidThief,
+    /// Run it beside a member with more seals, or give those up with `--force`.
+    KeepOrUndoSeals,
+    /// Add `--force` if nothing is sealed elsewhere.
+    CheckElsewhere,
+    /// Add `--force` if the voters still do not agree later.
+    ForceLater,
+}
+
+/// A keeper's memory between two calls of the command.
+pub(super) struct WayOut {
+    /// The node beside which the keeper works. It stays the same as long as the command allows.
+    pub home: usize,
+    /// Since when the command has said that the voters could seal by themselves.
+    voters_present_since: Option<u64>,
+}
+
+impl WayOut {
+    pub(super) fn new(home: usize) -> WayOut {
+        WayOut { home, voters_present_since: None }
+    }
+
+    /// Runs the command if a node advises that, until it signs something or says to wait.
+    pub(super) fn find(&mut self, world: &mut World, keys: &[SecretKey]) -> Option<Remedy> {
+        let mut hosts = Vec::from_iter(running_hosts(world));
+        hosts.compact_sort_by_key(|host| (*host != self.home, *host));
+        if !hosts.iter().any(|host| says(world, *host, "hypernode network restart")) {
+            self.voters_present_since = None;
+            return None;
+        }
+
+        let mut all_follow_thief = true;
+        for host in hosts.iter().copied() {
+            match self.try_beside(world, host, keys) {
+                Ok(remedy) => return Some(remedy),
+                Err(Advice::KeepOrUndoSeals) => return self.choose_chain(world, host, keys),
+                Err(Advice::UseAnotherNode) => all_follow_thief = false,
+                Err(Advice::AvoidThief) => {}
+                Err(Advice::Wait | Advice::CheckElsewhere | Advice::ForceLater) => return None,
+            }
+        }
+
+        let consent = Consent { may_halt: true, ..PLAIN };
+        let host = hosts.first().filter(|_| all_follow_thief && are_all_running(world))?;
+        self.call(world, Call::new(*host, keys, consent)).ok()
+    }
+
+    /// Keeps the chain with the most seals that the command accepts.
+    fn choose_chain(
+        &mut self,
+        world: &mut World,
+        own: usize,
+        keys: &[SecretKey],
+    ) -> Option<Remedy> {
+        let mut others = Vec::from_iter(running_hosts(world).filter(|host| *host != own));
+        others.compact_sort_by_key(|host| Reverse(adopted_seal_index(world, *host)));
+        others.retain(|host| adopted_seal_index(world, *host) != adopted_seal_index(world, own));
+
+        for host in others {
+            match self.try_beside(world, host, keys) {
+                Ok(remedy) => return Some(remedy),
+                Err(Advice::Wait | Advice::CheckElsewhere | Advice::ForceLater) => return None,
+                Err(Advice::UseAnotherNode | Advice::AvoidThief | Advice::KeepOrUndoSeals) => {}
+            }
+        }
+        self.call(world, Call::new(own, keys, FORCE)).ok()
+    }
+
+    /// Runs the command beside one node, and once more with `--force` if it allows that.
+    fn try_beside(
+        &mut self,
+        world: &mut World,
+        host: usize,
+        keys: &[SecretKey],
+    ) -> Result<Remedy, Advice> {
+        let advice = match self.call(world, Call::new(host, keys, PLAIN)) {
+            Ok(remedy) => return Ok(remedy),
+            Err(advice) => advice,
+        };
+
+        let may_force = match advice {
+            Advice::CheckElsewhere => {
+                let own = adopted_seal_index(world, host);
+                running_hosts(world).all(|other| adopted_seal_index(world, other) <= own)
+            }
+            Advice::ForceLater => {
+                let since = *self.voters_present_since.get_or_insert(world.now);
+                world.now >= since + ROUNDS_BEFORE_FORCE * round_ms(world)
+            }
+            Advice::Wait
+            | Advice::UseAnotherNode
+            | Advice::AvoidThief
+            | Advice::KeepOrUndoSeals => false,
+        };
+        if may_force { self.call(world, Call::new(host, keys, FORCE)) } else { Err(advice) }
+    }
+
+    fn call(&mut self, world: &mut World, call: Call) -> Result<Remedy, Advice> {
+        let signed = call.restart(world, None).map_err(Advice::of)?;
+        (self.home, self.voters_present_since) = (call.host, None);
+        Ok(Remedy { host: call.host, consent: call.consent, signed })
+    }
+}
+
+impl Advice {
+    fn of(refusal: Refusal) -> Advice {
+        match refusal {
+            Refusal::Restart(Objection::UndoesSeals(_))
+            | Refusal::List(ListRefusal::UndoesSeals(_)) => Advice::KeepOrUndoSeals,
+            Refusal::Restart(Objection::CannotVote) | Refusal::OtherKeys => Advice::UseAnotherNode,
+            Refusal::List(ListRefusal::AddsRestart(_, RestartRisk::ReplacedKeys)) => {
+                Advice::AvoidThief
+            }
+            Refusal::Restart(Objection::Refused(RestartRefusal::MayBeCutOff)) => {
+                Advice::CheckElsewhere
+            }
+            Refusal::Restart(Objection::Refused(RestartRefusal::VotersPresent)) => {
+                Advice::ForceLater
+            }
+            Refusal::Restart(_) | Refusal::List(_) => Advice::Wait,
+        }
+    }
+}
+
+/// Whether no member that is only away for a while could still turn up.
+fn are_all_running(world: &World) -> bool {
+    running_hosts(world).count() == world.honest_hosts().count()
+}
