@@ -196,8 +196,10 @@ impl ProposalCheck {
         inputs: ProposalCheckInputs,
     ) -> Option<SealCandidate> {
         let ProposalCheckInputs { chain, ledger, db, .. } = inputs;
+        let reached = chain.state_progress();
         let present = self.checkpoint_of(&point, None, chain, db);
-        self.is_computing_state = present.is_none();
+        // If the chain got no further, it lacks a block or a state. Asking again would be a busy loop.
+        self.is_computing_state = present.is_none() && chain.state_progress() != reached;
         let present = present?;
         // The state with another registry comes from the same builder. As a rule it has just
         // reached this block, and there is nothing to wait for. If not, we do without the renewed

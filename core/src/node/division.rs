@@ -141,13 +141,12 @@ impl Node {
             return None;
         }
 
-        // The chains part at the first restart that only one of them has, or else at our end.
+        // The chains part at a restart that is void, has halted us, or has had no seal after it.
+        // Without one, they part at our end.
         let restarts = self.trust.restarts();
-        let is_unproven =
-            |it: &&KnownRestart| it.is_adopted && !self.has_sealed_past(&it.checkpoint);
-        let disputed = (restarts.first_followed_void().into_iter())
-            .chain(self.halting_restart().map(|it| &it.checkpoint))
-            .chain(restarts.all().filter(is_unproven).map(|it| &it.checkpoint));
+        let unconfirmed = restarts.all().filter(|it| it.is_adopted && it.checkpoint.index == ours);
+        let disputed = unconfirmed.chain(self.halting_restart()).map(|it| &it.checkpoint);
+        let disputed = disputed.chain(restarts.first_followed_void());
         let shared = disputed.map(|it| it.index - 1).fold(ours, u64::min);
         Some(theirs.saturating_sub(shared))
     }
@@ -169,9 +168,10 @@ impl Node {
             && self.replica.member_peers().next().is_some()
     }
 
-    /// The connected members whose newest seal is not ours.
+    /// The connected members whose newest seal is not the last that we have adopted. A certificate
+    /// would not do, since we also store those that follow a restart of another chain.
     fn members_on_other_chains(&self) -> impl Iterator<Item = &Peer> {
-        let ours = self.replica.chain().certified_seal();
+        let ours = self.replica.chain().seals().adopted().seal();
         self.replica.member_peers().filter(move |peer| peer.tip.is_some_and(|it| it.seal != ours))
     }
 
@@ -215,9 +215,6 @@ impl Node {
         (would_halt && !consent.may_undo_seals).then_some(RestartRisk::SealedOn)
     }
 
-    fn has_sealed_past(&self, restart: &Checkpoint) -> bool {
-        self.replica.chain().certified_index() > restart.index
-    }
 }
 
 /// The index of the newest seal that a peer shows.

@@ -186,12 +186,7 @@ impl InvariantChecker {
 
     /// Reloads what a host holds after it has started, perhaps from an old backup.
     pub(crate) fn on_started(&mut self, time: u64, index: usize, host: &Host) {
-        self.held[index] = HeldBlocks::new(self.oracle.genesis());
-        self.blocks_missing_ancestors[index].clear();
-        let headers = host.disk.rows(tables::Table::Headers);
-        for point in headers.filter_map(|(key, _)| tables::parse_point_key(key)) {
-            self.mark_held(index, host, &point);
-        }
+        self.reload_blocks(index, host);
         self.reload_seals(time, index, host);
         let tip = self.tip_on_disk(&host.disk);
         if self.hosts_allowed_to_halt.contains(&index) || self.seals.halted.contains(&index) {
@@ -200,6 +195,16 @@ impl InvariantChecker {
             self.tips[index] = tip;
         } else {
             self.on_tip_changed(time, index, host, tip);
+        }
+    }
+
+    /// Finds anew the blocks that a host holds, as if it had no seal.
+    pub(super) fn reload_blocks(&mut self, index: usize, host: &Host) {
+        self.held[index] = HeldBlocks::new(self.oracle.genesis());
+        self.blocks_missing_ancestors[index].clear();
+        let headers = host.disk.rows(tables::Table::Headers);
+        for point in headers.filter_map(|(key, _)| tables::parse_point_key(key)) {
+            self.mark_held(index, host, &point);
         }
     }
 

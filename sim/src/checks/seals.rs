@@ -170,6 +170,15 @@ impl InvariantChecker {
         if is_kept && (number <= adopted || !may_discard) {
             self.blame(time, index, format!("deletes seal {number}"));
         }
+
+        // The blocks that the discarded seal has excluded count again.
+        if is_kept && host.has_trust_list() {
+            self.reload_blocks(index, host);
+            if let Some(newest) = tables::last_seal(&host.disk).ok().flatten() {
+                let newest = newest.checkpoint();
+                self.held[index].set_seal(newest, host.lists_checkpoint(newest.index), &self.oracle);
+            }
+        }
     }
 
     /// Checks that a stored certificate is valid, and that no other checkpoint is certified for its

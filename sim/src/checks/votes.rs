@@ -178,7 +178,9 @@ impl InvariantChecker {
 
     /// Checks that a host on a coin's network does not ask for a vote that it could not cast.
     pub(crate) fn on_heartbeat_recorded(&mut self, time: u64, index: usize, host: &Host) {
-        let open = self.seals.next_seal_index(index);
+        // The newest seal may have come in this very event, and not be on disk yet.
+        let adopted = host.node().map_or(0, |node| node.newest_seal().index);
+        let open = self.seals.next_seal_index(index).max(adopted + 1);
         let has_voted_ahead = host.disk.signed.vote.is_some_and(|it| it.index > open);
         if host.honest && has_voted_ahead && self.participants.network.source == Source::Ledger {
             self.blame(time, index, format!("sends a heartbeat, and cannot vote on seal {open}"));

@@ -394,10 +394,10 @@ impl Chain {
         // elsewhere it must follow from the blocks.
         let renewed = stored.seal.registry.as_deref();
         let renewed = renewed.filter(|_| self.network.source == Source::Ledger);
-        let reached = self.cached_builder.borrow().last_applied();
+        let reached = self.state_progress();
         let Some(mut state) = self.state_with(&seal.point(), renewed, db) else {
             // Either there are more blocks than one event may read, or one cannot be read.
-            let further = self.cached_builder.borrow().last_applied() != reached;
+            let further = self.state_progress() != reached;
             self.finality.has_adoption_failed = !further;
             return false;
         };

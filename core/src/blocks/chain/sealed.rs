@@ -145,6 +145,12 @@ impl Chain {
         self.state_with(point, None, db)
     }
 
+    /// The block up to which the next state is computed. If a call of `state_at` gives no result and
+    /// does not move this, the state cannot be computed.
+    pub(crate) fn state_progress(&self) -> Point {
+        self.cached_builder.borrow().last_applied()
+    }
+
     /// Makes the checkpoint that operators can list in the network file when so many voters are
     /// gone for good that nothing can be sealed any more (§2).
     ///

@@ -209,7 +209,7 @@ impl HolderInputs<'_> {
             message: message.to_owned(),
         };
         let is_alone = status.peers.masternodes == 0 && status.peers.to_dial > 0;
-        if is_alone || self.is_catching_up() {
+        if is_alone || self.is_catching_up() || status.halt.is_some() {
             return margin(QuorumState::Unknown, "This node cannot see the voters at present.");
         }
         let open = status.seal.open.as_ref().filter(|open| status.masternode && open.late);
