@@ -16,8 +16,9 @@
 use super::best::Reorg;
 use super::{Chain, Change};
 use crate::contract::event_context::SignatureBudget;
-use crate::contract::tables::{Overlay, Reader};
+use crate::contract::tables::{self, Overlay, Reader};
 use crate::rules::refusal::Refusal;
+use crate::types::header::Header;
 use crate::types::point::Point;
 
 /// The most blocks that one event undoes or applies. Adopting a seal counts as one block.
@@ -94,6 +95,7 @@ impl Chain {
             // A block that a certified seal proves by its hash is not validated again (§12).
             let proven = self.entry(&point.hash).is_some_and(|entry| entry.proven);
             let verdict = match proven {
+                true if self.names_other_seal(&header.header, db) => Err(Refusal::Seal),
                 true => Ok(true),
                 false => check.advance(self.rules(), &header.header, self.best.state(), budget),
             };
@@ -108,6 +110,16 @@ impl Chain {
             }
         }
         Some(reorg)
+    }
+
+    /// Whether a block names another seal than we have adopted for that index. A restart on another
+    /// chain can prove such a block, and we could compute no state after it.
+    fn names_other_seal(&self, header: &Header, db: &dyn Reader) -> bool {
+        let (named, adopted) = (header.seal, self.seals.adopted());
+        if named.index > adopted.index || named == adopted.seal() {
+            return false;
+        }
+        tables::seal(db, named.index).is_some_and(|held| held.checkpoint().seal() != named)
     }
 
     /// One step of a rollback (`Finality::pending_rollback_to`): undoes the last block. False when
