@@ -362,9 +362,11 @@ impl<'a> StoredSeals<'a> {
     fn reward_address_changes(&self, index: u64) -> Option<Vec<Leaver>> {
         let (reading, earlier) = (self.counters_at(index)?, self.counters_at(index - 1)?);
         let registries = [self.registry_in_force(index - 1)?, self.registry_in_force(index)?];
+        // Quick seals may lie between genesis and the first round seal.
+        let round_seal_before = tables::round_seal_up_to(self.db, index - 1);
         let may_have_changed = |member: &&MemberFigures| {
             let [old, new] = registries.each_ref().map(|it| find_entry(it, &member.address));
-            (old.is_none() || old != new) && continues_counters(&reading, member, index - 1)
+            (old.is_none() || old != new) && continues_counters(&reading, member, round_seal_before)
         };
         let staying: BTreeSet<Address> =
             earlier.members.iter().filter(may_have_changed).map(|it| it.address).collect_tree();
