@@ -4,12 +4,11 @@ import { ask } from "./api.js";
 import { BROWSER_ZONE, interval, list, moment, shortName } from "./format.js";
 import { useOverview, usePolled } from "./live.js";
 import { QrCode } from "./qr.js";
-import { Field, IfWriting, Outcome, useControls } from "./tools.js";
+import { CONFIGURED, Field, IfWriting, Outcome, useControls } from "./tools.js";
 import { Card, Copyable, Fold, Problem, caution, hint, html, sentence, useEffect, useRef, useState } from "./ui.js";
 
 /** @import { Status } from "./types.js" */
 
-const CONFIGURED = "This is fixed in the board's configuration.";
 const NTFY = /^https:\/\/(ntfy\.[^/]+)\/([\w-]+)$/;
 /** If one board cannot send a test, the next of three tries a minute later. */
 const TEST_WAIT_MS = 200_000;
@@ -216,7 +215,7 @@ export function Alerts() {
     }
     ${
       settings?.configured.includes("contact")
-        ? hint("This is fixed in the board's configuration, so the page cannot change it.")
+        ? hint(CONFIGURED)
         : contact
           ? canWrite &&
             html`<${Fold} id="change" key="change ${contact}" title="Change where alerts go"><div class="stack">${choose}</div><//>`

@@ -3,7 +3,7 @@
 import { ask } from "./api.js";
 import { list, moment } from "./format.js";
 import { useOverview, usePolled } from "./live.js";
-import { Confirm, Field, IfWriting, Outcome, download, useControls } from "./tools.js";
+import { Confirm, Field, IfWriting, Outcome, OwnPassword, download, useControls } from "./tools.js";
 import { Card, Problem, hint, html, useState } from "./ui.js";
 
 /** @typedef {{made_at: number | null, outdated: string[], has_separate_cold_key: boolean}} LastBackup */
@@ -37,7 +37,7 @@ export function Backup() {
   }
   const form = html`<${Form} action=${make}>
     <input hidden autocomplete="username" value="hypernode" />
-    <${Field} type="password" name="password" autocomplete="current-password" required label="The password of this page" />
+    <${OwnPassword} />
     ${hint("It also locks the file. Without it, nobody can restore the backup.")}
     ${
       asksEarlier &&

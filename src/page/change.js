@@ -4,21 +4,15 @@ import { ask, session } from "./api.js";
 import { useAction, useAnswer, usePolled } from "./live.js";
 import { SetupForm, explain } from "./setup-form.js";
 import { RestoreForm } from "./setup-restore.js";
-import { Field, IfWriting, submitting } from "./tools.js";
+import { IfWriting, OwnPassword, submitting, useControls } from "./tools.js";
 import { Card, Problem, caution, html, sentence, useState } from "./ui.js";
+import { ChangeButton, change } from "./ways.js";
 
 /** @import { Overview } from "./types.js" */
 
-/** Begins a change. The first screen shows how it goes on. @param {object} order */
-export async function change(order) {
-  await ask("v1/node", order);
-  session.changedAt = Date.now();
-  location.hash = "#/home";
-}
-
 /** The change that is under way, or has failed. @param {{overview: Overview}} props */
 export function Changing({ overview }) {
-  const { isBusy, error, run } = useAction();
+  const { isBusy, Button, problem } = useControls();
   const { answer } = usePolled(overview.access === "write" ? "v1/node" : null, 2, isBusy);
   const { state = "idle", code, message } = answer ?? {};
   if (state === "idle") return null;
@@ -36,11 +30,11 @@ export function Changing({ overview }) {
   return html`<${Card} id="changing" title=${title}>
     ${hasFailed ? html`<${Problem} error=${explain(answer)} />` : html`<p role="status">${sentence(text)}</p>`}
     <div class="fields">
-      ${code === "monitors_unread" && html`<button onClick=${() => run(() => change({ action: "skip_monitors" }))}>Go on without them</button>`}
+      ${code === "monitors_unread" && html`<${Button} action=${() => change({ action: "skip_monitors" })}>Go on without them<//>`}
       ${hasFailed && html`<a class="button" href="#/settings">Try again</a>`}
-      ${state !== "restarting" && html`<button aria-disabled=${isBusy} onClick=${() => run(() => ask("v1/node", { action: "cancel" }))}>${hasFailed ? "Close" : "Cancel"}</button>`}
+      ${state !== "restarting" && html`<${Button} action=${() => ask("v1/node", { action: "cancel" })}>${hasFailed ? "Close" : "Cancel"}<//>`}
     </div>
-    <${Problem} error=${error} />
+    ${problem}
   <//>`;
 }
 
@@ -54,7 +48,7 @@ export function LastQuestion({ order, yes, onCancel, children }) {
   return html`<form class="confirm" onSubmit=${submitting(run, ({ password }) => change({ ...order, password }))}>
     ${children}
     <input hidden autocomplete="username" value="hypernode" />
-    ${login?.has_password !== false && html`<${Field} type="password" name="password" autocomplete="current-password" required label="The password of this page" />`}
+    ${login?.has_password !== false && html`<${OwnPassword} />`}
     <${Problem} error=${error && explain(error)} />
     <div class="fields"><button class="danger" aria-disabled=${isBusy}>${yes}</button><button type="button" onClick=${onCancel}>Back</button></div>
   </form>`;
@@ -103,7 +97,6 @@ export const NewLine = (/** @type {object} */ props) => html`<${StartOver} ...${
 
 /** @param {{overview: Overview}} props */
 export function Restart({ overview }) {
-  const { isBusy, error, run } = useAction();
   if (overview.access === "write" && overview.reasons.some((it) => it.code === "sign_state"))
     return html`<${Card} id="restart" title="Let this board vote again">
       <${LastQuestion} order=${{ action: "sign_again" }} yes="No other board has this key" onCancel=${() => history.back()}>
@@ -111,12 +104,8 @@ export function Restart({ overview }) {
         <p>The board then asks all other members what it has signed. If none is left, <a href="#/settings/start-over">start over</a> instead.</p>
       <//>
     <//>`;
-  const lost = overview.reasons.find((it) => it.code === "restart_voided");
   return html`<${Card} id="restart" title="Restart">
-    <p>${lost ? sentence(lost.text) : "This stops the board's node and starts it again. Nothing is lost."}</p>
-    <${IfWriting}>
-      <div class="fields"><button class="primary" aria-disabled=${isBusy} onClick=${() => run(() => change({ action: lost ? "fetch_chain" : "restart" }))}>${lost?.link?.[0] ?? "Restart now"}</button></div>
-    <//>
-    <${Problem} error=${error} />
+    <p>This stops the board's node and starts it again. Nothing is lost.</p>
+    <${IfWriting}><${ChangeButton} action="restart" text="Restart now" /><//>
   <//>`;
 }

@@ -3,7 +3,7 @@
 import { ask } from "./api.js";
 import { list } from "./format.js";
 import { useOverview, usePolled } from "./live.js";
-import { Field, IfWriting, Outcome, useControls } from "./tools.js";
+import { CONFIGURED, Field, IfWriting, Outcome, WHO_SEES, useControls } from "./tools.js";
 import { Card, Copyable, Fold, Problem, hint, html, sentence, useState } from "./ui.js";
 
 /**
@@ -11,8 +11,6 @@ import { Card, Copyable, Fold, Problem, hint, html, sentence, useState } from ".
  *   warning: string | null, missing: string[], line: string | null, dialling: string | null, hosts: string[]}} State
  * @typedef {{state: State, send: (change: object) => Promise<any>}} Props
  */
-
-const CONFIGURED = "The board's configuration sets this, so the page cannot change it.";
 
 /** @param {Props} props */
 function Mailbox({ state: { mailbox, mailbox_error, configured }, send }) {
@@ -32,7 +30,7 @@ function Mailbox({ state: { mailbox, mailbox_error, configured }, send }) {
     <//>`;
   return html`<${Card} id="mailbox" title="Mailbox" aside=${html`<span class="tag" role="status">${server ? "On" : "Off"}</span>`}>
     <p>A router can get a new internet address at any time. If all homes use the mailbox, they find each other again in about a minute.</p>
-    ${hint(`Only while a home is missing, this board leaves its address at ${server ? new URL(server).host : "ntfy.sh"}, encrypted. It asks Cloudflare or Nextcloud what that address is, also when you invite somebody. They see your address, and nothing of your monitors.`)}
+    ${hint(`Only while a home is missing, this board leaves its address at ${server ? new URL(server).host : "ntfy.sh"}, encrypted. ${WHO_SEES}`)}
     <${Outcome} tone="warn" text=${mailbox_error && `The mailbox cannot be used at the moment (${mailbox_error}). The board tries again by itself.`} />
     ${configured.includes("mailbox") ? hint(CONFIGURED) : controls}
     ${problem}

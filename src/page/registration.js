@@ -6,7 +6,7 @@ import { ask } from "./api.js";
 import { coins, expected } from "./format.js";
 import { useOverview, usePolled } from "./live.js";
 import { Checklist } from "./steps.js";
-import { Field, IfWriting, Outcome, Switch, download, useControls } from "./tools.js";
+import { CONFIGURED, Field, IfWriting, Outcome, Switch, download, useControls } from "./tools.js";
 import { Card, Copyable, Fold, Problem, caption, hint, html, useRef, useState } from "./ui.js";
 
 /** @import { Masternode, Transaction } from "./types.js" */
@@ -33,7 +33,7 @@ function GivenForm({ id, onSaved, children }) {
 
 /** @param {Props} props */
 function AddressForm({ masternode: { given, transaction, register_with, wallet }, onSaved }) {
-  if (given.configured) return hint("This is fixed in the board's configuration, so the page cannot change it.");
+  if (given.configured) return hint(CONFIGURED);
   /** @param {"owner" | "reward"} name @param {string} label */
   const field = (name, label, required = false) =>
     html`<${Field} ...${{ name, label, required }} defaultValue=${given[name] ?? ""} />`;

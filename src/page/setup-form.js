@@ -2,7 +2,7 @@
 
 import { ask } from "./api.js";
 import { BROWSER_ZONE, count } from "./format.js";
-import { Field, Switch, typed, useControls } from "./tools.js";
+import { Field, Switch, WHO_SEES, typed, useControls } from "./tools.js";
 import { Card, Problem, caption, caution, hint, html, useEffect, useRef, useState } from "./ui.js";
 
 /** @typedef {{code?: string, message?: string, action?: string}} Refusal */
@@ -108,7 +108,7 @@ function MailboxConsent() {
   return html`<label class="choice">
     <input type="checkbox" name="mailbox" defaultChecked />
     <span>Find the other homes again when an internet address changes
-      ${caption("Only while a home is missing, this board leaves its address, encrypted, in a mailbox at ntfy.sh. It asks Cloudflare or Nextcloud what that address is, also when you invite somebody. They see your address, and nothing of your monitors.")}
+      ${caption(`Only while a home is missing, this board leaves its address, encrypted, in a mailbox at ntfy.sh. ${WHO_SEES}`)}
     </span>
   </label>`;
 }

@@ -8,6 +8,13 @@ export function Field({ label, tag = "input", ...attributes }) {
   return html`<label>${label}<${tag} autocapitalize="none" autocomplete="off" spellcheck=${false} ...${attributes} /></label>`;
 }
 
+export const OwnPassword = () =>
+  html`<${Field} type="password" name="password" autocomplete="current-password" required label="The password of this page" />`;
+
+export const CONFIGURED = "This is fixed in the board's configuration.";
+export const WHO_SEES =
+  "It asks Cloudflare or Nextcloud what that address is, also when you invite somebody. They see your address, and nothing of your monitors.";
+
 /**
  * A row of buttons, of which one is chosen.
  * @param {{label: string, options: Record<string, {title: string}>, chosen: string, onChoose: (key: string) => void}} props

@@ -1,15 +1,17 @@
 // The buttons that lead out of each state in which waiting may not help.
 
+import { ask, session } from "./api.js";
+import { useControls } from "./tools.js";
 import { html } from "./ui.js";
 
 /** @import { Overview } from "./types.js" */
 
-/** The text of each button, its card under `#/settings`, and the codes of the reasons that show it. */
+/** Each button's text, its card under `#/settings`, and the reasons that show it. */
 const WAYS = [
   ["Ask again", "start-over", "join_declined join_expired join_not_asked dropped"],
   ["Use another invitation", "start-over", "join_unknown join_waiting observer"],
   ["Let it vote again", "restart", "sign_state"],
-  ["Restart", "restart", "sync_stuck tips_differ stalled storage database_damaged space_down space_stuck task"],
+  ["Restart", "restart", "sync_stuck tips_differ storage database_damaged space_down space_stuck task"],
   ["See updates", "update", "update_needed"],
   ["Connect again", "reconnect", "members_unreachable no_peers port_lost"],
   ["Is a board gone for good?", "members", "votes_missing few_peers voters_leaving away"],
@@ -22,6 +24,19 @@ const WAYS = [
 /** A holder has no invitations, and a new key would cost the registration. */
 const PUBLIC_CARDS = ["restart", "update"];
 
+/** Begins a change. The first screen shows how it goes on. @param {object} order */
+export async function change(order) {
+  await ask("v1/node", order);
+  session.changedAt = Date.now();
+  location.hash = "#/home";
+}
+
+/** @param {{action: string, text: string}} props */
+export function ChangeButton({ action, text }) {
+  const { Button, problem } = useControls();
+  return html`<div class="fields"><${Button} class="primary" action=${() => change({ action })}>${text}<//></div>${problem}`;
+}
+
 /** @param {Overview} overview */
 export function isEverybodyUp({ members, member_count }) {
   const answering = members.filter((it) => it.own || (it.state === "up" && it.connected && !it.silent));
@@ -29,7 +44,7 @@ export function isEverybodyUp({ members, member_count }) {
 }
 
 /** The codes of the node's reasons, and some of our own for states that have no reason. @param {Overview} overview */
-function findCodes({ reasons, members, tasks, leaving, public: isPublic }) {
+function findCodes({ reasons, members, tasks, leaving }) {
   if (leaving === "left") return ["left"];
   const codes = reasons.map((it) => it.code);
   // A board outside the network has no peers and no seals, and a restart would not change that.
@@ -40,7 +55,6 @@ function findCodes({ reasons, members, tasks, leaving, public: isPublic }) {
   if (codes.includes("members_unreachable")) return ["members_unreachable", "away"];
   if (members.some((it) => it.state === "away")) codes.push("away");
   if (tasks.some((it) => it.down !== null)) codes.push("task");
-  if (!isPublic && /no_seal|no_blocks/.test(codes.join())) codes.push("stalled");
   // A member that answers is not gone, even if it does not vote yet, as after a restore.
   return members.every((it) => it.state === "up" && !it.silent && !it.unknown)
     ? codes.filter((it) => it !== "votes_missing")
@@ -50,6 +64,8 @@ function findCodes({ reasons, members, tasks, leaving, public: isPublic }) {
 /** @param {{overview: Overview}} props */
 export function Ways({ overview }) {
   const codes = findCodes(overview).filter((it) => it !== "votes_missing" || !isEverybodyUp(overview));
+  if (codes.includes("restart_voided") && overview.access === "write")
+    return html`<${ChangeButton} action="fetch_chain" text="Fetch the chain again" />`;
   const ways = WAYS.filter(
     ([, card, shownFor]) =>
       shownFor.split(" ").some((it) => codes.includes(it)) &&
