@@ -30,9 +30,11 @@ use crate::types::extension::restart::VoidedRestart;
 use crate::types::hash::Hash;
 use crate::types::network::trust_list::{ListRefusal, RestartRisk, SignedList, TrustList};
 
-/// The risks that a keeper has accepted.
+/// What a keeper has agreed to.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Consent {
+    /// `network restart`: the chain of the keeper's node is to win.
+    pub is_reunion: bool,
     /// `network restart --force`: the seals of other chains may be undone.
     pub may_undo_seals: bool,
     /// `--may-halt`: the restarts that a list names are wanted, whoever has signed them.
@@ -118,7 +120,7 @@ impl Node {
             Some(Division::Halted)
         } else if self.trust.restarts().first_followed_void().is_some() {
             Some(Division::FollowsVoided)
-        } else if self.waits_in_vain_for_restart(now) {
+        } else if self.restart_awaited_in_vain(now).is_some() {
             Some(Division::LacksRestartedChain)
         } else {
             self.voided_restarts_of_members().next().map(|_| Division::OthersFollowVoided)
@@ -136,7 +138,10 @@ impl Node {
     /// we do, or are the side that goes on.
     pub(super) fn seals_to_undo(&self, now: Now) -> Option<u64> {
         let ours = self.replica.chain().seals().adopted().index;
-        let theirs = self.members_on_other_chains().map(seal_index).max()?;
+        // Members that show this seal wait for its blocks, as we do.
+        let awaited = self.restart_awaited_in_vain(now).map(Checkpoint::seal);
+        let has_own_chain = |peer: &&Peer| peer.tip.map(|it| it.seal) != awaited;
+        let theirs = self.members_on_other_chains().filter(has_own_chain).map(seal_index).max()?;
         if theirs <= ours && !is_left_behind(self, now) {
             return None;
         }
@@ -157,15 +162,16 @@ impl Node {
         self.trust.restarts().get(&checkpoint.id())
     }
 
-    /// Whether a restart binds us to blocks that have not come for a round. The only node that had
+    /// The restart that binds us to blocks which have not come for a round. The only node that had
     /// them may be gone.
-    fn waits_in_vain_for_restart(&self, now: Now) -> bool {
-        let awaited = self.replica.chain().seals().unadopted_listed_seal();
+    fn restart_awaited_in_vain(&self, now: Now) -> Option<&Checkpoint> {
+        let awaited = self.replica.chain().seals().unadopted_listed_seal()?;
+        let restart = self.trust.restarts().get(&awaited.id())?;
         let still_ms = now.mono.since(self.availability.progress().last_progress_at);
-        awaited.is_some_and(|it| self.trust.restarts().get(&it.id()).is_some())
-            && !self.network().restart_keys().is_empty()
+        let is_in_vain = !self.network().restart_keys().is_empty()
             && still_ms >= self.network().clock.round_ms()
-            && self.replica.member_peers().next().is_some()
+            && self.replica.member_peers().next().is_some();
+        is_in_vain.then_some(&restart.checkpoint)
     }
 
     /// The connected members whose newest seal is not the last that we have adopted. A certificate
@@ -209,12 +215,15 @@ impl Node {
             return Some(RestartRisk::ReplacedKeys);
         }
 
-        let is_followed = known.is_some_and(|it| it.is_adopted);
+        if known.is_some_and(|it| it.is_adopted) {
+            // A keeper who only replaces a reader must not revive this chain unawares.
+            return (!consent.is_reunion).then_some(RestartRisk::Followed);
+        }
+
         let has_own_seal = self.replica.chain().certified_index() >= voided.checkpoint.index;
-        let would_halt = !is_followed && (has_own_seal || !self.have_seals_stalled(now));
+        let would_halt = has_own_seal || !self.have_seals_stalled(now);
         (would_halt && !consent.may_undo_seals).then_some(RestartRisk::SealedOn)
     }
-
 }
 
 /// The index of the newest seal that a peer shows.

@@ -481,12 +481,17 @@ impl Signing {
         let (chain, mempool) = (replica.chain(), replica.blocks.mempool());
         let round = replica.voting_round(ctx.now);
         let waiting_writers = mempool.waiting_writers();
+        // The sign state would refuse each vote, and that reads as if another node had our key.
+        let has_voted_ahead = self.seals_until_vote(replica).is_some();
         let inputs = VoterInputs {
             chain,
             ledger,
             peers: &replica.peers,
             certificates: replica.blocks.certificates(),
-            may_sign: self.is_clock_trusted() && !self.is_blocked(replica) && !chain.needs_update(),
+            may_sign: self.is_clock_trusted()
+                && !self.is_blocked(replica)
+                && !chain.needs_update()
+                && !has_voted_ahead,
             waiting_writers,
             has_record_for_proposer: waiting_writers > 0
                 && chain.is_tip_final()

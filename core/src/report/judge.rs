@@ -104,9 +104,7 @@ fn check_work(facts: &Facts) -> Vec<Reason> {
         reasons.push(excuse(progress::too_few_voters(facts)));
     }
 
-    if progress::is_networks_standstill(facts, &reasons) {
-        reasons.retain(|it| !progress::SYMPTOMS_OF_STANDSTILL.contains(&&*it.code));
-    }
+    progress::reduce_to_cause(facts, &mut reasons);
     reasons
 }
 

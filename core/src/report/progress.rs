@@ -20,16 +20,33 @@ const SYNC_STUCK_MS: u64 = 60_000;
 /// Among friends, a voter should have cast its first vote within this many rounds of its start.
 const FIRST_VOTE_GRACE_ROUNDS: u64 = 4;
 
+/// The reasons with which a node says that seals have stopped.
+const STANDSTILLS: [&str; 3] = ["votes_missing", "no_seal", "no_blocks"];
 /// The reasons that send the owner to look for a fault of the board, although a standstill explains
 /// them: peers are gone, or have chains that lead nowhere.
-pub(super) const SYMPTOMS_OF_STANDSTILL: [&str; 3] = ["few_peers", "tips_differ", "sync_stuck"];
+const SYMPTOMS_OF_STANDSTILL: [&str; 3] = ["few_peers", "tips_differ", "sync_stuck"];
 
-/// Whether a coin's network stands still for a cause that this node can see, and cannot mend.
-pub(super) fn is_networks_standstill(facts: &Facts, reasons: &[Reason]) -> bool {
-    let says = |code: &str| reasons.iter().any(|it| it.code == code);
-    let knows_cause = facts.is_chain_full || facts.trust.division.is_some();
-    let has_reason = says("votes_missing") || knows_cause && (says("no_seal") || says("no_blocks"));
-    has_reason && facts.status.ledger.is_some() && facts.status.peers.masternodes > 0
+/// Leaves one reason for a standstill of a coin's network, and none that blames this node. A node
+/// without peers keeps all its reasons, since the fault may well be its own.
+pub(super) fn reduce_to_cause(facts: &Facts, reasons: &mut Vec<Reason>) {
+    if facts.status.ledger.is_none() || facts.status.peers.masternodes == 0 {
+        return;
+    }
+
+    let is_standstill = |reason: &Reason| STANDSTILLS.contains(&&*reason.code);
+    let health = reasons.iter().find(|it| is_standstill(it)).map(|it| it.health);
+    if health.is_some() || facts.trust.division == Some(Division::Halted) {
+        reasons.retain(|it| !SYMPTOMS_OF_STANDSTILL.contains(&&*it.code));
+    }
+    let Some(health) = health else { return };
+
+    // Voters that follow another restart are not away, so the division is the cause.
+    let division = reasons.iter_mut().find(|it| it.code == "trust_divided");
+    if let Some(division) = division.filter(|_| facts.trust.division.is_some()) {
+        division.health = health;
+        division.text.insert_str(0, "no round can be sealed, because ");
+        reasons.retain(|it| !is_standstill(it));
+    }
 }
 
 /// What keeps blocks or seals from coming. With a wrong clock most checks are left out, since they
@@ -181,7 +198,13 @@ fn check_seal_progress(facts: &Facts) -> Option<Reason> {
 
     let tip_age = tip_age_rounds(status).unwrap_or(age);
     // A full chain has no blocks for lack of seals, so that stays the reason.
-    if tip_age >= SEAL_OVERDUE_ROUNDS && !facts.is_chain_full && facts.trust.division.is_none() {
+    if tip_age >= SEAL_OVERDUE_ROUNDS && !facts.is_chain_full {
+        if facts.trust.has_restart_keys && status.peers.masternodes > 0 {
+            let text = format!(
+                "no block for {tip_age} rounds: the network stands still; {KEEPERS_ADVICE}"
+            );
+            return Some(Reason::new("no_blocks", text));
+        }
         let text = format!(
             "no block for {tip_age} rounds: the network stands still, or this node is cut off from it; {}look at \
              `hypernode peers`",

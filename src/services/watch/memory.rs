@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use hypernode_core::contract::note::MissReason;
 use hypernode_core::contract::status::Duty;
 use hypernode_core::internal::homes::line::VerdictKind;
+use hypernode_core::internal::report::reasons::ReasonKind;
 use hypernode_core::internal::report::turns::{PastTurn, TurnOutcome};
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::contact::Contact;
@@ -335,7 +336,8 @@ impl Memory {
         let missed: Vec<_> = new.filter_map(|duty| Some((duty, duty.missed?))).collect();
         let (last, why) = missed.last()?;
         // In a standstill turns fail for lack of peers, and the standstill has its own alert.
-        let is_standstill = facts.reasons.iter().any(|(event, _)| *event == Event::SealLate);
+        let is_standstill =
+            facts.reasons.iter().any(|(_, code)| ReasonKind::of(code).is_about_network);
         if facts.is_public && (is_standstill || !coin::keeps_missing_turns(&facts.slots)) {
             return None;
         }

@@ -5,10 +5,11 @@ use crate::report::{signing, trust};
 
 pub(super) const TRUST_DIVIDED: ReasonKind =
     warning("trust_divided", "The network's nodes are divided")
-        .when("nodes follow different [restarts](../operate/restart.md), or different trust lists")
+        .when("nodes follow different [restarts](../operate/restart.md), or different trust lists. It is `degraded` if seals have stopped because of that")
         .advice("Keep this board running. The network's maintainers can end this for everybody.")
         .alerts()
         .about_network()
+        .stops_seals()
         .check(trust::division);
 
 pub(super) const LEFT_BEHIND: ReasonKind = degraded(
@@ -19,7 +20,6 @@ pub(super) const LEFT_BEHIND: ReasonKind = degraded(
     "the node is on [the losing side](../operate/restart.md#boards-on-the-losing-side) of a \
              restart, and must fetch the chain again. It is `halted` if the node has halted",
 )
-.link("Fetch the chain again", "#/settings/restart")
 .alerts_at_once()
 .check(trust::left_behind);
 

@@ -222,6 +222,8 @@ pub enum RestartRisk {
     Unknown,
     /// Most of the present keys have not signed the restart.
     ReplacedKeys,
+    /// This node follows the restart, and the keeper has not asked to make its chain win.
+    Followed,
     /// This node has a seal in the restart's place, or is about to get one.
     SealedOn,
 }

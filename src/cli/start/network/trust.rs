@@ -200,14 +200,13 @@ impl Trust {
     /// The route with the risks that the keeper has accepted. Older nodes refuse unknown options, so
     /// only those that are set are sent.
     fn route(&self, purpose: Purpose, path: &str) -> String {
-        let may_undo_seals = purpose == Purpose::Reunite { may_undo_seals: true };
-        let query = match (self.may_halt, may_undo_seals) {
-            (false, false) => "",
-            (true, false) => "?may_halt=1",
-            (false, true) => "?force=1",
-            (true, true) => "?may_halt=1&force=1",
-        };
-        format!("{path}{query}")
+        let options = [
+            ("may_halt=1", self.may_halt),
+            ("reunite=1", purpose != Purpose::Change),
+            ("force=1", purpose == Purpose::Reunite { may_undo_seals: true }),
+        ];
+        let query = Vec::from_iter(options.iter().filter(|(_, is_set)| *is_set).map(|(it, _)| *it));
+        if query.is_empty() { path.to_owned() } else { format!("{path}?{}", query.join("&")) }
     }
 
     fn check_readers_stay(&self, list: &TrustList, network: &Network) -> Result<(), Failure> {

@@ -183,10 +183,10 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         get("/v1/trust", Write, Sync(trust::show))
             .summary("The trust list that is in force, and a draft of the next"),
         post("/v1/trust", Write, LongBody(|it| Box::pin(trust::submit(it))))
-            .numeric_options(&["may_halt", "force"])
+            .numeric_options(&["may_halt", "reunite", "force"])
             .summary("Spread a trust list that the restart keys have signed"),
         post("/v1/trust/check", Write, LongBody(|it| Box::pin(async { trust::check(it) })))
-            .numeric_options(&["may_halt", "force"])
+            .numeric_options(&["may_halt", "reunite", "force"])
             .summary("Whether a trust list should be signed"),
         get("/", Access::None, PageFile).summary("The page"),
         get("/status", Access::None, PageFile).summary("The status page of the public monitors"),

@@ -29,7 +29,11 @@ pub(super) fn check(request: &ApiRequest<'_>) -> ApiResult {
     let signed: SignedList = request.parse_json_body("bad_list")?;
     if !signed.is_in_force_on(request.engine().network()) {
         let is_set = |option| request.query.number(option).is_some_and(|it| it > 0);
-        let consent = Consent { may_undo_seals: is_set("force"), may_halt: is_set("may_halt") };
+        let consent = Consent {
+            is_reunion: is_set("reunite"),
+            may_undo_seals: is_set("force"),
+            may_halt: is_set("may_halt"),
+        };
         let checked = check_list(request.engine().node()?, &signed, consent, request.now());
         checked.map_err(refusal_error)?;
     }
@@ -101,6 +105,10 @@ fn explain_risk(risk: RestartRisk) -> (&'static str, &'static str) {
             "most of the present keys have not signed it, so it may be a thief's",
             "run `hypernode network restart` beside a member that does not follow it. Add \
              --may-halt only if all members do, and you trust the voters that it names",
+        ),
+        RestartRisk::Followed => (
+            "the list in force has voided it, and only this node's side follows it",
+            "end that division first, with `hypernode network restart`",
         ),
         RestartRisk::SealedOn => (
             "the voters seal on without it, and each node that has such a seal would halt",

@@ -18,6 +18,8 @@ use crate::harness::released::json_in;
 
 /// A machine on which no node runs, until fay's is opened.
 const OFFLINE: usize = FAY;
+/// The options with which two keepers sign at once.
+const KEYS: &str = "--key ../1.pem --key ../2.pem";
 
 fn keeper(number: u8) -> SecretKey {
     SecretKey::from_seed([200 + number; 32])
@@ -187,25 +189,18 @@ fn restart_that_a_node_refuses_is_not_signed_and_a_list_voids_one_that_is() {
     }
 }
 
-#[test]
-fn list_that_races_with_a_restart_divides_the_nodes_until_the_next_names_it() {
-    let mut coin = launch();
+/// Anna and ben follow a restart, and cleo a list that has voided it. Returns the restart's id.
+fn divide(coin: &mut Coin) -> String {
     [DORA, EVE].iter().for_each(|it| coin.mesh.close(*it));
     coin.pass_stall();
-    let keys = "--key ../1.pem --key ../2.pem";
-    let restart = coin.signs(ANNA, &format!("network restart {keys}"), 0);
-    coin.signs(CLEO, &format!("network trust {keys}"), 0);
+    let restart = coin.signs(ANNA, &format!("network restart {KEYS}"), 0);
+    coin.signs(CLEO, &format!("network trust {KEYS}"), 0);
     coin.pass_stall();
     assert!((ANNA..=CLEO).all(|node| coin.has_reason(node, "trust_divided")));
-    coin.refuses(CLEO, "network restart", "divided");
-    coin.signs(CLEO, "network trust --file ../list.json", 2);
-    coin.refuses(ANNA, "network trust --file ../list.json --key ../1.pem", "omits_restart");
+    restart["id"].as_str().unwrap().to_owned()
+}
 
-    coin.refuses(ANNA, &format!("network trust {keys}"), "may_halt");
-    assert!(coin.says(ANNA, "network trust")["warnings"].to_string().contains("has voided it"));
-
-    let id = restart["id"].as_str().unwrap();
-    coin.signs(CLEO, &format!("network trust --restart {id} {keys}"), 0);
+fn assert_reunited(coin: &mut Coin) {
     coin.mesh.open(DORA, Keep::All);
     coin.pass_seals(3);
     for node in ANNA..=DORA {
@@ -213,4 +208,32 @@ fn list_that_races_with_a_restart_divides_the_nodes_until_the_next_names_it() {
         assert_eq!(list_number(coin.mesh.engine(node).network()), 2);
         assert_eq!(coin.mesh.status(node).seal.index, coin.mesh.status(ANNA).seal.index);
     }
+}
+
+#[test]
+fn list_that_races_with_a_restart_divides_the_nodes_until_the_next_names_it() {
+    let mut coin = launch();
+    let id = divide(&mut coin);
+    coin.signs(CLEO, "network trust --file ../list.json", 2);
+    coin.refuses(ANNA, "network trust --file ../list.json --key ../1.pem", "omits_restart");
+    coin.refuses(ANNA, &format!("network trust {KEYS}"), "may_halt");
+    assert!(coin.says(ANNA, "network trust")["warnings"].to_string().contains("has voided it"));
+
+    coin.signs(CLEO, &format!("network trust --restart {id} {KEYS}"), 0);
+    assert_reunited(&mut coin);
+}
+
+#[test]
+fn restart_command_reunites_divided_nodes_with_a_list_that_goes_from_keeper_to_keeper() {
+    let mut coin = launch();
+    let id = divide(&mut coin);
+    let refusal = coin.says(CLEO, "network restart")["error"].take();
+    assert_eq!(refusal["code"], "divided");
+    assert!(refusal["message"].as_str().unwrap().contains("would undo 1 seal"), "{refusal}");
+
+    let sign = "network restart --file ../restart.json --key";
+    let draft = coin.signs(ANNA, &format!("{sign} ../1.pem"), 1);
+    assert_eq!(draft["list"]["restarts"], json!([id]));
+    assert!(coin.signs(CLEO, &format!("{sign} ../2.pem"), 0)["network_file"].is_string());
+    assert_reunited(&mut coin);
 }
