@@ -10,6 +10,7 @@
 //! | the commands with which they do it | `coin/commands.rs` |
 //! | whether a restart of theirs was needed | `coin/need.rs` |
 //! | restarts by hasty keepers and by thieves | `coin/strays.rs` |
+//! | what nodes say in a standstill | `coin/standstill.rs` |
 //! | who has run, and so must have earned | `coin/attendance.rs` |
 //! | whether the payouts are right | `coin/money.rs` |
 //!
@@ -25,6 +26,7 @@ mod need;
 mod owners;
 #[cfg(feature = "scenarios")]
 pub(crate) mod search;
+mod standstill;
 mod story;
 mod strays;
 mod way_out;
@@ -232,6 +234,7 @@ impl Run {
         while world.now < time && !world.checks.should_stop() {
             world.run_until(time.min(world.now + LOOK_INTERVAL_MS));
             attendance.take(world);
+            standstill::check_words(world);
 
             story.play(world, owners, keepers, strays, log);
             owners.act(world, log);

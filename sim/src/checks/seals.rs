@@ -135,6 +135,13 @@ impl InvariantChecker {
         };
         let checkpoint = *stored.checkpoint();
         let (number, id) = (checkpoint.index, checkpoint.id());
+        let before = self.seals.stored_by_host.get(&index).and_then(|held| held.get(&number));
+        if before.is_some_and(|it| *it != checkpoint) && host.has_trust_list() {
+            // A voided restart is deleted, and another stored in its place, in one batch.
+            let adopted = self.seals.newest_adopted(index).copied();
+            self.on_seal_deleted(time, index, host, &tables::index_key(number), adopted.as_ref());
+        }
+
         let held = self.seals.stored_by_host.entry(index).or_default();
         let newest = held.last_key_value().is_none_or(|(newest, _)| *newest < number);
         let other = held.insert(number, checkpoint).filter(|other| *other != checkpoint);
@@ -176,7 +183,11 @@ impl InvariantChecker {
             self.reload_blocks(index, host);
             if let Some(newest) = tables::last_seal(&host.disk).ok().flatten() {
                 let newest = newest.checkpoint();
-                self.held[index].set_seal(newest, host.lists_checkpoint(newest.index), &self.oracle);
+                self.held[index].set_seal(
+                    newest,
+                    host.lists_checkpoint(newest.index),
+                    &self.oracle,
+                );
             }
         }
     }

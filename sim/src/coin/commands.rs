@@ -17,9 +17,12 @@ use hypernode_core::types::key::SecretKey;
 use crate::participants::restart_keys;
 use crate::world::World;
 
-/// The options `--force`, and none at all.
-pub(crate) const FORCE: Consent = Consent { may_undo_seals: true, may_halt: false };
-pub(crate) const PLAIN: Consent = Consent { may_undo_seals: false, may_halt: false };
+/// `network restart` without options, and with `--force`.
+pub(crate) const PLAIN: Consent =
+    Consent { is_reunion: true, may_undo_seals: false, may_halt: false };
+pub(crate) const FORCE: Consent = Consent { may_undo_seals: true, ..PLAIN };
+/// `network trust` without options.
+pub(crate) const TRUST: Consent = Consent { is_reunion: false, ..PLAIN };
 
 /// What the keys have signed.
 #[derive(Debug, Clone, PartialEq)]

@@ -12,7 +12,7 @@ use hypernode_core::types::rng::Rng;
 use super::ROUND_MS;
 use super::attendance::Attendance;
 use super::commands::{
-    Call, FORCE, PLAIN, Signed, first_keys, later_keys, node_of, replace_keys, running_hosts,
+    Call, FORCE, Signed, TRUST, first_keys, later_keys, node_of, replace_keys, running_hosts,
 };
 use super::log::Log;
 use super::need::is_restart_needed;
@@ -148,7 +148,7 @@ impl Keepers {
                 replace_keys(list);
             }
         };
-        let Ok(signed) = Call::new(host, &keys, PLAIN).trust(world, change) else { return false };
+        let Ok(signed) = Call::new(host, &keys, TRUST).trust(world, change) else { return false };
 
         if self.wanted_reader.take().is_some() {
             log.count("reader_lists");
@@ -184,11 +184,7 @@ impl Keepers {
         self.runs.push(world.now);
         self.has_used_may_halt |= remedy.consent.may_halt;
         self.away_until = world.now + 2 * ROUND_MS + self.rng.below(ROUND_MS);
-        let command = match remedy.consent {
-            PLAIN => "network restart",
-            FORCE => "network restart --force",
-            _ => "network restart --may-halt",
-        };
+        let command = remedy.command();
         if matches!(signed, Signed::List(_)) {
             log.count("reuniting_lists");
             return self.send(world, host, &signed, command, log);

@@ -16,11 +16,11 @@ use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::network::Profile;
 use hypernode_core::types::rng::Rng;
 
-use super::commands::{Call, PLAIN, first_keys, later_keys, replace_keys, says};
+use super::commands::{Call, TRUST, first_keys, later_keys, replace_keys, says};
 use super::log::Log;
 use super::strays::{Author, Strays};
 use super::way_out::WayOut;
-use super::{RUNS_AFTER_HEALING_MAX, lasting_trouble};
+use super::{RUNS_AFTER_HEALING_MAX, lasting_trouble, standstill};
 use crate::honest_network::{WARM_UP_MS, all_sealed_round, round_ms};
 use crate::ledger::LedgerView;
 use crate::participants::{NetworkSpec, Participants};
@@ -85,17 +85,22 @@ struct Trial {
 
 /// Runs the sequence with this number, which is below [`SEQUENCES`].
 pub fn try_sequence(number: u64) -> Outcome {
+    let kind_at = |place: u32| number / STEP_KINDS.pow(place) % STEP_KINDS;
+    let steps = Vec::from_iter((0..STEPS_PER_SEQUENCE).rev().map(kind_at).map(Step::numbered));
+    // Neighbouring sequences differ only in a member, so the keeper's node must not follow from that.
+    try_steps(&steps, Rng::from_text(&number.to_string()).index(MEMBERS))
+}
+
+/// Takes the steps, and then lets a keeper find the way out who begins beside the member `home`.
+fn try_steps(steps: &[Step], home: usize) -> Outcome {
     let mut trial = Trial::stalled();
-    for place in (0..STEPS_PER_SEQUENCE).rev() {
-        let step = Step::numbered(number / STEP_KINDS.pow(place) % STEP_KINDS);
+    for step in steps {
         trial.log.tell(trial.world.now, format!("step {step:?}"));
-        if !trial.take(step) && trial.world.checks.violations.is_empty() {
+        if !trial.take(*step) && trial.world.checks.violations.is_empty() {
             return Outcome::Impossible;
         }
     }
 
-    // Neighbouring sequences differ only in a member, so the keeper's node must not follow from that.
-    let home = Rng::from_text(&number.to_string()).index(MEMBERS);
     let runs = trial.find_way_out(WayOut::new(home));
     trial.strays.check_thief_has_lost(&mut trial.world);
 
@@ -209,7 +214,7 @@ impl Trial {
                 replace_keys(list);
             }
         };
-        let Ok(signed) = Call::new(host, &keys, PLAIN).trust(&self.world, change) else {
+        let Ok(signed) = Call::new(host, &keys, TRUST).trust(&self.world, change) else {
             return false;
         };
 
@@ -235,9 +240,10 @@ impl Trial {
             let remedy = (round >= looks_from).then(|| keeper.find(&mut self.world, &self.keys));
             if let Some(remedy) = remedy.flatten() {
                 let (host, signed) = (remedy.host, &remedy.signed);
-                let what =
-                    format!("network restart at host {host}, {:?}, sends {signed}", remedy.consent);
-                self.log.tell(self.world.now, what);
+                self.log.tell(
+                    self.world.now,
+                    format!("{} at host {host} sends {signed}", remedy.command()),
+                );
                 signed.send(&mut self.world, host);
                 (runs, looks_from) = (runs + 1, round + 2);
             }
@@ -305,5 +311,6 @@ impl Trial {
 
     fn run_rounds(&mut self, rounds: u64) {
         self.world.run_until(self.world.now + rounds * round_ms(&self.world));
+        standstill::check_words(&mut self.world);
     }
 }

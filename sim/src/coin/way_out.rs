@@ -48,6 +48,16 @@ pub(super) struct WayOut {
     voters_present_since: Option<u64>,
 }
 
+impl Remedy {
+    pub(super) fn command(&self) -> &'static str {
+        match self.consent {
+            PLAIN => "network restart",
+            FORCE => "network restart --force",
+            _ => "network restart --may-halt",
+        }
+    }
+}
+
 impl WayOut {
     pub(super) fn new(home: usize) -> WayOut {
         WayOut { home, voters_present_since: None }
@@ -55,7 +65,7 @@ impl WayOut {
 
     /// Runs the command if a node advises that, until it signs something or says to wait.
     pub(super) fn find(&mut self, world: &mut World, keys: &[SecretKey]) -> Option<Remedy> {
-        let mut hosts = Vec::from_iter(running_hosts(world));
+        let mut hosts = Vec::from_iter(running_members(world));
         hosts.compact_sort_by_key(|host| (*host != self.home, *host));
         if !hosts.iter().any(|host| says(world, *host, "hypernode network restart")) {
             self.voters_present_since = None;
@@ -85,7 +95,7 @@ impl WayOut {
         own: usize,
         keys: &[SecretKey],
     ) -> Option<Remedy> {
-        let mut others = Vec::from_iter(running_hosts(world).filter(|host| *host != own));
+        let mut others = Vec::from_iter(running_members(world).filter(|host| *host != own));
         others.compact_sort_by_key(|host| Reverse(adopted_seal_index(world, *host)));
         others.retain(|host| adopted_seal_index(world, *host) != adopted_seal_index(world, own));
 
@@ -153,6 +163,10 @@ impl Advice {
             Refusal::Restart(_) | Refusal::List(_) => Advice::Wait,
         }
     }
+}
+
+fn running_members(world: &World) -> impl Iterator<Item = usize> {
+    running_hosts(world).filter(|host| world.status(*host).is_some_and(|it| it.masternode))
 }
 
 /// Whether no member that is only away for a while could still turn up.

@@ -183,7 +183,7 @@ fn two_restarts_for_one_seal_halt_all_nodes() {
     let first = stage.signed_restart(0, false).expect("seals stall");
     stage.run_rounds(1);
     let second = stage.signed_restart(1, false).expect("seals stall");
-    stage.world.checks.hosts_allowed_to_halt.extend(0..HOSTS);
+    stage.world.checks.oracle.add_listed_checkpoint(&first.to_listed());
     stage.submit(1, &second);
     stage.run_rounds(1);
     stage.world.deliver(0, Input::Restart(Box::new(first)), 0);
@@ -237,7 +237,6 @@ fn restart_beside_returning_voters(stage: &mut Stage, rng: &mut Rng) {
     let spread_ms = [1_000, round_ms / 4, 3 * round_ms][rng.index(3)];
     VANISHING.for_each(|host| stage.world.start_at(host, stage.world.now + rng.below(spread_ms)));
     stage.run_for(rng.below(round_ms / 8));
-    stage.world.checks.hosts_allowed_to_halt.extend(0..HOSTS);
     stage.submit(0, &restart);
     stage.world.restart(rng.index(VANISHING.start), rng.below(round_ms));
     stage.run_rounds(4);

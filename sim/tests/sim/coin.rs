@@ -1,5 +1,5 @@
 //! Small networks of a coin with all faults, and a part of the search for a way out of each restart.
-//! `tests/campaign 1 200 --coin` runs larger networks for longer, and `long.rs` has the whole search.
+//! `tests/campaign 1 200 --coin` runs larger networks for longer, and `../search.rs` has the whole search.
 
 use std::collections::BTreeSet;
 

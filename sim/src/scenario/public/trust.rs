@@ -1,18 +1,27 @@
-//! A trust list races with a restart.
+//! A trust list voids a restart that some nodes hold. `coin/search.rs` tries all short stories.
 
-use hypernode_core::internal::trust::{ListRefusal, RestartRisk, list_number};
+use hypernode_core::contract::event::step::Input;
+use hypernode_core::internal::trust::{Consent, ListRefusal, RestartRisk, TrustList, list_number};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::rng::Rng;
 
 use super::stage::{HOSTS, Stage};
 use super::{VANISHING, stalled};
-use crate::coin::commands::{self, sign_list};
+use crate::coin::commands::{
+    Call, FORCE, PLAIN, Refusal, TRUST, first_keys, later_keys, replace_keys,
+};
 use crate::honest_network::all_sealed_round;
 
 /// Runs `network trust` beside a host, with `--restart` if one is named.
-fn send_list(stage: &mut Stage, host: usize, named: Option<Hash>) -> Result<(), ListRefusal> {
-    let signed = sign_list(&stage.world, host, |list| list.restarts.extend(named));
-    commands::send_list(&mut stage.world, host, &signed, false)
+fn send_list(stage: &mut Stage, host: usize, named: Option<Hash>) -> Result<(), Refusal> {
+    let name = |list: &mut TrustList| list.restarts.extend(named);
+    let signed = Call::new(host, &first_keys(), TRUST).trust(&stage.world, name)?;
+    signed.send(&mut stage.world, host);
+    Ok(())
+}
+
+fn refusal(restart: Hash, risk: RestartRisk) -> Refusal {
+    Refusal::List(ListRefusal::AddsRestart(restart, risk))
 }
 
 /// The running hosts whose status has a reason with this code, and with these words in its text.
@@ -29,7 +38,7 @@ fn hosts_that_warn(stage: &Stage) -> usize {
 }
 
 #[test]
-fn list_that_would_halt_the_sealing_nodes_is_neither_advised_nor_signed() {
+fn list_that_would_halt_the_sealing_nodes_is_not_signed_unawares() {
     let mut stage = stalled("left behind");
     let restart = stage.signed_restart(0, false).expect("seals stall");
     let id = restart.checkpoint.id();
@@ -43,39 +52,79 @@ fn list_that_would_halt_the_sealing_nodes_is_neither_advised_nor_signed() {
 
     assert_eq!(hosts_that_warn(&stage), 0);
     assert_eq!(hosts_that_say(&stage, "restart_voided", "`chain`"), [0]);
-    let refusal = |id, risk| Err(ListRefusal::AddsRestart(id, risk));
-    assert_eq!(send_list(&mut stage, 1, Some(id)), refusal(id, RestartRisk::SealedOn));
-    assert_eq!(send_list(&mut stage, 0, None), refusal(id, RestartRisk::SealedOn));
+    assert_eq!(send_list(&mut stage, 1, Some(id)), Err(refusal(id, RestartRisk::SealedOn)));
+    assert_eq!(send_list(&mut stage, 0, None), Err(refusal(id, RestartRisk::Followed)));
     let invented = Hash([7; 32]);
-    assert_eq!(send_list(&mut stage, 1, Some(invented)), refusal(invented, RestartRisk::Unknown));
-    let edited = sign_list(&stage.world, 1, |list| list.previous = None);
-    assert_eq!(
-        commands::send_list(&mut stage.world, 1, &edited, true),
-        Err(ListRefusal::OtherPrevious)
-    );
+    let unknown = refusal(invented, RestartRisk::Unknown);
+    assert_eq!(send_list(&mut stage, 1, Some(invented)), Err(unknown));
+    let edited = Call::new(1, &first_keys(), TRUST).trust(&stage.world, |it| it.previous = None);
+    assert_eq!(edited, Err(Refusal::List(ListRefusal::OtherPrevious)));
 
-    stage.world.replace_database(0);
+    let reunion = Call::new(0, &first_keys(), PLAIN).restart(&mut stage.world, None);
+    assert!(matches!(reunion, Err(Refusal::List(ListRefusal::UndoesSeals(4..)))), "{reunion:?}");
+    assert_eq!(hosts_that_say(&stage, "restart_voided", "ask the keepers first"), [0]);
+
+    stage.world.fetch_chain_again(0);
     stage.run_rounds(3);
     assert!(all_sealed_round(&stage.world, stage.running(), stage.round()) && stage.votes(0));
     stage.check();
 }
 
 #[test]
-fn node_whose_file_lists_a_voided_restart_is_told_to_replace_the_file_first() {
+fn list_ends_a_halt_over_a_restart_in_the_network_file() {
     let mut stage = stalled("file");
     let restart = stage.signed_restart(0, false).expect("seals stall").to_listed();
     stage.world.checks.oracle.add_listed_checkpoint(&restart);
-    stage.world.checks.hosts_allowed_to_halt.insert(3);
-    send_list(&mut stage, 1, None).unwrap();
     VANISHING.for_each(|host| stage.world.start_at(host, stage.world.now));
     stage.run_rounds(3);
+    stage.world.checks.hosts_allowed_to_halt.insert(3);
     stage.world.restart_with_checkpoint(3, &restart);
-    // The node halts at first, and is stuck with a new database.
-    for _ in 0..2 {
-        stage.run_rounds(2);
-        assert_eq!(hosts_that_say(&stage, "restart_voided", "`hypernode join`"), [3]);
-        stage.world.replace_database(3);
-    }
+    stage.run_rounds(1);
+    assert_eq!(hosts_that_say(&stage, "halted", ""), [3]);
+
+    send_list(&mut stage, 1, None).unwrap();
+    stage.run_rounds(2);
+    assert!(hosts_that_say(&stage, "halted", "").is_empty());
+    assert!(all_sealed_round(&stage.world, stage.running(), stage.round()));
+    stage.check();
+}
+
+#[test]
+fn list_frees_the_nodes_that_wait_for_the_blocks_of_a_restart() {
+    let mut stage = stalled("lost blocks");
+    let mut lost = stage.signed_restart(0, false).expect("seals stall");
+    lost.checkpoint.block.0 = Hash([7; 32]);
+    first_keys().iter().for_each(|key| lost.sign(key, stage.node(1).network()));
+    stage.world.deliver(1, Input::Restart(Box::new(lost)), 0);
+    VANISHING.for_each(|host| stage.world.start_at(host, stage.world.now));
+    stage.run_rounds(3);
+    assert_eq!(hosts_that_warn(&stage), stage.running().count());
+
+    let list = Call::new(1, &first_keys(), PLAIN).restart(&mut stage.world, None).unwrap();
+    list.send(&mut stage.world, 1);
+    stage.run_rounds(3);
+    assert!(all_sealed_round(&stage.world, stage.running(), stage.round()));
+}
+
+#[test]
+fn restart_by_replaced_keys_is_named_only_with_may_halt() {
+    let mut stage = stalled("thief");
+    stage.world.set_internet_down(0, true);
+    let keys = [first_keys(), later_keys()].concat();
+    let list = Call::new(1, &keys, TRUST).trust(&stage.world, replace_keys).unwrap();
+    list.send(&mut stage.world, 1);
+    let stolen = stage.signed_restart(0, false).expect("seals stall");
+    stage.submit(0, &stolen);
+    stage.world.set_internet_down(0, false);
+    stage.run_rounds(2);
+
+    let (id, keys) = (stolen.checkpoint.id(), later_keys());
+    let refused = Err(refusal(id, RestartRisk::ReplacedKeys));
+    let name = |list: &mut TrustList| list.restarts.extend([id]);
+    assert_eq!(Call::new(1, &keys, FORCE).trust(&stage.world, name), refused);
+    assert_eq!(Call::new(0, &keys, FORCE).restart(&mut stage.world, None), refused);
+    let may_halt = Consent { may_halt: true, ..PLAIN };
+    assert!(Call::new(0, &keys, may_halt).restart(&mut stage.world, None).is_ok());
 }
 
 #[test]
@@ -88,7 +137,6 @@ fn node_that_halts_because_its_voided_restart_was_replaced_is_told_the_repair() 
     stage.run_rounds(2);
     let second = stage.signed_restart(1, false).expect("seals stall");
     stage.submit(1, &second);
-    stage.world.checks.hosts_allowed_to_halt.insert(0);
     stage.world.set_internet_down(0, false);
     stage.run_rounds(2);
     assert_eq!(hosts_that_say(&stage, "halted", ""), [0]);
@@ -96,7 +144,7 @@ fn node_that_halts_because_its_voided_restart_was_replaced_is_told_the_repair() 
 }
 
 #[test]
-fn restart_that_was_voided_two_lists_ago_is_still_advised() {
+fn restart_that_was_voided_two_lists_ago_can_still_be_named() {
     let mut stage = stalled("two lists");
     let restart = stage.signed_restart(0, false).expect("seals stall");
     stage.world.set_internet_down(0, true);
@@ -107,8 +155,8 @@ fn restart_that_was_voided_two_lists_ago_is_still_advised() {
     }
     stage.world.set_internet_down(0, false);
     stage.run_rounds(2);
-    let advice = format!("--restart {}", restart.checkpoint.id());
-    assert!(hosts_that_say(&stage, "trust_divided", &advice).contains(&1));
+    assert!(hosts_that_say(&stage, "trust_divided", "`hypernode network restart`").contains(&1));
+    assert_eq!(send_list(&mut stage, 1, Some(restart.checkpoint.id())), Ok(()));
 }
 
 #[test]
@@ -149,16 +197,8 @@ fn nodes_that_a_list_has_divided_say_so_and_the_next_list_reunites_them() {
         stage.run_rounds(3);
         assert_eq!(hosts_that_warn(&stage), VANISHING.start, "{seed}");
 
-        let id = restart.checkpoint.id();
-        let refusal = ListRefusal::AddsRestart(id, RestartRisk::Followed);
-        assert_eq!(send_list(&mut stage, 0, None), Err(refusal), "{seed}");
-        let advising = hosts_that_say(&stage, "trust_divided", &format!("--restart {id}"));
-        assert_eq!(
-            advising,
-            Vec::from_iter(stage.running().filter(|it| sides[*it] == 1)),
-            "{seed}"
-        );
-        send_list(&mut stage, advising[0], Some(id)).unwrap();
+        let list = Call::new(0, &first_keys(), PLAIN).restart(&mut stage.world, None).unwrap();
+        list.send(&mut stage.world, 0);
         stage.start_newcomer();
         stage.run_rounds(4);
         assert_eq!(hosts_that_warn(&stage), 0, "{seed}");
