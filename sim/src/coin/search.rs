@@ -314,3 +314,30 @@ impl Trial {
         standstill::check_words(&mut self.world);
     }
 }
+
+/// The whole search takes long, so the mutants of the rules are sought with these sequences.
+#[cfg(test)]
+mod tests {
+    use super::Step::{Cut, Restart, Rounds, Thief};
+    use super::*;
+
+    fn assert_solved(steps: &[Step], home: usize) {
+        let outcome = try_steps(steps, home);
+        assert!(matches!(outcome, Outcome::Solved { .. }), "{outcome:#?}");
+    }
+
+    #[test]
+    fn thief_loses_although_the_keepers_node_follows_its_restart() {
+        assert_solved(&[Cut(0b1100), Thief(1), Cut(0b0110)], 2);
+    }
+
+    #[test]
+    fn restart_that_the_others_have_sealed_past_has_a_way_out() {
+        assert_solved(&[Cut(0b1000), Restart(3), Cut(0b0100)], 2);
+    }
+
+    #[test]
+    fn board_that_has_voted_far_ahead_does_not_stop_the_winners() {
+        assert_solved(&[Thief(1), Cut(0b1100), Rounds], 0);
+    }
+}
