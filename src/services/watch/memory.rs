@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use hypernode_core::contract::note::MissReason;
 use hypernode_core::contract::status::Duty;
 use hypernode_core::internal::homes::line::VerdictKind;
+use hypernode_core::internal::report::reasons::ReasonKind;
 use hypernode_core::internal::report::turns::{PastTurn, TurnOutcome};
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::contact::Contact;
@@ -334,7 +335,10 @@ impl Memory {
         let new = new.filter(|duty| turn_of(duty).is_none_or(is_news));
         let missed: Vec<_> = new.filter_map(|duty| Some((duty, duty.missed?))).collect();
         let (last, why) = missed.last()?;
-        if facts.is_public && !coin::keeps_missing_turns(&facts.slots) {
+        // In a standstill turns fail for lack of peers, and the standstill has its own alert.
+        let is_standstill =
+            facts.reasons.iter().any(|(_, code)| ReasonKind::of(code).is_about_network);
+        if facts.is_public && (is_standstill || !coin::keeps_missing_turns(&facts.slots)) {
             return None;
         }
 
