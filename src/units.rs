@@ -1,8 +1,9 @@
-//! Numbers, sizes, durations, dates, time zones and shortened hashes, as people write and read
+//! Numbers, sizes, durations, dates, time zones, shortened hashes and CSV, as people write and read
 //! them.
 //!
 //! May import: nothing else of the program.
 
+pub(crate) mod csv;
 pub(crate) mod date;
 pub(crate) mod duration;
 pub(crate) mod moment;

@@ -2,7 +2,6 @@
 //!
 //! May import: `exit`, `failure`.
 
-pub(crate) mod csv;
 pub(crate) mod network_summary;
 pub(crate) mod output;
 pub(crate) mod progress;

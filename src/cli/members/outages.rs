@@ -10,12 +10,12 @@ use hypernode_core::types::name::title;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::period;
-use crate::base::text::csv;
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::{OutageDocument, OutagesDocument, UnattributedOutageDocument};
 use crate::shell::host::clock::SystemClock;
+use crate::units::csv;
 use crate::units::date::format_to_second;
 use crate::units::duration::words;
 

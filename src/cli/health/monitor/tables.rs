@@ -6,8 +6,8 @@ use hypernode_monitors::document::{
 };
 
 use super::describe::{format_period, percent_up};
-use crate::base::text::csv;
 use crate::base::text::table::Table;
+use crate::units::csv;
 use crate::units::date::format_to_second;
 use crate::units::duration::words;
 
