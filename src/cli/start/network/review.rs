@@ -72,6 +72,11 @@ impl fmt::Display for Finding {
 pub(crate) fn find_errors_and_warnings(text: &str) -> (Vec<Finding>, Vec<Finding>) {
     match network_file::parse(text) {
         Ok(network) => {
+            let placeholders = find_placeholder_keys(&network, text);
+            if !placeholders.is_empty() {
+                return (placeholders, Vec::new());
+            }
+
             let comments = ignored_keys(&network, text).chain(doubtful_comments(&network, text));
             (Vec::new(), comments.chain(warnings(&network, text)).collect())
         }
@@ -82,6 +87,38 @@ pub(crate) fn find_errors_and_warnings(text: &str) -> (Vec<Finding>, Vec<Finding
             (vec![finding(&KeyLines::new(text), key, item, why)], Vec::new())
         }
     }
+}
+
+/// The keys of a coin's network that repeat one byte, as in the example file. Nobody has their
+/// secret keys, so those founders, readers and keepers could never sign.
+fn find_placeholder_keys(network: &Network, text: &str) -> Vec<Finding> {
+    if network.source != Source::Ledger {
+        return Vec::new();
+    }
+    let founders = network.founders.iter().map(|it| ("founders.public_key", it.public_key));
+    let readers = network.readers().iter().map(|it| ("readers", it.key));
+    let keepers = network.restart_keys().iter().map(|key| ("restart_keys", *key));
+
+    let mut findings = Vec::new();
+    for (name, key) in founders.chain(readers).chain(keepers) {
+        if key.0.iter().any(|byte| *byte != key.0[0]) {
+            continue;
+        }
+        let digits = key.to_string();
+        let is_founder = name.starts_with("founders");
+        let mut lines = (1..).zip(text.lines()).filter(|(_, line)| {
+            line.contains(&digits) && line.contains("public_key") == is_founder
+        });
+
+        findings.push(Finding {
+            line: lines.next().map(|(number, _)| number),
+            key: Some(name.to_owned()),
+            message: format!("{}… is a placeholder, and nobody has its secret key", &digits[..8]),
+            code: Some("placeholder_key"),
+            action: Some("put in the key that `hypernode key new FILE` prints".to_owned()),
+        });
+    }
+    findings
 }
 
 /// Warns of comments with a key that the network does not use. Readers and restart keys may be
@@ -314,6 +351,17 @@ mod tests {
     #[test]
     fn example_of_a_coin_has_no_warning_until_its_rules_are_older() {
         let example = include_str!("../../../../config/coin.toml");
+        let placeholders = find_errors_and_warnings(example).0;
+        assert_eq!(placeholders.len(), 9);
+        assert!(
+            placeholders.iter().all(|it| it.code == Some("placeholder_key") && it.line.is_some())
+        );
+
+        let fill_in = |text: String, digit: char| {
+            let key = digit.to_string().repeat(64);
+            text.replace(&key, &format!("{}0", &key[1..]))
+        };
+        let example = &"123abc".chars().fold(example.to_owned(), fill_in);
         let codes =
             |text: &str| Vec::from_iter(find_errors_and_warnings(text).1.iter().map(|it| it.code));
         assert_eq!(find_errors_and_warnings(example), (Vec::new(), Vec::new()));
