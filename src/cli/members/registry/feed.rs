@@ -131,7 +131,9 @@ impl Printer {
         }
         if end && self.print_above_height.is_none() {
             self.print_above_height = Some(after);
-            print_stderr(format_args!("following from block {after} on"));
+            print_stderr(format_args!(
+                "following from block {after} on; for what came before, add --height 0"
+            ));
         }
         Ok(())
     }
