@@ -14,6 +14,7 @@ use super::global_options::USING_MAIN;
 use crate::base::failure::Failure;
 use crate::base::input::config::{CONFIG_FILE_NAME, Layers, is_trusted_entry};
 use crate::base::text::output::shell_quote;
+use crate::services::devnet::files::Kind;
 use crate::settings::SettingKey;
 
 /// The node of a devnet that commands ask.
@@ -71,13 +72,32 @@ pub(crate) fn point_to_devnet(failure: Failure, line: &CommandLine<'_>) -> Failu
 /// Says how to start the node that `--config` names, since a bare `run` would start another one.
 pub(crate) fn name_start_command(failure: Failure, config: Option<&Path>) -> Failure {
     match config.filter(|it| failure.is_not_running() && !it.starts_with("/etc")) {
-        Some(config) if has_devnet_ended(config) => failure.action(
-            "its devnet has ended: start that again with `hypernode devnet --keep`, or a new one",
-        ),
+        Some(config) if has_devnet_ended(config) => failure.action(format!(
+            "its devnet has ended: start that again with `{} --keep`, or leave --keep out for a new one",
+            name_devnet_command(config)
+        )),
         Some(config) => failure
             .action(format!("start it with `hypernode run --config {}`", shell_quote(config))),
         None => failure,
     }
+}
+
+/// The command that has made the devnet of this node.
+fn name_devnet_command(config: &Path) -> String {
+    let mut command = "hypernode devnet".to_owned();
+    let network = Layers::read(Some(config)).and_then(|it| it.network());
+    match network.map(|it| Kind::of(&it)) {
+        Ok(Kind::Coin) => command += " --coin",
+        Ok(Kind::Ledger) => command += " --ledger",
+        Ok(Kind::Members) | Err(_) => {}
+    }
+
+    let node_folder = if config.is_dir() { Some(config) } else { config.parent() };
+    let folder = node_folder.and_then(|it| fs::canonicalize(it.join("..")).ok());
+    if let Some(folder) = folder.filter(|it| fs::canonicalize("devnet").ok().as_ref() != Some(it)) {
+        command += &format!(" --dir {}", shell_quote(&folder));
+    }
+    command
 }
 
 fn has_devnet_ended(config: &Path) -> bool {
@@ -93,6 +113,7 @@ fn may_ask_devnet(line: &CommandLine<'_>) -> bool {
         ["status" | "duties" | "peers" | "check" | "members" | "outages" | "monitor"]
         | ["round" | "seal" | "block" | "blocks" | "headers" | "heights" | "tx" | "mempool"]
         | ["address" | "follow" | "clock" | "ping" | "read" | "write" | "verify"]
+        | ["payouts"]
         | ["kv", "get" | "list" | "watch" | "put"]
         | ["monitor", "add" | "export" | "list" | "show"]
         | ["config" | "halt" | "network" | "sign-state", "show"]

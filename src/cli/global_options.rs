@@ -116,7 +116,7 @@ pub(crate) fn taken_by(command: &[&str]) -> &'static [Flag] {
     match command {
         // These commands ask a running node.
         ["address" | "block" | "blocks" | "headers" | "heights" | "mempool" | "seal" | "tx"]
-        | ["duties" | "invite" | "monitor" | "outages" | "peers" | "rewards"]
+        | ["duties" | "invite" | "monitor" | "outages" | "payouts" | "peers" | "rewards"]
         | ["reconnect" | "stamp" | "write"]
         | ["network", "checkpoint" | "restart" | "trust"]
         | ["registry", "register"] => ALL,

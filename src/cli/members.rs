@@ -5,5 +5,6 @@
 
 pub(super) mod command;
 pub(super) mod outages;
+pub(super) mod payouts;
 pub(super) mod registry;
 pub(super) mod rewards;

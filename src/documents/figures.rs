@@ -54,6 +54,9 @@ pub(crate) struct PeriodDocument {
     /// With `left`, if the network names its coin: the address for each `reward` that is known here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub coin_addresses: Option<BTreeMap<String, String>>,
+    /// For each node: the rounds in which it was a member, in all its registrations together.
+    #[serde(skip)]
+    pub rounds_as_member: BTreeMap<String, u64>,
 }
 
 /// The statistics of one member over a period.
@@ -144,6 +147,12 @@ impl PeriodDocument {
                 ..FigureDocument::new(figures, counted.of_member(figures, until))
             }
         };
+        let present = members.iter().map(|it| (it, last));
+        let former = period.leavers.iter().map(|it| (&it.figures, it.until));
+        let rounds_as_member = add_up_memberships(
+            present.chain(former).map(|(it, until)| (it, counted.of_member(it, until))),
+        );
+
         let members = members.iter().map(|it| document(it, period.entries.get(&it.address), last));
         let left = period.leavers.iter();
         let left =
@@ -156,6 +165,7 @@ impl PeriodDocument {
             network_id: Some(network.id()),
             has_only_hex_addresses: network.address_forms() == AddressForms::Hex,
             coin_addresses: None,
+            rounds_as_member,
         })
     }
 
@@ -188,6 +198,24 @@ impl PeriodDocument {
         }
         payees.into_values().collect()
     }
+}
+
+/// Adds up the rounds in which each node was a member. A node that has left and come back has new
+/// counters. The entries of one that has only changed its reward address share theirs, and overlap.
+fn add_up_memberships<'a>(
+    entries: impl Iterator<Item = (&'a MemberFigures, u64)>,
+) -> BTreeMap<String, u64> {
+    let mut memberships: BTreeMap<(Address, Round), u64> = BTreeMap::new();
+    for (figures, rounds) in entries {
+        let longest = memberships.entry((figures.address, figures.since)).or_default();
+        *longest = rounds.max(figures.rounds).max(*longest);
+    }
+
+    let mut sums = BTreeMap::new();
+    for ((address, _), rounds) in memberships {
+        *sums.entry(address.to_string()).or_default() += rounds;
+    }
+    sums
 }
 
 /// Finds how many rounds of a period count for each member. Only rounds with a block do, and on a
@@ -375,6 +403,17 @@ mod tests {
             assert!(members().iter().all(|it| counted.of_member(it, Round(30)) == of_member));
             assert_eq!(db.0.get(), reads);
         }
+    }
+
+    #[test]
+    fn rounds_of_two_registrations_add_up_and_those_of_one_do_not() {
+        let [first, second] = [0, 50].map(|it| MemberFigures::new(Address([1; 25]), Round(it)));
+        let rounds = |entries: [(&MemberFigures, u64); 2]| {
+            Vec::from_iter(add_up_memberships(entries.into_iter()).into_values())
+        };
+
+        assert_eq!(rounds([(&first, 40), (&second, 30)]), [70]);
+        assert_eq!(rounds([(&first, 40), (&first, 80)]), [80]);
     }
 
     #[test]

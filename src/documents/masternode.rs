@@ -11,7 +11,7 @@ use hypernode_core::internal::registry::ledger::LedgerExtract;
 use hypernode_core::internal::report::holder::HolderStatus;
 use hypernode_core::internal::report::turns::TurnOutcome;
 use hypernode_core::node::Node;
-use hypernode_core::types::clock::{DAY_MS, Round, Timestamp};
+use hypernode_core::types::clock::{DAY_MS, Round, Slot, Timestamp};
 use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::network::Network;
@@ -19,9 +19,11 @@ use hypernode_core::types::pow::PowAddress;
 use serde::{Deserialize, Serialize};
 
 use super::payout::PayoutDocument;
+use super::payout_list::IncomeDocument;
 use super::payout_plan::NextPayoutDocument;
 use super::wallet::{UNKNOWN_PAYEE, WalletDocument, describe_large_payees, wallet_text};
 use super::{FigureDocument, PeriodDocument, TurnsDocument, bis_link};
+use crate::units::date::format_in_words;
 use crate::units::number::format_count;
 
 const NOTHING_MISSED: &str = "It missed nothing.";
@@ -75,6 +77,9 @@ pub(crate) struct SharesDocument {
     /// Null unless a reader has announced a plan.
     #[serde(default)]
     pub next_payout: Option<NextPayoutDocument>,
+    /// The sum of the payouts that `/v1/payouts` lists. Null if the node cannot read its list.
+    #[serde(default)]
+    pub income: Option<IncomeDocument>,
 }
 
 /// What this node has earned and missed in some rounds, counted as `rewards` does.
@@ -164,8 +169,8 @@ impl MasternodeDocument {
 }
 
 impl SharesDocument {
-    /// Reads the shares. `day` counts days since 1970. The next payout is left out, since it depends
-    /// on the time.
+    /// Reads the shares. `day` counts days since 1970. The next payout and the income are left out,
+    /// since they change between seals.
     pub(crate) fn read(
         db: &dyn Reader,
         (node, network): (&Node, &Network),
@@ -176,13 +181,14 @@ impl SharesDocument {
             let (period, is_whole) = read_days(db, (node, network), first_day..=day, departures)?;
             let mut share = PeriodShare::new(period, &node.address().to_string());
             if !is_whole {
-                share.message += &format!(" This counts only from round {}.", share.from);
+                let start = format_in_words(network.clock.start_of(share.from, Slot(0)));
+                share.message += &format!(" This counts only from {start}.");
             }
             Some(share)
         };
         let (today, week) = (since(day), since(day.saturating_sub(6)));
         let last_payout = PayoutDocument::read(db, (node, network), departures);
-        SharesDocument { today, week, last_payout, next_payout: None }
+        SharesDocument { today, week, last_payout, next_payout: None, income: None }
     }
 
     /// The reward addresses that get any of these shares.
@@ -220,6 +226,7 @@ pub(super) fn read_days(
 impl PeriodShare {
     fn new(period: PeriodDocument, address: &str) -> PeriodShare {
         let (from, to) = (period.figures.from, period.figures.to);
+        let rounds_as_member = period.rounds_as_member.get(address).copied().unwrap_or(0);
         let payees = period.into_payees();
         let own = |count: fn(&FigureDocument) -> u64| -> u64 {
             payees.iter().filter(|it| it.address == address).map(count).sum()
@@ -227,9 +234,7 @@ impl PeriodShare {
         let (shares, all_shares) = (own(|it| it.shares), payees.iter().map(|it| it.shares).sum());
         let percent = (1e5 * shares as f64 / u64::max(all_shares, 1) as f64).round() / 1e3;
         let (rounds, blocks) = (own(|it| it.rounds), own(|it| it.blocks));
-        // A node has an entry for each of its reward addresses, and their periods overlap.
-        let as_member = payees.iter().filter(|it| it.address == address).map(|it| it.of_rounds);
-        let missed_rounds = as_member.max().unwrap_or_default().saturating_sub(rounds);
+        let missed_rounds = rounds_as_member.saturating_sub(rounds);
         let missed_slots = own(|it| it.slots).saturating_sub(blocks);
         let paid = payees.iter().filter(|it| it.address == address && it.shares > 0);
         let (all_rounds, all_slots) = (rounds + missed_rounds, blocks + missed_slots);

@@ -8,10 +8,11 @@ use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Clock, Round, Slot, Timestamp};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::point::SealRef;
+use hypernode_core::types::pow::coins;
 use serde::{Deserialize, Serialize};
 
 use super::NewRecord;
-use super::payout::{PayoutReport, parse_units, read_records_of_readers};
+use super::payout::{PayoutReport, RECORDS_PER_READER, parse_units, read_newest_records};
 use super::wallet::unit_of;
 use crate::units::date::format_in_words;
 use crate::units::number::format_count;
@@ -47,6 +48,29 @@ pub(crate) struct PayoutSchedule {
     plan: Option<PayoutPlan>,
     /// The last round that is reported as paid.
     paid_until: Option<Round>,
+    /// The last payout as a plan, if the maintainers have never announced one.
+    habit: Option<PayoutPlan>,
+}
+
+/// The rounds that are paid next.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ExpectedPeriod {
+    pub from: Round,
+    pub to: Round,
+    /// What all members get together, in the coin's smallest units.
+    pub units: Option<u64>,
+}
+
+/// When the next payout is expected, by the maintainers' plan or else by their last payout.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct ExpectedPayout {
+    /// When its period ends. Sending takes some time after that.
+    pub due_at: Timestamp,
+    pub is_overdue: bool,
+    /// False if this only assumes that the maintainers pay as they did last time.
+    pub is_planned: bool,
+    /// The coins that all members get together.
+    pub amount: Option<String>,
 }
 
 /// The schedule as it was at some seal.
@@ -79,6 +103,26 @@ impl PayoutPlan {
         amounts.all(|it| parse_units(it).is_some()).then_some(plan)
     }
 
+    fn repeating(report: &PayoutReport) -> PayoutPlan {
+        PayoutPlan {
+            first_round: report.to.next(),
+            rounds: report.to.0 - report.from.0 + 1,
+            amount: Some(report.amount.clone()),
+            per_round: None,
+            earliest_end: report.to,
+        }
+    }
+
+    /// What so many rounds pay. A period that is longer or shorter is paid in proportion.
+    fn units_for(&self, rounds: u64) -> Option<u64> {
+        let (amount, per_rounds) = match (&self.amount, &self.per_round) {
+            (Some(amount), _) => (amount, self.rounds),
+            (None, per_round) => (per_round.as_ref()?, 1),
+        };
+        let units = u128::from(parse_units(amount)?) * u128::from(rounds) / u128::from(per_rounds);
+        units.try_into().ok()
+    }
+
     /// The last round of the period that has this round. The plan must not have ended.
     fn end_of_period_with(&self, round: Round) -> Round {
         let periods = round.0.saturating_sub(self.first_round.0) / self.rounds + 1;
@@ -98,13 +142,15 @@ impl PayoutPlan {
 
 impl PayoutSchedule {
     pub(crate) fn read(db: &dyn Reader, node: &Node) -> PayoutSchedule {
-        let records = read_records_of_readers(db, node, TOPIC);
+        let records = read_newest_records(db, node, TOPIC, RECORDS_PER_READER);
         let newest_plan = records.iter().find_map(|it| PayoutPlan::parse(&it.content));
-        let newest_report = PayoutReport::read_all(db, node).into_iter().next();
+        let reports = PayoutReport::read_newest(db, node, RECORDS_PER_READER);
+        let newest_report = reports.first().map(|(report, _)| report);
 
         PayoutSchedule {
+            habit: newest_report.filter(|_| newest_plan.is_none()).map(PayoutPlan::repeating),
             plan: newest_plan.filter(|it| it.rounds > 0),
-            paid_until: newest_report.map(|(report, _)| report.to),
+            paid_until: newest_report.map(|it| it.to),
         }
     }
 
@@ -124,8 +170,33 @@ impl PayoutSchedule {
         Some(next.at(now, unit_of(network)))
     }
 
+    /// Like [`Self::next_payout`], but also where the maintainers pay without a plan.
+    pub(crate) fn expect_payout(&self, clock: &Clock, now: Timestamp) -> Option<ExpectedPayout> {
+        let next = self.expect_by_plan_or_habit(clock)?;
+        Some(ExpectedPayout {
+            due_at: next.due_at,
+            is_overdue: now >= next.overdue_at,
+            is_planned: self.plan.is_some(),
+            amount: self.expect_period(clock)?.units.map(|it| coins(it.into())),
+        })
+    }
+
+    pub(crate) fn expect_period(&self, clock: &Clock) -> Option<ExpectedPeriod> {
+        let next = self.expect_by_plan_or_habit(clock)?;
+        let from = self.first_unpaid_round()?;
+        let rounds = next.to.0.saturating_sub(from.0).saturating_add(1);
+        Some(ExpectedPeriod { from, to: next.to, units: next.plan.units_for(rounds) })
+    }
+
+    fn expect_by_plan_or_habit(&self, clock: &Clock) -> Option<NextPayoutDocument> {
+        self.expect_by(self.plan.clone().or_else(|| self.habit.clone())?, clock)
+    }
+
     fn expect(&self, clock: &Clock) -> Option<NextPayoutDocument> {
-        let plan = self.plan.clone()?;
+        self.expect_by(self.plan.clone()?, clock)
+    }
+
+    fn expect_by(&self, plan: PayoutPlan, clock: &Clock) -> Option<NextPayoutDocument> {
         let to = plan.end_of_period_with(self.first_unpaid_round()?).max(plan.earliest_end);
 
         let due_at = clock.start_of(Round(to.0.saturating_add(1)), Slot(0));
@@ -183,7 +254,7 @@ mod tests {
             per_round: None,
             earliest_end: Round(earliest_end),
         };
-        PayoutSchedule { plan: Some(plan), paid_until: paid_until.map(Round) }
+        PayoutSchedule { plan: Some(plan), paid_until: paid_until.map(Round), habit: None }
     }
 
     fn next_end(schedule: &PayoutSchedule) -> u64 {
@@ -201,6 +272,22 @@ mod tests {
         assert_eq!(next_end(&reported_before_the_plan), 667);
         let postponed = weekly(0, 335, None);
         assert_eq!(next_end(&postponed), 335);
+    }
+
+    #[test]
+    fn longer_period_pays_in_proportion() {
+        let period = weekly(0, 335, None).expect_period(&HOURS).unwrap();
+        assert_eq!((period.from, period.units), (Round(0), Some(140_000_000_000)));
+    }
+
+    #[test]
+    fn maintainers_without_a_plan_are_expected_to_pay_as_last_time() {
+        let habit = weekly(168, 0, None).plan;
+        let schedule = PayoutSchedule { plan: None, paid_until: Some(Round(167)), habit };
+
+        let expected = schedule.expect_payout(&HOURS, Timestamp(0)).unwrap();
+        assert_eq!((expected.due_at, expected.is_planned), (Timestamp(336 * HOUR_MS), false));
+        assert!(schedule.expect(&HOURS).is_none(), "no reader alerts about a guess");
     }
 
     #[test]
@@ -225,7 +312,7 @@ mod tests {
         };
         assert!(PayoutPlan::parse(&text("<b>")).is_none());
 
-        let schedule = PayoutSchedule { plan: PayoutPlan::parse(&text("1")), paid_until: None };
+        let schedule = PayoutSchedule { plan: PayoutPlan::parse(&text("1")), ..Default::default() };
         assert!(!schedule.expect(&HOURS).unwrap().at(Timestamp(1 << 50), "LTC").is_overdue);
     }
 }

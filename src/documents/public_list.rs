@@ -12,9 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use hypernode_core::contract::tables::Reader;
 use hypernode_core::internal::registry::leavers::Departures;
 use hypernode_core::node::Node;
-use hypernode_core::types::address::Address;
+use hypernode_core::rules::registry::WEIGHT_MAX;
 use hypernode_core::types::checkpoint::{REGISTRY_MAX, Registered};
-use hypernode_core::types::clock::{DAY_MS, Round, Timestamp};
+use hypernode_core::types::clock::{DAY_MS, Round, Slot, Timestamp};
 use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::point::SealRef;
@@ -23,22 +23,39 @@ use serde::Serialize;
 
 use super::masternode::read_days;
 use super::names::MemberNames;
-use super::payout::PayoutReport;
+use super::payout::parse_payee;
+use super::payout_estimate::was_heard_lately;
+use super::payout_plan::ExpectedPayout;
+use super::public_payouts::{self, PayeeDocument, PublicPayout, PublicPayouts, RecentEarnings};
 use super::wallet::{read_wallet_text, unit_of, wallet_text};
 use crate::units::short_form::ShortForm;
 
 /// The memory of a full list, with its texts.
-pub(crate) const MEMORY_BYTES: usize = REGISTRY_MAX * 512;
+pub(crate) const MEMORY_BYTES: usize = REGISTRY_MAX * 512 + public_payouts::MEMORY_BYTES;
+/// The longest search. The data of a registration, which people paste, is shorter.
+pub(crate) const SEARCH_BYTES_MAX: usize = 256;
 const DAYS: u64 = 7;
-const PAYOUTS_SHOWN: usize = 4;
-/// A seal is overdue once this many rounds have ended after its own.
-const OVERDUE_ROUNDS: u64 = 2;
+/// A seal is overdue once this part of the next round has passed without it.
+const OVERDUE_PART_OF_ROUND: u64 = 4;
 
 /// All masternodes as of one seal, those with the most shares first.
 pub(crate) struct PublicList {
     pub seal: SealRef,
     summary: PublicSummary,
     rows: Vec<PublicMasternode>,
+    payouts: PublicPayouts,
+}
+
+/// The rows that a visitor asks for.
+pub(crate) struct Selection {
+    /// A part of an address or a name. It has at most [`SEARCH_BYTES_MAX`].
+    pub search: String,
+    /// The whole address of one node.
+    pub node: Option<String>,
+    /// A whole reward address, or its hash.
+    pub reward: Option<String>,
+    pub offset: usize,
+    pub limit: usize,
 }
 
 /// A part of the list (`hypernode.masternodes/1`).
@@ -51,6 +68,10 @@ pub(crate) struct PublicListDocument<'a> {
     /// How many masternodes match the search.
     matching: usize,
     masternodes: Vec<&'a PublicMasternode>,
+    /// Null if the maintainers have announced no plan, and have reported no payout.
+    next_payout: Option<ExpectedPayout>,
+    /// With `node` or `reward`: the last payouts to that reward address. Null if it is not known.
+    payee: Option<PayeeDocument>,
 }
 
 /// The network as a whole. Amounts are coins.
@@ -66,6 +87,11 @@ pub(crate) struct PublicSummary {
     active: usize,
     /// The collateral of all registrations.
     locked: String,
+    /// The collateral of a node of weight 1, and the highest weight.
+    collateral: String,
+    weight_max: u8,
+    /// Null until a payout is reported.
+    earnings: Option<RecentEarnings>,
     /// The weight of all voters, and of those that were heard in the last two sealed rounds.
     weight: u64,
     heard_weight: u64,
@@ -77,15 +103,6 @@ pub(crate) struct PublicSummary {
 }
 
 #[derive(Serialize)]
-pub(crate) struct PublicPayout {
-    from: Round,
-    to: Round,
-    amount: String,
-    reported_at: Option<Timestamp>,
-    transaction: Option<String>,
-}
-
-#[derive(Serialize)]
 pub(crate) struct PublicMasternode {
     /// The name of a founder, or else the start of the address.
     name: String,
@@ -93,6 +110,8 @@ pub(crate) struct PublicMasternode {
     /// Null for a founder that is not registered, and where this node knows only a hash.
     owner: Option<String>,
     reward: Option<String>,
+    /// The reward address as the registry holds it, which may be a hash. Null for such a founder.
+    reward_id: Option<PowAddress>,
     weight: u8,
     standing: PublicStanding,
     votes: bool,
@@ -121,10 +140,12 @@ pub(crate) enum PublicStanding {
 }
 
 impl PublicList {
+    /// `earlier` is the list of an older seal, whose payouts need not be worked out again.
     pub(crate) fn read(
         db: &dyn Reader,
         (node, network): (&Node, &Network),
         departures: &mut Departures,
+        earlier: Option<PublicList>,
     ) -> PublicList {
         let (seal, state) = (node.newest_seal(), node.sealed_state());
         let round = Some(state.round).filter(|_| seal.index > 0);
@@ -136,13 +157,10 @@ impl PublicList {
         for payee in week.into_iter().flat_map(|(period, _)| period.into_payees()) {
             *shares.entry(payee.address).or_default() += payee.shares;
         }
-        let reports = PayoutReport::read_all(db, node);
-        let last = reports.first().map(|(report, _)| report);
-        let payees =
-            last.and_then(|it| it.read_payees(db, (network, node.ledger().registry()), departures));
-        let paid = last.zip(payees.as_ref()).and_then(|(report, payees)| report.amounts(payees));
+        let earlier = earlier.map(|it| it.payouts).unwrap_or_default();
+        let payouts = PublicPayouts::read(db, (node, network), departures, earlier);
 
-        let mut rows = list_members((node, network), &shares, &paid.unwrap_or_default());
+        let mut rows = list_members((node, network), &shares, &payouts);
         rows.compact_sort_by_key(|it| Reverse((it.shares, it.weight)));
         let is_heard = |address| was_heard_lately(node, &address);
         let voters = state.voters.iter().map(|it| (network.address_of(&it.public_key), it.weight));
@@ -157,62 +175,101 @@ impl PublicList {
             locked: (registered.map(|it| u128::from(it.weight)).sum::<u128>()
                 * u128::from(network.collateral()))
             .to_string(),
+            collateral: network.collateral().to_string(),
+            weight_max: WEIGHT_MAX,
+            earnings: payouts.recent_earnings(network),
             weight: state.voters.iter().map(|it| u64::from(it.weight)).sum(),
             heard_weight: voters.filter(|it| is_heard(it.0)).map(|it| u64::from(it.1)).sum(),
             all_shares: shares.values().sum(),
             shares_from,
-            payouts: reports.into_iter().take(PAYOUTS_SHOWN).map(PublicPayout::new).collect(),
+            payouts: payouts.list(network),
         };
-        PublicList { seal, summary, rows }
+        PublicList { seal, summary, rows, payouts }
     }
 
-    /// The rows of which an address or the name has the text `search`, from `offset` on.
     pub(crate) fn select(
         &self,
         network: &Network,
         now: Timestamp,
-        search: &str,
-        (offset, limit): (usize, usize),
+        selection: &Selection,
+        next_payout: Option<ExpectedPayout>,
     ) -> PublicListDocument<'_> {
-        let search = search.trim();
-        let (hash, short) = (read_wallet_text(network, search), ShortForm::parse(search));
-        let lower_case = search.to_lowercase();
-        let matches = |row: &&PublicMasternode| {
-            let mut texts =
-                [&row.address, &row.name].into_iter().chain(&row.owner).chain(&row.reward);
-            hash.is_some_and(|it| row.hashes.contains(&it))
-                // Such as the data of its registration.
-                || search.contains(&row.address)
-                || texts.any(|text| {
-                    text.contains(search)
-                        || text.contains(&lower_case)
-                        || text.get(..search.len()).is_some_and(|it| it.eq_ignore_ascii_case(search))
-                        || short.as_ref().is_some_and(|it| it.matches(text))
-                })
-        };
-        let found: Vec<&PublicMasternode> = self.rows.iter().filter(matches).collect();
-        let next = self.summary.round.map_or(network.first_round, Round::next);
+        let search = Search::new(network, &selection.search);
+        let mut found = Vec::from_iter(self.rows.iter().filter(|row| search.matches(row)));
+
+        let mut payee = None;
+        if let Some(node) = &selection.node {
+            found.retain(|row| row.address == node.trim());
+            payee = found.first().and_then(|row| row.reward_id);
+        }
+        if let Some(text) = selection.reward.as_deref().map(str::trim) {
+            payee = parse_payee(text).or_else(|| read_wallet_text(network, text));
+            found.retain(|row| payee.is_some() && row.reward_id == payee);
+        }
+
         PublicListDocument {
             summary: &self.summary,
-            is_overdue: network.clock.is_finished(Round(next.0 + OVERDUE_ROUNDS - 1), now),
+            is_overdue: now >= self.overdue_at(network),
             matching: found.len(),
-            masternodes: found.into_iter().skip(offset).take(limit).collect(),
+            masternodes: found.into_iter().skip(selection.offset).take(selection.limit).collect(),
+            next_payout,
+            payee: payee.map(|address| self.payouts.describe_payee(&address)),
         }
     }
-}
 
-impl PublicPayout {
-    fn new((report, reported_at): (PayoutReport, Option<Timestamp>)) -> PublicPayout {
-        let PayoutReport { from, to, amount, transactions, .. } = report;
-        PublicPayout { from, to, amount, reported_at, transaction: transactions.into_iter().next() }
+    /// When the seal after this list's own counts as missing.
+    fn overdue_at(&self, network: &Network) -> Timestamp {
+        let next = self.summary.round.map_or(network.first_round, Round::next);
+        let end = network.clock.start_of(next.next(), Slot(0));
+        end.plus((network.clock.round_ms() / OVERDUE_PART_OF_ROUND).max(network.clock.slot_ms))
     }
 }
 
-/// `shares` is by the member's address, and `paid` by the reward address.
+/// A visitor's text, taken apart once, so that each row costs only short comparisons.
+struct Search<'a> {
+    text: &'a str,
+    lower_case: String,
+    /// The owner or reward address that the whole text is.
+    hash: Option<PowAddress>,
+    short: Option<ShortForm>,
+    /// The text may be the data of a registration, in which the node's address is one word.
+    words: BTreeSet<&'a str>,
+}
+
+impl<'a> Search<'a> {
+    fn new(network: &Network, text: &'a str) -> Search<'a> {
+        let text = text.trim();
+        Search {
+            text,
+            lower_case: text.to_lowercase(),
+            hash: read_wallet_text(network, text),
+            short: ShortForm::parse(text),
+            words: text.split(|it: char| !it.is_ascii_alphanumeric()).collect_tree(),
+        }
+    }
+
+    fn matches(&self, row: &PublicMasternode) -> bool {
+        let mut texts = [&row.address, &row.name].into_iter().chain(&row.owner).chain(&row.reward);
+        self.hash.is_some_and(|it| row.hashes.contains(&it))
+            || self.words.contains(row.address.as_str())
+            || texts.any(|it| self.is_part_of(it))
+    }
+
+    fn is_part_of(&self, whole: &str) -> bool {
+        let is_start =
+            whole.get(..self.text.len()).is_some_and(|it| it.eq_ignore_ascii_case(self.text));
+        is_start
+            || whole.contains(self.text)
+            || whole.contains(&self.lower_case)
+            || self.short.as_ref().is_some_and(|it| it.matches(whole))
+    }
+}
+
+/// `shares` is by the member's address.
 fn list_members(
     (node, network): (&Node, &Network),
     shares: &BTreeMap<String, u64>,
-    paid: &BTreeMap<&str, u64>,
+    payouts: &PublicPayouts,
 ) -> Vec<PublicMasternode> {
     let (state, ledger) = (node.sealed_state(), node.ledger().registry());
     let names = MemberNames::of(network);
@@ -227,6 +284,7 @@ fn list_members(
             name: names.name_or_start(entry.name, &address),
             owner,
             reward,
+            reward_id: Some(entry.reward).filter(|_| entry.since > 0),
             weight: entry.weight,
             standing: match state.registered(&entry.address) {
                 _ if state.is_void(&entry.address) => PublicStanding::Void,
@@ -237,18 +295,10 @@ fn list_members(
             },
             votes: voters.contains(&entry.address),
             shares: shares.get(&address).copied().unwrap_or(0),
-            paid: paid.get(&*ledger.text_of(&entry.reward)).map(|units| coins((*units).into())),
+            paid: payouts.last_paid_to(&entry.reward).map(|units| coins(units.into())),
             hashes,
             address,
         }
     };
     state.all_registered().map(row).collect()
-}
-
-/// A heartbeat may slip into the next round, so two rounds count.
-fn was_heard_lately(node: &Node, address: &Address) -> bool {
-    let state = node.sealed_state();
-    // Founders count as heard at genesis, whether or not they have ever run.
-    let has_run = state.figures.of(address).is_some_and(|it| it.rounds > 0);
-    has_run && state.active_at(address).is_some_and(|it| it.last_round >= state.round.previous())
 }

@@ -64,6 +64,9 @@ pub(crate) struct OwnerDocument {
     /// Each alert goes to all of these. Notices and monitors' alerts name only the first.
     pub contacts: Vec<Contact>,
     pub time_zone: Option<String>,
+    /// What the owner calls the board, if not by `member`.
+    #[serde(default)]
+    pub board_name: Option<String>,
     /// When a watcher has last written that the member is away.
     pub alarmed_at: Option<Timestamp>,
     /// When a watcher has last written that the member is back.
@@ -172,10 +175,16 @@ impl WatchAnswer {
 }
 
 impl OwnerDocument {
+    /// What this owner's alerts call the member that the node calls `member`.
+    pub(crate) fn title<'a>(&'a self, member: &'a str) -> &'a str {
+        self.board_name.as_deref().unwrap_or(member)
+    }
+
     pub(crate) fn new(
         node: &Node,
         member: &PublicKey,
         preferences: AlertPreferences,
+        board_name: Option<String>,
     ) -> OwnerDocument {
         let (watchers, own) = (node.watchers(), *member == node.public_key());
         let first = match own {
@@ -187,6 +196,7 @@ impl OwnerDocument {
             own,
             contacts: first.cloned().into_iter().chain(preferences.second_contact).collect(),
             time_zone: preferences.time_zone,
+            board_name,
             alarmed_at: watchers.notified_at(member, Occasion::Away),
             cleared_at: watchers.notified_at(member, Occasion::Back),
         }

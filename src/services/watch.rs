@@ -245,7 +245,8 @@ impl WatchService {
             let is_told_by_watchers = contacts.is_empty() && !owner.contacts.is_empty();
             let queue = self.queue.as_mut().filter(|_| !is_told_by_watchers);
             needs_no_sending = queue.is_none();
-            queue.is_none_or(|it| copies.offer(uptime, it, Envelope::new(message, None), &contacts))
+            let envelope = Envelope::new(message, None).with_board_name(owner);
+            queue.is_none_or(|it| copies.offer(uptime, it, envelope, &contacts))
         });
         if needs_no_sending {
             outbox.finish(time.0 / 1000, Delivery::Sent);
@@ -269,6 +270,11 @@ impl WatchService {
         contacts
             .extend(envelope.find_owner(&self.owners).and_then(|it| it.contacts.get(1)).cloned());
         contacts.dedup();
+
+        let envelope = match envelope.find_owner(&self.owners) {
+            Some(owner) => envelope.with_board_name(owner),
+            None => envelope,
+        };
         self.queue
             .as_mut()
             .is_some_and(|it| self.memory.copies.offer(uptime, it, envelope, &contacts))

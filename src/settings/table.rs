@@ -23,6 +23,7 @@ use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::network::{LedgerReader, Network};
 
+use super::board_name::parse_board_name;
 use super::contact::parse_contact_leniently;
 use super::followed::parse_followed;
 use super::log_levels::LogLevels;
@@ -126,6 +127,11 @@ settings! {
         key("require_token", Switch).default("off");
     PublicList => has_public_list: bool = from_text(parse_bool),
         key("public_list", Switch).default("off").aliases(&["explorer", "masternodes"]);
+    BoardName => board_name: Option<String> = optional(parse_board_name),
+        key("board_name", Text).on_page(
+            "What the page and the alerts call this board on a coin's network.",
+            |it| to_strings(&it.board_name),
+        );
 }
 
 fn from_text<T>(parse: fn(&str) -> Result<T, String>) -> impl Fn(&Given) -> Result<T, String> {

@@ -19,6 +19,7 @@ pub(crate) mod lmdb;
 pub(crate) mod login_file;
 pub mod mount;
 pub(super) mod path;
+pub(crate) mod payout_file;
 pub(crate) mod publishers;
 pub(crate) mod repair_note;
 pub(crate) mod repair_request;

@@ -525,9 +525,7 @@ impl Driver {
             self.apps.on_frame(node, now, peer, &frame);
             let handle = &self.api.service.handle;
             handle.absence_causes.borrow_mut().on_frame(node, now.wall, peer, &frame);
-            if let ExtensionMessage::Preferences(new) = &*frame {
-                handle.settings.watched.borrow_mut().on_frame(node, peer, new);
-            }
+            handle.settings.watched.borrow_mut().on_frame(node, peer, &frame);
         }
         let StepOutcome { outward, is_lost, stop } = outcome;
         self.stop_reason = self.stop_reason.or(stop);

@@ -78,6 +78,10 @@ pub(crate) struct Watch {
     /// set the time zone of your alerts, such as Europe/Berlin; "" for the system's
     #[argh(option)]
     pub time_zone: Option<String>,
+
+    /// on a coin's network: set what your alerts and the page call this board; "" for its address
+    #[argh(option)]
+    pub board_name: Option<String>,
 }
 
 impl Watch {
@@ -102,7 +106,8 @@ impl Watch {
         if self.mute.is_some() && self.test {
             return Err(Failure::usage("--mute and --test exclude each other"));
         }
-        if self.contact.is_some() || self.second_contact.is_some() || self.time_zone.is_some() {
+        let settings = [&self.contact, &self.second_contact, &self.time_zone, &self.board_name];
+        if settings.iter().any(|it| it.is_some()) {
             return self.change_settings(&api, global.json, out);
         }
         if self.fallback {
@@ -143,13 +148,19 @@ impl Watch {
             || self.on_change.is_some()
             || self.mute.is_some()
         {
-            return Err(Failure::usage("set contacts and the time zone in a command of their own"));
+            return Err(Failure::usage(
+                "set contacts, the time zone and the name in a command of their own",
+            ));
         }
-        let change = serde_json::json!({
+        let mut change = serde_json::json!({
             "contact": self.contact,
             "second_contact": self.second_contact,
             "time_zone": self.time_zone,
         });
+        // An older node refuses a key that it does not know.
+        if let Some(name) = &self.board_name {
+            change["board_name"] = name.as_str().into();
+        }
         let text = api.post("/v1/settings", &change)?;
         if json {
             return out.line(text).map(|()| Exit::Done);
@@ -162,6 +173,9 @@ impl Watch {
         }
         let zone = settings["time_zone"].as_str().or(settings["system_time_zone"].as_str());
         out.line(format_args!("time zone       {}", zone.unwrap_or_default()))?;
+        if let Some(name) = settings["board_name"].as_str() {
+            out.line(format_args!("board name      {name}"))?;
+        }
         Ok(Exit::Done)
     }
 

@@ -6,7 +6,8 @@
 //! network needed its vote. Each round is credited to the reward address that the member had then.
 //!
 //! In the CSV, `reward_address` is empty without a PoW ledger, for a founder that was not
-//! registered, and for a `Bis1` address on a node that has not read the ledger.
+//! registered, and for a `Bis1` address on a node that has not read the ledger. Without an amount
+//! to share, the rows end with the `unit` of `amount`, which is `percent`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -26,7 +27,7 @@ use crate::base::input::period;
 use crate::base::text::output::{Output, escape_path, print_stderr, shorten_address};
 use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
-use crate::documents::payout::split_proportionally;
+use crate::documents::payout::{parse_payee, split_proportionally};
 use crate::documents::wallet::UNKNOWN_PAYEE;
 use crate::documents::{
     FigureDocument, FiguresDocument, LedgerDocument, MasternodeDocument, PeriodDocument,
@@ -135,6 +136,9 @@ struct Reward {
     address: String,
     /// Null where there is no PoW ledger, and for founders that were not registered.
     reward_address: Option<String>,
+    /// The digest of a `Bis1` reward address whose text this node does not know.
+    #[serde(skip)]
+    digest: Option<PowAddress>,
     /// The number of rounds in which the member was present.
     rounds: u64,
     /// In the smallest units.
@@ -184,8 +188,10 @@ impl Rewards {
         if global.json {
             out.json("rewards", &answer)?;
         } else if self.csv {
-            print_csv(&answer.rewards, out)?;
+            print_csv(&answer.rewards, is_percent, out)?;
         } else {
+            let holder = api.fetch_json::<MasternodeDocument>("/v1/masternode").ok();
+            holder.iter().for_each(|it| name_own_address(&mut answer.rewards, it));
             let period = format_rounds(from, to);
             let counted = format_count(rounds, if is_quiet { "beat" } else { "round" });
             let what = match is_percent {
@@ -200,10 +206,7 @@ impl Rewards {
                 let own =
                     describe_own_share(&answer.rewards, &own.address, coin_addresses.as_ref());
                 out.line(format_args!("\n{own}"))?;
-                let holder = api.fetch_json::<MasternodeDocument>("/v1/masternode").ok();
-                holder
-                    .and_then(|it| it.shares.last_payout)
-                    .map_or(Ok(()), |it| out.line(&it.message))?;
+                holder.iter().try_for_each(|it| print_payouts(it, out))?;
             }
             if let Some(file) = &answer.file {
                 let (csv, json) = (escape_path(file), escape_path(&file.with_extension("json")));
@@ -359,6 +362,7 @@ fn share(amount: u64, period: PeriodDocument) -> Result<Vec<Reward>, Failure> {
         name: member.name,
         address: member.address,
         reward_address: member.reward,
+        digest: None,
         rounds: member.rounds,
         amount,
     });
@@ -368,12 +372,39 @@ fn share(amount: u64, period: PeriodDocument) -> Result<Vec<Reward>, Failure> {
     Ok(rewards)
 }
 
-fn print_csv(rewards: &[Reward], out: &mut Output) -> Result<(), Failure> {
-    out.verbatim("name,address,reward_address,rounds,amount")?;
-    for Reward { name, address, reward_address, rounds, amount } in rewards {
+/// A board learns the text of its own `Bis1` address from the readers.
+fn name_own_address(rewards: &mut [Reward], holder: &MasternodeDocument) {
+    let Some(entry) = &holder.status.registration.entry else { return };
+    let Some(own) = parse_payee(&entry.reward) else { return };
+
+    for reward in rewards.iter_mut().filter(|it| it.digest == Some(own)) {
+        reward.reward_address = Some(entry.reward.clone());
+    }
+}
+
+fn print_payouts(holder: &MasternodeDocument, out: &mut Output) -> Result<(), Failure> {
+    let Some(last) = &holder.shares.last_payout else { return Ok(()) };
+    out.line(&last.message)?;
+    out.line("`hypernode payouts` lists all that you have received.")
+}
+
+fn print_csv(rewards: &[Reward], is_percent: bool, out: &mut Output) -> Result<(), Failure> {
+    let (unit_head, unit) = if is_percent { (",unit", ",percent") } else { ("", "") };
+    if is_percent {
+        print_stderr(
+            "these amounts are percentages of the rewards; for the coins that you have received, \
+             use `hypernode payouts --csv`",
+        );
+    }
+
+    out.verbatim(format_args!("name,address,reward_address,rounds,amount{unit_head}"))?;
+    for Reward { name, address, reward_address, rounds, amount, .. } in rewards {
         let name = name.map(|name| name.to_string()).unwrap_or_default();
         let to = reward_address.as_deref().unwrap_or_default();
-        out.verbatim(format_args!("{name},{address},{to},{rounds},{}", format_amount(*amount)))?;
+        out.verbatim(format_args!(
+            "{name},{address},{to},{rounds},{}{unit}",
+            format_amount(*amount)
+        ))?;
     }
     Ok(())
 }
@@ -389,8 +420,9 @@ fn render_table(
     let render = |show: fn(&str) -> String| {
         let unit = if is_percent { ">percent" } else { ">amount" };
         let mut table = Table::new(&["member", ">rounds", unit, "to"]);
-        for Reward { name, address, reward_address, rounds, amount } in rewards {
+        for Reward { name, address, reward_address, digest, rounds, amount } in rewards {
             let to = match (reward_address, coin_addresses) {
+                (None, _) if digest.is_some() => "Bis1… (not known here)".to_owned(),
                 (None, _) => "-".to_owned(),
                 (Some(hash), Some(known)) => {
                     known.get(hash).map_or("(not known here)", String::as_str).to_owned()
@@ -453,20 +485,26 @@ fn empty_period_failure(is_sealed_together: bool, is_quiet: bool) -> Failure {
 fn warn_of_missing_addresses(rewards: &mut [Reward], may_have_digests: bool) {
     // On a network without a PoW ledger nobody has such an address.
     let has_addresses = rewards.iter().any(|reward| reward.reward_address.is_some());
-    for reward in rewards {
+    for reward in rewards.iter_mut() {
         let who = title(reward.name, &reward.address);
         let shown = reward.reward_address.as_deref().and_then(PowAddress::from_shown);
         if may_have_digests && shown.is_some_and(|it| it.is_digest()) {
             reward.reward_address = None;
-            print_stderr(format_args!(
-                "{who} has a Bis1 reward address, which only the PoW ledger knows: ask a node that has read it"
-            ));
+            reward.digest = shown;
         } else if has_addresses && reward.reward_address.is_none() && reward.rounds > 0 {
             print_stderr(format_args!(
                 "{who} was not registered with a reward address for {}, which cannot be paid",
                 format_count(reward.rounds, "round")
             ));
         }
+    }
+
+    let unknown = rewards.iter().filter(|it| it.digest.is_some()).count() as u64;
+    if unknown > 0 {
+        print_stderr(format_args!(
+            "for {}, only the PoW ledger knows the Bis1 reward address: ask a node that has read it",
+            format_count(unknown, "member")
+        ));
     }
 }
 
@@ -533,6 +571,7 @@ mod tests {
             name: None,
             address: address.to_owned(),
             reward_address: None,
+            digest: None,
             rounds: 1,
             amount: 5,
         };

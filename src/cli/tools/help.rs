@@ -42,6 +42,7 @@ pub(crate) const GROUPS: [CommandGroup; 7] = [
         commands: &[
             ("members", "list the members, or vote to change them"),
             ("outages", "list when members were out, and why"),
+            ("payouts", "list the coins that you have received"),
             ("rewards", "show what each member earned, or share a sum"),
             ("registry", "register, or show who is registered"),
         ],
@@ -119,11 +120,11 @@ Usage: hypernode <command> [<args>] [--config FILE | --api SOCKET] [--json]
 A masternode for small boards.
 
 Every day  status    is my node well, am I registered, when is my next turn?
-           duties    my turns: which come next, which did I miss, and why?
+           payouts   which coins have I received, and when am I paid next?
            rewards   what did I earn today? For a week, add --from 7d
+           duties    my turns: which come next, which did I miss, and why?
            peers     who are my peers, and how many blocks do they have?
            round     who forges in this round?
-           members   who else is in the network?
            page      print a link to all this, for a browser or a phone
 Set up     devnet    try it out on this machine: hypernode devnet --coin
            join      make a node from a coin's join line, or an invitation

@@ -41,8 +41,8 @@ const GUESSES: &[(&str, &str)] = &[
     ),
     ("restart reload", "use `sudo systemctl restart hypernode`"),
     (
-        "balance earnings earned income payout payouts wallet",
-        "`hypernode rewards` shows what you earned; your coins are in the coin's wallet",
+        "balance earnings earned income tax wallet",
+        "`hypernode payouts` shows what you have received; your coins are in the coin's wallet",
     ),
     (
         "info health show stat state stats sync registered masternode node whoami",

@@ -101,6 +101,21 @@ impl Envelope {
         }
     }
 
+    /// Makes sure that the subject and the text say which of the owner's boards they are about.
+    pub(crate) fn with_board_name(mut self, owner: &OwnerDocument) -> Envelope {
+        let Some(name) = &owner.board_name else { return self };
+
+        self.subject = match self.subject.strip_prefix(&format!("{} ", owner.member)) {
+            Some(rest) => format!("{name} {rest}"),
+            None => format!("{name}: {}", self.subject),
+        };
+        let is_named = [format!("board {name} "), format!("on {name}.")];
+        if !is_named.iter().any(|it| self.message.text.contains(it)) {
+            self.message.text = format!("{name}: {}", self.message.text);
+        }
+        self
+    }
+
     pub(crate) fn has_same_destination(&self, other: &Envelope) -> bool {
         self.recipient == other.recipient && self.contact == other.contact
     }
@@ -149,5 +164,30 @@ pub(super) fn default_subject(event: &str, member: &str) -> String {
         "member_back" => format!("{member} is back"),
         "outage" => format!("{member} was away"),
         _ => event.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_alert_names_the_board_once() {
+        let owner = OwnerDocument {
+            member: "B39X".to_owned(),
+            board_name: Some("Attic".to_owned()),
+            ..OwnerDocument::default()
+        };
+        let alert = |event, text: &str| {
+            let member = Some(owner.member.clone());
+            let message = Message { event, member, at: 0, text: text.to_owned() };
+            let named = Envelope::new(message, None).with_board_name(&owner);
+            assert_eq!(named.message.member.as_deref(), Some("B39X"), "programs get the address");
+            [named.subject, named.message.text]
+        };
+
+        let back = "Your board Attic is back.";
+        assert_eq!(alert(Event::MemberBack, back), ["Attic is back", back]);
+        assert_eq!(alert(Event::Disk, "It is full."), ["Attic: disk", "Attic: It is full."]);
     }
 }

@@ -61,7 +61,7 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    fn of(network: &Network) -> Kind {
+    pub(crate) fn of(network: &Network) -> Kind {
         let first_name = network.founders.first().and_then(|it| it.name).map(|it| it.to_string());
         match network.source {
             Source::Members => Kind::Members,

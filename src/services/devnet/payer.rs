@@ -8,8 +8,9 @@ use hypernode_core::types::clock::Round;
 use hypernode_core::types::pow::{COIN, coins};
 
 use super::poll::get;
-use crate::documents::payout::{PayoutReport, sum_by_address};
-use crate::documents::{MasternodeDocument, PeriodDocument};
+use crate::documents::payout::{PayoutReport, find_last_rounded_up, sum_by_address};
+use crate::documents::payout_plan::PayoutPlan;
+use crate::documents::{MasternodeDocument, NewRecord, PeriodDocument};
 use crate::shell::disk::ledger::{DummyLedger, Sent};
 use crate::shell::host::clock::sleep;
 use crate::shell::http::client;
@@ -23,13 +24,37 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) fn start(reader: PathBuf, ledger: PathBuf) -> io::Result<()> {
     let work = move || {
         let mut next = None;
+        let mut announced = None;
         loop {
             sleep(POLL_INTERVAL);
             next = next.or_else(|| find_first_unpaid_round(&reader));
-            next = next.map(|from| pay(&reader, &ledger, from).unwrap_or(from));
+            let Some(from) = next else { continue };
+
+            // After a late payout, the periods begin at other rounds than the last plan says.
+            let phase = Some(from.0 % ROUNDS_PER_PAYOUT);
+            if announced != phase && write(&reader, &plan_from(from).to_record()) {
+                announced = phase;
+            }
+            next = pay(&reader, &ledger, from).or(next);
         }
     };
     std::thread::Builder::new().name("payer".to_owned()).spawn(work).map(drop)
+}
+
+fn plan_from(first_round: Round) -> PayoutPlan {
+    PayoutPlan {
+        first_round,
+        rounds: ROUNDS_PER_PAYOUT,
+        amount: None,
+        per_round: Some(COINS_PER_ROUND.to_string()),
+        earliest_end: first_round,
+    }
+}
+
+/// Returns whether the reader has taken the record.
+fn write(reader: &Path, record: &NewRecord) -> bool {
+    let body = serde_json::to_vec(record).expect("it is plain data");
+    client::post(reader, "/v1/records", None, &body).is_ok_and(|it| it.status < 300)
 }
 
 /// A devnet that was kept goes on after its last payout.
@@ -43,7 +68,8 @@ fn pay(reader: &Path, ledger: &Path, from: Round) -> Option<Round> {
     let period: PeriodDocument = get(reader, &format!("/v1/figures?from={from}&left=1")).ok()?;
     let (from, to, rounds) = (period.figures.from, period.figures.to, period.figures.rounds);
     let (amount, payees) = (i128::from(rounds * COINS_PER_ROUND) * COIN, period.into_payees());
-    let sums = sum_by_address(amount.try_into().ok()?, &payees);
+    let total = amount.try_into().ok()?;
+    let sums = sum_by_address(total, &payees);
     let ledger = (rounds >= ROUNDS_PER_PAYOUT && !sums.is_empty())
         .then(|| DummyLedger::open(ledger))?
         .ok()?;
@@ -69,9 +95,9 @@ fn pay(reader: &Path, ledger: &Path, from: Round) -> Option<Round> {
             .filter(has_failed)
             .map(|(address, _)| address.to_owned())
             .collect(),
+        last_rounded_up: find_last_rounded_up(total, &payees),
     };
-    let body = serde_json::to_vec(&report.to_record()).expect("it is plain data");
     // A missing report is no fault.
-    let _ = client::post(reader, "/v1/records", None, &body);
+    write(reader, &report.to_record());
     Some(to.next())
 }

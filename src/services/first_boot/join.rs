@@ -23,6 +23,7 @@ use crate::base::input::{config, file};
 use crate::services::new_node::contact_warning;
 use crate::services::new_node::outcome::{JoinStanding, NodeOutcome};
 use crate::settings;
+use crate::shell::disk::payout_file;
 use crate::shell::disk::restore_file::{LastBackup, PendingRestore};
 use crate::shell::disk::settings::SettingsFile;
 use crate::shell::host::clock::SystemClock;
@@ -168,16 +169,19 @@ impl NodeMaker {
     /// left there. Settings do not go into the configuration, which the page could not change.
     fn write_data_files(&self, wish: &Wish) -> std::io::Result<()> {
         let (mut pending, mut last) = (PendingRestore::default(), LastBackup::default());
+        let mut payouts = None;
         if let Some(backup) = wish.backup() {
             if wish.returning().is_some() {
                 last = LastBackup::of(&backup);
                 pending.wait = wish.cold_key.is_none().then(|| RestoredKey::new(backup.seal, None));
             }
             pending.monitors = backup.monitors;
+            payouts = backup.payouts;
         }
         pending.is_by_cold_key = wish.cold_key.is_some();
         pending.write(&self.data_dir)?;
         last.write(&self.data_dir)?;
+        payout_file::write_restored(&self.data_dir, payouts.as_ref())?;
         SettingsFile::in_dir(&self.data_dir).write(&wish.settings())
     }
 

@@ -10,6 +10,7 @@ use crate::services::change::repair;
 use crate::services::setup::restore::refuse;
 use crate::settings::SettingKey;
 use crate::shell::disk::backup_file::{Backup, BackupError};
+use crate::shell::disk::payout_file;
 use crate::shell::disk::settings::SettingsFile;
 use crate::shell::disk::way_back::WayBack;
 use crate::shell::host::clock::SystemClock;
@@ -35,6 +36,7 @@ pub(super) fn gather(board: &Board<'_>) -> Result<Backup, Failure> {
         port: configured.listen.port,
         key: key.to_pem(),
         settings,
+        payouts: payout_file::read(&data_dir).unwrap_or_default(),
         ..Backup::default()
     })
 }

@@ -308,7 +308,8 @@ impl Memory {
         if let Some(at) =
             facts.tested_at.filter(|at| is_new && facts.time.since(*at) < TEST_AGE_MS_MAX)
         {
-            let (member, text) = (Some(self.owner.member.clone()), test_text(&self.owner.member));
+            let (member, text) =
+                (Some(self.owner.member.clone()), test_text(self.owner.title(&self.owner.member)));
             let message = Message { event: Event::Test, member, at: at.0 / 1000, text };
             self.outbox.push(None, message, &self.public_contacts());
         }

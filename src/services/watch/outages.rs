@@ -83,9 +83,9 @@ fn text_if_due(
     facts: &PollFindings,
 ) -> Option<String> {
     let owner = facts.find_owner(&notice.member).cloned().unwrap_or_default();
-    let (wording, board) = (Wording::for_owner(&owner), Board::Own(&notice.member));
+    let (wording, board) = (Wording::for_owner(&owner), Board::Own(owner.title(&notice.member)));
     match notice.event {
-        Occasion::Test => Some(test_text(&notice.member)),
+        Occasion::Test => Some(test_text(owner.title(&notice.member))),
         Occasion::Away => {
             let has_lasted = facts.time.since(notice.at) >= ALARM_AFTER_MS;
             let hold = if has_lasted { NOTICE_HOLD_SECONDS_MIN } else { NOTICE_HOLD_SECONDS_MAX };
@@ -161,7 +161,7 @@ impl OwnOutages {
             return Vec::new();
         }
         *settled = listed;
-        let (wording, board) = (Wording::for_owner(owner), Board::Own(&owner.member));
+        let (wording, board) = (Wording::for_owner(owner), Board::Own(owner.title(&owner.member)));
         let message = |event, at: Timestamp, text| Message {
             event,
             member: Some(owner.member.clone()),

@@ -142,6 +142,7 @@ async fn gather(request: &ApiRequest<'_>) -> Result<Backup, ApiError> {
         cold_key: None,
         settings,
         monitors,
+        payouts: request.payout_book(),
     })
 }
 

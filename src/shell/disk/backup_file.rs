@@ -12,6 +12,7 @@ use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::{PublicKey, SecretKey};
 use serde::{Deserialize, Serialize};
 
+use crate::documents::payout_book::PayoutBook;
 use crate::settings::saved::SavedSettings;
 use crate::shell::host::key_derivation::{derive_key, form_to_store, unicode_forms};
 
@@ -49,6 +50,9 @@ pub(crate) struct Backup {
     pub cold_key: Option<LockedColdKey>,
     pub settings: SavedSettings,
     pub monitors: Vec<CarriedMonitor>,
+    /// The payouts so far. A newer payout does not make the backup out of date.
+    #[serde(default)]
+    pub payouts: Option<PayoutBook>,
 }
 
 /// A monitor on its way to another board or network.

@@ -10,6 +10,7 @@ use hypernode_core::internal::report::health::Reason;
 use hypernode_core::types::clock::{DAY_MS, Monotonic, Now};
 
 use crate::shell::disk::login_file::LoginFile;
+use crate::shell::disk::payout_file;
 use crate::shell::disk::repair_note::Repair;
 use crate::shell::disk::restore_file::LastBackup;
 use crate::shell::disk::settings::SettingsFile;
@@ -25,13 +26,14 @@ const NOTHING_LOST: &str = "It was repaired, and nothing is lost";
 const WATCHER_FILE: &str = "watch.json";
 /// The files of the data directory, and what the loss of each means for the owner. Caches that are
 /// made again in full, such as `ledger.summary`, are not listed.
-const FILES: [(&str, &str); 16] = [
+const FILES: [(&str, &str); 17] = [
     ("settings.json", "Your settings are lost, so check them on the page, above all your contact"),
     ("login.json", "The password is lost, and \"Log in\" in the manual says how to set a new one"),
     ("tokens.json", "Logins from before that have ended, so give your programs new tokens"),
     ("backup.json", "The board has forgotten your last backup, so keep that file and make another"),
     ("restore.json", "The restore cannot be finished, so restore your backup again"),
     ("members-to-drop.json", "Vote again to remove the members that are gone"),
+    (payout_file::FILE, "The amounts of your older payouts may be lost, so keep your last backup"),
     ("watched.json", NOTHING_LOST),
     (way_back::FILE, NOTHING_LOST),
     (WATCHER_FILE, "You may miss some alerts, or get them a second time"),

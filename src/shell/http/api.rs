@@ -57,6 +57,7 @@ pub(crate) mod node_change;
 mod node_handle;
 mod overview;
 mod past;
+mod payouts;
 mod port;
 mod public_list;
 mod records;
@@ -81,7 +82,7 @@ pub(crate) use answer::{ApiResult, RawResult, ok};
 pub use error::ApiError;
 pub(crate) use exchange::HttpExchange;
 use exchange::{BODY_BYTES_MAX, HEAD_BYTES_MAX};
-pub(crate) use node_handle::NodeHandle;
+pub(crate) use node_handle::{NodeHandle, WatchedOwners};
 pub(crate) use request::{ApiRequest, text_option};
 pub(crate) use service::ApiState;
 pub use socket::{SOCKET_PATH_MAX, SocketError, bind};
@@ -266,6 +267,7 @@ impl Api {
         self.next_check = period_end(now, IDLE_PERIOD_MS);
         members::forget_old_wish_to_leave(&self.service.handle);
         self.service.refresh_stale_health_problems(now);
+        payouts::keep_up(&self.service, &self.service.handle.engine());
         let existed = std::mem::replace(&mut self.socket_exists, self.path.exists());
         if self.socket_exists {
             return;

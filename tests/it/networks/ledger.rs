@@ -4,6 +4,7 @@
 mod coin;
 mod holders;
 mod keepers;
+mod payouts;
 
 use std::collections::BTreeSet;
 

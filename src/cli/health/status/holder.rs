@@ -12,8 +12,8 @@ use hypernode_core::types::text::plain;
 use super::Lines;
 use crate::base::text::output::shell_quote;
 use crate::base::text::wrap::keep_whole;
-use crate::documents::MasternodeDocument;
 use crate::documents::wallet::WeightChoice;
+use crate::documents::{MasternodeDocument, SharesDocument};
 use crate::units::duration::words;
 
 /// Adds all answers for the holder.
@@ -34,12 +34,11 @@ pub(super) fn add_holder(
         }
     }
     add_earlier_payees(lines, document);
-    document.shares.last_payout.iter().for_each(|it| lines.add("paid", &it.message, true));
-    document
-        .shares
-        .next_payout
-        .iter()
-        .for_each(|it| lines.add("next pay", &it.message, !it.is_overdue));
+    add_income(lines, &document.shares);
+    if document.shares.income.is_some() {
+        document.shares.last_payout.iter().for_each(|it| lines.add("last pay", &it.message, true));
+        document.shares.next_payout.iter().for_each(|it| lines.add("pay plan", &it.message, true));
+    }
     lines.add("coin", &ledger.message, ledger.fresh == Some(true));
     lines.add("trust", &registry.trust_text(), true);
     for trouble in registry.stuck_text().into_iter().chain(registry.reader_troubles()) {
@@ -47,6 +46,23 @@ pub(super) fn add_holder(
     }
     lines.add("quorum", &quorum.message, quorum.state == QuorumState::Safe);
     document.large_payees.iter().for_each(|it| lines.add("payee", &format!("{it}."), true));
+}
+
+/// Adds what the holder has received, and what comes next.
+pub(super) fn add_income(lines: &mut Lines, shares: &SharesDocument) {
+    // An older node knows only the last payout.
+    let Some(income) = &shares.income else {
+        shares.last_payout.iter().for_each(|it| lines.add("paid", &it.message, true));
+        return;
+    };
+
+    if income.last.is_some() {
+        lines.add("paid", &income.message, true);
+    }
+    let is_overdue = income.next.as_ref().is_some_and(|it| it.is_overdue && it.is_planned);
+    if let Some(next) = income.describe_next().filter(|_| is_overdue || income.estimate.is_some()) {
+        lines.add("next pay", &next, !is_overdue);
+    }
 }
 
 /// The address that gets what the node earns from now on.

@@ -12,7 +12,7 @@ use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::text::plain;
 
-use super::holder::{add_earlier_payees, present_payee};
+use super::holder::{add_earlier_payees, add_income, present_payee};
 use super::{Lines, Paragraph, describe_seal, describe_sync, paint, round_and_slot, wrapped};
 use crate::base::text::wrap::{COLUMNS, width, wrap};
 use crate::cli::health::duties::{describe_counts, may_draw_change};
@@ -48,8 +48,8 @@ pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
     let mut daily = Lines { names: full.names.clone(), ..Lines::new(style) };
     if let Some(report) = &answer.status {
         add_standing(&mut daily, answer, report);
-        add_turns(&mut daily, answer, report);
         answer.holder.iter().for_each(|it| add_earnings(&mut daily, it));
+        add_turns(&mut daily, answer, report);
         add_network(&mut daily, answer, report);
     }
     daily.add(
@@ -110,7 +110,7 @@ fn notes(full: &Lines) -> Vec<String> {
     let transaction =
         first_step.unwrap_or_else(|| labelled(&TRANSACTION_LABELS).collect::<Vec<_>>().join("\n"));
     let is_said = |it: &Paragraph| {
-        ["warning", "verdict", "today", "week", "away"].contains(&it.label.as_str())
+        ["warning", "verdict", "today", "week", "away", "next pay"].contains(&it.label.as_str())
     };
     let problems = full.paragraphs.iter().filter(|it| it.is_problem && !is_said(it));
     labelled(&["warning"])
@@ -167,6 +167,8 @@ fn add_turns(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus) {
 }
 
 fn add_earnings(lines: &mut Lines, holder: &MasternodeDocument) {
+    add_income(lines, &holder.shares);
+
     let mut label = "earned";
     for (name, it) in holder.shares.periods().filter(|(_, it)| it.rounds + it.missed_rounds > 0) {
         let shares = format_count(it.shares, "share");
@@ -181,12 +183,6 @@ fn add_earnings(lines: &mut Lines, holder: &MasternodeDocument) {
     }
     add_earlier_payees(lines, holder);
     present_payee(&holder.status).iter().for_each(|it| lines.add_unwrapped("reward to", it));
-    holder.shares.last_payout.iter().for_each(|it| lines.add("paid", &it.message, true));
-    holder
-        .shares
-        .next_payout
-        .iter()
-        .for_each(|it| lines.add("next pay", &it.message, !it.is_overdue));
 }
 
 fn add_network(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus) {

@@ -16,7 +16,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::ApiClient;
 use crate::base::input::file;
 use crate::base::text::output::{Output, escape_path};
-use crate::documents::payout::{PayoutReport, Withdrawal};
+use crate::documents::payout::{PayoutReport, Withdrawal, find_last_rounded_up};
 use crate::documents::payout_plan::PayoutPlan;
 use crate::documents::{MasternodeDocument, PeriodDocument};
 
@@ -116,6 +116,7 @@ fn make_report(
         all_shares: payees.iter().map(|it| it.shares).sum(),
         transactions: options.transaction.clone(),
         except,
+        last_rounded_up: find_last_rounded_up(amount, &payees),
     };
     if report.to_record().content.len() > LONG_CONTENT_MAX {
         // No board has these figures, so each sends its holder to the wallet.

@@ -115,7 +115,9 @@ pub(crate) async fn poll_outage_alerts(request: &ApiRequest<'_>) -> ApiResult {
     let node = engine.node()?;
     let watched = node.watchers().watched_members().copied().filter(|_| can_tell);
     let owners = [node.public_key()].into_iter().chain(watched).map(|member| {
-        OwnerDocument::new(node, &member, request.handle.settings.preferences_of(node, &member))
+        let settings = &request.handle.settings;
+        let preferences = settings.preferences_of(node, &member);
+        OwnerDocument::new(node, &member, preferences, settings.board_name_of(node, &member))
     });
     let document = WatchDocument::new(node, request.now().wall, &notices);
     let causes = request.handle.absence_causes.borrow().describe(node);

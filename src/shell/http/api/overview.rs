@@ -45,6 +45,8 @@ struct Overview {
     last_id: u64,
     /// Whether `/masternodes` shows the members to everybody.
     has_public_list: bool,
+    /// What the owner calls this board. Null without such a name, and without a login.
+    board_name: Option<String>,
 }
 
 /// A health verdict with the words that the page shows for each reason.
@@ -121,8 +123,19 @@ pub(crate) fn serve_overview(request: &ApiRequest<'_>) -> ApiResult {
         known.name = name.to_string();
     }
     let (last_id, has_public_list) = (traffic.last_id(), public_list::is_on(request.service));
-    let document =
-        Overview { version, access, verdict, known, leaving, tasks, last_id, has_public_list };
+    let board_name = request.handle.settings.in_force().board_name.clone();
+    let board_name = board_name.filter(|_| access != Access::None);
+    let document = Overview {
+        version,
+        access,
+        verdict,
+        known,
+        leaving,
+        tasks,
+        last_id,
+        has_public_list,
+        board_name,
+    };
     ok("hypernode.overview/1", document)
 }
 

@@ -8,7 +8,7 @@ use super::answer::{ApiResult, ok};
 use super::error::redact_storage_error;
 use super::request::ApiRequest;
 use super::service::ApiState;
-use crate::documents::public_list::PublicList;
+use crate::documents::public_list::{PublicList, SEARCH_BYTES_MAX, Selection};
 
 const ROWS_DEFAULT: u64 = 25;
 const ROWS_MAX: u64 = 500;
@@ -29,23 +29,47 @@ pub(super) fn require_on(service: &ApiState) -> Result<(), ApiError> {
 
 pub(crate) fn serve(request: &ApiRequest<'_>) -> ApiResult {
     require_on(request.service)?;
-    let (query, engine) = (&request.query, request.engine());
-    let search = query.text("search")?.unwrap_or_default();
-    let limit = query.bounded_number("limit", ROWS_DEFAULT, ROWS_MAX)?;
-    let [offset, limit] = [query.number("offset").unwrap_or(0), limit]
-        .map(|it| usize::try_from(it).unwrap_or(usize::MAX));
+    let selection = parse_selection(request)?;
+    let engine = request.engine();
     let node = engine.node().map_err(redact_storage_error)?;
+
     let mut cache = request.service.public_list.borrow_mut();
-    let list = match cache.take().filter(|it| it.seal == node.newest_seal()) {
-        Some(list) => list,
-        None => request
+    let list = match cache.take() {
+        Some(list) if list.seal == node.newest_seal() => list,
+        earlier => request
             .service
             .read_with_departures(&engine, |db, departures| {
-                PublicList::read(db, (node, engine.network()), departures)
+                PublicList::read(db, (node, engine.network()), departures, earlier)
             })
             .map_err(redact_storage_error)?,
     };
+
+    let next_payout = request.service.expected_payout(&engine);
     let part =
-        cache.insert(list).select(engine.network(), request.now().wall, &search, (offset, limit));
+        cache.insert(list).select(engine.network(), request.now().wall, &selection, next_payout);
     ok("hypernode.masternodes/1", part)
+}
+
+fn parse_selection(request: &ApiRequest<'_>) -> Result<Selection, ApiError> {
+    let query = &request.query;
+    let short_text = |name: &str| match query.text(name)? {
+        Some(text) if text.len() > SEARCH_BYTES_MAX => {
+            let message = format!("{name} has at most {SEARCH_BYTES_MAX} bytes");
+            Err(ApiError::bad_query(message).with_advice("give only the address"))
+        }
+        text => Ok(text),
+    };
+    let to_size = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
+
+    let selection = Selection {
+        search: short_text("search")?.unwrap_or_default(),
+        node: short_text("node")?,
+        reward: short_text("reward")?,
+        offset: to_size(query.number("offset").unwrap_or(0)),
+        limit: to_size(query.bounded_number("limit", ROWS_DEFAULT, ROWS_MAX)?),
+    };
+    if selection.node.is_some() && selection.reward.is_some() {
+        return Err(ApiError::bad_query("node and reward exclude each other"));
+    }
+    Ok(selection)
 }

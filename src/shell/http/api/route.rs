@@ -18,8 +18,8 @@ use super::answer::{ApiResult, RawResult};
 use super::request::ApiRequest;
 use super::{
     ApiError, AppRoutes, HttpExchange, chain, cold_key, figures, invitations, masternode, members,
-    metrics, node_change, overview, public_list, records, restart, session, settings, spaces,
-    stamps, stream, tokens, trust, updates,
+    metrics, node_change, overview, payouts, public_list, records, restart, session, settings,
+    spaces, stamps, stream, tokens, trust, updates,
 };
 use crate::shell::http::page;
 use Handler::{Async, LongBody, PageFile, Raw, Stream, Sync, WriteRecords};
@@ -61,6 +61,9 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
             .summary("This node's registration on the PoW ledger, its turn and its shares"),
         post("/v1/masternode", Write, Async(|it| Box::pin(masternode::change(it))))
             .summary("Give the owner, the reward address or the IP of the registration"),
+        get("/v1/payouts", Read, Sync(payouts::show))
+            .summary("What this node's reward addresses have received, as the maintainers report")
+            .numeric_options(&["since", "until", "csv"]),
         get("/v1/ledger", Read, Sync(masternode::serve_ledger))
             .summary("What this node has read in its PoW ledger")
             .numeric_options(&["round", "height"])
@@ -201,7 +204,7 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         get("/overview/masternodes", Access::None, Sync(public_list::serve))
             .summary("The masternodes as of the newest seal, if `public_list` is on")
             .numeric_options(&["offset", "limit"])
-            .text_options(&["search"]),
+            .text_options(&["search", "node", "reward"]),
     ]
 });
 

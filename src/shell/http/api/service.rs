@@ -19,9 +19,12 @@ use super::change_state::NodeChange;
 use super::error::ApiError;
 use super::history::StatusHistory;
 use super::login::Login;
+use super::payouts::Payouts;
 use super::{ApiContext, AppRoutes, NodeHandle};
 use crate::documents::SharesDocument;
-use crate::documents::payout_plan::{NextPayoutDocument, ScheduleCache, is_reader};
+use crate::documents::payout_plan::{
+    ExpectedPayout, ExpectedPeriod, NextPayoutDocument, PayoutSchedule, ScheduleCache, is_reader,
+};
 use crate::documents::public_list::PublicList;
 use crate::settings::value::HttpPortConfig;
 use crate::shell::disk::lmdb::StoreError;
@@ -57,6 +60,7 @@ pub(crate) struct ApiState {
     /// Our shares, with the seal and the day for which they were read.
     pub shares: RefCell<Option<((SealRef, u64), SharesDocument)>>,
     pub public_list: RefCell<Option<PublicList>>,
+    pub payouts: RefCell<Payouts>,
     departures: RefCell<Departures>,
     payout_schedule: RefCell<ScheduleCache>,
     pub change: NodeChange,
@@ -98,6 +102,7 @@ impl ApiState {
             shares: RefCell::default(),
             payout_schedule: RefCell::default(),
             public_list: RefCell::default(),
+            payouts: RefCell::default(),
             departures: RefCell::default(),
             change: NodeChange::new(),
             long_body_permits: Semaphore::new(CONCURRENT_LONG_BODIES_MAX),
@@ -201,9 +206,27 @@ impl ApiState {
 
     /// When the next payout is expected. `None` without a plan.
     pub(super) fn next_payout(&self, engine: &Engine) -> Option<NextPayoutDocument> {
-        let (node, now) = (engine.node().ok()?, self.handle.now().wall);
+        self.ask_schedule(engine, |it| it.next_payout(engine.network(), self.handle.now().wall))
+    }
+
+    /// Like [`Self::next_payout`], but also where the maintainers pay without a plan.
+    pub(super) fn expected_payout(&self, engine: &Engine) -> Option<ExpectedPayout> {
+        let clock = &engine.network().clock;
+        self.ask_schedule(engine, |it| it.expect_payout(clock, self.handle.now().wall))
+    }
+
+    pub(super) fn expected_period(&self, engine: &Engine) -> Option<ExpectedPeriod> {
+        self.ask_schedule(engine, |it| it.expect_period(&engine.network().clock))
+    }
+
+    fn ask_schedule<T>(
+        &self,
+        engine: &Engine,
+        question: impl FnOnce(&PayoutSchedule) -> Option<T>,
+    ) -> Option<T> {
+        let node = engine.node().ok()?;
         let mut schedule = self.payout_schedule.borrow_mut();
-        engine.read(|db| schedule.read(db, node).next_payout(engine.network(), now)).ok()?
+        engine.read(|db| question(schedule.read(db, node))).ok()?
     }
 
     /// Only the maintainers can do something about it, and they run the readers.

@@ -86,7 +86,10 @@ pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
             saved.copy(key, &check(request, key, value)?);
             concerns_watchers |= matches!(
                 key,
-                SettingKey::Contact | SettingKey::SecondContact | SettingKey::TimeZone
+                SettingKey::Contact
+                    | SettingKey::SecondContact
+                    | SettingKey::TimeZone
+                    | SettingKey::BoardName
             );
         }
     }
@@ -122,6 +125,7 @@ fn check(request: &ApiRequest<'_>, key: SettingKey, value: &Value) -> Result<Set
         }
         SettingKey::TimeZone => ("bad_time_zone", None),
         SettingKey::Follow => ("bad_follow", None),
+        SettingKey::BoardName => ("bad_board_name", None),
         _ => ("bad_settings", None),
     };
     match flaw.or_else(|| settings.set(key, &given).err()) {

@@ -8,6 +8,7 @@ use hypernode_core::contract::event::step::IntendedRegistration;
 use hypernode_core::node::Node;
 use hypernode_core::types::extension::preferences::AlertPreferences;
 use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::network::Source;
 use jiff::tz::TimeZone;
 
 use super::watched_owners::WatchedOwners;
@@ -86,6 +87,16 @@ impl OwnerSettings {
     /// The zone in which the owner of a member reads times. It is UTC if we do not know better.
     pub(crate) fn zone_of(&self, node: &Node, member: &PublicKey) -> TimeZone {
         time_zone::find_or_utc(self.preferences_of(node, member).time_zone.as_deref())
+    }
+
+    /// What the owner calls our own board, or that of a member that we watch. Among friends, members
+    /// have names already.
+    pub(crate) fn board_name_of(&self, node: &Node, member: &PublicKey) -> Option<String> {
+        let name = match *member == node.public_key() {
+            true => self.in_force().board_name.clone(),
+            false => self.watched.borrow().board_name(member),
+        };
+        name.filter(|_| node.network().source == Source::Ledger)
     }
 
     /// Saves a change, and then puts it in force. The engine must not be borrowed.

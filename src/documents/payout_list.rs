@@ -1,0 +1,336 @@
+//! What a holder is shown of the book of payouts: the sum, the list, and the list as CSV.
+
+use std::ops::Range;
+
+use hypernode_core::types::clock::{Round, Slot, Timestamp};
+use hypernode_core::types::network::Network;
+use hypernode_core::types::pow::coins;
+use serde::{Deserialize, Serialize};
+
+use super::payout::{find_shared_transactions, format_mark};
+use super::payout_book::{BookEntry, OwnPart, PayoutBook};
+use super::payout_plan::ExpectedPayout;
+use super::wallet::unit_of;
+use crate::units::csv;
+use crate::units::date::{format_day, format_in_words};
+use crate::units::number::format_count;
+
+const CSV_HEAD: &str =
+    "date,amount,unit,reward_address,transaction,first_day,last_day,from_round,to_round,source";
+
+/// The payouts to this board's reward addresses, as the maintainers have reported them
+/// (`hypernode.payouts/1`).
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct PayoutsDocument {
+    #[serde(flatten)]
+    pub income: IncomeDocument,
+    /// The latest first. A payout to two of the holder's addresses has two rows.
+    pub payouts: Vec<ReceivedPayout>,
+    /// How many payouts are so old that only their sum is kept. It is part of `total`.
+    pub unlisted: u64,
+    /// With `csv=1`: the list as a file for spreadsheets, the oldest first.
+    pub csv: Option<String>,
+}
+
+/// What this board's reward addresses have received, also for other boards. Amounts are coins.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct IncomeDocument {
+    /// What amounts are counted in, such as `LTC`.
+    pub unit: String,
+    pub total: String,
+    /// False if payouts are missing, so that the holder has got at least `total`.
+    pub is_complete: bool,
+    /// How many payouts `total` is made of, and when the first was reported.
+    pub count: u64,
+    pub since: Option<Timestamp>,
+    /// For how many periods this board cannot tell what the holder has got.
+    pub missing: u64,
+    /// The latest payout, with the sum of its rows.
+    pub last: Option<ReceivedPayout>,
+    /// Null if the maintainers have announced no plan, and have reported no payout.
+    pub next: Option<ExpectedPayout>,
+    /// About what the holder will get of `next`. Null if that is nothing, or not known.
+    pub estimate: Option<String>,
+    pub message: String,
+}
+
+/// What one reward address has got for one period.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct ReceivedPayout {
+    /// Null if the maintainers have reported nothing about these rounds.
+    pub reported_at: Option<Timestamp>,
+    pub from: Round,
+    pub to: Round,
+    /// When the period began and ended.
+    pub begins_at: Timestamp,
+    pub ends_at: Timestamp,
+    /// Null if this board cannot tell.
+    pub amount: Option<String>,
+    /// Null if this board does not know how a wallet writes it.
+    pub address: Option<String>,
+    /// The payment is in one of these. Empty where each payee has a transaction of its own.
+    pub transactions: Vec<String>,
+    /// The data of the payment, where each payee has a transaction of its own.
+    pub data: Option<String>,
+}
+
+impl PayoutsDocument {
+    /// Lists the payouts that were reported in `times`. `is_catching_up` says that some parts are
+    /// not worked out yet.
+    pub(crate) fn new(
+        book: &PayoutBook,
+        network: &Network,
+        times: Option<Range<Timestamp>>,
+        is_catching_up: bool,
+    ) -> PayoutsDocument {
+        let mut older = book.older.clone().unwrap_or_default();
+        let mut missing = older.missing;
+        if let Some(times) = &times {
+            // Of the unlisted payouts, nobody can say any more which were in this time.
+            let first_listed = book.entries.first().map(|it| it.reported_at);
+            let reaches_back = older.payouts > 0 && first_listed.is_none_or(|it| times.start < it);
+            missing = u64::from(reaches_back);
+            older = Default::default();
+        }
+
+        let mut units = i128::from(older.units);
+        let mut count = older.payouts;
+        let mut since = older.first_reported_at;
+        let mut payouts = Vec::new();
+        let mut last = None;
+        for period in list_periods(book, network) {
+            if times.as_ref().is_some_and(|it| !it.contains(&period.whole.date())) {
+                continue;
+            }
+            match period.units {
+                Some(part) => {
+                    units += i128::from(part);
+                    count += 1;
+                    since = since.or(period.whole.reported_at);
+                }
+                None => missing += 1,
+            }
+            payouts.extend(period.rows);
+            last = Some(period.whole);
+        }
+        payouts.reverse();
+
+        let mut income = IncomeDocument {
+            unit: unit_of(network).to_owned(),
+            total: coins(units),
+            is_complete: missing == 0 && !is_catching_up,
+            count,
+            since,
+            missing,
+            last,
+            next: None,
+            estimate: None,
+            message: String::new(),
+        };
+        income.message = income.describe();
+        PayoutsDocument { income, payouts, unlisted: older.payouts, csv: None }
+    }
+
+    /// Ends with a newline. Days are in UTC.
+    pub(crate) fn to_csv(&self) -> String {
+        let row = |payout: &ReceivedPayout| {
+            let source = match (&payout.amount, payout.reported_at) {
+                (Some(_), _) => "reported by the maintainers",
+                (None, Some(_)) => "amount unknown: see your wallet",
+                (None, None) => "not reported: see your wallet",
+            };
+            [
+                format_day(payout.date()),
+                payout.amount.clone().unwrap_or_default(),
+                self.income.unit.clone(),
+                payout.address.clone().unwrap_or_default(),
+                payout.reference(),
+                format_day(payout.begins_at),
+                format_day(payout.ends_at),
+                payout.from.to_string(),
+                payout.to.to_string(),
+                source.to_owned(),
+            ]
+        };
+        csv::render(CSV_HEAD, self.payouts.iter().rev().map(row)) + "\n"
+    }
+}
+
+/// One period in which the holder has got something, or may have.
+struct Period {
+    /// `None` if the board cannot tell.
+    units: Option<u64>,
+    whole: ReceivedPayout,
+    rows: Vec<ReceivedPayout>,
+}
+
+/// The oldest first.
+fn list_periods(book: &PayoutBook, network: &Network) -> Vec<Period> {
+    let unknown = |whole: ReceivedPayout| Period { units: None, rows: vec![whole.clone()], whole };
+
+    let mut periods = Vec::new();
+    let mut previous: Option<&BookEntry> = None;
+    for entry in &book.entries {
+        // The maintainers may have paid these rounds, and not said so.
+        let before_gap = previous.filter(|it| it.part.is_paid() && it.to.next() < entry.from);
+        if let Some(before) = before_gap {
+            let gap = ReceivedPayout::unreported(before.to.next(), entry.from.previous(), network);
+            periods.push(unknown(gap));
+        }
+        previous = Some(entry);
+
+        let reported = ReceivedPayout::reported(entry, network);
+        match &entry.part {
+            OwnPart::Missing => periods.push(unknown(reported)),
+            OwnPart::Known(amounts) if entry.part.is_paid() => {
+                let rows = amounts.iter().map(|(address, units)| ReceivedPayout {
+                    amount: Some(coins((*units).into())),
+                    address: book.address_texts.get(address).cloned(),
+                    ..reported.clone()
+                });
+                let rows: Vec<ReceivedPayout> = rows.collect();
+
+                let units = entry.part.units();
+                let amount = units.map(|it| coins(it.into()));
+                let address = rows[0].address.clone().filter(|_| rows.len() == 1);
+                periods.push(Period {
+                    units,
+                    whole: ReceivedPayout { amount, address, ..reported },
+                    rows,
+                });
+            }
+            OwnPart::Known(_) | OwnPart::Open => {}
+        }
+    }
+    periods
+}
+
+impl IncomeDocument {
+    fn describe(&self) -> String {
+        let IncomeDocument { unit, total, .. } = self;
+        let Some(last) = &self.last else {
+            return "The maintainers have reported no payout to your reward address.".to_owned();
+        };
+
+        let at_least = if self.is_complete { "" } else { "at least " };
+        let payouts = format_count(self.count, "payout");
+        let sum = format!("The maintainers report {at_least}{total} {unit} for you, in {payouts}.");
+
+        let day = format_day(last.date());
+        match &last.amount {
+            Some(amount) => format!("{sum} The last was {amount} {unit}, on {day}."),
+            None => format!("{sum} For the last, on {day}, look into your wallet."),
+        }
+    }
+
+    /// A sentence about the next payout, if one is expected.
+    pub(crate) fn describe_next(&self) -> Option<String> {
+        let next = self.next.as_ref()?;
+        let due = format_in_words(next.due_at);
+        let amount = match &self.estimate {
+            Some(estimate) => format!("About {estimate} {}", self.unit),
+            None => "A payout".to_owned(),
+        };
+
+        Some(match (next.is_overdue, next.is_planned) {
+            (true, true) => format!("{amount}, overdue since {due}. Shares do not expire."),
+            (true, false) => format!("{amount}. The maintainers have not said when."),
+            (false, true) => format!("{amount}, expected after {due}."),
+            (false, false) => format!("{amount} after {due}, if the maintainers pay as last time."),
+        })
+    }
+}
+
+impl ReceivedPayout {
+    fn unreported(from: Round, to: Round, network: &Network) -> ReceivedPayout {
+        ReceivedPayout {
+            reported_at: None,
+            from,
+            to,
+            begins_at: network.clock.start_of(from, Slot(0)),
+            ends_at: network.clock.end_of_forging(to),
+            amount: None,
+            address: None,
+            transactions: Vec::new(),
+            data: None,
+        }
+    }
+
+    fn reported(entry: &BookEntry, network: &Network) -> ReceivedPayout {
+        let transactions = find_shared_transactions(&entry.transactions).to_vec();
+        let has_own_transaction = transactions.len() < entry.transactions.len();
+        ReceivedPayout {
+            reported_at: Some(entry.reported_at),
+            data: has_own_transaction.then(|| format_mark(network, entry.from, entry.to)),
+            transactions,
+            ..ReceivedPayout::unreported(entry.from, entry.to, network)
+        }
+    }
+
+    /// When it was reported, or else when its period ended.
+    pub(crate) fn date(&self) -> Timestamp {
+        self.reported_at.unwrap_or(self.ends_at)
+    }
+
+    /// What to look for in a wallet.
+    pub(crate) fn reference(&self) -> String {
+        self.data.clone().unwrap_or_else(|| self.transactions.join(" "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::documents::payout_book::tests::{book, paid};
+
+    fn list(book: &PayoutBook) -> PayoutsDocument {
+        PayoutsDocument::new(book, &Network::main(), None, false)
+    }
+
+    #[test]
+    fn total_is_the_sum_of_all_addresses_and_leaves_out_the_payouts_of_others() {
+        let both = OwnPart::Known(BTreeMap::from([("a".to_owned(), 1), ("b".to_owned(), 2)]));
+        let nothing = OwnPart::Known(BTreeMap::new());
+        let list = list(&book([(0, 9, nothing), (10, 19, paid(150_000_000)), (20, 29, both)]));
+
+        assert_eq!((list.income.total.as_str(), list.income.count), ("1.50000003", 2));
+        assert!(list.income.is_complete && !list.income.message.contains("at least"));
+        assert_eq!(list.income.last.unwrap().amount.unwrap(), "0.00000003");
+        assert_eq!(list.payouts.len(), 3);
+    }
+
+    #[test]
+    fn total_says_at_least_if_a_part_or_a_report_is_missing() {
+        let without_part = book([(0, 9, paid(1)), (10, 19, OwnPart::Missing)]);
+        let without_report = book([(0, 9, paid(1)), (20, 29, paid(1))]);
+
+        for income in [without_part, without_report].map(|it| list(&it).income) {
+            assert_eq!((income.is_complete, income.missing), (false, 1));
+            assert!(income.message.contains("at least"));
+        }
+    }
+
+    #[test]
+    fn list_of_some_time_has_its_own_total() {
+        let book = book([(0, 9, OwnPart::Missing), (10, 19, paid(2)), (20, 29, paid(4))]);
+        let second_hour = Timestamp(7_200_000)..Timestamp(10_800_000);
+
+        let income = PayoutsDocument::new(&book, &Network::main(), Some(second_hour), false).income;
+        assert_eq!((income.total.as_str(), income.is_complete), ("0.00000002", true));
+    }
+
+    #[test]
+    fn csv_has_dates_and_numbers_and_no_formula() {
+        let mut book = book([(0, 9, paid(150_000_000)), (10, 19, OwnPart::Missing)]);
+        book.entries[0].transactions = vec![format!("=1+{}", "1".repeat(61))];
+        book.address_texts.insert("ab".repeat(28), "@address".to_owned());
+
+        let csv = list(&book).to_csv();
+        let lines = Vec::from_iter(csv.lines());
+        assert!(lines[1].starts_with("1970-01-01,1.5,coins,'@address,'=1+1"), "{csv}");
+        assert!(lines[2].starts_with("1970-01-01,,coins,,"), "{csv}");
+        assert!(lines.iter().all(|it| it.split(',').count() == 10), "{csv}");
+    }
+}
