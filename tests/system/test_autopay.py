@@ -6,6 +6,7 @@ Each payout meets a trouble that is drawn from a seed, which HYPERNODE_SEED can 
 import json
 import os
 import random
+import re
 import shutil
 import struct
 import subprocess
@@ -13,7 +14,7 @@ from collections import Counter
 from decimal import Decimal
 from pathlib import Path
 
-from lib.commands import attempt
+from lib.commands import attempt, run
 from lib.litecoin import MWEB_HEIGHT, RPC_PORT, Litecoin
 from lib.public import Stage
 from lib.rpc_proxy import rpc_proxy
@@ -56,8 +57,15 @@ class Maintainer:
         words += ["--hypernode", self.network.program, "--config", self.server.directory]
         return self.coin.command("autopay", *words, *more, wallet=self.wallet)
 
+    def answer(self, question):
+        run(*self.command()[:2], "answer", *re.search(r"--not-paid-from \d+", question)[0].split())
+
     def run(self):
         done = attempt(*self.command())
+        # The answer about a gift is lost with the server.
+        if self.gifts and self.wallet != "treasury" and "--not-paid-from" in done.stderr:
+            self.answer(done.stderr)
+            done = attempt(*self.command())
         assert done.returncode == 0, done.stderr
         return json.loads(done.stdout)
 
@@ -134,10 +142,8 @@ class Maintainer:
         """It is a gift, and the timer cannot know that."""
         self.send(self.wallet, {it["rewards_to"]: GIFT for it in self.coin.registered.values()})
         self.gifts += Decimal(GIFT)
-        self.expect_stop("--not-paid-before")
-        file = max((STATE / "payouts").rglob("*.csv"), key=lambda it: int(it.stem.split("-")[-1]))
-        words = ["--ledger", self.ledger, "--store", STATE / "signed.db", "--send", "--not-paid-before"]
-        self.coin.ask("pay", file, *words, wallet=self.wallet)
+        self.expect_stop("--not-paid-from")
+        self.answer(self.reasons()["payouts_stopped"])
 
     def lost_server(self):
         for step in [self.run, self.coin.mine][: self.draw.randrange(3)]:

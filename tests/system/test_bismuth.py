@@ -1,4 +1,5 @@
-"""`hypernode-wallet pay` on Bismuth: each payee is paid exactly once. Bismuth's own library signs.
+"""`hypernode-wallet pay` on Bismuth: each payee is paid exactly once. Bismuth's own library makes the wallet,
+and checks the signatures.
 
 The troubles are drawn from a seed, which HYPERNODE_SEED can give.
 """
@@ -22,6 +23,10 @@ NEW_WALLET = (
 WITH_CLOCK = (
     "import runpy, sys, time; ahead, real = float(sys.argv[1]), time.time; time.time = lambda: real() + ahead; "
     "del sys.argv[:2]; runpy.run_path(sys.argv[0], run_name='__main__')"
+)
+CHECK_SIGNATURE = (
+    "import json, sys; from polysign.signerfactory import SignerFactory as S; it = json.loads(sys.argv[1]); "
+    "S.verify_bis_signature(it[4], it[5], str((*it[:4], *it[6:])).encode(), it[1])"
 )
 PAYEES, FINAL_DEPTH, HOUR = 300, 60, 3600
 
@@ -53,11 +58,22 @@ def test_300_payees_are_paid_once_despite_kills_and_a_lost_server(network):
         assert process.wait(120) == -9
         node.on_send = lambda: False
 
+    def pay_while_blocks_come(**options):
+        def mine_when_full():
+            assert len(node.mempool) <= 100
+            if len(node.mempool) == 100:
+                node.mine()
+
+        node.on_send = mine_when_full
+        return run(*command("pay", file, "--send"), **options)
+
     assert state() == "owed"
     assert "--not-paid-before" in run(*command("pay", file, "--send"), fails=True)
     kill_after_some_new_payments("--not-paid-before")
+    run(PYTHON, "-c", CHECK_SIGNATURE, json.dumps(next(iter(node.mempool.values()))))
     for _ in range(8):
-        draw.choice([node.mine, node.mempool.clear, lambda: None])()
+        # With a full mempool, the command would wait for a block.
+        draw.choice([node.mine, node.mempool.clear, lambda: None] if len(node.mempool) < 60 else [node.mine])()
         kill_after_some_new_payments()
 
     # The server is lost. A miner elsewhere still has its last payments, and takes half of them at the last moment.
@@ -77,11 +93,11 @@ def test_300_payees_are_paid_once_despite_kills_and_a_lost_server(network):
     elsewhere += node.mempool.values()
     node.mempool.clear()
     node.ahead += 3 * HOUR
-    assert "Too old" in run(*command("pay", file, "--send"), fails=True)
+    assert "not mined in time" in pay_while_blocks_come(fails=True)
     node.mine()
     node.ahead += 22 * HOUR
     node.mine(FINAL_DEPTH + 1)
-    run(*command("pay", file, "--send"))
+    pay_while_blocks_come()
     assert state() == "sent"
     node.mine(transactions=elsewhere)
     assert state() == "mined"

@@ -132,7 +132,7 @@ def test_payout_is_sent_once_and_spares_the_collateral(coin):
     coin.ask(*pay("0-9", "0.12345678"), "--send")
     for rounds in ("0-9", "9-12"):
         assert "paid already" in coin.refusal(*pay(rounds, 1), "--send")
-    assert "--at-least" in coin.refusal(*pay("10-12", "0.00000001"), "--send")
+    assert set(coin.ask(*pay("10-12", "0.00000001")).values()) == {"0.00010000"}
     coin.ask(*pay("10-12", "0.00000001"), "--send", "--at-least", "0.0001")
     coin.mine()
     assert coin.received("holder") == COLLATERAL + Decimal("0.12355678")

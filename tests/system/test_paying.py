@@ -279,7 +279,7 @@ def test_large_payout_continues_after_its_last_sent_part(treasury):
     scripts = [f"0020{number:064x}" for number in range(2500)]
     rewards = treasury.add_scripts(scripts)
     file = treasury.write(0, 9, dict.fromkeys(rewards, "0.001") | {rewards[-1]: "0.00000001"})
-    assert "--at-least" in treasury.refusal(file)
+    assert "rounded up" in attempt(*(it for it in treasury.command(file) if it != "--send")).stderr
     assert treasury.call("getrawmempool") == []
     with treasury.proxy(lambda step: step == "after sendrawtransaction") as options:
         assert "safe to try again" in treasury.refusal(file, "--at-least", "0.001", *options)

@@ -19,7 +19,11 @@ PATIENCE_SECONDS = 3600
 
 def autopay(options: argparse.Namespace, network: Network) -> Json:
     """Pay each period that is over. The timer runs this; it is safe to repeat."""
-    return run_timer(TimerOptions.of(options, network))
+    result = run_timer(TimerOptions.of(options, network))
+    # On Bismuth, each run would write hundreds of ids into the journal.
+    if options.key and not options.json and "transactions" in result:
+        result["transactions"] = len(result["transactions"])
+    return result
 
 
 def run_timer(options: TimerOptions) -> Json:

@@ -1,10 +1,11 @@
 """Tries what the timer's first payout will need, and tells a person what it finds. Nothing is stored or sent."""
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, redirect_stderr
 from dataclasses import replace
 from datetime import UTC, datetime
 from decimal import Decimal
+from io import StringIO
 
 from .common import Failure, log
 from .history import History, Transfer, total_of
@@ -132,7 +133,9 @@ class Trial:
         log(f"figures      {len(account.owed)} payees in {recent}")
 
         log(f"wallet       {self.show(self.payer.balance())}")
-        fee = self.payer.try_out(account)
+        # The payer would name the fee too, in other words.
+        with redirect_stderr(StringIO()):
+            fee = self.payer.try_out(account)
         log(f"fee          about {self.show(fee)} for a payout")
         try:
             self.payer.try_signing()

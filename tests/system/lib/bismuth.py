@@ -39,18 +39,22 @@ class Bismuth(socketserver.TCPServer):
         for _ in range(blocks):
             self.height += 1
             known = {it for [it] in self.query("SELECT signature FROM transactions")}
-            taken = {it[4]: it for it in [*self.mempool.values(), *transactions] if it[4] not in known}.values()
+            taken = {it[4]: it for it in [*list(self.mempool.values()), *transactions] if it[4] not in known}.values()
             taken = [it for it in taken if float(it[0]) > self.now() - BLOCK_SECONDS_MAX]
             rows = [[self.height, *it[:6], "hash", str(FEE), 0, *it[6:]] for it in taken]
             rows.append([self.height, f"{self.now():.2f}", to, to, 0, "mined", "key", "hash", 0, 1000, "0", "nonce"])
             self.query(f"INSERT INTO transactions VALUES ({', '.join('?' * 12)})", *rows)
-            self.mempool.clear()
+            for signature in known | {it[4] for it in taken}:
+                self.mempool.pop(signature, None)
 
     def balanceget(self, address):
         gained = self.query("SELECT total(amount + reward) FROM transactions WHERE recipient = ?", [address])
         spent = self.query("SELECT total(amount + fee) FROM transactions WHERE address = ?", [address])
         waiting = sum(Decimal(it[3]) + FEE for it in self.mempool.values())
         return [f"{gained[0][0] - spent[0][0] - float(waiting):.8f}", "0", "0", "0", "0", "0"]
+
+    def mpget(self):
+        return [[*it, int(self.now())] for it in list(self.mempool.values())]
 
     def mpinsert(self, transactions):
         [it], said = transactions, "Mempool merging started from 127.0.0.1"
@@ -68,9 +72,13 @@ class Bismuth(socketserver.TCPServer):
 
 
 class Handler(socketserver.StreamRequestHandler):
+    def read(self):
+        return json.loads(self.rfile.read(int(self.rfile.read(10))))
+
     def handle(self):
         with suppress(ConnectionError, ValueError):
-            command, argument = (json.loads(self.rfile.read(int(self.rfile.read(10)))) for _ in range(2))
-            if answer := getattr(self.server, command)(argument):
+            command = self.read()
+            answer = getattr(self.server, command)(*[] if command == "mpget" else [self.read()])
+            if answer is not None:
                 data = json.dumps(answer).encode()
                 self.wfile.write(b"%010d%s" % (len(data), data))

@@ -46,7 +46,7 @@ class PacedCoin:
 
 
 class PacedBismuth(PacedCoin):
-    """The stand-in of `bismuth.py`. Bismuth's own library signs the payouts."""
+    """The stand-in of `bismuth.py`. Bismuth's own library makes the wallet."""
 
     block_seconds, options, python = MINUTE, (), REPOSITORY / "target/bismuthclient/bin/python"
     collateral = 10_000
