@@ -68,6 +68,16 @@ export function day(time, timeZone) {
   return new Date(time).toLocaleDateString(LOCALE, { day: "numeric", month: "short", timeZone });
 }
 
+/** A day with its year. @param {number} time */
+export function date(time) {
+  return `${day(time)} ${new Date(time).getFullYear()}`;
+}
+
+/** @param {number} from @param {number} to */
+export function period(from, to) {
+  return date(from) === date(to) ? `${date(from)}, ${clock(from)} to ${clock(to)}` : `${moment(from)} to ${moment(to)}`;
+}
+
 /** @param {number} time */
 export function moment(time) {
   const year = new Date(time).getFullYear();
@@ -94,6 +104,14 @@ export function expected(time, now) {
 /** @param {string} amount a decimal, which may have more digits than a number holds */
 export function coins(amount) {
   return amount.replace(/^\d+/, (whole) => BigInt(whole).toLocaleString(LOCALE));
+}
+
+/** An amount without its last decimals. They are cut off, so it is never too high. @param {string} amount */
+export function roughCoins(amount) {
+  const [whole, fraction = ""] = amount.split(".");
+  const zeros = fraction.length - fraction.replace(/^0+/, "").length;
+  const decimals = fraction.slice(0, whole === "0" ? zeros + 4 : 2).replace(/0+$/, "");
+  return coins(decimals ? `${whole}.${decimals}` : whole);
 }
 
 /** @param {string[]} names */

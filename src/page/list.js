@@ -1,48 +1,161 @@
-// The public list of masternodes, for visitors without a login.
+// The public list of masternodes, for visitors without a login. `#/node/ADDRESS` shows one node, and
+// `#/reward/ADDRESS` all nodes of one reward address, each with the payouts to that address.
 
-import { Member } from "./directory.js";
-import { coins, count, moment, number } from "./format.js";
-import { Banner, Heard, say } from "./health.js";
+import { coins, count, duration, moment, number, roughCoins } from "./format.js";
+import { Banner, say } from "./health.js";
+import { Chart, Figure, PayoutRow, describeNext, qualifier } from "./income.js";
 import { usePublic } from "./live.js";
 import { Field, typed } from "./tools.js";
-import { Card, Header, Problem, hint, html, renderPage, useState } from "./ui.js";
+import { Card, Header, Main, Problem, hint, html, renderPage, useState } from "./ui.js";
 
-function List() {
-  const [search, setSearch] = useState("");
-  const [limit, setLimit] = useState(25);
-  /** @type {{answer: import("./types.js").PublicList?, error: object?}} */
-  const { answer, error } = usePublic(`overview/masternodes?limit=${limit}&search=${encodeURIComponent(search)}`);
-  if (!answer) return html`<main><${Problem} error=${error} /></main>`;
-  const { unit, sealed_at, matching, all_shares, payouts } = answer;
-  const isOld = error || answer.is_overdue || !sealed_at;
-  const summary = say(
-    isOld ? "warn" : "good",
-    isOld ? "This list may be out of date" : `${number(answer.active)} of ${count(answer.total, "masternode")} active`,
-    `${coins(answer.locked)} ${unit} are their collateral.`,
-    sealed_at ? `As of round ${answer.round}, ${moment(sealed_at)}.` : "No round is sealed yet.",
-  );
-  const rows = answer.masternodes.map(
-    (it) => html`<${Member} key=${it.address} row=${{ ...it, state: it.standing }}
-      record=${[count(it.shares, "share"), `${number(Number(((100 * it.shares) / (all_shares || 1)).toPrecision(3)))} %`]}
-      more=${{ "Last payout to that address": it.paid && `${it.paid} ${unit}` }} />`,
-  );
-  document.title = `Masternodes of ${answer.network}`;
-  return html`<${Header} title=${document.title} />
-    <main>
-      <${Banner} ...${summary}>${!isOld && html`<${Heard} ...${answer} />`}<//>
-      <div class="view">
-        <${Card} id="directory" title="Masternodes" aside=${number(matching)}>
-          <${Field} type="search" label="Find yours by its address, owner or reward address" onInput=${typed(setSearch)} />
-          ${hint(matching ? "Shares are those of the last 7 days." : "None matches. A new registration shows here after some rounds.")}
-          <ul class="rows">${rows}</ul>
-          ${matching > limit && limit < 400 && html`<button onClick=${() => setLimit(limit * 4)}>Show more</button>`}
-        <//>
-        <${Card} id="payouts" title="Payouts that the maintainers report">
-          ${payouts.map((it) => html`<p>${coins(it.amount)} ${unit} for rounds ${it.from} to ${it.to} <code>${it.transaction}</code></p>`)}
-          ${payouts.length === 0 && hint("None so far.")}
-        <//>
-      </div>
-    </main>`;
+/** @import { Payout, PublicList } from "./types.js" */
+/** @typedef {PublicList["masternodes"][number]} Node */
+
+const ROWS_AT_FIRST = 25;
+/** The node refuses more rows, and longer texts. */
+const ROWS_MAX = 500;
+const SEARCH_CHARS_MAX = 200;
+const STANDINGS = { active: "active", away: "away", new: "never seen", leaving: "leaving", void: "excluded" };
+
+/** @param {PublicList} list @param {boolean} isUnanswered */
+function summarize({ sealed_at, is_overdue, active, total, locked, unit }, isUnanswered) {
+  if (sealed_at === null) return say("idle", "This network has not begun", "No round is sealed yet.");
+
+  const age = `What you see is from ${moment(sealed_at)}.`;
+  if (isUnanswered) return say("warn", "This list may be out of date", "The node that shows it does not answer.", age);
+  if (is_overdue) {
+    const causes = "Either too few masternodes run, so that payouts wait, or the node that shows this list is cut off.";
+    return say("warn", "The network may be standing still", causes, age);
+  }
+
+  const title = `${number(active)} of ${count(total, "masternode")} active`;
+  return say("good", title, `As of ${moment(sealed_at)}. Their collateral is ${coins(locked)} ${unit}.`);
 }
 
-renderPage(html`<${List} />`);
+/** A visitor's questions. @param {{list: PublicList}} props */
+function Offer({ list: { unit, collateral, weight_max, earnings, next_payout } }) {
+  const [due, dueNote] = describeNext(next_payout, Date.now());
+  return html`<${Card} id="offer" title="Run a masternode">
+    <dl class="money">
+      <${Figure} id="cost" title="One node needs" value=${coins(collateral)} unit=${unit}
+        notes=${[`They stay yours. Up to ${weight_max} times as many earn that much more.`]} />
+      <${Figure} id="earned" title="One node has earned" unit=${earnings && unit}
+        value=${earnings ? [qualifier("about"), coins(earnings.per_weight)] : "nothing yet"}
+        notes=${[earnings && `in the last ${duration(earnings.period_ms)} that were paid, if it ran all the time`]} />
+      <${Figure} id="next-payout" title="Next payout" value=${due}
+        notes=${[next_payout?.amount && html`<b>${roughCoins(next_payout.amount)} ${unit} for all nodes</b>`, dueNote]} />
+    </dl>
+    ${hint("The coin's maintainers pay and report the rewards. They can change or end them.")}
+  <//>`;
+}
+
+/** @param {Node} node */
+function rewardLink({ reward, reward_id }, isWhole = false) {
+  if (!reward_id) return "none";
+  const text = reward ?? "its reward address";
+  const shown = isWhole || !reward ? text : `${text.slice(0, 8)}…${text.slice(-4)}`;
+  return html`<a href="#/reward/${encodeURIComponent(reward ?? reward_id)}"><code>${shown}</code></a>`;
+}
+
+/** A phone shows only the columns that are not `wide`. @param {{list: PublicList, isOld: boolean}} props */
+function Table({ list: { masternodes, all_shares, unit }, isOld }) {
+  const row = (/** @type {Node} */ it) => html`<tr key=${it.address} data-address=${it.address}>
+    <td><a href="#/node/${it.address}"><b>${it.name}</b></a></td>
+    <td><span class="state ${isOld ? "" : it.standing}">${isOld && "was "}${STANDINGS[it.standing]}</span></td>
+    <td class="amount">${it.weight}</td>
+    <td class="amount">${Number(((100 * it.shares) / (all_shares || 1)).toPrecision(3))} %</td>
+    <td class="wide amount">${it.paid ? `${roughCoins(it.paid)} ${unit}` : "–"}</td>
+    <td class="wide">${rewardLink(it)}</td>
+  </tr>`;
+
+  return html`<table>
+    <thead><tr>
+      <th scope="col">Node</th><th scope="col">State</th><th scope="col" class="amount">Weight</th>
+      <th scope="col" class="amount">Share, 7 days</th>
+      <th scope="col" class="wide amount">Last payout to its address</th><th scope="col" class="wide">Reward address</th>
+    </tr></thead>
+    <tbody>${masternodes.map(row)}</tbody>
+  </table>`;
+}
+
+/** The whole payouts, or the parts of one reward address. @param {{list: PublicList}} props */
+function Payouts({ list: { payouts, payee, unit } }) {
+  /** @type {Payout[]} */
+  const rows = payouts.map((it, index) => ({
+    ...it,
+    amount: payee ? payee.amounts[index] : it.amount,
+    address: null,
+    transactions: it.transaction && !it.data ? [it.transaction] : [],
+  }));
+  const atLeast = payee?.amounts.includes(null) ? "at least " : "";
+  const sum = payee && `${atLeast}${coins(payee.total)} ${unit} in the last ${count(rows.length, "payout")}`;
+
+  return html`<${Card} id="payouts" title=${payee ? "Payouts to this reward address" : "Payouts to all nodes"}>
+    ${sum && rows.length > 0 && html`<p><b>${sum}</b></p>`}
+    ${payee && html`<${Chart} payouts=${rows} unit=${unit} />`}
+    <ul class="rows payouts">${rows.map((it) => html`<${PayoutRow} key=${it.from} payout=${it} unit=${unit} />`)}</ul>
+    ${hint(rows.length > 0 ? "As the coin's maintainers report them." : "The coin's maintainers have reported none so far.")}
+  <//>`;
+}
+
+/** @param {{node: Node}} props */
+function NodeFacts({ node }) {
+  return html`<dl class="facts">
+    <dt>Address</dt><dd><code>${node.address}</code></dd>
+    ${node.owner && html`<dt>${node.owner.includes(":") ? "Collateral" : "Owner"}</dt><dd><code>${node.owner}</code></dd>`}
+    <dt>Rewards to</dt><dd>${rewardLink(node, true)}</dd>
+  </dl>`;
+}
+
+/** @param {{route: string}} props what stands after `#/` */
+function List({ route }) {
+  const [search, setSearch] = useState("");
+  const [limit, setLimit] = useState(ROWS_AT_FIRST);
+  // Anybody can send a link, so only letters, digits and a colon get from the address into a request.
+  const [, kind, address] = /^(node|reward)\/([\w:.-]{1,200})$/.exec(route.replaceAll("%3A", ":")) ?? [];
+  const query = kind ? `${kind}=${address}` : `search=${encodeURIComponent(search.trim())}`;
+  const path = `overview/masternodes?limit=${limit}&${query}`;
+
+  const { answer, answeredPath, error } = usePublic(path);
+  /** @type {PublicList | null} */
+  const list = answer;
+  if (!list) return html`<main><${Problem} error=${error} /></main>`;
+
+  const { matching, masternodes } = list;
+  const isRefused = error?.status === 400;
+  const isOld = (Boolean(error) && !isRefused) || list.is_overdue;
+  // While a search is typed, the last rows stay. Those of another link must not.
+  const isAnswered = answeredPath.includes(kind ? `&${query}` : "&search=");
+  const table = html`
+    ${matching > 0 && html`<${Table} list=${list} isOld=${isOld} />`}
+    ${matching > limit && limit < ROWS_MAX && html`<button onClick=${() => setLimit(Math.min(limit * 5, ROWS_MAX))}>Show more</button>`}`;
+
+  const everybody = html`
+    <${Offer} list=${list} />
+    <${Card} id="directory" title="Masternodes" aside=${number(matching)}>
+      <${Field} type="search" label="Find yours by its address, owner or reward address" maxlength=${SEARCH_CHARS_MAX} value=${search} onInput=${typed(setSearch)} />
+      ${isRefused && html`<${Problem} error=${error} />`}
+      ${matching === 0 && hint("None matches. A new registration can take some hours to show here.")}
+      ${table}
+    <//>
+    <${Payouts} list=${list} />`;
+  const chosen = html`
+    <a class="back" href="#/">← All masternodes</a>
+    <${Card} id="directory" title=${kind === "node" ? "Masternode" : "Masternodes of one reward address"} aside=${kind === "reward" && number(matching)}>
+      ${kind === "node" && matching > 0 ? html`<${NodeFacts} node=${masternodes[0]} />` : html`<p><code>${address}</code></p>`}
+      ${matching === 0 && hint("No masternode has this address at present.")}
+      ${table}
+    <//>
+    ${list.payee && html`<${Payouts} list=${list} />`}`;
+
+  document.title = `Masternodes of ${list.network}`;
+  return html`<${Header} title=${document.title} />
+    <${Main} view=${route}>
+      <${Banner} ...${summarize(list, Boolean(error) && !isRefused)} />
+      <div class="view">${isAnswered && (kind ? chosen : everybody)}</div>
+    <//>`;
+}
+
+const draw = () => renderPage(html`<${List} route=${location.hash.slice("#/".length)} />`);
+addEventListener("hashchange", draw);
+draw();

@@ -117,13 +117,18 @@ export function usePolled(path, seconds, ...inputs) {
 
 /** The newest answer to a GET, for a page that has no overview. @param {string} path */
 export function usePublic(path) {
-  const [state, setState] = useState({ answer: /** @type {any} */ (null), error: null, receivedAt: 0 });
+  const [state, setState] = useState({
+    answer: /** @type {any} */ (null),
+    answeredPath: "",
+    error: /** @type {Failure | null} */ (null),
+    receivedAt: 0,
+  });
   useRepeated(PUBLIC_POLL_MS, path, (hasEnded) => () => {
     // Drawing again shows that an answer has grown old.
     setState((old) => ({ ...old }));
     if (document.hidden) return;
     ask(path).then(
-      (answer) => hasEnded() || setState({ answer, error: null, receivedAt: Date.now() }),
+      (answer) => hasEnded() || setState({ answer, answeredPath: path, error: null, receivedAt: Date.now() }),
       (error) => hasEnded() || setState((old) => ({ ...old, error })),
     );
   });

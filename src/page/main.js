@@ -13,6 +13,7 @@ import { OverviewContext, useLive, useOverview } from "./live.js";
 import { LogIn } from "./login.js";
 import { MasternodeHome } from "./masternode.js";
 import { Monitors } from "./monitors.js";
+import { NetworkState } from "./network-state.js";
 import { Records } from "./records.js";
 import { RoundCard } from "./round.js";
 import { Settings } from "./settings.js";
@@ -39,24 +40,25 @@ const TABS = [
   { title: "Settings", icon: "M3 6h18M3 12h18M3 18h18M8 3.5v5M16 9.5v5M10 15.5v5", views: { settings: "Settings" } },
 ];
 const [HOME, MONITORS, DATA, NETWORK, SETTINGS] = TABS;
-/** A phone has room for five tabs, and a holder needs the members more than the monitors. @type {Tab[]} */
+/** @type {Tab[]} */
 const PUBLIC_TABS = [
   { ...HOME, title: "My node" },
-  { title: "Members", icon: "M4 6h1M9 6h11M4 12h1M9 12h11M4 18h1M9 18h11", views: { members: "Members" } },
-  NETWORK,
-  { ...DATA, title: "Tools", views: { ...DATA.views, ...MONITORS.views } },
+  { ...NETWORK, views: { network: "State", members: "Members", ...NETWORK.views } },
   SETTINGS,
 ];
+/** A holder needs none of these, so the tab is there only while one is open. The settings link to it. */
+const TOOLS = { ...DATA, title: "Tools", views: { ...DATA.views, ...MONITORS.views } };
 
-/** @param {Overview | null} overview */
-function chooseTabs(overview) {
-  if (overview?.public) return PUBLIC_TABS;
+/** @param {Overview | null} overview @param {string} view that the address names */
+function chooseTabs(overview, view) {
+  if (overview?.public) return Object.hasOwn(TOOLS.views, view) ? [...PUBLIC_TABS, TOOLS] : PUBLIC_TABS;
   // Whoever starts a devnet has come to see the rounds.
   return overview?.network === "devnet" ? [NETWORK, ...TABS.filter((tab) => tab !== NETWORK)] : TABS;
 }
 
 /** The views that need a login. @type {Record<string, Function>} */
 const PRIVATE_VIEWS = {
+  network: NetworkState,
   members: Directory,
   monitors: Monitors,
   records: Records,
@@ -79,12 +81,13 @@ function Page({ route, token }) {
   if (overview?.access === "write" && received.token !== token) overview.access = "read";
   const live = { ...received, overview };
   const canWrite = overview?.access === "write";
-  const tabs = chooseTabs(overview);
   const [first, ...rest] = route.split("/");
+  const tabs = chooseTabs(overview, first);
   const named = tabs.find((it) => Object.hasOwn(it.views, first));
   const [tab, view] = named ? [named, first] : [tabs[0], firstView(tabs[0])];
   // A board that is not a member, or whose disk has failed, has no name.
-  const name = overview?.members.find((it) => it.own)?.name ?? "hypernode";
+  const name =
+    (overview?.public && overview.board_name) || (overview?.members.find((it) => it.own)?.name ?? "hypernode");
   const title = overview ? `${name} on ${overview.network}` : name;
   useEffect(() => {
     document.title = title;

@@ -3,6 +3,7 @@
 import { Alerts } from "./alerts.js";
 import { logOut } from "./api.js";
 import { Backup } from "./backup.js";
+import { BoardName } from "./board-name.js";
 import { NewLine, Restart, StartOver } from "./change.js";
 import { Invite, RouterCard } from "./invite.js";
 import { Leave } from "./leave.js";
@@ -35,6 +36,7 @@ const [ALERTS, , , UPDATE, PASSWORD] = SECTIONS;
 /** Advice about the port links to `invite` on every network, so the router's steps have that address here too. */
 const PUBLIC_SECTIONS = [
   ALERTS,
+  { id: "name", title: "Name", about: "What this page and your alerts call this board", card: BoardName },
   { id: "invite", title: "Your router", about: "Let other nodes reach this board", card: RouterCard },
   BACKUP,
   UPDATE,
@@ -58,6 +60,7 @@ export function Settings({ route: [id, tab] }) {
           <b>${it.title}</b>${caption(it.about)}
         </a>`,
       )}
+      ${overview.public && html`<a href="#/records"><b>More tools</b>${caption("What a board can do besides earning")}</a>`}
       <${Button} id="logout" action=${logOut}>Log out<//>
       ${problem}
     </nav>

@@ -10,15 +10,20 @@ const [address, owner, link] = positionals;
 inBrowser(async (tab) => {
   await tab.page.setViewport({ width: 390, height: 844 });
   await tab.page.goto(`${address}masternodes`);
-  await tab.sees("#health", "masternodes active", "collateral", "Seals need");
+  await tab.sees("#health", "masternodes active", "collateral");
+  await tab.sees("#offer", "10,000 coins", "about", "for all nodes");
   await tab.look("list");
   await tab.page.setViewport({ width: 390, height: 844 });
   await tab.fill("[type=search]", "<b>nobody&limit=0");
   await tab.sees("#directory", "None matches");
   await tab.fill("[type=search]", owner);
-  await tab.sees("#directory li:only-child", owner, "active", "share");
-  await tab.press("#directory summary");
-  await tab.look("list-found");
+  await tab.sees("#directory tbody tr:only-child", owner.slice(0, 8), "active", "%");
+  await tab.press("#directory tbody a");
+  await tab.sees("#directory .facts", owner);
+  await tab.look("list-node");
+  await tab.press(`#directory .facts a[href='#/reward/${owner}']`);
+  await tab.sees("#directory", "of one reward address");
+  await tab.sees("#payouts", "to this reward address", "coins in the last");
   const ownPaths = /^(masternodes$|page\/|overview\/masternodes\?)/;
   assert.deepEqual(
     tab.requests.filter((url) => !ownPaths.test(url.replace(address, ""))),
@@ -34,8 +39,19 @@ inBrowser(async (tab) => {
   await tab.page.goto(link);
   await tab.sees("nav [aria-current]", "My node");
   await tab.sees("#share", "Today", `Earned for ${owner}`);
+  await tab.sees("#total", "coins", "payout");
+  await tab.sees("#next-payout", "about");
+  await tab.sees("#payouts li", "coins");
   await tab.sees("footer a[href=masternodes]");
   await tab.look("my-node");
+  await tab.press("nav a[href='#/settings']");
+  await tab.press("a[href='#/settings/name']");
+  await tab.sees("#board-name input");
+  await tab.fill("[name=board_name]", "Attic 2");
+  await tab.press("#board-name button");
+  await tab.sees("h1", "Attic 2");
+  await tab.press("nav a[href='#/network']");
+  await tab.sees("#turn", "Next turn");
   await tab.press("nav a[href='#/round']");
   await tab.sees("#picture", "node-2");
   await tab.look("coin-round");

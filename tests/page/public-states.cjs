@@ -3,7 +3,7 @@
 const assert = require("node:assert/strict");
 const { createHash } = require("node:crypto");
 
-const [NOW, MINUTE] = [Date.now(), 60_000];
+const [NOW, MINUTE, DAY] = [Date.now(), 60_000, 86_400_000];
 const WORDS_FOR_FRIENDS = /friend|invit[ae]|\badmit|\bhomes\b/i;
 
 /** @param {number} index */
@@ -32,12 +32,78 @@ function member(index) {
 const { address, owner } = member(0);
 const DATA = `203.0.113.1:6969:${address}`;
 
+/** The list after so many weekly payouts. @param {number} weeks */
+function payoutsOf(weeks) {
+  const payouts = Array.from({ length: weeks }, (_, index) => {
+    const reported_at = NOW - (4 + 7 * index) * DAY;
+    const from = 168 * (weeks - index);
+    // The network grows, and the board was off for some days of one week.
+    const amount = (0.74 + index / 300 + Math.sin(index * 2.4) / 50) * (index === 19 ? 0.45 : 1);
+    return {
+      reported_at,
+      from,
+      to: from + 167,
+      begins_at: reported_at - 7 * DAY,
+      ends_at: reported_at - 60 * MINUTE,
+      amount: amount.toFixed(8),
+      address: owner,
+      transactions: [createHash("sha256").update(String(index)).digest("hex")],
+      data: null,
+    };
+  });
+  const income = {
+    unit: "coins",
+    total: payouts.reduce((sum, it) => sum + Number(it.amount), 0).toFixed(8),
+    is_complete: true,
+    count: weeks,
+    since: payouts.at(-1)?.reported_at ?? null,
+    missing: 0,
+    last: payouts[0] ?? null,
+    next: { due_at: NOW + 3 * DAY, is_overdue: false, is_planned: true, amount: "700" },
+    estimate: weeks > 0 ? "0.738" : "0.31",
+  };
+  return { income, payouts };
+}
+
+/** The public list, whose last seal is so many minutes old. @param {number} minutes */
+function publicList(minutes) {
+  const { income, payouts } = payoutsOf(8);
+  const masternodes = Array.from({ length: 25 }, (_, it) => member(it)).map((it) => ({
+    ...it,
+    name: it.address.slice(0, 8),
+    reward_id: it.reward,
+    standing: it.state === "up" ? "active" : it.state,
+    shares: it.state === "new" ? 0 : 152 * it.weight,
+    paid: it.state === "new" ? null : String(0.74 * it.weight).slice(0, 8),
+  }));
+  return {
+    network: "coin",
+    unit: "coins",
+    sealed_at: NOW - minutes * MINUTE,
+    is_overdue: minutes > 90,
+    total: 500,
+    active: 465,
+    matching: 500,
+    locked: "9790000",
+    collateral: "10000",
+    weight_max: 3,
+    all_shares: 143995,
+    earnings: { per_weight: "2.98", period_ms: 28 * DAY },
+    next_payout: income.next,
+    payouts: payouts.map((it) => ({ ...it, amount: "700", transaction: it.transactions[0] })),
+    payee: null,
+    masternodes,
+  };
+}
+
 /** A member that earns. @param {any} node the answers of a node among friends */
 function earning(node) {
   Object.assign(node.overview, {
     network: "coin",
     public: true,
     member_count: 500,
+    round_ms: 60 * MINUTE,
+    board_name: "Attic",
   });
   node.overview.members[0].name = address.slice(0, 8);
   node["v1/members"] = {
@@ -47,6 +113,7 @@ function earning(node) {
     requests: [],
     decisions: [],
   };
+  node["v1/payouts"] = payoutsOf(52);
   node["v1/settings"] = {
     contact: "https://ntfy.sh/x",
     system_time_zone: "UTC",
@@ -86,6 +153,7 @@ function earning(node) {
       message: "On average it has one every 2 days.",
     },
     shares: {
+      income: payoutsOf(52).income,
       today: {
         from: 720,
         to: 730,
@@ -159,7 +227,7 @@ function publicStates(village) {
       message: "It would be accepted, with weight 1.",
     },
     turn: { at: null, blocks: 0 },
-    shares: { today: null, week: null },
+    shares: { today: null, week: null, income: payoutsOf(0).income },
   };
   const refused = {
     registration: {
@@ -196,17 +264,46 @@ function publicStates(village) {
   };
   const guest = holder();
   guest.overview.access = "none";
+
+  const gaps = holder({ shares: { income: { ...payoutsOf(52).income, is_complete: false, missing: 1 } } });
+  gaps["v1/payouts"].payouts[2].amount = null;
+  const standstill = holder({ quorum: { state: "stalled", heard_weight: 512, message: "No round can be sealed." } });
+  const visitor = (/** @type {object} */ list) => ({ ...holder(), "overview/masternodes": list });
+  const oneHolder = {
+    ...publicList(20),
+    matching: 2,
+    masternodes: publicList(20)
+      .masternodes.slice(0, 2)
+      .map((it) => ({ ...it, reward: owner, paid: "2.22" })),
+    payee: { amounts: ["2.22", "2.25", "2.1", "2.3", "2.31", "1.5", "2.3", null], total: "14.98" },
+  };
   return {
     "holder-well": [
       holder(),
       "",
       "All is well",
+      "Received in all",
+      "in 52 payouts",
+      "in 3 days",
+      "about 0.738 coins",
+      "Show all",
       "0.11 %",
-      "3 rounds missed",
-      "1 turn missed",
-      "what 2 of the 3 say",
-      "Seals need 653",
+      "Earned nothing for 3 h",
     ],
+    "holder-first-day": [
+      holder({ shares: { income: payoutsOf(0).income }, turn: { blocks: 0 } }),
+      "",
+      "All is well",
+      "none yet",
+      "about 0.31 coins",
+    ],
+    "holder-gaps": [gaps, "", "All is well", "at least", "for 1 period", "unknown"],
+    "holder-standstill": [standstill, "", "The network stands still", "if the network goes on", "Your shares stay"],
+    "holder-network": [holder(), "#/network", "1 turn missed", "what 2 of the 3 say", "Seals need 653"],
+    "holder-name": [holder(), "#/settings/name", "Name of this board"],
+    "list-well": [visitor(publicList(20)), "masternodes", "465 of 500", "10,000", "about 2.98", "in 3 days"],
+    "list-standstill": [visitor(publicList(300)), "masternodes", "standing still", "was active"],
+    "list-holder": [visitor(oneHolder), `masternodes#/reward/${owner}`, "at least 14.98 coins in the last 8"],
     "holder-new": [
       holder(outside, { given: { owner: null } }),
       "",
@@ -281,8 +378,9 @@ async function useListOfMembers(tab) {
 async function checkPublicState(tab, name) {
   const [text] = await tab.texts("#page");
   assert.doesNotMatch(text, WORDS_FOR_FRIENDS, name);
-  assert.equal(text.includes("is well"), name === "holder-well", name);
-  if (["holder-new", "holder-send", "holder-members"].includes(name)) await tab.checkKeyboard();
+  assert.equal(text.includes("is well"), ["holder-well", "holder-first-day", "holder-gaps"].includes(name), name);
+  if (name === "holder-well") assert.doesNotMatch(text, /\b(round|turn|reader|record|monitor)s?\b/i);
+  if (["holder-well", "holder-new", "holder-send", "holder-members"].includes(name)) await tab.checkKeyboard();
   if (name === "holder-members") await useListOfMembers(tab);
 }
 

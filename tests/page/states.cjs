@@ -2,6 +2,7 @@
 // `docs/pictures/page.png` is the picture `well-1280-light.png`, and `page-public.png` is `holder-well-1280-light.png`.
 
 const assert = require("node:assert/strict");
+const fs = require("node:fs");
 const http = require("node:http");
 const { once } = require("node:events");
 const { checkPublicState, publicStates } = require("./public-states.cjs");
@@ -9,6 +10,7 @@ const { inBrowser, pageFile } = require("./tab.cjs");
 
 const [NOW, HOUR, DAY] = [Date.now(), 3600_000, 86400_000];
 const DAYS = Array.from({ length: 30 }, (_, index) => (Math.floor(NOW / DAY) - 29 + index) * DAY);
+const [, VERSION] = fs.readFileSync(`${__dirname}/../../Cargo.toml`, "utf8").match(/^version = "(.+)"/m) ?? [];
 const LONG_NAME = "grandmother-in-the-black-forest";
 
 /** @param {number} index */
@@ -57,7 +59,7 @@ function village(names = ["anna", "ben", "cleo", "dora"]) {
     overview: {
       network: "village",
       name: "anna",
-      version: "0.3.0",
+      version: VERSION,
       access: "write",
       health: "healthy",
       reasons: [],
@@ -172,7 +174,7 @@ function crowded() {
   node.overview.network = "the-friends-of-the-old-school-yard";
   node.overview.reasons = ["port_closed", "disk_fills"].map((code) => reason("healthy", code));
   node["v1/status"].alerts.contact = null;
-  node["v1/update"].waiting = { version: "0.3.1", can_allow: true };
+  node["v1/update"].waiting = { version: "9.0.1", can_allow: true };
   node["v1/members"].requests = [
     { name: `${LONG_NAME}2`, public_key: "c9".repeat(32), invited_by: "ben", voted: false },
   ];
@@ -210,7 +212,7 @@ const STATES = {
     "2 of your monitors are down",
     "4 open",
     "dora wants to leave",
-    "Version 0.3.1",
+    "Version 9.0.1",
     "All 40 monitors",
   ],
   "crowded-list": [crowded(), "#/monitors", "2 down · 1 unknown · 36 up · 1 paused"],
@@ -273,7 +275,7 @@ inBrowser(async (tab) => {
     if (name === "no-vote") assert.deepEqual(await tab.texts("#decisions button"), []);
     await tab.look(name);
     if (name === "crowded" || name === "guest") await tab.checkKeyboard();
-    if (node.overview?.public) await checkPublicState(tab, name);
+    if (node.overview?.public && !address.startsWith("masternodes")) await checkPublicState(tab, name);
     tab.finishStep(name);
   }
 });

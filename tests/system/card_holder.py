@@ -99,7 +99,7 @@ def repair_database(phone, address):
     server = ["--config", DIRECTORY / "server1"]
     height = ask("blocks", *server)["blocks"][-1]["height"]
     phone.tap("#fetch_chain button")
-    phone.sees("#turn", seconds=STEP_SECONDS)
+    phone.sees("#income", seconds=STEP_SECONDS)
     say("one tap has brought the node's page back")
 
     def has_forged():

@@ -110,12 +110,14 @@ def readme(page, computers):
         present = json.loads(pc.sh("hypernode round --json --config devnet/node-6"))
         return any(it["own"] and it["starts_at"] / 1000 > time.time() + 2 for it in present["slots"]) and present
 
-    for words in "hypernode status", "hypernode round", "hypernode peers":
+    for words in "hypernode payouts", "hypernode status", "hypernode round", "hypernode peers":
         see(words)
     number = wait("a turn of node-6", 180, round_in_which_victim_will_forge)["round"]
     pc.type(page.take("kill"), ("4242", re.search(r"(\d+) +# node-6", nodes.output())[1]))
     see("hypernode round", (r"\d+", str(number)))
     see("hypernode rewards")
+    pc.start(page.take("hypernode run"))
+    pc.wait_for("standing  Active", "hypernode status --config devnet/node-6")
     nodes.press_ctrl_c()
 
 
@@ -302,7 +304,7 @@ def type_tables(page, server, board):
         expected = {"run": "in use", "update apply": "no publisher", "check": "registration"}.get(command)
         if expected:
             assert expected in computer.sh(f"sudo hypernode {words} || true")
-        elif command == "registry feed":
+        elif command.startswith("registry feed"):
             feed = computer.start(Example(f"hypernode {words}"))
             feed.wait_for("block")
             feed.press_ctrl_c()

@@ -51,7 +51,10 @@ def copy_transaction(phone, verdict="ok", seconds=60):
 
 
 def see_first_block(phone, seconds):
-    phone.sees("[data-step=send].done, #turn", seconds=seconds)
+    phone.sees("[data-step=send].done, #income", seconds=seconds)
     look(phone, "sent", may_be_well=True)
+    phone.tap("nav a[href='#/network']")
     phone.sees("#last-block", " ago", seconds)
+    phone.tap("nav a[href='#/home']")
+    phone.sees("#income")
     look(phone, "first-block", may_be_well=True)

@@ -1,0 +1,177 @@
+// What a holder has received: the sum, the last payout and the next, and a chart and a list of all payouts.
+
+import { ask } from "./api.js";
+import { coins, count, date, duration, expected, period, roughCoins, when } from "./format.js";
+import { useOverview, usePolled } from "./live.js";
+import { download, useControls } from "./tools.js";
+import { Card, Problem, hint, html, legend, useState } from "./ui.js";
+
+/** @import { Income, Masternode, Payout } from "./types.js" */
+
+const ROWS_AT_FIRST = 5;
+/** A year of weekly payouts. */
+const BARS_MAX = 53;
+/** With fewer bars, each would be as wide as a block of text. */
+const BARS_MIN = 12;
+
+/**
+ * One figure with its title, and small print below it.
+ * @param {{id: string, title: string, value: unknown, unit?: unknown, notes: unknown[]}} props
+ */
+export function Figure({ id, title, value, unit, notes }) {
+  return html`<div id=${id}>
+    <dt>${title}</dt>
+    <dd class="figure">${value} ${unit && html`<span class="unit">${unit}</span>`}</dd>
+    ${notes.map((it) => it && html`<dd class="soft small">${it}</dd>`)}
+  </div>`;
+}
+
+/** A word that stands before a figure. @param {string} text */
+export const qualifier = (text) => html`<span class="unit">${text} </span>`;
+
+/**
+ * When the next payout comes, as a figure and its small print.
+ * @param {Income["next"]} next @param {number} now @returns {[string, string]}
+ */
+export function describeNext(next, now) {
+  if (!next) return ["not announced", "The maintainers have not said when they pay."];
+  const { due_at, is_overdue, is_planned } = next;
+  if (is_overdue && !is_planned) return ["not announced", "The maintainers have not said when they pay again."];
+  if (is_overdue) return ["overdue", `It was due on ${date(due_at)}. Shares do not expire.`];
+
+  const condition = is_planned ? "" : ", if they pay as last time";
+  if (due_at <= now + 1000) return ["due now", `Its period ended ${duration(now - due_at)} ago${condition}`];
+  return [expected(due_at, now).replace("about ", ""), `after ${when(due_at)}${condition}`];
+}
+
+/** @param {Income} income @param {Masternode} masternode @param {number} now @returns {[string, string]} */
+function describeOwnNext({ next, estimate }, { registration, quorum }, now) {
+  if (!estimate && registration.stage === "ended") return ["none", "This board is no longer registered."];
+
+  const [due, note] = describeNext(next, now);
+  if (!next || quorum.state !== "stalled") return [due, note];
+  if (next.due_at > now) return [due, `${note}, if the network goes on by then. Your shares stay.`];
+  return ["delayed", "It waits until the network goes on. Your shares stay."];
+}
+
+/** @param {{income: Income, masternode: Masternode}} props */
+export function Earnings({ income, masternode }) {
+  const { unit, total, is_complete, since, last, estimate } = income;
+  const [due, dueNote] = describeOwnNext(income, masternode, useOverview().time);
+  const exactly = roughCoins(total) === coins(total) ? "" : `${coins(total)} `;
+
+  return html`<${Card} id="income" title="Your earnings">
+    <dl class="money">
+      <${Figure} id="total" title="Received in all" unit=${unit}
+        value=${[!is_complete && qualifier("at least"), roughCoins(total)]}
+        notes=${[since !== null && `${exactly}in ${count(income.count, "payout")} since ${date(since)}`]} />
+      <${Figure} id="last-payout" title="Last payout" unit=${last?.amount && unit}
+        value=${last ? (last.amount ? roughCoins(last.amount) : "unknown") : "none yet"}
+        notes=${[last && `on ${dateOf(last)}`]} />
+      <${Figure} id="next-payout" title="Next payout" value=${due}
+        notes=${[estimate && html`<b>about ${coins(estimate)} ${unit}</b>`, dueNote]} />
+    </dl>
+    ${income.missing > 0 && hint(`This board cannot tell what you got for ${count(income.missing, "period")}. Your wallet shows it.`)}
+    ${hint("As the coin's maintainers report it, for your reward address and all its boards. Only your wallet proves that it has arrived.")}
+  <//>`;
+}
+
+/** With the time of day while payouts are less than a day old. @param {{reported_at: number | null, ends_at: number}} payout */
+export function dateOf({ reported_at, ends_at }) {
+  const time = reported_at ?? ends_at;
+  const isToday = date(time) === date(Date.now());
+  return isToday ? `${date(time)}, ${when(time)}` : date(time);
+}
+
+/** One bar for each period. The list below has the same figures. @param {{payouts: Payout[], unit: string}} props */
+export function Chart({ payouts, unit }) {
+  /** @type {Map<number, {payout: Payout, amount: number}>} */
+  const periods = new Map();
+  for (const payout of payouts) {
+    periods.set(payout.from, { payout, amount: (periods.get(payout.from)?.amount ?? 0) + Number(payout.amount) });
+  }
+  const bars = [...periods.values()].slice(0, BARS_MAX).reverse();
+  const highest = Math.max(...bars.map((it) => it.amount));
+  if (bars.length < 2 || highest === 0) return null;
+
+  const format = (/** @type {number} */ amount) => `${roughCoins(amount.toFixed(8))} ${unit}`;
+  const [first, last] = [bars[0], bars[bars.length - 1]].map((it) => dateOf(it.payout));
+  const spare = Array.from({ length: Math.max(0, BARS_MIN - bars.length) }, () => html`<i class="spare" />`);
+  return html`<div id="chart" role="img" aria-label="${count(bars.length, "payout")} of up to ${format(highest)}">
+    ${hint(format(highest))}
+    <div class="bars">
+      ${spare}
+      ${bars.map(({ payout, amount }) =>
+        payout.amount === null
+          ? html`<i class="unknown" title="${dateOf(payout)}: unknown" />`
+          : html`<i style=${{ height: `${(100 * amount) / highest}%` }} title="${dateOf(payout)}: ${format(amount)}" />`,
+      )}
+    </div>
+    ${legend(spare.length > 0 ? "" : first, last)}
+  </div>`;
+}
+
+/** A payout, which opens to show where to find it. @param {{payout: Payout, unit: string}} props */
+export function PayoutRow({ payout, unit }) {
+  const { amount, address, transactions, data } = payout;
+  const missing = payout.reported_at === null ? "not reported" : "unknown";
+  const facts = Object.entries({
+    "Paid to": address,
+    [transactions.length > 1 ? "In one of these transactions" : "Transaction"]: transactions.join(" "),
+    "Data of the transaction": data,
+  });
+
+  return html`<li><details>
+    <summary class="spread">
+      <span>${dateOf(payout)} <code class="soft small">${transactions[0] && `${transactions[0].slice(0, 8)}…`}</code></span>
+      ${amount === null ? html`<span class="soft">${missing}</span>` : html`<b>${coins(amount)} ${unit}</b>`}
+    </summary>
+    <dl class="small">
+      <dt>Earned</dt><dd>${period(payout.begins_at, payout.ends_at)}</dd>
+      ${facts.map(([label, value]) => value && html`<dt>${label}</dt><dd><code>${value}</code></dd>`)}
+    </dl>
+  </details></li>`;
+}
+
+/** @param {{income: Income}} props */
+export function Payouts({ income: { unit, total, missing, last } }) {
+  const { network } = useOverview();
+  const [limit, setLimit] = useState(ROWS_AT_FIRST);
+  const { Button, problem } = useControls();
+  const { answer, error } = usePolled("v1/payouts", 600, total, missing, JSON.stringify(last));
+  /** @type {Payout[]} */
+  const payouts = answer?.payouts ?? [];
+
+  const save = async () => download(`payouts-${network}.csv`, (await ask("v1/payouts?csv=1")).csv);
+  return html`<${Card} id="payouts" title="Payouts" aside=${html`<${Button} id="csv" action=${save}>Download as CSV<//>`}>
+    ${problem}<${Problem} error=${error} />
+    <${Chart} payouts=${payouts} unit=${unit} />
+    <ul class="rows payouts">
+      ${payouts.slice(0, limit).map((it) => html`<${PayoutRow} key="${it.from} ${it.address}" payout=${it} unit=${unit} />`)}
+    </ul>
+    ${payouts.length > limit && html`<button id="all-payouts" onClick=${() => setLimit(Infinity)}>Show all</button>`}
+    ${answer?.unlisted > 0 && hint(`The total also has ${count(answer.unlisted, "older payout")}.`)}
+  <//>`;
+}
+
+/** @param {{id: string, title: string, shares: Masternode["shares"]["week"]}} props */
+function Period({ id, title, shares }) {
+  const { round_ms } = useOverview();
+  if (!shares) return html`<div id=${id}><dt>${title}</dt><dd class="soft">Not known yet.</dd></div>`;
+
+  const { percent, rounds, missed_rounds } = shares;
+  const presence =
+    missed_rounds > 0
+      ? html`<span class="over">Earned nothing for ${duration(missed_rounds * round_ms)}</span>`
+      : rounds > 0 && "Nothing missed";
+  return html`<${Figure} id=${id} title=${title} value="${Number(percent.toPrecision(3))} %" notes=${[presence]} />`;
+}
+
+/** @param {{shares: Masternode["shares"]}} props */
+export function Share({ shares }) {
+  return html`<${Card} id="share" title="Your share of the rewards">
+    <dl class="pair"><${Period} id="today" title="Today" shares=${shares.today} /><${Period} id="week" title="Last 7 days" shares=${shares.week} /></dl>
+    ${shares.week?.paid_to.map((it) => html`<p class="payee small">Earned for <code>${it}</code></p>`)}
+    ${hint("It grows with your weight, and with the time for which this board runs. Days are in UTC.")}
+  <//>`;
+}

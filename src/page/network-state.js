@@ -1,0 +1,98 @@
+// How a coin's network is, and this board's work in it: its turns, the quorum, and the readers of the ledger.
+
+import { count, duration, when } from "./format.js";
+import { Heard } from "./health.js";
+import { useOverview } from "./live.js";
+import { useMasternode } from "./registration.js";
+import { Card, Problem, hint, html } from "./ui.js";
+
+/** @import { Masternode } from "./types.js" */
+
+const QUORUM_STATES = {
+  safe: ["good", "safe"],
+  thin: ["warn", "near a standstill"],
+  stalled: ["bad", "standing still"],
+  unknown: ["idle", "unknown"],
+};
+const READER_STATES = {
+  agrees: ["good", "agrees"],
+  differs: ["bad", "differs"],
+  unconfirmed: ["idle", "unconfirmed"],
+  behind: ["warn", "is behind"],
+  silent: ["warn", "does not answer"],
+};
+
+/** @param {{state: string[]}} props a tone and its words */
+function Badge({ state: [tone, text] }) {
+  return html`<span class="tag badge ${tone}">${text}</span>`;
+}
+
+/** @param {{turn: Masternode["turn"], missed?: number, now: number}} props */
+function Turn({ turn: { at, last_block_at, blocks, message }, missed, now }) {
+  return html`<${Card} id="turn" title="Your turns">
+    <dl class="pair">
+      <div>
+        <dt>Next turn</dt>
+        <dd class="figure">${at === null ? "not drawn" : at > now + 500 ? `in ${duration(at - now)}` : "now"}</dd>
+        ${at !== null && html`<dd class="soft small">at ${when(at)}</dd>`}
+      </div>
+      <div id="last-block" data-blocks=${blocks}>
+        <dt>Last block</dt>
+        <dd class="figure">${last_block_at !== null ? `${duration(now - last_block_at)} ago` : blocks > 0 ? "unknown" : "none yet"}</dd>
+        <dd class="soft small">${count(blocks, "block")} so far</dd>
+        ${Boolean(missed) && html`<dd class="over small">${count(missed ?? 0, "turn")} missed in 7 days</dd>`}
+      </div>
+    </dl>
+    ${hint(`${message.replace(/^Its next turn is in [^.]+\. ?/, "")} A turn to forge a block earns nothing extra.`)}
+  <//>`;
+}
+
+/** @param {{masternode: Masternode}} props */
+function Quorum({ masternode: { quorum, registry } }) {
+  const { state, heard_weight, message } = quorum;
+  return html`<${Card} id="quorum" title="The network" aside=${html`<${Badge} state=${QUORUM_STATES[state]} />`}>
+    ${heard_weight !== null && html`<div class=${QUORUM_STATES[state][0]}><${Heard} ...${quorum} /></div>`}
+    <p>${message}</p>
+    ${registry.restart_keys > 0 && hint("After a standstill, the holders of its restart keys can start the network again. They could also take it over.")}
+  <//>`;
+}
+
+/** @param {{masternode: Masternode}} props */
+function Ledger({ masternode: { ledger, registry } }) {
+  const age = { true: ["good", "up to date"], false: ["warn", "old"], null: ["idle", "unknown"] };
+  const state = registry.stuck ? ["bad", "list of members stuck"] : age[`${ledger.fresh}`];
+  const readers = registry.source === "ledger" ? [] : registry.readers;
+  return html`<${Card} id="ledger" title="PoW ledger" aside=${html`<${Badge} state=${state} />`}>
+    <p>${ledger.message}</p>
+    ${
+      readers.length > 0 &&
+      html`
+        <ul class="rows" aria-label="Readers">
+          ${readers.map(
+            ({ host, state }) => html`<li data-state=${state}><p class="spread">
+              <span>${host}</span><${Badge} state=${READER_STATES[state]} />
+            </p></li>`,
+          )}
+        </ul>
+        <p class="soft small" id="trust">
+          These readers tell this board who is registered, and it believes what ${registry.readers_needed} of the ${readers.length} say.
+          If most voters are boards like this one, that many readers could replace all voters.
+        </p>`
+    }
+  <//>`;
+}
+
+export function NetworkState() {
+  const { masternode, error } = useMasternode();
+  const { time } = useOverview();
+  if (!masternode) return html`<${Problem} error=${error} />`;
+
+  const { registration, turn, shares } = masternode;
+  const hasTurns = ["active", "ending", "founder"].includes(registration.stage);
+  const missed = shares.week?.missed_slots || shares.week?.failed_turns;
+  return html`
+    <${Problem} error=${error} />
+    <${Quorum} masternode=${masternode} />
+    ${hasTurns && html`<${Turn} turn=${turn} missed=${missed} now=${time} />`}
+    <${Ledger} masternode=${masternode} />`;
+}

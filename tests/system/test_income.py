@@ -1,0 +1,112 @@
+"""A board's total against the holder's wallet, on Litecoin Core in regtest mode. --size is the number of payouts.
+
+All nodes prune, so a new database has to jump, and never gets the figures of the period in which it began.
+"""
+
+import csv
+import datetime
+import io
+import shutil
+from decimal import Decimal
+
+from lib.litecoin import Litecoin
+from lib.public import Stage
+from lib.waiting import wait
+from test_openapi import SPEC, check_value
+
+# No number of members divides this, so each payout has units that are left over.
+AMOUNT = "1.00000007"
+KEEP = "80s"
+
+
+class Maintainer:
+    """Pays by hand, as the manual says."""
+
+    def __init__(self, stage):
+        self.stage, self.coin, self.server = stage, stage.coin, stage.servers[0]
+        self.ledger = stage.network.directory / "payer-ledger.db"
+        self.first_round = stage.sealed_round()
+        self.paid_until, self.transactions = self.first_round - 1, []
+        self.coin.fund("treasury", 100)
+
+    def pay(self):
+        directory = self.stage.network.directory
+        wait("a new seal", self.stage.network.rounds(6), lambda: self.stage.sealed_round() > self.paid_until)
+        start = [] if self.transactions else ["--from", str(self.first_round)]
+        payout = self.server.ask("rewards", "--amount", AMOUNT, "--payout", directory / "payouts", *start)
+
+        words = [payout["file"], "--ledger", self.ledger, "--store", directory / "signed.db", "--send"]
+        self.coin.ask("follow", "--ledger", self.ledger, "--once")
+        self.coin.ask("pay", *words, wallet="treasury")
+        self.coin.mine()
+
+        sent = self.coin.call("listtransactions", "*", 1, wallet="treasury")[-1]["txid"]
+        self.server.ask("rewards", "--announce", payout["file"].replace(".csv", ".json"), "--transaction", sent)
+        self.paid_until = payout["to"]
+        self.transactions.append(sent)
+        self.stage.log(f"payout {len(self.transactions)}: rounds {payout['from']} to {payout['to']}")
+
+    def pay_until(self, count):
+        while len(self.transactions) < count:
+            self.pay()
+
+    def wait_for_board(self, board):
+        def has_last_report():
+            return (board.get("/v1/masternode")["shares"]["last_payout"] or {}).get("to") == self.paid_until
+
+        wait("the board to have the last report", self.stage.network.rounds(12), has_last_report)
+
+
+def wait_for_stage(network, board, stage):
+    wait(stage, network.rounds(14), lambda: board.get("/v1/masternode")["registration"]["stage"] == stage)
+
+
+def test_total_is_what_the_wallet_has_received(network, size):
+    network.round_seconds, count = 8, size or 30
+    stage = Stage(network, coin := Litecoin(network))
+    for server in stage.servers:
+        server.settings["keep"] = KEEP
+    stage.found()
+    board = stage.add_holder("board")
+    board.stop()
+    board.settings["keep"] = KEEP
+    board.write_settings()
+    board.start()
+
+    stage.register(board, weight=2)
+    wait_for_stage(network, board, "active")
+    maintainer = Maintainer(stage)
+    maintainer.pay_until(count // 3)
+
+    network.log("the holder changes the reward address")
+    stage.sell(board)
+    coin.register("second", stage.data(board), 1)
+    maintainer.pay_until(2 * count // 3)
+    maintainer.wait_for_board(board)
+
+    network.log("the board gets a new database")
+    board.stop()
+    shutil.rmtree(board.directory / "data/chain")
+    board.start()
+    # A real period lasts a week, so it begins before the new database, and ends after it has caught up.
+    newest = stage.sealed_round()
+    wait("the board to catch up", network.rounds(30), lambda: stage.sealed_round(board) > newest + 1)
+    maintainer.pay_until(count)
+    maintainer.wait_for_board(board)
+    coin.close()
+
+    oldest = board.run("rewards", "--from", "0", "--amount", "1", "--payout", network.directory / "again")
+    assert oldest.returncode != 0, "the board still has its old figures"
+    received = {coin.registered[name]["rewards_to"]: coin.received(name) for name in ("board", "second")}
+    assert all(received.values()), received
+    listed = board.get("/v1/payouts")
+    check_value(listed, SPEC["components"]["schemas"]["Payouts"], "payouts")
+    print(f"the wallet has received {received}, and the board says: {listed['message']}")
+    assert (Decimal(listed["total"]), listed["is_complete"]) == (sum(received.values()), True), listed
+
+    rows = list(csv.DictReader(io.StringIO(board.say("payouts", "--csv"))))
+    for address, amount in received.items():
+        assert sum(Decimal(it["amount"]) for it in rows if it["reward_address"] == address) == amount
+    for row in rows:
+        assert datetime.date.fromisoformat(row["date"]) and row["transaction"] in maintainer.transactions
+        assert all(cell[0].isalnum() for cell in row.values()), row
