@@ -51,7 +51,7 @@ export function Backup() {
     html`<p>Check that <b>${made.name}</b> is among your downloads, and keep a copy in another place.</p>
       <button id="save-again" onClick=${() => download(made.name, made.file)}>Download it again</button>`;
   return html`<${Card} id="backup" title="Backup">
-    <p>If the board dies, one small file brings back your place, your monitors and your alerts. Choose <i>Restore</i> on the new one's page.</p>
+    <p>If the board dies, one small file brings back your place, your ${overview.public ? "list of payouts" : "monitors"} and your alerts. Choose <i>Restore</i> on the new one's page.</p>
     <${Outcome} ...${answer && !isBusy && !error ? describe(answer) : {}} />
     ${answer?.has_separate_cold_key && hint("Your cold key is in a file of its own. Keep that too, in case this board is stolen.")}
     <${IfWriting}>${saved ?? form}<//>

@@ -77,10 +77,16 @@ export function StartOver({ overview, tab, isForLine }) {
   const order = { action: "start_over", wish, new_key: tab === "new-key" };
   const keepsKey = wish ? isOwn && !order.new_key : isForLine;
   const warning = !keepsKey && consequence(overview);
+  const [stays, leftBehind] = overview.public
+    ? ["Your password and alerts stay.", "The board keeps its old files, and your list of payouts."]
+    : [
+        "Your password, alerts and monitors stay.",
+        "Records, stored keys and all history stay behind, in old files that the board keeps. Your monitors rest until you are admitted.",
+      ];
   const about = keepsKey
     ? html`<p>A newer line of this network changes whom the board trusts. <b>Its key and its registration stay.</b></p>`
-    : html`<p>This board ${order.new_key ? "gets a new key once you paste the join line" : "leaves its network, and joins another, starts a new one, or restores a backup"}. <b>Your password, alerts and monitors stay.</b></p>
-      <p class="soft">Records, stored keys and all history stay behind, in old files that the board keeps. Your monitors rest until you are admitted. Make a new backup afterwards.</p>`;
+    : html`<p>This board ${order.new_key ? "gets a new key once you paste the join line" : "leaves its network, and joins another, starts a new one, or restores a backup"}. <b>${stays}</b></p>
+      <p class="soft">${leftBehind} Make a new backup afterwards.</p>`;
   const question = html`<${LastQuestion} order=${order} yes=${keepsKey ? "Yes, trust this line" : "Yes, start over"} onCancel=${() => setChoice({})}>
     ${caution(warning)}
   <//>`;

@@ -178,7 +178,14 @@ mod tests {
 
     fn pay(directory: &Path, from: u64, to: u64) -> Result<PathBuf, Failure> {
         let (address, reward_address) = ("node".to_owned(), Some("owner".to_owned()));
-        let rewards = vec![Reward { name: None, address, reward_address, rounds: 1, amount: 1 }];
+        let rewards = vec![Reward {
+            digest: None,
+            name: None,
+            address,
+            reward_address,
+            rounds: 1,
+            amount: 1,
+        }];
         let answer = Answer {
             from: Round(from),
             to: Round(to),
