@@ -31,7 +31,10 @@ use super::wallet::{read_wallet_text, unit_of, wallet_text};
 use crate::units::short_form::ShortForm;
 
 /// The memory of a full list, with its texts.
-pub(crate) const MEMORY_BYTES: usize = REGISTRY_MAX * 512 + public_payouts::MEMORY_BYTES;
+pub(crate) const MEMORY_BYTES: usize =
+    REGISTRY_MAX * (ROW_BYTES + public_payouts::BYTES_PER_MEMBER);
+/// A [`Row`] with its longest texts.
+const ROW_BYTES: usize = 384;
 /// The longest search. The data of a registration, which people paste, is shorter.
 pub(crate) const SEARCH_BYTES_MAX: usize = 256;
 const DAYS: u64 = 7;
@@ -42,7 +45,7 @@ const OVERDUE_PART_OF_ROUND: u64 = 4;
 pub(crate) struct PublicList {
     pub seal: SealRef,
     summary: PublicSummary,
-    rows: Vec<PublicMasternode>,
+    rows: Vec<Row>,
     payouts: PublicPayouts,
 }
 
@@ -67,7 +70,7 @@ pub(crate) struct PublicListDocument<'a> {
     is_overdue: bool,
     /// How many masternodes match the search.
     matching: usize,
-    masternodes: Vec<&'a PublicMasternode>,
+    masternodes: Vec<PublicMasternode>,
     /// Null if the maintainers have announced no plan, and have reported no payout.
     next_payout: Option<ExpectedPayout>,
     /// With `node` or `reward`: the last payouts to that reward address. Null if it is not known.
@@ -119,9 +122,43 @@ pub(crate) struct PublicMasternode {
     /// What its reward address has got in the last payout, also for other nodes. Null if it has got
     /// nothing, or this node cannot tell.
     paid: Option<String>,
-    /// The owner and the reward address as the registry holds them.
-    #[serde(skip)]
-    hashes: [PowAddress; 2],
+}
+
+/// What is kept of a [`PublicMasternode`].
+struct Row {
+    name: Box<str>,
+    address: Box<str>,
+    owner: Option<Box<str>>,
+    reward: Option<Box<str>>,
+    /// The owner and the reward address as the registry holds them. `None` for a founder that is not
+    /// registered.
+    hashes: Option<[PowAddress; 2]>,
+    weight: u8,
+    standing: PublicStanding,
+    votes: bool,
+    shares: u64,
+}
+
+impl Row {
+    fn reward_id(&self) -> Option<PowAddress> {
+        self.hashes.map(|[_, reward]| reward)
+    }
+
+    fn describe(&self, payouts: &PublicPayouts) -> PublicMasternode {
+        let paid = self.reward_id().and_then(|it| payouts.last_paid_to(&it));
+        PublicMasternode {
+            name: self.name.to_string(),
+            address: self.address.to_string(),
+            owner: self.owner.as_deref().map(str::to_owned),
+            reward: self.reward.as_deref().map(str::to_owned),
+            reward_id: self.reward_id(),
+            weight: self.weight,
+            standing: self.standing,
+            votes: self.votes,
+            shares: self.shares,
+            paid: paid.map(|units| coins(units.into())),
+        }
+    }
 }
 
 /// Where a member stands by the newest seal.
@@ -160,7 +197,7 @@ impl PublicList {
         let earlier = earlier.map(|it| it.payouts).unwrap_or_default();
         let payouts = PublicPayouts::read(db, (node, network), departures, earlier);
 
-        let mut rows = list_members((node, network), &shares, &payouts);
+        let mut rows = list_members((node, network), &shares);
         rows.compact_sort_by_key(|it| Reverse((it.shares, it.weight)));
         let is_heard = |address| was_heard_lately(node, &address);
         let voters = state.voters.iter().map(|it| (network.address_of(&it.public_key), it.weight));
@@ -199,19 +236,20 @@ impl PublicList {
 
         let mut payee = None;
         if let Some(node) = &selection.node {
-            found.retain(|row| row.address == node.trim());
-            payee = found.first().and_then(|row| row.reward_id);
+            found.retain(|row| *row.address == *node.trim());
+            payee = found.first().and_then(|row| row.reward_id());
         }
         if let Some(text) = selection.reward.as_deref().map(str::trim) {
             payee = parse_payee(text).or_else(|| read_wallet_text(network, text));
-            found.retain(|row| payee.is_some() && row.reward_id == payee);
+            found.retain(|row| payee.is_some() && row.reward_id() == payee);
         }
 
+        let shown = found.iter().skip(selection.offset).take(selection.limit);
         PublicListDocument {
             summary: &self.summary,
             is_overdue: now >= self.overdue_at(network),
             matching: found.len(),
-            masternodes: found.into_iter().skip(selection.offset).take(selection.limit).collect(),
+            masternodes: shown.map(|row| row.describe(&self.payouts)).collect(),
             next_payout,
             payee: payee.map(|address| self.payouts.describe_payee(&address)),
         }
@@ -248,10 +286,10 @@ impl<'a> Search<'a> {
         }
     }
 
-    fn matches(&self, row: &PublicMasternode) -> bool {
+    fn matches(&self, row: &Row) -> bool {
         let mut texts = [&row.address, &row.name].into_iter().chain(&row.owner).chain(&row.reward);
-        self.hash.is_some_and(|it| row.hashes.contains(&it))
-            || self.words.contains(row.address.as_str())
+        self.hash.zip(row.hashes).is_some_and(|(hash, own)| own.contains(&hash))
+            || self.words.contains(&*row.address)
             || texts.any(|it| self.is_part_of(it))
     }
 
@@ -266,11 +304,7 @@ impl<'a> Search<'a> {
 }
 
 /// `shares` is by the member's address.
-fn list_members(
-    (node, network): (&Node, &Network),
-    shares: &BTreeMap<String, u64>,
-    payouts: &PublicPayouts,
-) -> Vec<PublicMasternode> {
+fn list_members((node, network): (&Node, &Network), shares: &BTreeMap<String, u64>) -> Vec<Row> {
     let (state, ledger) = (node.sealed_state(), node.ledger().registry());
     let names = MemberNames::of(network);
     let voters: BTreeSet<_> =
@@ -280,11 +314,10 @@ fn list_members(
         let [owner, reward] =
             hashes.map(|it| wallet_text((network, ledger), &it, &[]).filter(|_| entry.since > 0));
         let has_run = state.figures.of(&entry.address).is_some_and(|it| it.rounds > 0);
-        PublicMasternode {
-            name: names.name_or_start(entry.name, &address),
-            owner,
-            reward,
-            reward_id: Some(entry.reward).filter(|_| entry.since > 0),
+        Row {
+            name: names.name_or_start(entry.name, &address).into(),
+            owner: owner.map(Box::from),
+            reward: reward.map(Box::from),
             weight: entry.weight,
             standing: match state.registered(&entry.address) {
                 _ if state.is_void(&entry.address) => PublicStanding::Void,
@@ -295,9 +328,8 @@ fn list_members(
             },
             votes: voters.contains(&entry.address),
             shares: shares.get(&address).copied().unwrap_or(0),
-            paid: payouts.last_paid_to(&entry.reward).map(|units| coins(units.into())),
-            hashes,
-            address,
+            hashes: Some(hashes).filter(|_| entry.since > 0),
+            address: address.into(),
         }
     };
     state.all_registered().map(row).collect()

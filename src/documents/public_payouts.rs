@@ -3,14 +3,14 @@
 //! Working out a payout takes a pass over the seals of its period. That is done once for each
 //! report, and never for a visitor.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hypernode_core::contract::tables::Reader;
 use hypernode_core::internal::registry::leavers::Departures;
 use hypernode_core::node::Node;
-use hypernode_core::types::checkpoint::REGISTRY_MAX;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
-use hypernode_core::types::compact::CollectTree;
+use hypernode_core::types::compact::{CollectTree, CompactSort};
+use hypernode_core::types::hash::hash;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::{PowAddress, coins};
 use serde::Serialize;
@@ -23,7 +23,11 @@ use super::payout_estimate::round_roughly;
 const PAYOUTS_KEPT: usize = 8;
 /// So many of them say what a node has earned lately.
 const RECENT_PAYOUTS: usize = 4;
-pub(super) const MEMORY_BYTES: usize = PAYOUTS_KEPT * REGISTRY_MAX * size_of::<(PowAddress, u64)>();
+/// The memory of the amounts, for each member of the network.
+pub(super) const BYTES_PER_MEMBER: usize = PAYOUTS_KEPT * size_of::<(PayeeKey, u64)>();
+
+/// Stands for a reward address, whose whole bytes would take more memory than the amounts.
+type PayeeKey = [u8; 8];
 
 /// The latest period first.
 #[derive(Default)]
@@ -34,8 +38,8 @@ struct WorkedOutPayout {
     reported_at: Option<Timestamp>,
     /// In how many rounds the most present member was heard.
     rounds: u64,
-    /// Sorted by address. `None` if this node has no exact figures of the period.
-    amounts: Option<Vec<(PowAddress, u64)>>,
+    /// Sorted by key. `None` if this node has no exact figures of the period.
+    amounts: Option<Vec<(PayeeKey, u64)>>,
     /// The addresses that the report makes an exception of.
     excepted: BTreeSet<PowAddress>,
 }
@@ -97,7 +101,7 @@ impl PublicPayouts {
             let most_rounds = payees.iter().flatten().map(|it| it.rounds).max();
             payouts.push(WorkedOutPayout {
                 rounds: most_rounds.unwrap_or(report.to.0 - report.from.0 + 1),
-                amounts: payees.and_then(|it| report.amounts(&it)).map(Vec::from_iter),
+                amounts: payees.and_then(|it| report.amounts(&it)).map(|it| index_by_key(&it)),
                 excepted: report.except.iter().filter_map(|it| parse_payee(it)).collect_tree(),
                 report,
                 reported_at,
@@ -143,7 +147,7 @@ impl PublicPayouts {
 impl WorkedOutPayout {
     fn paid_to(&self, address: &PowAddress) -> Option<u64> {
         let amounts = self.amounts.as_ref()?;
-        match amounts.binary_search_by(|(it, _)| it.cmp(address)) {
+        match amounts.binary_search_by_key(&key_of(address), |(key, _)| *key) {
             Ok(at) => Some(amounts[at].1),
             Err(_) if self.excepted.contains(address) => None,
             Err(_) => Some(0),
@@ -172,4 +176,16 @@ impl WorkedOutPayout {
             data: has_many.then(|| format_mark(network, from, to)),
         }
     }
+}
+
+fn index_by_key(amounts: &BTreeMap<PowAddress, u64>) -> Vec<(PayeeKey, u64)> {
+    let mut indexed =
+        Vec::from_iter(amounts.iter().map(|(address, units)| (key_of(address), *units)));
+    indexed.compact_sort_by_key(|(key, _)| *key);
+    indexed
+}
+
+/// A digest, since anybody can register an address that begins like another.
+fn key_of(address: &PowAddress) -> PayeeKey {
+    *hash("payee key", &[&address.0]).0.first_chunk().expect("a hash has 32 bytes")
 }

@@ -15,6 +15,9 @@
  *   forger: Hex32 | null, forger_address: string | null, forger_name: string | null, signature: string | null}} Header
  * @typedef {string} Hex32
  * @typedef {{from: number, to: number | null, reason: string, sealed_by: Array<string>}} Incident
+ * @typedef {{unit: string, total: string, is_complete: boolean, count: number, since: number | null, missing: number, last: Payout | null,
+ *   next: {due_at: number, is_overdue: boolean, is_planned: boolean, amount: string | null} | null, estimate: string | null,
+ *   message: string}} Income
  * @typedef {{invitation: string, until: number, endpoints: Array<string>, is_private: boolean}} Invitation
  * @typedef {{name: string, public_key: Hex32, invited_by: string, until: number, voted: boolean}} JoinRequest
  * @typedef {{create_revision?: number, deleted?: boolean, key?: string, key_base64?: string, revision: number, value?: string,
@@ -41,11 +44,12 @@
  *   height: number | null, block: Hex32 | null}>, readers_needed: number, restart_keys: number}, given: {owner: string | null,
  *   reward: string | null, ip: string | null, configured: boolean}, shares: {today: Shares | null, week: Shares | null,
  *   last_payout: {from: number, to: number, amount: string, at_least: string, all_shares: number, transactions: Array<string>,
- *   except: Array<string>, reported_at: number | null, received: string | null, shares_since: number | null, message: string} | null,
- *   next_payout: {plan: {first_round: number, rounds: number, amount: string | null, per_round: string | null, earliest_end: number},
- *   to: number, due_at: number, overdue_at: number, is_overdue: boolean, message: string} | null}, wallet: {coin: string | null,
- *   unit: string, choices: Array<{weight: number, amount: string, payload: string, command: string}>, leave_command: string | null,
- *   network_file: string | null} | null, large_payees: Array<string>, link: string | null}} Masternode
+ *   except: Array<string>, last_rounded_up: {member: string, shares: number} | null, reported_at: number | null, received: string | null,
+ *   shares_since: number | null, message: string} | null, next_payout: {plan: {first_round: number, rounds: number, amount: string | null,
+ *   per_round: string | null, earliest_end: number}, to: number, due_at: number, overdue_at: number, is_overdue: boolean,
+ *   message: string} | null, income: Income | null}, wallet: {coin: string | null, unit: string, choices: Array<{weight: number,
+ *   amount: string, payload: string, command: string}>, leave_command: string | null, network_file: string | null} | null,
+ *   large_payees: Array<string>, link: string | null}} Masternode
  * @typedef {{name: string, state: "new" | "up" | "away" | "void", unknown: boolean, silent: boolean, since: number | null, votes: boolean,
  *   own: boolean, connected: boolean, round_trip_ms: number | null}} Member
  * @typedef {{members: Array<Listed>, public: boolean, total: number, matching: number, follow_missing: Array<string>,
@@ -77,17 +81,22 @@
  *   seal: {index: number, round: number, height: number, delay_ms: number | null} | null, idle_ms: number | null, member_count: number,
  *   members_up: number, members_away: number, members: Array<Member>, round: Round | null, signers: Array<string>,
  *   traffic: Array<Traffic>, leaving: "asked" | "still_needed" | "left" | null, tasks: Array<{name: string, restarts: number,
- *   down: string | null}>, last_id: number, has_public_list: boolean}} Overview
+ *   down: string | null}>, last_id: number, has_public_list: boolean, board_name: string | null}} Overview
  * @typedef {{name: string, present: Array<number | null>, present_month: number | null, outages: Array<{from: number, to: number,
  *   cause: "off" | "stopped" | "cut_off" | "unknown",
  *   verdict: "power_off" | "line_down" | "stopped" | "unreachable" | "moved" | "unknown" | null, is_ongoing: boolean, is_exact: boolean,
  *   confirmed: boolean}>, undecided: number, median_latency_ms: number | null}} Past
+ * @typedef {{reported_at: number | null, from: number, to: number, begins_at: number, ends_at: number, amount: string | null,
+ *   address: string | null, transactions: Array<string>, data: string | null}} Payout
  * @typedef {{from: number, up_seconds: number, down_seconds: number, time_ms: number | null}} Period
  * @typedef {{network: string, unit: string, round: number | null, sealed_at: number | null, total: number, active: number, locked: string,
- *   weight: number, heard_weight: number, all_shares: number, shares_from: number | null, payouts: Array<{from: number, to: number,
- *   amount: string, reported_at: number | null, transaction: string | null}>, is_overdue: boolean, matching: number,
- *   masternodes: Array<{name: string, address: string, owner: string | null, reward: string | null, weight: number,
- *   standing: "active" | "away" | "new" | "leaving" | "void", votes: boolean, shares: number, paid: string | null}>}} PublicList
+ *   collateral: string, weight_max: number, earnings: {per_weight: string, period_ms: number} | null, weight: number,
+ *   heard_weight: number, all_shares: number, shares_from: number | null, payouts: Array<{from: number, to: number, begins_at: number,
+ *   ends_at: number, amount: string, per_weight: string | null, reported_at: number | null, transaction: string | null,
+ *   data: string | null}>, is_overdue: boolean, matching: number, masternodes: Array<{name: string, address: string, owner: string | null,
+ *   reward: string | null, reward_id: string | null, weight: number, standing: "active" | "away" | "new" | "leaving" | "void",
+ *   votes: boolean, shares: number, paid: string | null}>, next_payout: {due_at: number, is_overdue: boolean, is_planned: boolean,
+ *   amount: string | null} | null, payee: {id: string, amounts: Array<string | null>, total: string} | null}} PublicList
  * @typedef {{code: string, health: "healthy" | "starting" | "syncing" | "degraded" | "halted" | "storage_failed", text: string,
  *   title: string, advice: string | null, link: [string, string] | null,
  *   kind: "warning" | "task" | "tip" | "progress" | "cause" | "joining" | "rejected" | "silent"}} Reason

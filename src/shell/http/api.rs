@@ -267,7 +267,7 @@ impl Api {
         self.next_check = period_end(now, IDLE_PERIOD_MS);
         members::forget_old_wish_to_leave(&self.service.handle);
         self.service.refresh_stale_health_problems(now);
-        payouts::keep_up(&self.service, &self.service.handle.engine());
+        self.service.update_payouts(&self.service.handle.engine());
         let existed = std::mem::replace(&mut self.socket_exists, self.path.exists());
         if self.socket_exists {
             return;

@@ -314,7 +314,7 @@ mod tests {
     #[test]
     fn error_in_a_list_has_the_line_of_its_item() {
         let founder = |byte: &str, weight: u8, ip: &str| {
-            let key = byte.repeat(32);
+            let key = byte.repeat(31) + "ff";
             format!(
                 "\n[[founders]]\npublic_key = \"{key}\"\nweight = {weight}\nendpoint = \"{ip}:1\"\n"
             )

@@ -10,9 +10,9 @@ use hypernode_core::internal::report::holder::HolderStatus;
 use hypernode_core::types::clock::{DAY_MS, Round};
 use hypernode_core::types::network::Source;
 
+use super::ApiError;
 use super::answer::{ApiResult, ask_core, ok};
 use super::request::ApiRequest;
-use super::{ApiError, payouts};
 use crate::documents::{
     GivenChange, GivenDocument, LedgerDocument, MasternodeDocument, SharesDocument,
 };
@@ -92,7 +92,7 @@ pub(super) fn describe(
     }
     let mut shares = cache.as_ref().map(|(_, shares)| shares.clone()).unwrap_or_default();
     shares.next_payout = request.service.next_payout(&engine);
-    shares.income = payouts::list(request.service, &engine, None).map(|it| it.income);
+    shares.income = request.service.list_payouts(&engine, None).map(|it| it.income);
     if let (Some(last), Some(book)) =
         (&mut shares.last_payout, request.service.payouts.borrow().book())
     {

@@ -19,7 +19,6 @@ use super::change_state::NodeChange;
 use super::error::ApiError;
 use super::history::StatusHistory;
 use super::login::Login;
-use super::payouts::Payouts;
 use super::{ApiContext, AppRoutes, NodeHandle};
 use crate::documents::SharesDocument;
 use crate::documents::payout_plan::{
@@ -35,10 +34,12 @@ use crate::shell::health;
 use crate::shell::health::machine::MachineHealth;
 use crate::shell::host::tasks::JobSupervisor;
 use block_cache::BlockCache;
+use payouts::Payouts;
 use sealed_answers::SealedAnswers;
 use traffic::RecentTraffic;
 
 pub(crate) mod block_cache;
+mod payouts;
 pub(super) mod sealed_answers;
 mod traffic;
 

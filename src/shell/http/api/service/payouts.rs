@@ -1,0 +1,164 @@
+//! Keeps the holder's book of payouts up to date and on the disk, and answers from it.
+
+use std::ops::Range;
+
+use hypernode_core::internal::report::facts::Facts;
+use hypernode_core::node::Node;
+use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::network::Source;
+use hypernode_core::types::point::SealRef;
+use hypernode_core::types::pow::{PowAddress, coins};
+
+use super::ApiState;
+use crate::documents::payout_book::PayoutBook;
+use crate::documents::payout_estimate::estimate_part;
+use crate::documents::payout_list::PayoutsDocument;
+use crate::documents::payout_tracker::{HolderView, PayoutTracker};
+use crate::documents::wallet::{read_wallet_text, wallet_text};
+use crate::shell::disk::payout_file;
+use crate::shell::engine::Engine;
+
+/// The warnings which say that somebody else may have registered this board.
+const FOREIGN_REGISTRATION: [&str; 2] = ["owner_differs", "reward_differs"];
+
+/// The book of a running node.
+#[derive(Default)]
+pub(crate) struct Payouts {
+    /// `None` until the file has been read. A file that cannot be read is never overwritten.
+    tracker: Option<PayoutTracker>,
+    is_unsaved: bool,
+    /// Whether the log has said that the file cannot be used.
+    has_warned: bool,
+    /// Where this board's rewards go, as of the tracker's last step.
+    reward: Option<PowAddress>,
+    /// The holder's part of the next payout, with the seal for which it was estimated.
+    estimate: Option<(SealRef, Option<u64>)>,
+}
+
+impl ApiState {
+    /// The payouts that were reported in `times`, or all. `None` if the book cannot be read.
+    pub(crate) fn list_payouts(
+        &self,
+        engine: &Engine,
+        times: Option<Range<Timestamp>>,
+    ) -> Option<PayoutsDocument> {
+        self.update_payouts(engine);
+        let mut payouts = self.payouts.borrow_mut();
+        let tracker = payouts.tracker.as_ref()?;
+        let mut document =
+            PayoutsDocument::new(&tracker.book, engine.network(), times, tracker.is_catching_up());
+
+        document.income.next = self.expected_payout(engine);
+        document.income.estimate = payouts.estimate(self, engine).map(|it| coins(it.into()));
+        Some(document)
+    }
+
+    /// Does a step of the work that new seals have brought. It must run also while nobody looks, since
+    /// the figures are pruned later.
+    pub(crate) fn update_payouts(&self, engine: &Engine) {
+        let Ok(node) = engine.node() else { return };
+        if engine.network().source != Source::Ledger {
+            return;
+        }
+
+        let mut payouts = self.payouts.borrow_mut();
+        let result = payouts.open(self, engine).and_then(|()| {
+            payouts.step(self, engine, node);
+            payouts.save(self)
+        });
+        if let Some(error) = result.as_ref().err().filter(|_| !payouts.has_warned) {
+            log::warn!("the list of payouts in {} cannot be kept: {error}", payout_file::FILE);
+        }
+        payouts.has_warned = result.is_err();
+    }
+}
+
+impl Payouts {
+    pub(crate) fn book(&self) -> Option<&PayoutBook> {
+        self.tracker.as_ref().map(|it| &it.book)
+    }
+
+    fn open(&mut self, service: &ApiState, engine: &Engine) -> std::io::Result<()> {
+        if self.tracker.is_none() {
+            let book = match &service.handle.data_dir {
+                Some(dir) => payout_file::open(dir, engine.network().id())?,
+                None => PayoutBook::default(),
+            };
+            self.tracker = Some(PayoutTracker::new(book));
+        }
+        Ok(())
+    }
+
+    fn step(&mut self, service: &ApiState, engine: &Engine, node: &Node) {
+        let Some(tracker) = self.tracker.as_mut().filter(|it| it.has_work(node)) else { return };
+
+        // The step works on a copy, since its results are wrong if a read fails.
+        let mut next = tracker.clone();
+        let reward = find_own_reward(service, engine, node, &mut next);
+        let read = service.read_with_departures(engine, |db, departures| {
+            next.step(&HolderView { db, node, network: engine.network(), reward }, departures);
+        });
+
+        if read.is_ok() {
+            self.is_unsaved |= next.book != tracker.book;
+            self.reward = reward;
+            *tracker = next;
+        }
+    }
+
+    fn save(&mut self, service: &ApiState) -> std::io::Result<()> {
+        if let (true, Some(dir), Some(book)) =
+            (self.is_unsaved, &service.handle.data_dir, self.book())
+        {
+            payout_file::write(dir, book)?;
+        }
+        self.is_unsaved = false;
+        Ok(())
+    }
+
+    fn estimate(&mut self, service: &ApiState, engine: &Engine) -> Option<u64> {
+        let node = engine.node().ok()?;
+        if let Some((_, estimate)) = self.estimate.filter(|(seal, _)| *seal == node.newest_seal()) {
+            return estimate;
+        }
+
+        let period = service.expected_period(engine)?;
+        let estimate = service.read_with_departures(engine, |db, departures| {
+            let view = HolderView { db, node, network: engine.network(), reward: self.reward };
+            estimate_part(&view, &period, departures)
+        });
+        self.estimate.insert((node.newest_seal(), estimate.ok()?)).1
+    }
+}
+
+/// The reward address of this board's sealed registration, unless that may be a stranger's copy.
+/// Also tells the tracker how a wallet writes it.
+fn find_own_reward(
+    service: &ApiState,
+    engine: &Engine,
+    node: &Node,
+    tracker: &mut PayoutTracker,
+) -> Option<PowAddress> {
+    let network = engine.network();
+    let own_address = node.address();
+    let entry = node.sealed_state().all_registered().find(|it| it.address == own_address)?;
+    // A founder has no reward address until it is registered.
+    if entry.since == 0 {
+        return None;
+    }
+
+    let holder = Facts::gather(node, service.handle.now()).holder?;
+    let given = service.handle.settings.registration();
+    let in_ledger = holder.registration.entry.map(|it| it.reward);
+    let guesses =
+        [&in_ledger, &given.reward, &given.owner].map(|it| it.as_deref().unwrap_or_default());
+    if let Some(text) = wallet_text((network, node.ledger().registry()), &entry.reward, &guesses) {
+        tracker.learn_address(entry.reward, &text);
+    }
+
+    let is_wanted =
+        given.reward.is_some_and(|it| read_wallet_text(network, &it) == Some(entry.reward));
+    let is_foreign =
+        holder.warnings.iter().any(|it| FOREIGN_REGISTRATION.contains(&it.code.as_str()));
+    (is_wanted || !is_foreign).then_some(entry.reward)
+}
