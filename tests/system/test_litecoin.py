@@ -163,6 +163,31 @@ def test_holder_raises_the_fee_and_empties_the_wallet_and_stays_registered(new_c
     assert 49 < coin.call("getbalance") < 50, "the coins are back, and the node has one wallet again"
 
 
+def test_holder_changes_weight_reward_and_node_with_the_old_collateral(new_coin):
+    coin, old, new = new_coin, make_node(new_coin, 1), make_node(new_coin, 2)
+    first = coin.register("holder", old)
+    assert "like that already" in coin.refusal("change", old, wallet="holder")
+    assert "add coins" in coin.refusal("change", old, "--weight", 2, wallet="holder")
+    assert "no collateral" in coin.refusal("change", new, wallet="holder")
+    coin.fund("holder", COLLATERAL)
+    before = coin.call("getbalance", wallet="holder")
+
+    preview = coin.ask("change", old, "--weight", 2, "--dry-run", wallet="holder")
+    assert coin.call("getrawmempool") == []
+    heavier = coin.ask("change", old, "--weight", 2, wallet="holder")
+    paid = coin.call("getmempoolentry", heavier["transaction"])["fees"]["base"]
+    assert Decimal(preview["fee"]) == Decimal(heavier["fee"]) == paid < Decimal("0.001")
+    assert "waits for a block" in coin.refusal("change", old, "--weight", 2, wallet="holder")
+    assert "raised_by" in coin.ask("change", old, "--weight", 2, "--raise-fee", wallet="holder")
+    assert mine_and_list_rewards(coin) == {first.reward}
+
+    coin.ask("change", new, "--from", old, "--weight", 1, "--reward", coin.mining_address, wallet="holder")
+    assert len(mine_and_list_rewards(coin) - {first.reward}) == 1
+    assert list(coin.ask("lock", wallet="holder").values()) == [new]
+    assert "already" in coin.refusal("change", new, "--from", old, wallet="holder")
+    assert before - Decimal("0.005") < coin.call("getbalance", wallet="holder") < before
+
+
 def test_holder_with_a_passphrase_keeps_the_collateral_behind_it(new_coin):
     coin, node = new_coin, make_node(new_coin, 1)
     coin.fund("holder", 26)
@@ -201,6 +226,14 @@ def test_holder_registers_and_leaves_with_a_cold_wallet(new_coin, kind):
         assert option[0] in coin.refusal(*words, wallet="watch")
         words += option
     written = coin.ask(*words, wallet="watch")
+    sign_and_send()
+    assert mine_and_list_rewards(coin) == {written["reward"]}
+
+    file.unlink()
+    old, node = node, make_node(coin, 2)
+    words = ["change", node, "--from", old, "--psbt", file, "--to", address, "--change"]
+    assert "give two" in coin.refusal(*words, address, wallet="watch")
+    coin.ask(*words, coin.mining_address, wallet="watch")
     sign_and_send()
     assert mine_and_list_rewards(coin) == {written["reward"]}
 

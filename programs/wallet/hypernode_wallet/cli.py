@@ -12,6 +12,7 @@ from typing import NoReturn
 from .autopay import add_autopay_options, autopay, find_directory, note_failure
 from .bismuth_key import add_new_key_options, new_key
 from .books import add_books_options, books
+from .change import change
 from .check import PLANNED_NETWORK, CheckFailure, check
 from .coins import NodeAccess, connect
 from .common import Failure, Json, log, printable
@@ -55,7 +56,7 @@ class Parser(argparse.ArgumentParser):
 def parse_options() -> argparse.Namespace:
     parser = Parser(description=DESCRIPTION)
     commands = parser.add_subparsers(required=True)
-    runs: list[Command] = [register, holdings, lock, leave, follow, *PAYING_COMMANDS, *LOCAL_COMMANDS, check]
+    runs: list[Command] = [register, change, holdings, lock, leave, follow, *PAYING_COMMANDS, *LOCAL_COMMANDS, check]
     for run in runs:
         command = commands.add_parser(run.__name__.replace("_", "-"), help=run.__doc__, description=run.__doc__)
         command.set_defaults(run=run)
@@ -78,17 +79,20 @@ def add_coin_options(command: argparse.ArgumentParser, run: Command) -> None:
     if run is follow:
         add("--ledger", type=Path, required=True, help="the ledger file")
         add("--once", action="store_true", help="end when the ledger has caught up")
-    if run in (register, leave):
+    if run in (register, change, leave):
         add("node", type=str.strip, help="IP:PORT:ADDRESS, as the node shows it")
         add("--to", type=str.strip, metavar="ADDRESS", help="where the collateral goes; a new address by default")
         add("--psbt", type=Path, metavar="FILE", help="send nothing, and write a PSBT for a cold wallet to sign")
         add("--dry-run", action="store_true", help="send nothing, and show the fee")
         add_fee_options(command)
-    if run in (leave, holdings):
+    if run in (change, leave, holdings):
         add("--vault", metavar="WALLET", help="the wallet with the collaterals, if yours has another name by now")
-    if run is register:
+    if run is change:
+        add("--from", dest="old_node", type=str.strip, metavar="NODE", help="the old node, if it is another one")
+    if run in (register, change):
+        weight, meaning = (1, "1 by default") if run is register else (None, "the old one by default")
         add("--reward", type=str.strip, metavar="ADDRESS", help="where rewards go; not the collateral's wallet")
-        add("--weight", type=int, choices=range(1, WEIGHT_MAX + 1), default=1, help="1 by default")
+        add("--weight", type=int, choices=range(1, WEIGHT_MAX + 1), default=weight, help=meaning)
         add("--change", type=str.strip, metavar="ADDRESS", help="where change goes, if the wallet cannot say")
 
 

@@ -112,6 +112,11 @@ def check_register_options(options: argparse.Namespace, network: Network, rpc: R
         raise Failure("this network pays rewards to the collateral's address; leave out --reward")
     if options.psbt and network.has_rules and not options.reward:
         raise Failure("add --reward with an address of another wallet, so that spending rewards spares the collateral")
+    check_wallet(options, network, rpc)
+
+
+def check_wallet(options: argparse.Namespace, network: Network, rpc: Rpc) -> None:
+    """Fails unless the wallet is of the network's coin, takes the given addresses, and can sign or export."""
     require_same_coin(network, rpc)
     for option, address in ("--to", options.to), ("--reward", options.reward), ("--change", options.change):
         if address is not None:
@@ -122,7 +127,7 @@ def check_register_options(options: argparse.Namespace, network: Network, rpc: R
 def refuse_if_registered(network: Network, node: Node, registered: list[Node]) -> None:
     for it in registered:
         if it.address == node.address or (it.ip == node.ip and not network.has_rules):
-            raise Failure(f"this wallet has registered {it} already; end that with `leave` first")
+            raise Failure(f"this wallet has registered {it} already; to change that, use `change` or `leave`")
 
 
 def choose_addresses(options: argparse.Namespace, network: Network, rpc: Rpc, use_vault: bool) -> tuple[str, str]:

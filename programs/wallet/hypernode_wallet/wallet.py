@@ -82,7 +82,15 @@ def fund(rpc: Rpc, inputs: list[Json], outputs: Json, options: Json) -> Json:
 
 
 def sign(rpc: Rpc, unsigned: str) -> str:
-    signed = rpc.call_optional("signrawtransactionwithwallet", unsigned) or rpc.call("signrawtransaction", unsigned)
+    return sign_together([rpc], unsigned)
+
+
+def sign_together(wallets: list[Rpc], unsigned: str) -> str:
+    """Each wallet signs the inputs that are its own."""
+    signed: Json = {"hex": unsigned, "complete": False}
+    for rpc in wallets:
+        so_far = signed["hex"]
+        signed = rpc.call_optional("signrawtransactionwithwallet", so_far) or rpc.call("signrawtransaction", so_far)
     if not signed["complete"]:
         raise Failure("this wallet lacks a key for its coins, so nothing is sent; use the wallet that has the keys")
     return str(signed["hex"])
