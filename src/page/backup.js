@@ -9,7 +9,10 @@ import { Card, Problem, hint, html, useState } from "./ui.js";
 /** @typedef {{made_at: number | null, outdated: string[], has_separate_cold_key: boolean}} LastBackup */
 
 /** @param {LastBackup} backup */
-export const describeChanges = ({ outdated }) => `Since it was made, the ${list(outdated)} changed.`;
+export function describeChanges({ outdated }) {
+  const locked = outdated.includes("password") ? " Only the earlier password opens the file." : "";
+  return `Since it was made, the ${list(outdated)} changed.${locked}`;
+}
 
 /** @param {LastBackup} backup */
 function describe(backup) {

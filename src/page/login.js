@@ -93,13 +93,13 @@ export function Password() {
     if (login.claim_seconds_left !== null || !login.has_password) return html`<${LoginForm} login=${login} />`;
     if (!canWrite) return softText("This login can only look.");
     return html`<${PasswordForm} path="v1/password" button="Change the password" onDone=${() => setChanged(true)}>
-      ${softText("A new password logs out all other browsers that have used the old one. Login links and tokens of programs stay valid.")}
+      ${softText("A new password logs out all other browsers, and ends all login links. The tokens of programs stay valid.")}
       <${PasswordField} name="old_password" label="Present password" />
       <${PasswordField} name="password" label="New password" isNew />
     <//>`;
   }
   return html`<${Card} id="password" title="Password">
     ${content()}
-    ${isChanged && html`<p class="note good" role="status">The password is changed.</p>`}
+    ${isChanged && html`<p class="note good" role="status">The password is changed. An earlier backup keeps the old one, so <a href="#/settings/backup">download a new backup</a>.</p>`}
   <//>`;
 }

@@ -41,7 +41,7 @@ pub(super) struct BackupApp {
 struct BackupDocument {
     /// Null if none was made.
     made_at: Option<Timestamp>,
-    /// What has changed since: `monitors`, `settings`, `members`, `network` or `keys`.
+    /// What has changed since: `monitors`, `settings`, `members`, `network`, `keys` or `password`.
     outdated: Vec<&'static str>,
     /// Whether the member has a cold key that backups do not hold.
     has_separate_cold_key: bool,
@@ -88,6 +88,9 @@ async fn show(request: &ApiRequest<'_>) -> ApiResult {
         if kept.is_none() && may_name_cold_key(request)? && !outdated.contains(&"keys") {
             outdated.push("keys");
         }
+    }
+    if request.has_password_changed_since(&last)? {
+        outdated.push("password");
     }
     ok(
         "hypernode.backup/1",

@@ -8,9 +8,11 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use hypernode_core::types::clock::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::json_file;
+use super::restore_file::LastBackup;
 use super::small_file::{Damage, SmallFile};
 
 /// The file's name in the data directory.
@@ -35,6 +37,9 @@ pub(crate) struct LoginRecord {
     /// How much longer a visitor may claim the node. The server counts this down while it runs. A
     /// date would not do: a new board's clock jumps when it first gets the time.
     pub claim_ms_left: u64,
+    /// When the last backup before this password was made. An earlier password locks that one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub earlier_backup: Option<Timestamp>,
 }
 
 impl LoginFile {
@@ -59,6 +64,14 @@ impl LoginFile {
     /// Whether this file was ever damaged beyond repair. It may have held a password.
     pub(crate) fn was_lost(&self) -> bool {
         Damage::Lost.remains_of(&self.path).exists()
+    }
+
+    /// The record for a new password. It names the last backup itself, so that one write both sets
+    /// the password and outdates that backup.
+    pub(crate) fn new_record(&self, password_hash: String) -> LoginRecord {
+        let last = self.path.parent().and_then(|data_dir| LastBackup::read(data_dir).ok());
+        let earlier_backup = last.and_then(|it| it.made_at);
+        LoginRecord { password_hash: Some(password_hash), claim_ms_left: 0, earlier_backup }
     }
 
     pub(crate) fn read(&self) -> io::Result<LoginRecord> {

@@ -18,6 +18,7 @@ use super::port::is_in_home_network;
 use super::{ApiError, client_id};
 pub(crate) use crate::shell::disk::login_file::LoginFile;
 use crate::shell::disk::login_file::LoginRecord;
+use crate::shell::disk::restore_file::LastBackup;
 use crate::shell::disk::tokens::TokenFile;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::host::{card, random};
@@ -191,6 +192,12 @@ impl Login {
         Ok(self.file.read().map_err(file_error)?.password_hash.is_some() || self.file.was_lost())
     }
 
+    /// Whether the password was set after this backup, which an earlier one locks.
+    pub(crate) fn has_changed_since(&self, backup: &LastBackup) -> Result<bool, ApiError> {
+        let earlier = self.file.read().map_err(file_error)?.earlier_backup;
+        Ok(earlier.is_some() && earlier == backup.made_at)
+    }
+
     /// Fails unless this is the node's password. Returns its hash.
     pub(crate) async fn check_password(
         &self,
@@ -230,8 +237,7 @@ impl Login {
     fn replace_password(&self, hash: String) -> Result<SessionDocument, ApiError> {
         // The logins end first, so that none outlives its password after a crash.
         self.tokens.revoke_logins()?;
-        let record = LoginRecord { password_hash: Some(hash), claim_ms_left: 0 };
-        self.file.write(&record).map_err(file_error)?;
+        self.file.write(&self.file.new_record(hash)).map_err(file_error)?;
         Ok(SessionDocument { token: self.tokens.add_login(self.clock.now().wall)? })
     }
 }

@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 use super::access::AuthorizedClient;
 use super::service::ApiState;
 use super::{ApiContext, ApiError, NodeHandle};
+use crate::shell::disk::restore_file::LastBackup;
 use crate::shell::disk::text_encoding;
 use crate::shell::engine::Engine;
 
@@ -63,6 +64,11 @@ impl ApiRequest<'_> {
     /// Checks the page's password, for a request for which a token is not enough.
     pub(crate) async fn check_password(&self, password: &str) -> Result<(), ApiError> {
         self.service.login()?.check_password(self.client.visitor, password).await.map(drop)
+    }
+
+    /// Whether an earlier password than the page's locks this backup.
+    pub(crate) fn has_password_changed_since(&self, backup: &LastBackup) -> Result<bool, ApiError> {
+        self.service.login()?.has_changed_since(backup)
     }
 
     /// Lets this request wait for long. Fails if too many do so already.

@@ -13,6 +13,8 @@ use super::*;
 use crate::documents::Token;
 use crate::settings::saved::SavedSettings;
 use crate::shell::apps::Apps;
+use crate::shell::disk::backup_file::Backup;
+use crate::shell::disk::restore_file::LastBackup;
 use crate::shell::disk::settings::SettingsFile;
 use crate::shell::engine::tests::parts;
 use crate::shell::host::clock::SystemClock;
@@ -323,4 +325,28 @@ fn token_for_data_cannot_speak_of_payouts() {
         assert!(may_write(Access::Write, topic));
     }
     assert!(may_write(Access::WriteData, "notes"));
+}
+
+#[test]
+fn changed_or_reset_password_outdates_the_backup_until_the_next_one() {
+    let (board, owner) = Board::claimed();
+    let make_backup = |second| {
+        let last =
+            LastBackup::of(&Backup { made_at: Timestamp::from_secs(second), ..Backup::default() });
+        last.write(board.dir.path()).unwrap();
+        last
+    };
+    let is_outdated = |last| board.service.login().unwrap().has_changed_since(last).unwrap();
+
+    let first = make_backup(1);
+    assert!(!is_outdated(&first));
+    let change = json!({"old_password": PASSWORD, "password": "another horse"});
+    board.ask(HOME, "POST /v1/password", &owner, change);
+    assert!(is_outdated(&first));
+
+    let second = make_backup(2);
+    LoginFile::in_dir(board.dir.path()).open_claim().unwrap();
+    assert!(!is_outdated(&second), "the password works until the next is set");
+    board.send_password(HOME, "/claim", "a third horse");
+    assert!(is_outdated(&second));
 }
