@@ -88,6 +88,9 @@ pub(crate) struct Inquiry {
     /// The height at which we last saw ourselves registered since the start.
     last_seen_height: Option<u64>,
     is_member: bool,
+    /// How often the shell has given the intended registration. The first time is at the start. Any
+    /// further one shows that the owner is at work, and waits for news even if the node is a member.
+    times_intended: u8,
     /// `tick` has no work before this time, unless the number of peers has changed.
     next_tick_at: Monotonic,
     peer_count: usize,
@@ -138,6 +141,7 @@ impl Inquiry {
             owner_waits_since: None,
             last_seen_height: None,
             is_member: false,
+            times_intended: 0,
             next_tick_at: Monotonic(0),
             peer_count: 0,
         }
@@ -151,6 +155,7 @@ impl Inquiry {
         self.question.owner =
             intended.owner.as_deref().and_then(|it| self.network.read_given_address(it));
         self.intended = intended;
+        self.times_intended = self.times_intended.saturating_add(1);
         (self.owner_waits_since, self.visit_began_at) = (None, None);
         self.next_tick_at = Monotonic(0);
     }
@@ -355,11 +360,12 @@ impl Inquiry {
 
     fn refresh_ms(&self, now: Monotonic) -> u64 {
         let waited_ms = self.owner_waits_since.map_or(0, |since| now.since(since));
-        let longest = match self.is_member {
-            true => REFRESH_MEMBER_MS,
-            false => (waited_ms / WAIT_PER_PAUSE).clamp(REFRESH_WAITING_MS, REFRESH_IDLE_MS),
-        };
-        self.network.clock.round_ms().min(longest)
+        let longest = if self.is_member { REFRESH_MEMBER_MS } else { REFRESH_IDLE_MS };
+        let is_owner_waiting = !self.is_member || self.times_intended > 1;
+        let shortest = if is_owner_waiting { REFRESH_WAITING_MS } else { longest };
+
+        let pause_ms = (waited_ms / WAIT_PER_PAUSE).clamp(shortest, longest);
+        self.network.clock.round_ms().min(pause_ms)
     }
 }
 

@@ -6,11 +6,13 @@
 //! |---|---|
 //! | Where does my registration stand? | `holder/stage.rs` |
 //! | What do I send, and is what is registered mine? | `holder/transaction.rs` |
+//! | What does the ledger say before a seal has it? | `holder/ledger_facts.rs` |
 //! | Why do I earn nothing? | `holder/earning.rs` |
 //! | When is my turn, is the ledger fresh, and may seals stop? | `holder/outlook.rs` |
 //! | Whom does my node believe, and can anybody join or leave? | `holder/registry.rs` |
 
 mod earning;
+mod ledger_facts;
 mod outlook;
 mod registry;
 mod stage;
@@ -35,6 +37,7 @@ use crate::types::network::Network;
 use crate::types::pow::coin::Coin;
 use crate::types::pow::{LedgerTip, PowAddress};
 
+pub use ledger_facts::LedgerFacts;
 pub use outlook::{LedgerFreshness, QuorumMargin, QuorumState, Turn};
 pub use stage::{RegisteredEntry, RegistrationStatus, Stage};
 pub use transaction::{
@@ -65,6 +68,9 @@ pub struct HolderStatus {
     pub ledger: LedgerFreshness,
     pub quorum: QuorumMargin,
     pub registry: RegistryStatus,
+    /// What a change of the registration is planned from.
+    #[serde(skip)]
+    pub ledger_facts: Option<LedgerFacts>,
 }
 
 /// What an answer rests on.
@@ -157,6 +163,7 @@ impl HolderStatus {
             turn: inputs.turn(),
             ledger: inputs.ledger_freshness(),
             quorum: inputs.quorum_margin(),
+            ledger_facts: inputs.ledger_facts(),
             registry,
             registration,
             transaction,

@@ -128,3 +128,16 @@ fn waiting_board_visits_its_readers_ever_more_rarely() {
     let pauses = Vec::from_iter(visits.windows(2).map(|it| it[1] - it[0]));
     assert!(pauses.is_sorted() && pauses[0] == 30 && visits.len() < 30, "{pauses:?}");
 }
+
+#[test]
+fn member_asks_soon_again_only_after_its_owner_has_acted() {
+    let mut board = Inquiry { is_member: true, ..board() };
+    let a_minute_later = START.mono.plus(60_000);
+
+    board.set_intended(IntendedRegistration::default());
+    (1..=3).for_each(|reader| board.on_report(START, key(reader), truth()));
+    assert!(!board.needs_report(a_minute_later));
+
+    board.set_intended(IntendedRegistration::default());
+    assert!(board.needs_report(a_minute_later));
+}

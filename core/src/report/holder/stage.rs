@@ -192,7 +192,8 @@ impl HolderInputs<'_> {
         }
         if let Some(other) = facts.other_node {
             let message = format!("The owner has registered another node, {other}, not this one.");
-            let next = "An owner can have one node. Unregister that one, or use another owner.";
+            let next =
+                "An owner can have one node. End that registration first, or use another owner.";
             let answer = self.answer(Stage::Refused, message, None).with_cause("other_node");
             // Perhaps nothing was sent yet, so the stage's own title could mislead.
             let title = "The owner has another node".to_owned();

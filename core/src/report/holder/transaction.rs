@@ -217,7 +217,7 @@ impl HolderInputs<'_> {
         self.is_ip_a_hint() && ip.is_unspecified()
     }
 
-    fn owner_balance(&self) -> Option<i128> {
+    pub(super) fn owner_balance(&self) -> Option<i128> {
         let owner: PowAddress = self.network.address_forms().read(self.intended.owner.as_ref()?)?;
         let view = self.view.as_ref().filter(|it| it.is_balance_agreed)?;
         (view.report.question.owner == Some(owner)).then_some(view.report.balance)
