@@ -21,6 +21,7 @@ use hypernode_core::types::tx::{Body, Tx};
 use serde::{Deserialize, Serialize};
 
 mod bis_link;
+pub(crate) mod change;
 mod figures;
 mod halt;
 mod history;

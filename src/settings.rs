@@ -14,6 +14,7 @@ use memory::Bounds;
 use row::Form;
 use value::HttpPortConfig;
 
+pub(crate) mod change;
 pub(crate) mod contact;
 pub(crate) mod followed;
 pub(crate) mod log_levels;

@@ -18,6 +18,7 @@ use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::PowAddress;
 use serde::{Deserialize, Serialize};
 
+use super::change::{ChangeDocument, OldBoard};
 use super::payout::PayoutDocument;
 use super::payout_plan::NextPayoutDocument;
 use super::wallet::{UNKNOWN_PAYEE, WalletDocument, describe_large_payees, wallet_text};
@@ -43,6 +44,12 @@ pub(crate) struct MasternodeDocument {
     /// coins, and until the owner is given.
     #[serde(default)]
     pub link: Option<String>,
+    /// The change of the registration that is under way, or else one that the node proposes.
+    #[serde(default)]
+    pub change: Option<ChangeDocument>,
+    /// The members that this node may be meant to replace.
+    #[serde(default)]
+    pub old_boards: Vec<OldBoard>,
 }
 
 /// What the operator has said that the registration should contain.
@@ -138,6 +145,8 @@ impl MasternodeDocument {
             wallet: WalletDocument::new(network, (&node.address(), &status), reward),
             large_payees: describe_large_payees(network, &node.sealed_state().registry, ledger),
             link: register.or(leave),
+            change: None,
+            old_boards: Vec::new(),
             status,
             given,
             shares,

@@ -21,7 +21,7 @@ use super::join_line;
 /// Stands for a reward address of which this node has only the hash.
 pub(crate) const UNKNOWN_PAYEE: &str = "an address that this node does not know";
 /// How a holder runs the file that the page offers.
-const TOOL: &str = "python3 bitcoin_ledger.py";
+pub(super) const TOOL: &str = "python3 bitcoin_ledger.py";
 
 /// How to register and to leave on a coin whose wallet is not like Bismuth's.
 #[derive(Debug, Default, Serialize, Deserialize)]

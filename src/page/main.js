@@ -5,6 +5,7 @@ import { session, takeTokenFromAddress } from "./api.js";
 import { Chain } from "./chain.js";
 import { Changing } from "./change.js";
 import { Directory } from "./directory.js";
+import { Guide } from "./guide.js";
 import { Health } from "./health.js";
 import { History } from "./history.js";
 import { Home } from "./home.js";
@@ -41,7 +42,7 @@ const TABS = [
 const [HOME, MONITORS, DATA, NETWORK, SETTINGS] = TABS;
 /** A phone has room for five tabs, and a holder needs the members more than the monitors. @type {Tab[]} */
 const PUBLIC_TABS = [
-  { ...HOME, title: "My node" },
+  { ...HOME, title: "My node", views: { home: "Home", change: "Change" } },
   { title: "Members", icon: "M4 6h1M9 6h11M4 12h1M9 12h11M4 18h1M9 18h11", views: { members: "Members" } },
   NETWORK,
   { ...DATA, title: "Tools", views: { ...DATA.views, ...MONITORS.views } },
@@ -57,6 +58,7 @@ function chooseTabs(overview) {
 
 /** The views that need a login. @type {Record<string, Function>} */
 const PRIVATE_VIEWS = {
+  change: Guide,
   members: Directory,
   monitors: Monitors,
   records: Records,
@@ -123,6 +125,7 @@ function View({ tab, view, route, live }) {
   return html`<div class="view ${live.error ? "old" : ""}">
     ${
       views.length > 1 &&
+      view !== "change" &&
       html`<nav class="switch" aria-label=${tab.title}>
         ${views.map(([id, text]) => html`<a href="#/${id}" aria-current=${id === view ? "page" : null}>${text}</a>`)}
       </nav>`

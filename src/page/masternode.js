@@ -3,6 +3,7 @@
 
 import { advise } from "./advice.js";
 import { count, duration, expected, number, when } from "./format.js";
+import { summarizeChange } from "./guide.js";
 import { Banner, Health, Heard } from "./health.js";
 import { useFacts } from "./home.js";
 import { LogIn } from "./login.js";
@@ -41,7 +42,9 @@ const REGISTRATION_REASONS = [
 const isAboutRegistration = (/** @type {Reason} */ reason) => REGISTRATION_REASONS.includes(reason.code);
 
 /** @param {Overview} overview @param {Masternode} masternode @param {Monitor[]} monitors @returns {Summary} */
-function summarize(overview, { registration, warnings, turn, quorum, ledger, why_no_earnings }, monitors) {
+function summarize(overview, { registration, warnings, turn, quorum, ledger, why_no_earnings, change }, monitors) {
+  const guidance = summarizeChange(change);
+  if (guidance && (change?.is_begun || change?.kind === "new_board")) return guidance;
   const { stage, title, message, next, next_at } = registration;
   // The IP address of a home changes often. That costs nothing, so it is only among the tips.
   // An active board that is not heard has a reason with a title of its own.
@@ -71,6 +74,7 @@ function summarize(overview, { registration, warnings, turn, quorum, ledger, why
     return { tone: "warn", title: "A part of this board is down", lines: ["If this lasts, restart the board."] };
   const doubts = [...(quorum.state === "safe" ? [] : [quorum.message]), ...(ledger.fresh ? [] : [ledger.message])];
   if (why_no_earnings) return { tone: "warn", title: "This board earns nothing", lines: [why_no_earnings, ...doubts] };
+  if (guidance) return guidance;
   if (turn.blocks === 0) return { tone: "idle", title: "Waiting for your first block", lines: [message, ...doubts] };
   return doubts.length > 0
     ? { tone: "idle", title, lines: [message, ...doubts] }

@@ -1,4 +1,4 @@
-// A holder's way from the address of the coins to the first block, and the way out again.
+// A holder's way from the address of the coins to the first block. Later changes are in guide.js.
 //
 // The page never sees a wallet's keys. It shows what to send, and the node reports what the ledger made of it.
 
@@ -6,8 +6,9 @@ import { ask } from "./api.js";
 import { coins, expected } from "./format.js";
 import { useOverview, usePolled } from "./live.js";
 import { Checklist } from "./steps.js";
+import { QrCode } from "./qr.js";
 import { CONFIGURED, Field, IfWriting, Outcome, Switch, download, useControls } from "./tools.js";
-import { Card, Copyable, Fold, Problem, caption, hint, html, useRef, useState } from "./ui.js";
+import { Card, Copyable, Fold, caption, hint, html, useRef, useState } from "./ui.js";
 
 /** @import { Masternode, Transaction } from "./types.js" */
 /** @typedef {{masternode: Masternode, onSaved: () => void}} Props */
@@ -32,7 +33,7 @@ function GivenForm({ id, onSaved, children }) {
 }
 
 /** @param {Props} props */
-function AddressForm({ masternode: { given, transaction, register_with, wallet }, onSaved }) {
+export function AddressForm({ masternode: { given, transaction, register_with, wallet }, onSaved }) {
   if (given.configured) return hint(CONFIGURED);
   /** @param {"owner" | "reward"} name @param {string} label */
   const field = (name, label, required = false) =>
@@ -56,7 +57,7 @@ function AddressForm({ masternode: { given, transaction, register_with, wallet }
  * @param {Props & {isNeeded: boolean}} props
  */
 function Addresses({ isNeeded, ...props }) {
-  const { given } = props.masternode;
+  const { given, transaction } = props.masternode;
   const frame = useRef(/** @type {HTMLElement | null} */ (null));
   // The button that was pressed goes away, so the keyboard goes on from here.
   function onSaved() {
@@ -68,15 +69,15 @@ function Addresses({ isNeeded, ...props }) {
     ${
       isNeeded
         ? form
-        : html`<${Fold} id="change" key=${JSON.stringify(given)} title="${given.owner || given.reward ? "Change" : "Enter"} your addresses">
-            ${hint("This changes nothing on the ledger. The board warns you if what is registered differs from them.")}${form}
+        : html`<${Fold} id="change" key=${JSON.stringify(given)} title="${given.owner || given.reward ? "Correct the" : "Enter the"} addresses that this board expects">
+            ${!transaction && hint("The board warns you if the registration has others. This changes nothing on the ledger.")}${form}
           <//>`
     }
   </div>`;
 }
 
 /** @param {{id: string, label: string, rows: number, text: string}} props */
-function WalletField({ id, label, rows, text }) {
+export function WalletField({ id, label, rows, text }) {
   return html`<div class="wallet-field" id=${id}>${caption(label)}<${Copyable} key=${text} label=${label} rows=${rows} text=${text} /></div>`;
 }
 
@@ -86,11 +87,12 @@ function WalletFields({ operation, data, link }) {
     <${WalletField} id="operation" label="Operation" rows=${1} text=${operation} />
     <${WalletField} id="data" label="Data" rows=${data.length > 70 ? 5 : 3} text=${data} />
     ${link && html`<${WalletField} id="link" label="Or both as a link for Bismuth's wallets" rows=${5} text=${link} />`}
+    ${link && html`<${QrCode} text=${link} label="The link, for a wallet to scan" />`}
   `;
 }
 
 /** A command, with the files that it needs. @param {{text: string, wallet: Masternode["wallet"]}} props */
-function Command({ text, wallet }) {
+export function Command({ text, wallet }) {
   const file = wallet?.network_file;
   const name = /[\w.-]+\.toml/.exec(text)?.[0] ?? "coin.toml";
   return html`
@@ -101,11 +103,19 @@ function Command({ text, wallet }) {
   `;
 }
 
-/** The two ways to register on one of Bitcoin's relatives. @param {{wallet: NonNullable<Masternode["wallet"]>}} props */
-function CoinTransaction({ wallet }) {
-  const [chosen, choose] = useState("0");
+/**
+ * The two ways to register on one of Bitcoin's relatives.
+ * @param {{wallet: NonNullable<Masternode["wallet"]>, weight?: number, offersTool?: boolean}} props
+ */
+export function CoinTransaction({ wallet, weight = 1, offersTool = true }) {
+  const [chosen, choose] = useState(String(weight - 1));
   const { amount, payload, command } = wallet.choices[Number(chosen)];
   const options = wallet.choices.map((it) => ({ title: `Weight ${it.weight}` }));
+  const tool = html`<${Fold} id="tool" title="Or let our tool do it"><div class="stack">
+    <p>It moves the collateral into a new wallet of yours, which <b>needs a backup of its own</b>.</p>
+    <${Command} text=${command} wallet=${wallet} />
+    ${hint("For a cold or watch-only wallet, add --psbt FILE. Sign that file offline, and send it with your wallet.")}
+  </div><//>`;
   return html`
     <${Switch} label="Weight" options=${options} chosen=${chosen} onChoose=${choose} />
     <p>Send one transaction with these two outputs, in any order. The coins go to a wallet of yours that you use for nothing else. The fee must not be taken from them.</p>
@@ -115,10 +125,7 @@ function CoinTransaction({ wallet }) {
       <${WalletField} id="lines" label="For Pay to many. Put in your address" rows=${6} text=${`ADDRESS, ${amount}\nscript(OP_RETURN ${payload}), 0`} />
       ${hint(`First set its base unit to whole ${wallet.unit}, since it counts in thousandths.`)}
     </div><//>
-    <${Fold} id="tool" title="Or let our tool do it"><div class="stack">
-      <${Command} text=${command} wallet=${wallet} />
-      ${hint("For a cold or watch-only wallet, add --psbt FILE. Sign that file offline, and send it with your wallet.")}
-    </div><//>
+    ${offersTool && tool}
   `;
 }
 
@@ -141,15 +148,18 @@ function Send({ transaction, masternode: { wallet, link }, onSaved }) {
           ? html`<${Fold} id="anyway" title="Show the transaction anyway"><div class="stack">${fields}</div><//>`
           : fields
     }
-    ${hint(`Each ${coins(collateral)} coins give a weight of 1, up to 3. They stay in your wallet. If you spend them, the registration ends.`)}
+    ${hint(`Each ${coins(collateral)} coins give a weight of 1, up to 3. They stay ${wallet ? "yours" : "in your wallet"}. If you spend them, the registration ends.`)}
   </div>`;
 }
 
 /** The steps up to the first block. Only the first one that is not done asks for anything. @param {Props} props */
 export function Registering(props) {
-  const { registration, given, transaction, turn, register_with, wallet } = props.masternode;
+  const { registration, given, transaction, turn, register_with, wallet, change } = props.masternode;
   const { stage, height, next_at, cause, data } = registration;
   const now = useOverview().time;
+  // The guide says what to send then, and in which order.
+  if (change && !change.is_done && (change.is_begun || cause === "other_node")) return null;
+
   const isSent = transaction === null;
   const isCounted = stage === "counted" || stage === "active";
   const coin = wallet?.coin;
@@ -184,13 +194,18 @@ export function Registering(props) {
     { id: "block", title: "It forges its first block", isDone: false, about: isActive && due(turn.at) },
   ];
   const aside = `${steps.filter((it) => it.isDone).length} of ${steps.length} done`;
-  return html`<${Card} id="registering" title="Register this board" aside=${aside}><${Checklist} steps=${steps} /><//>`;
+  return html`<${Card} id="registering" title="Register this board" aside=${aside}>
+    <${Checklist} steps=${steps} />
+    ${!isSent && html`<p class="small"><a id="replaces" href="#/change">Does it replace a board that is broken or stolen?</a></p>`}
+  <//>`;
 }
 
 /** What the ledger has. Somebody can copy a pending registration and be first, so this is never hidden. @param {Props} props */
 export function Registered(props) {
-  const { address, registration, transaction, wallet } = props.masternode;
+  const { address, registration, transaction, wallet, given, warnings } = props.masternode;
   const { entry, stage, voting } = registration;
+  const needsAddresses =
+    !(given.owner || given.reward) || warnings.some((it) => /^(owner|reward)_differs/.test(it.code));
   return (
     entry &&
     html`<${Card} id="registered" title=${stage === "ended" || stage === "ending" ? "What was registered" : "Registration"}>
@@ -200,28 +215,8 @@ export function Registered(props) {
         <dt>Weight</dt><dd>${entry.weight}${voting && ", with a vote on seals"}</dd>
         <dt>This board</dt><dd><code>${address}</code><br /><span class="soft">${entry.ip !== "0.0.0.0" && `at ${entry.ip}:${entry.port}`}</span></dd>
       </dl>
-      ${!transaction && html`<${Addresses} ...${props} />`}
+      ${!transaction && html`<div class="fields"><a class="button" id="to-guide" href="#/change">Change or end it</a></div>`}
+      ${!transaction && needsAddresses && html`<${Addresses} ...${props} />`}
     <//>`
   );
-}
-
-export function Unregister() {
-  const { masternode, error } = useMasternode();
-  /** @param {Masternode} it */
-  function steps({ registration, leave, wallet, link }) {
-    if (!["seen", "counted", "active"].includes(registration.stage))
-      return html`<p>${registration.message} ${registration.next}</p>`;
-    return html`
-      ${
-        leave
-          ? html`<p>With your wallet, send 0 coins from <code>${leave.from}</code> to itself, with these two fields. Spending the collateral has the same effect.</p>
-              <${WalletFields} ...${leave} link=${link} />`
-          : html`<p>Spend the collateral with your wallet. That ends the registration.</p>
-              <p>If it is locked, or our tool has put it into a wallet of its own, use the tool's <code>leave</code>. For a cold wallet, add --psbt FILE.</p>
-              ${wallet?.leave_command && html`<${Command} text=${wallet.leave_command} wallet=${wallet} />`}`
-      }
-      <p class="note warn">Keep this board running until its registration has ended. Until then, the network counts on its vote.</p>
-    `;
-  }
-  return html`<${Card} id="leave" title="End your registration">${masternode && steps(masternode)}<${Problem} error=${error} /><//>`;
 }

@@ -42,6 +42,7 @@ mod monitor_changes;
 mod monitor_worker;
 mod outages;
 mod poller;
+mod switch_off;
 
 /// The time between two polls of the node.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(5);

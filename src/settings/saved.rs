@@ -9,6 +9,7 @@ use hypernode_core::types::name::Name;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::change::{ChangeGoal, ChangeKind};
 use super::row::Given;
 use super::{SettingKey, Settings};
 
@@ -24,6 +25,9 @@ pub(crate) struct SavedSettings {
     pub time_zone: Option<String>,
     /// What the node's registration on a PoW ledger should contain.
     pub registration: IntendedRegistration,
+    /// The change of that registration which the holder has begun.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub change: Option<ChangeGoal>,
     /// The members about which the owner wants alerts, unless the configuration names some.
     pub follow: Vec<String>,
     /// The version that the updater may install without waiting.
@@ -64,7 +68,13 @@ impl SavedSettings {
         {
             *value = old[key].clone();
         }
-        let merged = serde_json::from_slice(merged.to_string().as_bytes()).unwrap_or(chosen);
+        let mut merged = serde_json::from_slice(merged.to_string().as_bytes()).unwrap_or(chosen);
+
+        // A new key is the first step after a theft, and the other steps need the addresses.
+        merged.change = self.change.clone().filter(|it| it.kind == ChangeKind::Stolen);
+        if merged.change.is_some() {
+            merged.registration = self.registration.clone();
+        }
         SavedSettings { name_before_leaving: None, others: self.others.clone(), ..merged }
     }
 }

@@ -47,7 +47,9 @@ use super::host::crash;
 use super::telemetry::log_throttle::LogThrottle;
 use super::telemetry::logging;
 use crate::documents::TurnsDocument;
+use crate::documents::change;
 use crate::settings::Settings;
+use crate::settings::change::ChangeGoal;
 use disk_monitor::DiskMonitor;
 use inputs::InputQueue;
 use recent_health::RecentHealth;
@@ -117,6 +119,8 @@ pub struct Engine {
     has_found_damage: Cell<bool>,
     /// What the tasks beside the core have found. `judge` adds the state of the line.
     pub(crate) board: BoardFacts,
+    /// The change of the registration that the holder has begun.
+    pub(crate) change: Option<ChangeGoal>,
     /// The verdicts about lines and power. They outlast a core that is reopened.
     pub(crate) line: HomeLine,
     pub(crate) tally: TurnTally,
@@ -192,6 +196,7 @@ impl Engine {
             last_network: None,
             has_found_damage: Cell::new(false),
             board: BoardFacts::default(),
+            change: None,
             line: HomeLine::default(),
             tally: TurnTally::default(),
             recent_health: RecentHealth::default(),
@@ -273,6 +278,15 @@ impl Engine {
         if self.network().source == Source::Ledger {
             self.inputs.set(Input::Registration(registration));
         }
+    }
+
+    /// Call this before `apply_settings`. The core is then given the registration again even if
+    /// that is the same, and so asks its readers more often while the holder waits for them.
+    pub(crate) fn set_change(&mut self, goal: Option<ChangeGoal>) {
+        if goal != self.change {
+            self.inputs.unset(&Input::Registration(IntendedRegistration::default()));
+        }
+        self.change = goal;
     }
 
     /// Has the core send its request to our watchers again, and dial those that are not connected.
@@ -459,7 +473,7 @@ impl Engine {
                 return (verdict, None);
             }
         };
-        let mut facts = Facts::gather(node, now);
+        let mut facts = self.gather_facts(node, now);
         facts.status = self.complete_status(facts.status, now);
         facts.board = BoardFacts {
             line: self.line.state(),
@@ -468,6 +482,15 @@ impl Engine {
             ..self.board.clone()
         };
         (judge(&facts), Some(facts))
+    }
+
+    /// The core's facts, without the warnings that the holder's own change accounts for.
+    pub(crate) fn gather_facts(&self, node: &Node, now: Now) -> Facts {
+        let mut facts = Facts::gather(node, now);
+        if let (Some(holder), Some(goal)) = (&mut facts.holder, &self.change) {
+            change::excuse(holder, goal);
+        }
+        facts
     }
 
     /// What became of the node's turns. `None` if the database cannot be read.

@@ -144,6 +144,15 @@ function publicStates(village) {
       answer[key] = value?.constructor === Object ? { ...answer[key], ...value } : value;
     return node;
   }
+  const fields = [{ id: "data", label: "Data", text: DATA }];
+  const leaving = {
+    kind: "leave",
+    is_begun: true,
+    is_done: false,
+    headline: "You are leaving",
+    costs: [{ id: "fee", label: "Fee", text: "0.01047 coins in all." }],
+    steps: [{ id: "end", title: "End the registration", is_done: false, text: "Send it.", expected_at: null, fields }],
+  };
   const outside = {
     registration: {
       stage: "not_sent",
@@ -257,7 +266,7 @@ function publicStates(village) {
     ],
     "holder-guest": [guest, "", "Log in to see its registration"],
     "holder-router": [holder(), "#/settings/invite", "How to open the port"],
-    "holder-leave": [holder(), "#/settings/leave", "Spending the collateral"],
+    "holder-leave": [holder({ change: leaving }), "#/settings/leave", "End the registration", "0 of 1 done"],
     "holder-members": [holder(), "#/members", "465 of 500 up"],
   };
 }

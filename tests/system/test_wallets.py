@@ -168,8 +168,9 @@ def test_holders_register_from_their_own_wallets(network, pytestconfig):
 
         cold.phone.tap("nav a[href='#/settings']")
         cold.phone.tap("a[href='#/settings/leave']")
-        cold.phone.sees("#leave #command")
+        cold.phone.tap("#begin")
+        cold.phone.sees("#progress #command")
         cold.look("leave")
         cold.send_by_tool()
-        cold.phone.sees("#leave", "its collateral was spent", patience)
+        cold.phone.sees("#progress [data-step=end].done", seconds=patience)
         assert not OUR_HASH.search(str(network.ntfy.messages))

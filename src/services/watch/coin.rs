@@ -54,4 +54,4 @@ pub(super) fn keeps_missing_turns(turns: &[Duty]) -> bool {
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

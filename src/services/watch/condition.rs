@@ -20,11 +20,12 @@ use hypernode_core::types::peer_record::PortState;
 use hypernode_core::types::text::plain;
 use serde::{Deserialize, Serialize};
 
-use super::coin;
+use super::{coin, switch_off};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::api::{self, ApiClient};
 use crate::base::input::config::Layers;
+use crate::documents::change::ChangeDocument;
 use crate::documents::{
     AwayDocument, DecisionDocument, KnownCauses, LineDocument, MemberDocument, MemberList,
     NoticeDocument, OwnerDocument, StatusDocument, WatchAnswer, WatchDocument,
@@ -136,7 +137,15 @@ pub(crate) struct PollFindings {
 struct StatusWithHolder {
     #[serde(flatten)]
     status: StatusDocument,
-    holder: Option<HolderStatus>,
+    holder: Option<HolderWithChange>,
+}
+
+#[derive(Deserialize)]
+struct HolderWithChange {
+    #[serde(flatten)]
+    holder: HolderStatus,
+    #[serde(default)]
+    change: Option<ChangeDocument>,
 }
 
 impl Condition {
@@ -201,12 +210,15 @@ impl PollFindings {
             let own = status.status.as_ref().map(|it| (it.public_key, it.round_ms));
             facts.add_node_conditions(&answer.watch, status, &members);
             facts.add_absences(answer);
-            if let Some((holder, (key, round_ms))) = holder.zip(own) {
+            if let Some((HolderWithChange { holder, change }, (key, round_ms))) = holder.zip(own) {
                 facts.coin_round_seconds = round_ms / 1000;
                 facts.conditions.retain(|it| {
                     it.event != Event::Trouble || coin::concerns_owner(it.code(), &holder, &key)
                 });
                 facts.adjust_for_holder(&holder);
+                facts
+                    .conditions
+                    .extend(switch_off::find(&holder, change.as_ref()).map(notice_condition));
             }
             facts.members.extend_from_slice(&members.follow_missing);
             if !facts.is_starting_or_syncing {
@@ -328,6 +340,10 @@ impl PollFindings {
         let subject = condition.subject.as_ref();
         let is_listed = |list: &[String]| subject.is_some_and(|subject| list.contains(subject));
         let mut reasons = self.reasons.iter().filter(|(event, _)| *event == condition.event);
+        // A notice must not be sent again just because the node has restarted.
+        if condition.event == Event::Over {
+            return !self.is_settled;
+        }
         if condition.event == Event::SealLate {
             return self.is_starting_or_syncing || reasons.next().is_some();
         }
@@ -520,6 +536,11 @@ fn fetch_followed_members(api: &ApiClient) -> Option<MemberList> {
 fn storage_condition(answer: &StatusWithHolder) -> Option<Condition> {
     let reason = answer.status.verdict.reasons.first()?;
     (reason.health == Health::StorageFailed).then(|| health_condition(reason, false))
+}
+
+fn notice_condition(notice: switch_off::Notice) -> Condition {
+    let condition = Condition::new(Event::Over, Some(notice.subject), notice.text);
+    Condition { is_certain: true, ..condition }
 }
 
 /// A followed member that has sold its coins, or a mistake in its address.

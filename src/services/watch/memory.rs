@@ -12,9 +12,9 @@ use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::contact::Contact;
 use serde::{Deserialize, Serialize};
 
-use super::coin;
 use super::condition::{Condition, PollFindings};
 use super::outages::{Aftermath, CAUSE_WAIT_SECONDS, NoticeTimer, OwnOutages};
+use super::{coin, switch_off};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::file;
@@ -212,7 +212,8 @@ impl Memory {
             let grace = grace.max(patience);
             let is_due = condition.is_certain || now >= begun + grace;
             let is_symptom = event == Event::SealLate && self.has_said(Event::SealLate)
-                || event == Event::CutOff && !facts.is_public && self.has_explained_isolation();
+                || event == Event::CutOff && !facts.is_public && self.has_explained_isolation()
+                || self.has_said_notice(condition);
             if !is_due
                 || is_symptom
                 || self.said.contains_key(&key)
@@ -286,6 +287,11 @@ impl Memory {
     /// Whether the owner knows one of the reasons for which the node is not healthy.
     fn has_said_reason(&self, facts: &PollFindings) -> bool {
         facts.reasons.iter().any(|(event, code)| self.said.contains_key(&format!("{event} {code}")))
+    }
+
+    fn has_said_notice(&self, notice: &Condition) -> bool {
+        let alarm = self.said.values().find(|it| it.code() == "registration_ended");
+        alarm.is_some_and(|alarm| switch_off::is_repetition(notice.code(), &alarm.text))
     }
 
     fn has_explained_isolation(&self) -> bool {

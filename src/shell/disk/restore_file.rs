@@ -58,10 +58,12 @@ impl LastBackup {
     pub(crate) fn of(backup: &Backup) -> LastBackup {
         let Backup { monitors, settings, others, network, key, cold_key, .. } = backup;
         // A setting that an update adds must not make the backup look old. The mailbox's
-        // members only follow the list of members.
+        // members only follow the list of members, and a change that is under way passes.
         let (mut chosen, defaults) = (json!(settings), json!(SavedSettings::default()));
         if let Some(all) = chosen.as_object_mut() {
-            all.retain(|key, value| defaults[key] != *value && key != "mailbox_members");
+            all.retain(|key, value| defaults[key] != *value);
+            all.remove("mailbox_members");
+            all.remove("change");
         }
         let keys = json!([key, cold_key.as_ref().map(|it| it.public_key)]);
         let parts = [json!(monitors), chosen, json!(others), json!(network), keys];

@@ -60,6 +60,7 @@ mod past;
 mod port;
 mod public_list;
 mod records;
+mod registration_change;
 mod request;
 mod restart;
 pub(crate) mod route;

@@ -25,6 +25,7 @@ static FILES: &[(&str, &str)] = include_files![
     "decisions.js",
     "directory.js",
     "format.js",
+    "guide.js",
     "health.js",
     "history.js",
     "home.js",

@@ -18,6 +18,9 @@ class Phone:
         network, machine = board.network, internet.Machine(f"{board}-phone", board.router)
         machine.set_addresses("192.168.1.50")
         network.name_server.names[f"{board}.fritz.box"] = [board.ip]
+        self._start_browser(network, machine, pictures, from_disk)
+
+    def _start_browser(self, network, machine, pictures, from_disk):
         words = ["node", REPOSITORY / "tests/page/phone.cjs", *(["--pictures", pictures] if pictures else [])]
         words += ["--from-disk"] if from_disk else []
         environment = network.environment | {
@@ -26,7 +29,7 @@ class Phone:
             "HOME": os.environ["HOME"],
         }
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
-        self.browser = network.spawn(machine, machine.name, *words, env=environment, **pipes)
+        self.browser = network.spawn(machine, f"{self.name}-phone", *words, env=environment, **pipes)
         self.order("open", "about:blank")
 
     def order(self, *words):
@@ -54,6 +57,14 @@ class Phone:
 
     def look(self, name):
         self.order("look", f"{self.name}-{name}")
+
+
+class LocalPhone(Phone):
+    """A phone in the test's own namespace, for the nodes of `cluster.py`."""
+
+    def __init__(self, network, name, config):
+        self.name, self.taps, self.fields = name, 0, 0
+        self._start_browser(network, None, config.getoption("pictures"), config.getoption("from_disk"))
 
 
 def claim(phone):

@@ -28,6 +28,8 @@ TEXTS = {
 }
 # A power cut for which no watcher has raised an alarm gets this one message in place of both.
 REPORT = r"^The power was off from [^.]+\. Your board \S+ is back"
+# This may follow once when a registration has ended.
+RELEASED = "The network no longer needs your board"
 MISSED_SLOTS = "Your board has missed"
 
 
@@ -71,6 +73,7 @@ class Alerts:
     def faults(self):
         """Each message that is false, about a stranger, or a repetition."""
         found, unsent = [], [(it, False) for it in self.troubles]
+        unreleased = [it.owner for it in self.troubles if it.kind == "ended"]
         for message in self.stage.network.ntfy.messages:
             owner = self.stage.network.boards[message.owner]
             if owner.program != self.stage.network.program and message.sender_ip == owner.router.ip:
@@ -81,6 +84,8 @@ class Alerts:
                 unsent += [] if is_all_clear else [(trouble, True)]
             elif re.search(REPORT, message.text) and (untold := self._untold_power_cuts(unsent, owner, message)):
                 unsent.remove(untold[-1])
+            elif message.text.startswith(RELEASED) and owner in unreleased:
+                unreleased.remove(owner)
             elif not (message.text.startswith(MISSED_SLOTS) and self._has_missed_slots(owner)):
                 found.append(f'false or repeated message to {owner}: "{message.text}"')
         return found

@@ -13,6 +13,7 @@ use super::Lines;
 use crate::base::text::output::shell_quote;
 use crate::base::text::wrap::keep_whole;
 use crate::documents::MasternodeDocument;
+use crate::documents::change::ChangeDocument;
 use crate::documents::wallet::WeightChoice;
 use crate::units::duration::words;
 
@@ -98,7 +99,10 @@ pub(crate) fn add_registration(
         lines.add_unwrapped(if coin.is_some() { "output" } else { "owner" }, &entry.owner);
         lines.add_unwrapped("reward to", &entry.reward);
     }
-    if let Some(transaction) = &holder.transaction {
+    let change = document.change.as_ref().filter(|it| !it.is_done);
+    if let Some(transaction) =
+        holder.transaction.as_ref().filter(|_| is_plain_registration(document))
+    {
         match coin.map(|it| it.choices.iter().find(|it| it.weight == weight)) {
             Some(Some(choice)) => lines.add_choice(choice),
             Some(None) => {}
@@ -108,6 +112,14 @@ pub(crate) fn add_registration(
         lines.add_verdict(transaction, config);
     }
     holder.warnings.iter().for_each(|warning| lines.add("warning", &warning.text(), false));
+    change.iter().for_each(|it| lines.add_change(it));
+}
+
+/// Whether the holder can just register. Otherwise a change says what to send, and in which order.
+fn is_plain_registration(document: &MasternodeDocument) -> bool {
+    let has_other_node = document.status.registration.cause.as_deref() == Some("other_node");
+    let change = document.change.as_ref().filter(|it| !it.is_done);
+    !change.is_some_and(|it| it.is_begun || has_other_node)
 }
 
 /// Removes the reasons that the holder's lines have given already.
@@ -120,6 +132,25 @@ pub(super) fn remove_repeated_reasons(holder: &HolderStatus, verdict: &mut Verdi
 }
 
 impl Lines {
+    /// Adds a change with its costs, and the one step that may be taken now.
+    fn add_change(&mut self, change: &ChangeDocument) {
+        self.add("change", &format!("{}. {}", change.headline, change.summary), false);
+        for cost in change.costs.iter().filter(|_| !change.is_begun) {
+            self.add("", &format!("{}: {}", cost.label, cost.text), true);
+        }
+
+        let mut open = change.steps.iter().filter(|step| !step.is_done);
+        let Some(step) = open.next() else { return };
+        let text = step.obstacle.as_ref().unwrap_or(&step.text);
+        self.add("now", &format!("{}. {text}", step.title), true);
+        for field in &step.fields {
+            self.add_unwrapped(&field.id, &field.text);
+        }
+        for later in open {
+            self.add("then", &format!("{}.", later.title), true);
+        }
+    }
+
     fn add_choice(&mut self, WeightChoice { weight, amount, payload, command }: &WeightChoice) {
         self.add(
             "weight",

@@ -17,7 +17,7 @@ fn trouble(code: &str) -> Condition {
 }
 
 /// The answers of a node at this stage, which has its view of the ledger from this source.
-fn holder(stage: &str, source: &str) -> HolderStatus {
+pub(crate) fn holder(stage: &str, source: &str) -> HolderStatus {
     let registration =
         json!({"stage": stage, "title": "", "message": "", "voting": true, "source": "seal"});
     let reader = json!({"key": READER, "host": "one", "state": "agrees"});

@@ -5,7 +5,6 @@ use std::net::{IpAddr, Ipv4Addr};
 use hypernode_core::contract::event::Request;
 use hypernode_core::internal::Coin;
 use hypernode_core::internal::network::begins_with_todays_rules;
-use hypernode_core::internal::report::facts::Facts;
 use hypernode_core::internal::report::holder::HolderStatus;
 use hypernode_core::types::clock::{DAY_MS, Round};
 use hypernode_core::types::network::Source;
@@ -13,14 +12,20 @@ use hypernode_core::types::network::Source;
 use super::ApiError;
 use super::answer::{ApiResult, ask_core, ok};
 use super::request::ApiRequest;
+use crate::documents::change::{ChangeDocument, Situation};
 use crate::documents::{
     GivenChange, GivenDocument, LedgerDocument, MasternodeDocument, SharesDocument,
 };
 use crate::settings::pow_address::{parse_owner, parse_reward};
 
 pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
-    let holder = Facts::gather(request.engine().node()?, request.now()).holder;
-    ok("hypernode.masternode/1", describe(request, holder).ok_or_else(no_ledger_error)?)
+    let holder = find_holder(request)?;
+    ok("hypernode.masternode/1", describe(request, Some(holder)).ok_or_else(no_ledger_error)?)
+}
+
+pub(super) fn find_holder(request: &ApiRequest<'_>) -> Result<HolderStatus, ApiError> {
+    let engine = request.engine();
+    engine.gather_facts(engine.node()?, request.now()).holder.ok_or_else(no_ledger_error)
 }
 
 /// Stores the owner, the reward address or the IP that the registration should have.
@@ -98,7 +103,12 @@ pub(super) fn describe(
         intended: settings.registration(),
         configured: settings.configured.has_registration(),
     };
+    let goal = engine.change.as_ref();
+    let situation = Situation::gather(node, engine.network(), &holder, &given.intended, goal, None);
+
     let mut document = MasternodeDocument::new((node, engine.network()), holder, given, shares);
+    document.change = ChangeDocument::find(&situation, goal);
+    document.old_boards = situation.old_boards;
     if let Some(turns) = engine.turns(request.now().wall) {
         document.add_turns(&turns, request.now().wall);
     }

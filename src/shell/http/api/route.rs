@@ -18,8 +18,8 @@ use super::answer::{ApiResult, RawResult};
 use super::request::ApiRequest;
 use super::{
     ApiError, AppRoutes, HttpExchange, chain, cold_key, figures, invitations, masternode, members,
-    metrics, node_change, overview, public_list, records, restart, session, settings, spaces,
-    stamps, stream, tokens, trust, updates,
+    metrics, node_change, overview, public_list, records, registration_change, restart, session,
+    settings, spaces, stamps, stream, tokens, trust, updates,
 };
 use crate::shell::http::page;
 use Handler::{Async, LongBody, PageFile, Raw, Stream, Sync, WriteRecords};
@@ -61,6 +61,12 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
             .summary("This node's registration on the PoW ledger, its turn and its shares"),
         post("/v1/masternode", Write, Async(|it| Box::pin(masternode::change(it))))
             .summary("Give the owner, the reward address or the IP of the registration"),
+        get("/v1/masternode/change", Read, Sync(registration_change::preview))
+            .summary("What a change of the registration would cost, and its transactions")
+            .numeric_options(&["weight"])
+            .text_options(&["kind", "reward", "old_node"]),
+        post("/v1/masternode/change", Write, Async(|it| Box::pin(registration_change::choose(it))))
+            .summary("Begin a change of the registration, or end its guidance"),
         get("/v1/ledger", Read, Sync(masternode::serve_ledger))
             .summary("What this node has read in its PoW ledger")
             .numeric_options(&["round", "height"])

@@ -113,6 +113,7 @@ impl OwnerSettings {
     fn apply(&self, context: &ApiContext) {
         self.in_force.replace(Rc::new(self.configured.with_saved(&self.saved())));
         let mut engine = context.engine.borrow_mut();
+        engine.set_change(self.saved().change.clone());
         engine.apply_settings(&self.in_force(), self.registration());
         engine.board.has_asked_to_leave = self.saved().has_asked_to_leave;
     }

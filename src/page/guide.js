@@ -1,0 +1,233 @@
+// Guides a holder through a change of the registration: first what it costs, then one step at a time.
+//
+// The node makes the plan and all its texts from what the ledger says. Nothing here remembers how far a change has come.
+
+import { ask } from "./api.js";
+import { expected } from "./format.js";
+import { useOverview, usePolled } from "./live.js";
+import { QrCode } from "./qr.js";
+import { AddressForm, CoinTransaction, Command, WalletField, useMasternode } from "./registration.js";
+import { Checklist } from "./steps.js";
+import { Confirm, Field, IfWriting, Outcome, Switch, useControls } from "./tools.js";
+import { Card, Fold, Problem, caption, caution, hint, html, useState } from "./ui.js";
+
+/** @import { Change, ChangeStep, Masternode } from "./types.js" */
+/** @typedef {{masternode: Masternode, onSaved: () => void}} Props */
+/** @typedef {{weight?: number, reward?: string, old_node?: string}} Choices */
+
+/** @type {Record<string, {title: string, about: string}>} */
+const KINDS = {
+  top_up: { title: "Add coins", about: "Earn with a higher weight" },
+  reward: { title: "New reward address", about: "Have your rewards paid elsewhere" },
+  new_board: { title: "New board", about: "The old one is broken, or is to retire" },
+  stolen: { title: "Stolen board", about: "Shut the thief out" },
+  leave: { title: "Leave", about: "End your registration" },
+};
+const WEIGHTS = [1, 2, 3];
+
+/**
+ * The first line of *My node* while a change is under way or proposed.
+ * @param {Change | null} change @returns {import("./health.js").Summary | null}
+ */
+export function summarizeChange(change) {
+  if (!change || change.is_done) return null;
+  const text = change.is_begun ? "Go on" : "See the steps";
+  return { tone: "warn", title: change.headline, lines: [change.summary], link: [text, "#/change"] };
+}
+
+/** @param {Props} props */
+function Menu({ masternode: { transaction } }) {
+  // A board without a registration can only take the place of another.
+  const kinds = transaction ? ["new_board", "stolen"] : Object.keys(KINDS);
+  return html`<${Card} id="changes" title="What do you want to change?">
+    <nav class="menu" aria-label="Changes">
+      ${kinds.map((it) => html`<a href="#/change/${it}"><b>${KINDS[it].title}</b>${caption(KINDS[it].about)}</a>`)}
+    </nav>
+    ${hint("You see what it costs before you send anything.")}
+  <//>`;
+}
+
+/** @param {{change: Change}} props */
+function Costs({ change }) {
+  return html`<dl id="costs" class="stack">
+    ${change.costs.map(({ id, label, text }) => html`<div data-cost=${id}><dt class="soft small">${label}</dt><dd>${text}</dd></div>`)}
+  </dl>`;
+}
+
+/** @param {{name: string, label: string, onChoose: (choices: Choices) => void}} props */
+function TextQuestion({ name, label, onChoose }) {
+  const { Form, Button } = useControls();
+  return html`<${Form} id="question" action=${async (/** @type {Choices} */ values) => onChoose(values)}>
+    <${Field} name=${name} label=${label} required />
+    <${Button}>Show what it costs<//>
+  <//>`;
+}
+
+/**
+ * A collateral of Bitcoin's relatives has no owner that would lead to its node, so the holder names the node.
+ * @param {Props & {change: Change | null, onChoose: (choices: Choices) => void}} props
+ */
+function OldBoardQuestion({ masternode, change, onChoose }) {
+  const boards = masternode.old_boards.filter((it) => it.is_registered);
+  const buttons = boards.map(
+    ({ address, weight, is_running }) =>
+      html`<button value=${address} aria-pressed=${address === change?.old_node} onClick=${() => onChoose({ old_node: address })}>
+        ${address.slice(0, 10)}…, weight ${weight}, ${is_running ? "running" : "silent"}
+      </button>`,
+  );
+  return html`
+    ${boards.length > 1 && html`<div class="stack" role="group" aria-label="The old board">${buttons}</div>`}
+    <${Fold} title="Name another old board">
+      <${TextQuestion} name="old_node" label="Its address, as the list of members shows it" onChoose=${onChoose} />
+    <//>`;
+}
+
+/** What the holder has to say before a change of this kind can be planned. @param {Props & {kind: string, change: Change | null, onChoose: (choices: Choices) => void}} props */
+function Question({ kind, ...props }) {
+  const { masternode, change, onChoose } = props;
+  if (kind === "reward") {
+    return html`<${TextQuestion} name="reward" label="Your new address for rewards" onChoose=${onChoose} />
+      ${masternode.wallet && hint("Take it from another wallet than the collateral's, or spending a reward may spend the collateral.")}`;
+  }
+
+  if (kind === "top_up") {
+    const higher = WEIGHTS.filter((it) => it > (masternode.registration.entry?.weight ?? 0));
+    const options = Object.fromEntries(higher.map((it) => [it, { title: `Weight ${it}` }]));
+    const choose = (/** @type {string} */ it) => onChoose({ weight: Number(it) });
+    return (
+      higher.length > 1 &&
+      html`<${Switch} label="Weight" options=${options} chosen=${String(change?.weight)} onChoose=${choose} />`
+    );
+  }
+  return kind !== "leave" && masternode.wallet && masternode.transaction && html`<${OldBoardQuestion} ...${props} />`;
+}
+
+/** What a change would cost, and the button that begins it. @param {Props & {kind: string, proposed: Change | null}} props */
+function Preview({ kind, proposed, ...props }) {
+  const { masternode, onSaved } = props;
+  const proposedReward = kind === "reward" && proposed?.reward;
+  const [choices, setChoices] = useState(
+    /** @type {Choices} */ ({
+      ...(proposedReward && { reward: proposedReward }),
+      ...(proposed?.old_node && { old_node: proposed.old_node }),
+    }),
+  );
+  const order = { kind, ...choices };
+  const query = Object.entries(order).map(([key, value]) => `${key}=${encodeURIComponent(value)}`);
+  const isAnswered = kind !== "reward" || choices.reward;
+  const { answer, error } = usePolled(
+    isAnswered ? `v1/masternode/change?${query.join("&")}` : null,
+    3,
+    JSON.stringify(masternode.given),
+  );
+  /** @type {Change | null} */
+  const change = error ? null : answer;
+
+  const { Button, problem } = useControls();
+  async function begin() {
+    await ask("v1/masternode/change", order);
+    onSaved();
+    location.hash = "#/change";
+  }
+  const needsAddress = error?.code === "no_address";
+  const isForDeadCard = kind === "new_board" && masternode.transaction;
+
+  return html`<${Card} id="preview" title=${KINDS[kind].title}><div class="stack">
+    ${change && html`<p><b>${change.headline}.</b> ${change.summary}</p>`}
+    ${needsAddress ? html`<p>First enter the address that you gave the old board.</p><${AddressForm} ...${props} />` : html`<${Problem} error=${error} /><${Question} ...${props} kind=${kind} change=${change} onChoose=${setChoices} />`}
+    ${change && html`<${Costs} change=${change} /><${IfWriting}><${Button} id="begin" class="primary" action=${begin}>Show the first step<//><//>`}
+    ${problem}
+    ${isForDeadCard && html`<p class="soft small">If the old board is off for good and you have its backup, <a href="#/settings/start-over">restore that</a> instead. It costs no fee.</p>`}
+  </div><//>`;
+}
+
+/** The one step that may be taken now. @param {{step: ChangeStep, change: Change, wallet: Masternode["wallet"]}} props */
+function OpenStep({ step, change, wallet }) {
+  const now = useOverview().time;
+  if (step.obstacle) return html`<${Outcome} tone="warn" text=${step.obstacle} />`;
+
+  const fields = step.fields.map(({ id, label, text }) =>
+    id === "command"
+      ? html`<${Command} text=${text} wallet=${wallet} />`
+      : html`<${WalletField} id=${id} label=${label} rows=${Math.ceil(text.length / 28)} text=${text} />`,
+  );
+  const showsOutputs = step.id !== "end" && Boolean(wallet?.choices.length);
+  const byHand = html`<${Fold} id="by-hand" title="With a cold wallet, or without our tool"><div class="stack">
+    <p>For a cold or watch-only wallet, add --psbt FILE to the command. Sign that file offline, and send it.</p>
+    <p>Without the tool: ${step.by_hand}</p>
+    ${showsOutputs && html`<${CoinTransaction} wallet=${wallet} weight=${change.weight} offersTool=${false} />`}
+  </div><//>`;
+
+  return html`<div id="open-step" class="stack" data-open=${step.id}>
+    ${caution(step.refusal)}
+    <p>${step.text} ${step.expected_at !== null && `Expected ${expected(step.expected_at, now)}.`}</p>
+    ${step.qr && html`<${QrCode} text=${step.qr} label="For your wallet to scan" />`}
+    ${fields}
+    ${step.by_hand && byHand}
+    ${step.id === "new_key" && html`<a class="button" href="#/settings/start-over/new-key">Get a new key</a>`}
+  </div>`;
+}
+
+/** A change that has begun. @param {Props & {change: Change}} props */
+function Progress({ change, masternode, onSaved }) {
+  const { Button, problem, run } = useControls();
+  const hasContact = usePolled("v1/settings", 30).answer?.contact !== null;
+  async function close() {
+    await ask("v1/masternode/change", { kind: null });
+    onSaved();
+    location.hash = "#/home";
+  }
+
+  const open = change.steps.find((it) => !it.is_done);
+  const steps = change.steps.map((step) => ({
+    id: step.id,
+    title: step.title,
+    isDone: step.is_done,
+    body: step === open && html`<${OpenStep} step=${step} change=${change} wallet=${masternode.wallet} />`,
+  }));
+  const aside = `${steps.filter((it) => it.isDone).length} of ${steps.length} done`;
+  const isToSwitchOff = steps.some((it) => it.id === "switch_off");
+
+  const result = html`<${Outcome} tone="good" text=${change.summary} />
+    <${IfWriting}><${Button} id="close" class="primary" action=${close}>Close<//><//>`;
+  const waysOut = html`
+    ${isToSwitchOff && (hasContact ? hint("Your phone is told when the board is no longer needed.") : html`<p class="small"><a href="#/settings/alerts">Turn on alerts</a>, and your phone is told when the board is no longer needed.</p>`)}
+    <${Fold} title="What it costs"><${Costs} change=${change} /><//>
+    <${IfWriting}><div class="fields"><${Confirm} text="Call it off" yes="Yes, call it off" onYes=${() => run(close)}>
+      <p>This takes back no transaction. If you have sent one, go on with the steps, or the board may earn nothing.</p>
+    <//></div><//>`;
+  return html`<${Card} id="progress" title=${change.headline} aside=${aside}><div class="stack">
+    <${Checklist} steps=${steps} />
+    ${change.is_done ? result : waysOut}
+    ${problem}
+  </div><//>`;
+}
+
+/** A change that is under way comes before any other. @param {{kind?: string}} props */
+function Changes({ kind = "" }) {
+  const { masternode, error, refresh } = useMasternode();
+  if (!masternode) return html`<${Problem} error=${error} />`;
+
+  const { change } = masternode;
+  const props = { masternode, onSaved: refresh };
+  const isChosen = Object.hasOwn(KINDS, kind);
+  const proposed = change?.is_begun ? null : change;
+  function choose() {
+    const progress = change?.is_begun && html`<${Progress} ...${props} change=${change} />`;
+    if (progress && !change.is_done) return progress;
+
+    const shown = isChosen ? kind : proposed?.kind;
+    const preview =
+      shown &&
+      html`<${Preview} key=${shown} ...${props} kind=${shown} proposed=${proposed?.kind === shown ? proposed : null} />`;
+    return isChosen ? preview : html`${progress || preview}<${Menu} ...${props} />`;
+  }
+  return html`<${Problem} error=${error} />${choose()}`;
+}
+
+/** The view `#/change`, and `#/change/KIND`. @param {{route: string[]}} props */
+export function Guide({ route: [kind] }) {
+  return html`<p><a href=${kind ? "#/change" : "#/home"}>← ${kind ? "All changes" : "My node"}</a></p><${Changes} kind=${kind} />`;
+}
+
+export const Unregister = () => html`<${Changes} kind="leave" />`;

@@ -1,0 +1,123 @@
+//! The routes that preview, begin and end a change of the registration. None sends anything to the
+//! ledger. `GET /v1/masternode` shows the change that is under way.
+
+use hypernode_core::contract::event::Request;
+use hypernode_core::internal::Coin;
+use hypernode_core::internal::report::holder::Stage;
+
+use super::ApiError;
+use super::answer::{ApiResult, ask_core, ok};
+use super::masternode::{self, find_holder};
+use super::request::ApiRequest;
+use crate::documents::change::{ChangeOrder, Obstacle, Situation, plan};
+use crate::settings::change::{ChangeGoal, ChangeKind};
+use crate::settings::pow_address::parse_reward;
+
+/// Answers with the plan of a change, and saves nothing.
+pub(crate) fn preview(request: &ApiRequest<'_>) -> ApiResult {
+    let query = &request.query;
+    let name = serde_json::Value::from(query.text("kind")?.unwrap_or_default());
+    let kind = serde_json::from_slice(name.to_string().as_bytes()).map_err(|_| {
+        ApiError::bad_query("kind must be new_board, stolen, top_up, reward or leave")
+    })?;
+    let order = ChangeOrder {
+        kind: Some(kind),
+        weight: query.number("weight").map(|it| u8::try_from(it).unwrap_or(u8::MAX)),
+        reward: query.text("reward")?,
+        old_node: query.text("old_node")?,
+    };
+
+    let (mut situation, goal) = prepare(request, kind, order)?;
+    situation.adopt(&goal);
+    ok("hypernode.change/1", plan(&situation, &goal))
+}
+
+/// Begins a change, or ends the guidance. Answers like `GET /v1/masternode`.
+pub(crate) async fn choose(request: &ApiRequest<'_>) -> ApiResult {
+    let order: ChangeOrder = request.parse_json_body("bad_change")?;
+    match order.kind {
+        Some(kind) => begin(request, kind, order)?,
+        None => end(request)?,
+    }
+
+    // The core learns the change before its next input. This request changes nothing else.
+    ask_core(request.context(), Request::Watch(Box::default())).await?;
+    masternode::show(request)
+}
+
+fn begin(request: &ApiRequest<'_>, kind: ChangeKind, order: ChangeOrder) -> Result<(), ApiError> {
+    let settings = &request.handle.settings;
+    let (mut situation, mut goal) = prepare(request, kind, order)?;
+    let (owner, reward) = situation.adopt(&goal);
+
+    let is_configured = settings.configured.has_registration();
+    if is_configured && kind == ChangeKind::Reward && reward != settings.registration().reward {
+        let message = "the node's configuration sets the reward address";
+        return Err(ApiError::conflict("configured", message, "change it there first"));
+    }
+
+    // A holder who corrects the new address must still get the registered one back.
+    let earlier = find_open_reward_change(request)?;
+    goal.earlier_reward = earlier.map_or(goal.earlier_reward, |it| it.earlier_reward);
+    settings.change(request.context(), |saved| {
+        saved.change = Some(goal);
+        if !is_configured {
+            (saved.registration.owner, saved.registration.reward) = (owner, reward);
+        }
+    })
+}
+
+fn end(request: &ApiRequest<'_>) -> Result<(), ApiError> {
+    let settings = &request.handle.settings;
+    let called_off = find_open_reward_change(request)?;
+    let called_off = called_off.filter(|_| !settings.configured.has_registration());
+
+    settings.change(request.context(), |saved| {
+        saved.change = None;
+        if let Some(goal) = called_off {
+            saved.registration.reward = goal.earlier_reward;
+        }
+    })
+}
+
+/// A change of the reward address that has begun, while the old registration still stands.
+fn find_open_reward_change(request: &ApiRequest<'_>) -> Result<Option<ChangeGoal>, ApiError> {
+    let holder = find_holder(request)?;
+    let since = match &holder.ledger_facts {
+        Some(facts) => facts.entry.map(|it| it.since),
+        None => holder.registration.height.filter(|_| holder.registration.stage == Stage::Active),
+    };
+
+    let goal = request.handle.settings.saved().change.clone();
+    let stands = |goal: &ChangeGoal| since.is_some_and(|since| since <= goal.height);
+    Ok(goal.filter(|it| it.kind == ChangeKind::Reward && stands(it)))
+}
+
+/// Checks what the holder has typed, and whether the change is possible.
+fn prepare(
+    request: &ApiRequest<'_>,
+    kind: ChangeKind,
+    mut order: ChangeOrder,
+) -> Result<(Situation, ChangeGoal), ApiError> {
+    let holder = find_holder(request)?;
+    let engine = request.engine();
+    let network = engine.network();
+
+    let typed = order.reward.as_deref().unwrap_or_default();
+    order.reward =
+        parse_reward(typed, network.address_forms(), Coin::of(network)).map_err(|why| {
+            ApiError::bad_request("bad_reward", why).with_advice("copy it from your wallet")
+        })?;
+    if !order.read_old_node(network) {
+        let error =
+            ApiError::bad_request("bad_node", "this is no address of a node of this network");
+        return Err(error.with_advice("copy it from the list of members"));
+    }
+
+    let (given, named) = (request.handle.settings.registration(), order.old_node.as_deref());
+    let situation = Situation::gather(engine.node()?, network, &holder, &given, None, named);
+    let goal = situation
+        .make_goal(kind, &order)
+        .map_err(|Obstacle { code, message, action }| ApiError::conflict(code, message, action))?;
+    Ok((situation, goal))
+}
