@@ -107,6 +107,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn only_a_change_after_a_theft_outlasts_a_new_key() {
+        for (kind, is_kept) in [("stolen", true), ("top_up", false)] {
+            let change = json!({"kind": kind, "weight": 2, "height": 9});
+            let file = json!({"registration": {"owner": "anna"}, "change": change}).to_string();
+            let saved: SavedSettings = serde_json::from_str(&file).unwrap();
+
+            let next = saved.for_new_network(SavedSettings::default());
+
+            assert_eq!(next.change.is_some(), is_kept);
+            assert_eq!(next.registration.owner.is_some(), is_kept);
+        }
+    }
+
+    #[test]
     fn saved_value_counts_if_it_is_valid_and_the_configuration_has_none() {
         let mut configured = Settings::defaults(Network::test().into());
         configured.set(SettingKey::Contact, &Given::text("a@example.org")).unwrap();

@@ -162,7 +162,6 @@ class Story:
 
     def close(self):
         self.phone.tap("#close")
-        wait("My node", PATIENCE, lambda: not self.phone.order("read", "#progress"), pause=0.3)
 
 
 def assert_earns(board, weight, reward):
@@ -174,6 +173,25 @@ def assert_earns(board, weight, reward):
 
 def wait_for_message(board, text):
     wait(f'"{text}" on the phone', PATIENCE, lambda: text in board.messages.read_text())
+
+
+def ask_for_reward(story, address):
+    story.choose("#to-guide", "reward")
+    story.phone.type("#question [name=reward]", address)
+    story.phone.tap("#question button")
+
+
+def call_off_new_reward(story, board):
+    given = answers(board)["given"]
+    ask_for_reward(story, story.wallet.new_reward)
+    story.phone.tap("#begin")
+    story.phone.sees("#progress")
+    assert answers(board)["warnings"] == []
+
+    story.phone.tap("#progress .asks")
+    story.phone.tap("#progress .danger")
+    story.phone.sees("#to-guide")
+    assert answers(board)["given"] == given
 
 
 def replace_board(story, number, kind, old_state):
@@ -201,24 +219,25 @@ def walk_all_changes(story):
     check_value(preview, SPEC["components"]["schemas"]["ChangePreview"], "the preview")
 
     story.open(first)
-    story.choose("a[href='#/change']", "top_up")
+    story.choose("#to-guide", "top_up")
     story.walk("top-up")
     assert_earns(first, 2, *wallet.given.values())
     story.close()
 
-    story.choose("a[href='#/change']", "reward")
-    phone.type("#question [name=reward]", wallet.new_reward[:-1])
-    phone.tap("#question button")
+    ask_for_reward(story, wallet.new_reward[:-1])
     phone.sees("#preview [role=alert]", "Copy it from your wallet")
-    phone.type("#question [name=reward]", wallet.new_reward)
-    phone.tap("#question button")
+    phone.tap("nav a[href='#/home']")
+    call_off_new_reward(story, first)
+    ask_for_reward(story, wallet.new_reward)
     story.walk("reward")
     assert_earns(first, 2, wallet.new_reward)
     assert "The rewards of this node go to" not in first.messages.read_text()
+    assert isinstance(wallet, BismuthWallet) or "registration ended" not in first.messages.read_text()
 
     second = replace_board(story, 3, "new_board", "still earns")
     wait_for_message(second, f"The old one, {first.address}, may be switched off")
     wait_for_message(first, "may be switched off")
+    assert answers(first)["change"] is None
     first.kill()
 
     second.kill()
@@ -226,7 +245,7 @@ def walk_all_changes(story):
     wait_for_message(third, f"The stolen one, {second.address}, is shut out")
     story.close()
 
-    story.choose("a[href='#/change']", "leave")
+    story.choose("#to-guide", "leave")
     story.walk("leave")
     assert answers(third)["registration"]["stage"] == "ended"
     wait_for_message(third, "may be switched off")
