@@ -15,6 +15,7 @@ use row::Form;
 use value::HttpPortConfig;
 
 pub(crate) mod board_name;
+pub(crate) mod change;
 pub(crate) mod contact;
 pub(crate) mod followed;
 pub(crate) mod log_levels;

@@ -5,6 +5,7 @@ import { session, takeTokenFromAddress } from "./api.js";
 import { Chain } from "./chain.js";
 import { Changing } from "./change.js";
 import { Directory } from "./directory.js";
+import { Guide } from "./guide.js";
 import { Health } from "./health.js";
 import { History } from "./history.js";
 import { Home } from "./home.js";
@@ -42,7 +43,7 @@ const TABS = [
 const [HOME, MONITORS, DATA, NETWORK, SETTINGS] = TABS;
 /** @type {Tab[]} */
 const PUBLIC_TABS = [
-  { ...HOME, title: "My node" },
+  { ...HOME, title: "My node", views: { home: "Home", change: "Change" } },
   { ...NETWORK, views: { network: "State", members: "Members", ...NETWORK.views } },
   SETTINGS,
 ];
@@ -59,6 +60,7 @@ function chooseTabs(overview, view) {
 /** The views that need a login. @type {Record<string, Function>} */
 const PRIVATE_VIEWS = {
   network: NetworkState,
+  change: Guide,
   members: Directory,
   monitors: Monitors,
   records: Records,
@@ -126,6 +128,7 @@ function View({ tab, view, route, live }) {
   return html`<div class="view ${live.error ? "old" : ""}">
     ${
       views.length > 1 &&
+      view !== "change" &&
       html`<nav class="switch" aria-label=${tab.title}>
         ${views.map(([id, text]) => html`<a href="#/${id}" aria-current=${id === view ? "page" : null}>${text}</a>`)}
       </nav>`

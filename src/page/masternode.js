@@ -3,6 +3,7 @@
 
 import { advise } from "./advice.js";
 import { expected } from "./format.js";
+import { summarizeChange } from "./guide.js";
 import { Banner, Health } from "./health.js";
 import { useFacts } from "./home.js";
 import { Earnings, Payouts, Share } from "./income.js";
@@ -29,7 +30,9 @@ const REGISTRATION_REASONS = [
 const isAboutRegistration = (/** @type {Reason} */ reason) => REGISTRATION_REASONS.includes(reason.code);
 
 /** @param {Overview} overview @param {Masternode} masternode @param {Monitor[]} monitors @returns {Summary} */
-function summarize(overview, { registration, warnings, quorum, ledger, why_no_earnings }, monitors) {
+function summarize(overview, { registration, warnings, quorum, ledger, why_no_earnings, change }, monitors) {
+  const guidance = summarizeChange(change);
+  if (guidance && (change?.is_begun || change?.kind === "new_board")) return guidance;
   const { stage, title, message, next, next_at } = registration;
   // The IP address of a home changes often. That costs nothing, so it is only among the tips.
   // An active board that is not heard has a reason with a title of its own.
@@ -63,6 +66,7 @@ function summarize(overview, { registration, warnings, quorum, ledger, why_no_ea
   if (quorum.state === "stalled")
     return { tone: "warn", title: "The network stands still", lines: doubts, link: toNetwork };
   if (why_no_earnings) return { tone: "warn", title: "This board earns nothing", lines: [why_no_earnings, ...doubts] };
+  if (guidance) return guidance;
   return doubts.length > 0
     ? { tone: "idle", title, lines: [message, ...doubts], link: toNetwork }
     : { tone: "good", title: "All is well", lines: [message, ...(next ? [next] : [])] };

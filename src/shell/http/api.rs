@@ -61,6 +61,7 @@ mod payouts;
 mod port;
 mod public_list;
 mod records;
+mod registration_change;
 mod request;
 mod restart;
 pub(crate) mod route;

@@ -13,6 +13,7 @@ use super::access::AuthorizedClient;
 use super::service::ApiState;
 use super::{ApiContext, ApiError, NodeHandle};
 use crate::documents::payout_book::PayoutBook;
+use crate::shell::disk::restore_file::LastBackup;
 use crate::shell::disk::text_encoding;
 use crate::shell::engine::Engine;
 
@@ -69,6 +70,11 @@ impl ApiRequest<'_> {
     /// The holder's payouts so far. `None` on a network without a coin.
     pub(crate) fn payout_book(&self) -> Option<PayoutBook> {
         self.service.payouts.borrow().book().cloned()
+    }
+
+    /// Whether an earlier password than the page's locks this backup.
+    pub(crate) fn has_password_changed_since(&self, backup: &LastBackup) -> Result<bool, ApiError> {
+        self.service.login()?.has_changed_since(backup)
     }
 
     /// Lets this request wait for long. Fails if too many do so already.
