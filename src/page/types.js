@@ -5,6 +5,12 @@
  * @typedef {{public_key: Hex32, stage: "unknown" | "not_asked" | "expired" | "waiting" | "declined" | "accepted" | "admitted",
  *   name: string | null, yes: Array<string>, no: Array<string>, waits_for: Array<string>, needed: number, revoked: boolean,
  *   expected_at: number | null, told_by: string | null}} Admission
+ * @typedef {{kind: "new_board" | "stolen" | "top_up" | "reward" | "leave", is_begun: boolean, is_done: boolean, headline: string,
+ *   summary: string, weight: number, reward: string | null, old_node: string | null, costs: Array<{id: string, label: string,
+ *   text: string}>, steps: Array<ChangeStep>, old_board_notice: string | null}} Change
+ * @typedef {{id: string, title: string, is_done: boolean, text: string, obstacle: string | null, refusal: string | null,
+ *   expected_at: number | null, fields: Array<{id: string, label: string, text: string}>, qr: string | null,
+ *   by_hand: string | null}} ChangeStep
  * @typedef {{days: Array<number>, members: Array<Past>}} Days
  * @typedef {{kind: string, subject: string, name: string | null, weight: number | null, value: number | null, replaces: string | null,
  *   yes: Array<string>, percent: number, needed: number, warning: string | null, voted: boolean, decision: {admit?: {name: string,
@@ -49,7 +55,8 @@
  *   per_round: string | null, earliest_end: number}, to: number, due_at: number, overdue_at: number, is_overdue: boolean,
  *   message: string} | null, income: Income | null}, wallet: {coin: string | null, unit: string, choices: Array<{weight: number,
  *   amount: string, payload: string, command: string}>, leave_command: string | null, network_file: string | null} | null,
- *   large_payees: Array<string>, link: string | null}} Masternode
+ *   large_payees: Array<string>, link: string | null, change: Change | null, old_boards: Array<{address: string, data: string,
+ *   weight: number, reward: string | null, is_registered: boolean, is_running: boolean}>}} Masternode
  * @typedef {{name: string, state: "new" | "up" | "away" | "void", unknown: boolean, silent: boolean, since: number | null, votes: boolean,
  *   own: boolean, connected: boolean, round_trip_ms: number | null}} Member
  * @typedef {{members: Array<Listed>, public: boolean, total: number, matching: number, follow_missing: Array<string>,

@@ -9,10 +9,10 @@ import io
 import shutil
 from decimal import Decimal
 
-from lib.litecoin import Litecoin
 from lib.public import Stage
 from lib.waiting import wait
 from test_openapi import SPEC, check_value
+from test_wallets import NamedLitecoin
 
 # No number of members divides this, so each payout has units that are left over.
 AMOUNT = "1.00000007"
@@ -63,7 +63,7 @@ def wait_for_stage(network, board, stage):
 
 def test_total_is_what_the_wallet_has_received(network, size):
     network.round_seconds, count = 8, size or 30
-    stage = Stage(network, coin := Litecoin(network))
+    stage = Stage(network, coin := NamedLitecoin(network))
     for server in stage.servers:
         server.settings["keep"] = KEEP
     stage.found()

@@ -259,3 +259,17 @@ def test_memory_of_a_board_among_forty(network, size):
         }
         stage.figure(f"the largest board: {most['VmRSS']:.1f} MiB resident, {most['RssAnon']:.1f} MiB anonymous")
         assert most["VmRSS"] <= MEMORY_MAX_MIB
+
+
+def test_watcher_calls_the_board_by_its_name(network):
+    stage = Stage(network)
+    stage.found()
+    stage.register(board := stage.add_holder("board"))
+    board.ask("watch", "--board-name", "Attic 2")
+    wait("the board's watchers", network.rounds(14), lambda: board.get("/v1/status")["alerts"]["watchers"])
+
+    # Without its own sender, only a watcher can write.
+    board.watch.terminate()
+    board.run("watch", "--test")
+    wait("the test", 120, lambda: any("asked for on Attic 2." in it.text for it in network.ntfy.messages))
+    stage.coin.close()
