@@ -11,7 +11,7 @@ import { Card, Problem, hint, html, legend, useState } from "./ui.js";
 const ROWS_AT_FIRST = 5;
 /** A year of weekly payouts. */
 const BARS_MAX = 53;
-/** With fewer bars, each would be as wide as a block of text. */
+/** Fewer bars would be too wide, so empty ones fill the chart. */
 const BARS_MIN = 12;
 
 /**

@@ -98,6 +98,9 @@ fn render_table(list: &PayoutsDocument, out: &Output) -> String {
         ]);
     }
 
+    if list.payouts.iter().all(|it| it.reference().is_empty()) {
+        table.drop_columns_to_fit(&["transaction"], 0);
+    }
     table.drop_columns_to_fit(&["earned"], out.columns());
     table.render_to_width(out.columns())
 }
