@@ -240,7 +240,8 @@ impl PublicList {
             payee = found.first().and_then(|row| row.reward_id());
         }
         if let Some(text) = selection.reward.as_deref().map(str::trim) {
-            payee = parse_payee(text).or_else(|| read_wallet_text(network, text));
+            let read = |text: &str| parse_payee(text).or_else(|| read_wallet_text(network, text));
+            payee = read(text).or_else(|| read(&text.to_ascii_lowercase()));
             found.retain(|row| payee.is_some() && row.reward_id() == payee);
         }
 

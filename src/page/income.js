@@ -40,8 +40,8 @@ export function describeNext(next, now) {
   if (is_overdue) return ["overdue", `It was due on ${date(due_at)}. Shares do not expire.`];
 
   const condition = is_planned ? "" : ", if they pay as last time";
-  if (due_at <= now + 1000) return ["due now", `Its period ended ${duration(now - due_at)} ago${condition}`];
-  return [expected(due_at, now).replace("about ", ""), `after ${when(due_at)}${condition}`];
+  if (due_at <= now + 1000) return ["due now", `Expected since ${when(due_at)}${condition}`];
+  return [expected(due_at, now).replace("about ", ""), `Expected after ${when(due_at)}${condition}`];
 }
 
 /** @param {Income} income @param {Masternode} masternode @param {number} now @returns {[string, string]} */
@@ -72,7 +72,7 @@ export function Earnings({ income, masternode }) {
         notes=${[estimate && html`<b>about ${coins(estimate)} ${unit}</b>`, dueNote]} />
     </dl>
     ${income.missing > 0 && hint(`This board cannot tell what you got for ${count(income.missing, "period")}. Your wallet shows it.`)}
-    ${hint("As the coin's maintainers report it, for your reward address and all its boards. Only your wallet proves that it has arrived.")}
+    ${hint("The coin's maintainers report these amounts. They cover all boards with your reward address. Only your wallet proves that they have arrived.")}
   <//>`;
 }
 
@@ -127,7 +127,7 @@ export function PayoutRow({ payout, unit }) {
       ${amount === null ? html`<span class="soft">${missing}</span>` : html`<b>${coins(amount)} ${unit}</b>`}
     </summary>
     <dl class="small">
-      <dt>Earned</dt><dd>${period(payout.begins_at, payout.ends_at)}</dd>
+      <dt>For the time</dt><dd>${period(payout.begins_at, payout.ends_at)}</dd>
       ${facts.map(([label, value]) => value && html`<dt>${label}</dt><dd><code>${value}</code></dd>`)}
     </dl>
   </details></li>`;

@@ -38,10 +38,10 @@ function Offer({ list: { unit, collateral, weight_max, earnings, next_payout } }
   return html`<${Card} id="offer" title="Run a masternode">
     <dl class="money">
       <${Figure} id="cost" title="One node needs" value=${coins(collateral)} unit=${unit}
-        notes=${[`They stay yours. Up to ${weight_max} times as many earn that much more.`]} />
-      <${Figure} id="earned" title="One node has earned" unit=${earnings && unit}
+        notes=${[`They stay yours. With up to ${weight_max} times these coins, a node earns up to ${weight_max} times as much.`]} />
+      <${Figure} id="earned" title="A node with ${coins(collateral)} earned" unit=${earnings && unit}
         value=${earnings ? [qualifier("about"), coins(earnings.per_weight)] : "nothing yet"}
-        notes=${[earnings && `in the last ${duration(earnings.period_ms)} that were paid, if it ran all the time`]} />
+        notes=${[earnings && `in ${duration(earnings.period_ms)} of running, by the last payouts`]} />
       <${Figure} id="next-payout" title="Next payout" value=${due}
         notes=${[next_payout?.amount && html`<b>${roughCoins(next_payout.amount)} ${unit} for all nodes</b>`, dueNote]} />
     </dl>
@@ -81,12 +81,14 @@ function Table({ list: { masternodes, all_shares, unit }, isOld }) {
 /** The whole payouts, or the parts of one reward address. @param {{list: PublicList}} props */
 function Payouts({ list: { payouts, payee, unit } }) {
   /** @type {Payout[]} */
-  const rows = payouts.map((it, index) => ({
+  const all = payouts.map((it, index) => ({
     ...it,
     amount: payee ? payee.amounts[index] : it.amount,
     address: null,
     transactions: it.transaction && !it.data ? [it.transaction] : [],
   }));
+  // An address has no part in the payouts from before its first node.
+  const rows = all.filter((_, index) => all.slice(index).some((it) => it.amount !== "0"));
   const atLeast = payee?.amounts.includes(null) ? "at least " : "";
   const sum = payee && `${atLeast}${coins(payee.total)} ${unit} in the last ${count(rows.length, "payout")}`;
 
@@ -94,7 +96,7 @@ function Payouts({ list: { payouts, payee, unit } }) {
     ${sum && rows.length > 0 && html`<p><b>${sum}</b></p>`}
     ${payee && html`<${Chart} payouts=${rows} unit=${unit} />`}
     <ul class="rows payouts">${rows.map((it) => html`<${PayoutRow} key=${it.from} payout=${it} unit=${unit} />`)}</ul>
-    ${hint(rows.length > 0 ? "As the coin's maintainers report them." : "The coin's maintainers have reported none so far.")}
+    ${hint(rows.length > 0 ? "The coin's maintainers report these amounts." : "The coin's maintainers have reported none so far.")}
   <//>`;
 }
 
@@ -135,7 +137,7 @@ function List({ route }) {
     <${Card} id="directory" title="Masternodes" aside=${number(matching)}>
       <${Field} type="search" label="Find yours by its address, owner or reward address" maxlength=${SEARCH_CHARS_MAX} value=${search} onInput=${typed(setSearch)} />
       ${isRefused && html`<${Problem} error=${error} />`}
-      ${matching === 0 && hint("None matches. A new registration can take some hours to show here.")}
+      ${matching === 0 && hint("None matches, so check the address. A new registration can take some hours to show here.")}
       ${table}
     <//>
     <${Payouts} list=${list} />`;
@@ -143,7 +145,7 @@ function List({ route }) {
     <a class="back" href="#/">← All masternodes</a>
     <${Card} id="directory" title=${kind === "node" ? "Masternode" : "Masternodes of one reward address"} aside=${kind === "reward" && number(matching)}>
       ${kind === "node" && matching > 0 ? html`<${NodeFacts} node=${masternodes[0]} />` : html`<p><code>${address}</code></p>`}
-      ${matching === 0 && hint("No masternode has this address at present.")}
+      ${matching === 0 && hint(kind === "node" || list.payee ? "No masternode has this address. Check it, or search the whole list." : "This is not a reward address.")}
       ${table}
     <//>
     ${list.payee && html`<${Payouts} list=${list} />`}`;
@@ -151,7 +153,7 @@ function List({ route }) {
   document.title = `Masternodes of ${list.network}`;
   return html`<${Header} title=${document.title} />
     <${Main} view=${route}>
-      <${Banner} ...${summarize(list, Boolean(error) && !isRefused)} />
+      ${(!kind || isOld) && html`<${Banner} ...${summarize(list, Boolean(error) && !isRefused)} />`}
       <div class="view">${isAnswered && (kind ? chosen : everybody)}</div>
     <//>`;
 }

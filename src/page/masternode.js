@@ -69,7 +69,7 @@ function summarize(overview, { registration, warnings, quorum, ledger, why_no_ea
   if (guidance) return guidance;
   return doubts.length > 0
     ? { tone: "idle", title, lines: [message, ...doubts], link: toNetwork }
-    : { tone: "good", title: "All is well", lines: [message, ...(next ? [next] : [])] };
+    : { tone: "good", title: "All is well", lines: ["This board is running and earning.", ...(next ? [next] : [])] };
 }
 
 /** What can be said without the owner's facts. @param {Overview} overview @returns {Summary} */

@@ -104,7 +104,7 @@ def test_total_is_what_the_wallet_has_received(network, size):
     print(f"the wallet has received {received}, and the board says: {listed['message']}")
     assert (Decimal(listed["total"]), listed["is_complete"]) == (sum(received.values()), True), listed
 
-    rows = list(csv.DictReader(io.StringIO(board.say("payouts", "--csv"))))
+    rows = list(csv.DictReader(io.StringIO(board.run("payouts", "--csv").stdout)))
     for address, amount in received.items():
         assert sum(Decimal(it["amount"]) for it in rows if it["reward_address"] == address) == amount
     for row in rows:

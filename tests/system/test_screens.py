@@ -16,11 +16,11 @@ from test_openapi import check_value
 LEDGER = "--ledger devnet/ledger.db"
 READING = f"""
 status; status --all; status --history; check; duties; peers; peers --all; monitor list; members; members node-6
-members me; members follow; members --search node-3; outages; outages node-6; payouts; rewards; rewards --from 0 --amount 5
+members me; members follow; members --search node-3; outages; outages node-6; rewards; rewards --from 0 --amount 5
 registry list {LEDGER}; registry explain {LEDGER}; registry register; read; round; round 1; seal; seal 1; block latest
 blocks; headers; heights; mempool; address node-1; clock; ping 127.0.0.1:1; config show; config check; key show
 token list; sign-state show; halt show; db stat; network show; network check; network line; update status; version
-reconnect --config devnet/node-1; kv list; members nobody; help --all; watch --help; rewards --help
+payouts; reconnect --config devnet/node-1; kv list; members nobody; help --all; watch --help; rewards --help
 """
 # The other commands write, run until Ctrl-C, read the user's own files, or print a file for another program.
 NOT_READING = """devnet invite join setup init run page replay write stamp verify gateway follow archive first-boot
@@ -99,7 +99,7 @@ def check_list(holder, host, owner):
     for search in own, own[:8].lower(), owner, owner.upper(), f"%20{owner[:10]}":
         found = json.loads(get(host, f"/overview/masternodes?search={search}")[1])["masternodes"]
         assert [it["address"] for it in found] == [own], search
-    paid = json.loads(get(host, f"/overview/masternodes?reward={owner}")[1])
+    paid = json.loads(get(host, f"/overview/masternodes?reward={owner.upper()}")[1])
     assert [it["address"] for it in paid["masternodes"]] == [own] and None not in paid["payee"]["amounts"]
     for option in "search", "node", "reward":
         assert get(host, f"/overview/masternodes?{option}={'t' * 257}")[0] == 400

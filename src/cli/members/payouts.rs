@@ -87,7 +87,7 @@ impl Payouts {
 
 fn render_table(list: &PayoutsDocument, out: &Output) -> String {
     let amount = format!(">{}", list.income.unit);
-    let mut table = Table::new(&["reported", &amount, "earned", "to", "transaction"]);
+    let mut table = Table::new(&["reported", &amount, "period", "to", "transaction"]);
     for payout in list.payouts.iter().rev() {
         table.add_row(vec![
             payout.reported_at.map_or("no report".to_owned(), format_day),
@@ -101,7 +101,7 @@ fn render_table(list: &PayoutsDocument, out: &Output) -> String {
     if list.payouts.iter().all(|it| it.reference().is_empty()) {
         table.drop_columns_to_fit(&["transaction"], 0);
     }
-    table.drop_columns_to_fit(&["earned"], out.columns());
+    table.drop_columns_to_fit(&["period"], out.columns());
     table.render_to_width(out.columns())
 }
 
@@ -149,7 +149,8 @@ fn parse_span(text: &str) -> Result<TimeSpan, String> {
         false => (text.to_owned(), text.to_owned()),
     };
 
-    let (start, _) = period::parse_range(&first)?;
+    let (start, _) =
+        period::parse_range(&first).map_err(|why| format!("{why}, nor a year such as 2027"))?;
     let (_, end) = period::parse_range(&last)?;
     Ok(TimeSpan { start: start.0 / 1000, end: end.0 / 1000 })
 }
