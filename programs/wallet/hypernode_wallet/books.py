@@ -15,6 +15,7 @@ from .owed import Bill, assess
 from .payer import Payer, make_bill
 from .payout import BY_HAND_EXTENSION, PayoutFile, Period
 from .payout_options import PayerOptions, add_payer_options, open_payer
+from .plan import skip_closed
 from .timer_files import STATUS_FILE
 
 
@@ -30,7 +31,7 @@ def read_books(options: PayerOptions, directory: Path, paid_by_hand: Path | None
     files = PayoutFile.find_all(directory)
     if not files:
         raise Failure(f"{directory} has no payouts; name the directory of `hypernode rewards --payout`")
-    is_timers = (directory / STATUS_FILE).exists()
+    is_by_hand = not (directory / STATUS_FILE).exists()
 
     entries = []
     with open_payer(options, may_write=bool(paid_by_hand)) as payer:
@@ -41,17 +42,30 @@ def read_books(options: PayerOptions, directory: Path, paid_by_hand: Path | None
             own_files = [it for it in files if it.period.network == network_id]
             history = payer.observe(min((it.period for it in own_files), key=lambda it: it.first))
             notes = payer.store.read_notes(network_id)
-            for file in own_files:
-                bill = Bill(
-                    file.period, {}, options.at_least, not is_timers, options.network.start_of(file.period.first)
-                )
-                entries.append(describe_file(payer, file, bill, history, notes))
 
-    for earlier, later in pairwise(it.period for it in files):
-        if earlier.last + 1 < later.first:
-            gap = Period(later.network, earlier.last + 1, later.first - 1)
-            entries.append(Entry(gap, State.UNKNOWN, note="the directory has no file for these rounds", advice=""))
+            for file in own_files:
+                began_at = options.network.start_of(file.period.first)
+                bill = Bill(file.period, {}, options.at_least, is_by_hand=is_by_hand, began_at=began_at)
+                entries.append(describe_file(payer, file, bill, history, notes))
+            entries += describe_gaps([it.period for it in own_files], notes)
     return sorted(entries, key=lambda it: it.period.last)
+
+
+def describe_gaps(periods: list[Period], notes: Notes) -> list[Entry]:
+    entries = []
+    for earlier, later in pairwise(periods):
+        if earlier.last + 1 >= later.first:
+            continue
+        gap = Period(later.network, earlier.last + 1, later.first - 1)
+        if is_covered(gap, notes.paid_by_hand):
+            entries.append(Entry(gap, State.BY_HAND))
+        else:
+            entries.append(Entry(gap, State.UNKNOWN, note="the directory has no file for these rounds", advice=""))
+    return entries
+
+
+def is_covered(period: Period, closed: list[Period]) -> bool:
+    return skip_closed(period.first, closed) > period.last
 
 
 def note_paid_by_hand(payer: Payer, files: list[PayoutFile], period: Period) -> None:
@@ -67,10 +81,7 @@ def note_paid_by_hand(payer: Payer, files: list[PayoutFile], period: Period) -> 
 
 
 def describe_file(payer: Payer, file: PayoutFile, bill: Bill, history: History, notes: Notes) -> Entry:
-    def is_within(closed: list[Period]) -> bool:
-        return any(it.first <= file.period.first and file.period.last <= it.last for it in closed)
-
-    if file.is_paid_by_hand or is_within(notes.paid_by_hand):
+    if file.is_paid_by_hand or is_covered(file.period, notes.paid_by_hand):
         return Entry(file.period, State.BY_HAND)
     account = assess(make_bill(payer, replace(bill, parts=file.read(is_edited=True)))[0], history, notes)
     txids = [it.txid for it in account.payments]
@@ -79,7 +90,7 @@ def describe_file(payer: Payer, file: PayoutFile, bill: Bill, history: History, 
         note = f"a payout of {other} has paid some or all of these rounds"
         advice = "move this file away, and write one for any rounds that are left; the timer does that by itself"
         return Entry(file.period, State.UNKNOWN, txids, note=note, advice=advice)
-    if is_within(notes.settled):
+    if is_covered(file.period, notes.settled):
         return Entry(file.period, State.MINED, txids, is_final=True)
     return describe_account(account)
 

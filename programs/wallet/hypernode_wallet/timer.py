@@ -195,7 +195,7 @@ class Timer:
                 self.node.announce_plan(words)
                 self.notes.announced_plan = words
         except Failure as failure:
-            self.warnings.append(f"the holders are not told of them: {failure}")
+            self.warnings.append(f"the holders have not been told of them yet: {failure}")
 
     def check_balance(self) -> None:
         needed = RESERVE_PERIODS * (self.plan.coins_per_period + (self.options.payer.fees.limit or 0))

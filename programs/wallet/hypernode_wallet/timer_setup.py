@@ -17,7 +17,7 @@ from pathlib import Path
 from .autopay import read_status
 from .common import Failure, Json, log, write_text
 from .network import Network
-from .own_node import NO_PLAN, OwnNode, describe_plan
+from .own_node import NO_PLAN, OwnNode
 from .payout_options import TimerOptions, add_payer_options, add_plan_options, open_payer, parse_round
 from .payout_store import TIMER_DIRECTORY, open_store, timer_store_path
 from .timer_files import STATUS_FILE
@@ -211,7 +211,7 @@ def confirm(first_round: int) -> None:
 
 
 def take_over(set_up: SetUp, trial: Trial) -> None:
-    """Makes the timer's store, with what was signed by hand so far, and tells every node when to expect a payout."""
+    """Makes the timer's store, with what was signed by hand so far, and what the person has answered."""
     TIMER_DIRECTORY.mkdir(exist_ok=True)
     TIMER_DIRECTORY.chmod(0o755)
     for path in [TIMER_DIRECTORY, *TIMER_DIRECTORY.glob("signed.db*")]:
@@ -229,8 +229,8 @@ def take_over(set_up: SetUp, trial: Trial) -> None:
 
         notes = payer.store.read_notes(trial.network_id)
         notes.answers += trial.answers
-        notes.announced_plan = describe_plan(trial.plan, trial.first_end)
-        set_up.timer.node.announce_plan(notes.announced_plan)
+        # The first run tells every node when to expect a payout.
+        notes.announced_plan = []
         payer.store.write_notes(notes)
 
 

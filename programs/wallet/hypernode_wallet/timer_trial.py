@@ -37,9 +37,8 @@ class Trial:
         self.sealed_round = sealed_round
         self.reckoner = Reckoner(options, payer, self.notes, sealed_round)
 
-        # What the person has answered, and where the first period ends. `try_payout` finds both.
+        # What the person has answered in `try_payout`.
         self.answers: list[Answer] = []
-        self.first_end = 0
 
     def propose_first_round(self, present: int | None) -> int:
         """Shows the payouts on the chain. `present` is the first round of a timer that is set up already."""
@@ -97,7 +96,6 @@ class Trial:
         self.settle_doubts(accounts, is_not_paid_before=is_not_paid_before)
         self.try_wallet(accounts, history)
         self.show_plan(accounts[: len(spans) - 1], spans[-1].due_round)
-        self.first_end = spans[0].due_round
 
     def list_spans(self, start: int, history: History) -> list[Span]:
         """The open periods. All but the last are over."""
