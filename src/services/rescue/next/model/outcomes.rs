@@ -25,13 +25,15 @@ const HARMS: [Harm; 7] = [
     Harm::Unreadable,
     Harm::Exposed,
 ];
+/// Far more than two harms need.
+const STARTS_MAX: usize = 20;
 
 type Outcome = BTreeSet<String>;
 
 fn find_outcome(world: World, reviews: &mut Reviews) -> Outcome {
     let mut outcome = Outcome::new();
-    let mut next = Some(world.after(Mishap::Disk(Disk::ReadOnlyWithMark)));
-    while let Some(world) = next {
+    let mut world = world.after(Mishap::Disk(Disk::ReadOnlyWithMark));
+    for _ in 0..STARTS_MAX {
         let visit = visit(world, reviews);
         match visit.page {
             Some((_, Some(way))) => outcome.insert(serde_json::json!(way).as_str().unwrap().into()),
@@ -40,9 +42,10 @@ fn find_outcome(world: World, reviews: &mut Reviews) -> Outcome {
             }
             _ => false,
         };
-        next = visit.advised;
+        let Some(next) = visit.advised else { return outcome };
+        world = next;
     }
-    outcome
+    panic!("it loops: {world:#?}");
 }
 
 /// The lines for one board. Those that differ only in their last harm are joined.
