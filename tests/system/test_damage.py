@@ -1,6 +1,7 @@
 """A card damages a file, and the owner has only the page and a backup. `test_drawn_damage.py` draws such cases."""
 
 import json
+import os
 import re
 import shutil
 import socket
@@ -89,6 +90,112 @@ def test_card_that_is_read_only_at_the_start_still_gives_its_key_to_the_owner(ne
     card.wait_for_health()
 
 
+def test_failing_card_with_damaged_files_gives_a_backup_from_their_copies(network):
+    card = lone_board(network)
+    card.stop()
+    card.make_unreadable("key.pem")
+    card.zero("network.toml")
+    card.set_disk("read-only")
+
+    card.start()
+    assert (card.trouble()["damage"], card.ways()) == ("disk", ["download", "retry"])
+    assert "network.toml" in card.trouble()["details"]
+    backup = PASSWORD | {"file": card.do("/rescue", PASSWORD | {"way": "download"})["file"]}
+
+    card.set_disk("sound")
+    card.do("/rescue", {"way": "retry"})
+    wait("the question", 30, lambda: card.ways() == ["last_good", "retry"], pause=0.2)
+    # The button fails, and the page says why.
+    card.set_disk("full")
+    assert card.ask("/rescue", {"way": "last_good"})["error"]["code"] == "storage_failed"
+    assert card.ways() == ["download", "retry"]
+
+    card.set_disk("sound")
+    card.do("/rescue", {"way": "retry"})
+    wait("the question", 30, lambda: card.ways() == ["last_good", "retry"], pause=0.2)
+    card.do("/rescue", {"way": "last_good"})
+    card.wait_for_health()
+
+    card.stop()
+    for name in ("key.pem", "sign/key.copy"):
+        card.make_unreadable(name)
+    card.start()
+    card.do("/rescue", backup | {"way": "backup"})
+    card.wait_for_health()
+
+
+def test_repair_on_a_full_card_is_made_within_a_minute_of_its_getting_room(network):
+    card = lone_board(network)
+    card.stop()
+    # A file of this size is not read whole.
+    os.truncate(card.directory / "key.pem", 0)
+    os.truncate(card.directory / "key.pem", 3 << 30)
+    card.set_disk("full")
+    card.start()
+    assert card.ways() == ["download", "retry"]
+
+    card.set_disk("sound")
+    # The owner keeps the page open meanwhile.
+    wait("the repair", 70, lambda: not card.trouble())
+    card.wait_for_health()
+    assert "repaired its key" in card.reasons()["file_damaged"]
+
+
+def test_founder_whose_old_folder_is_put_back_waits_for_the_friend_who_has_joined_since(network):
+    anna, copy = lone_board(network), network.directory / "copy"
+    anna.shorten_listening()
+    anna.stop()
+    shutil.copytree(anna.directory, copy, ignore=shutil.ignore_patterns("sign", "*.sock"))
+    anna.start()
+    anna.wait_for_health()
+    ben = Card(network, network.directory / "ben", address(2))
+    ben.claim()
+    invitation = json.loads(run(*anna.command("invite", "--address", f"{anna.ip}:{PORT}", "--json")))["invitation"]
+    ben.do("/setup", {"join": invitation, "name": "ben", "mailbox": False})
+    wait("the request", 60, lambda: json.loads(run(*anna.command("members", "--json")))["requests"])
+    run(*anna.command("members", "admit", "ben"))
+    wait("ben to be a member", 60, lambda: ben.do("/v1/status")["masternode"])
+    run(*anna.command("write", "--wait", "ben was here"))
+    wait("ben to have it", 30, lambda: "ben was here" in json.dumps(ben.do("/v1/records")))
+
+    ben.stop()
+    kill(anna.process)
+    for name in ("sign", "data"):
+        shutil.rmtree(anna.directory / name)
+    shutil.copytree(copy, anna.directory, dirs_exist_ok=True)
+    anna.start()
+    assert anna.ways() == ["listen", "retry", "sign_alone", "new_network"]
+    anna.do("/rescue", {"way": "listen"})
+    wait("the search", 30, lambda: anna.do("/v1/restore")["stage"] == "searching")
+
+    ben.start()
+
+    def signs_again():
+        if anna.do("/v1/restore")["stage"] == "unconfirmed":
+            anna.do("/v1/restore", {"gone": []})
+        return anna.do("/v1/status")["sign_state"]["proven"]
+
+    wait("anna to sign again", 120, signs_again)
+    anna.wait_for_health()
+    run(*anna.command("write", "--wait", "it goes on"))
+    assert "ben was here" in json.dumps(anna.do("/v1/records"))
+    assert ben.do("/v1/status")["evidence_count"] == 0
+
+
+def test_unreadable_journal_does_not_cost_a_lone_board_its_database(network):
+    card = lone_board(network)
+    run(*card.command("write", "--wait", "an old record"))
+    card.shorten_listening()
+    card.stop()
+    card.start()
+    run(*card.command("write", "--wait", "a new record"))
+    kill(card.process)
+    card.make_unreadable(JOURNAL)
+    card.start()
+    assert "old record" in wait("the node", 30, lambda: json.dumps(card.do("/v1/records")))
+    assert "newest writes" in wait("the reason", 30, lambda: card.reasons().get("file_damaged"))
+
+
 def test_lone_board_that_tries_to_fetch_its_chain_is_not_healthy(network):
     card = lone_board(network)
     card.stop()
@@ -146,7 +253,7 @@ def test_lone_board_that_has_lost_its_newest_seals_signs_only_when_the_owner_say
     if SIGN_STATE not in lost:
         wait("the reason", 30, lambda: "lost its newest seals" in card.reasons().get("database_damaged", ""))
         card.do("/v1/node", {"action": "restart"})
-    assert card.ways() == ["retry", "sign_alone", "new_network"]
+    assert card.ways() == ["retry", "sign_alone", *["listen"] * (SIGN_STATE in lost), "new_network"]
     assert card.ask("/rescue", {"way": "sign_alone"})["error"]["code"] == "wrong_password"
     card.do("/rescue", PASSWORD | {"way": "sign_alone"})
     card.wait_for_health()

@@ -1,19 +1,22 @@
 """Damage to any of a board's files, drawn from a seed. `--size` is the number of cases for each seed.
 
-The files are found by listing the board's directory, so the test covers those that a later version adds. It runs the
-board as systemd would, and presses a button only if the page asks for one.
+The files are found by listing the board's directory, so the test covers those that a later version adds. In a third of
+the cases the card is also full or read-only at first. The test runs the board as systemd would, and presses a button
+only if the page asks for one. The buttons must be those that the model needs, which `repair-outcomes.txt` lists.
 """
 
+import itertools
 import json
 import os
 import random
 import shutil
+import signal
 import time
 from pathlib import Path
 
 import pytest
 from lib.boards import kill
-from lib.cards import DATABASE, JOURNAL, PASSWORD, SIGN_STATE, Card, lone_board
+from lib.cards import CARD_MIB, DATABASE, JOURNAL, PASSWORD, SIGN_STATE, Card, lone_board
 from lib.commands import run
 from lib.namespaces import PORT
 from lib.waiting import wait
@@ -21,11 +24,18 @@ from test_holder import Coin
 
 CASES = 8
 CONTACT = "http://127.0.0.1:9/anna"
-KEY, CONFIGURATION, NETWORK_FILE = "key.pem", "hypernode.toml", "network.toml"
+KEY, KEY_COPY, CONFIGURATION, NETWORK_FILE = "key.pem", "sign/key.copy", "hypernode.toml", "network.toml"
 # What the page calls each file without which a node cannot start.
 VITAL = {CONFIGURATION: "configuration", NETWORK_FILE: "network_file", KEY: "key"}
 VITAL |= {SIGN_STATE: "sign_state", JOURNAL: "sign_state", DATABASE: "database"}
 WEEK = 7 * 86_400
+
+# What the model calls files and harms. No other file may need a button.
+MODEL_FILES = {CONFIGURATION: "Configuration", NETWORK_FILE: "Network", KEY: "Key", KEY_COPY: "KeyCopy"}
+MODEL_FILES |= {SIGN_STATE: "SignState", DATABASE: "Database", JOURNAL: "Journal"}
+MODEL_FILES |= {"hypernode.last-good": "LastGood", "hypernode.last-good.copy": "LastGoodCopy"}
+MODEL_FILES |= {"data/way-back.json": "WayBack", "data/way-back.json.copy": "WayBackCopy"}
+MODEL_HARMS = {"flipped": "Garbled", "deleted": "Missing", "with a wrong mode": "Exposed"}
 
 
 def garble(data, rng):
@@ -46,14 +56,17 @@ HARMS = {
     "garbled": garble,
     "flipped": flip,
     "deleted": None,
+    "unreadable": None,
     "with a wrong mode": None,
 }
 
 
-def harm(path, how, rng):
-    before = path.stat()
+def harm(card, name, how, rng):
+    before = (path := card.directory / name).stat()
     if how == "deleted":
         path.unlink()
+    elif how == "unreadable":
+        card.make_unreadable(name)
     elif how == "with a wrong mode":
         path.chmod(rng.choice([0o000, 0o200, 0o400, 0o644, 0o666]))
     else:
@@ -65,18 +78,60 @@ def harm(path, how, rng):
         os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
 
 
-def draw_files(card, rng):
+def draw_files(card, ending, rng):
     """One or two files. Each is one of the vital ones half of the time."""
     names = sorted(str(it.relative_to(card.directory)) for it in card.directory.rglob("*") if it.is_file())
     names = [it for it in names if "old/" not in it and "/." not in it]
+    if ending == "running":
+        # This is LMDB's shared memory. A card cannot change it while it is in use, but a write to the file would.
+        names.remove("data/chain/lock.mdb")
     vital = [it for it in names if it in VITAL]
     return {rng.choice(rng.choice([vital, names])): rng.choice(list(HARMS)) for _ in range(rng.choice([1, 2]))}
+
+
+def read_outcomes():
+    """The model's buttons, by board, ending and set of harms."""
+    outcomes = {}
+    for line in Path(__file__).with_name("repair-outcomes.txt").read_text().splitlines():
+        if not line.startswith("#"):
+            case, buttons = line.split("->")
+            kind, ending, *first, last = case.split()
+            file, harms = last.split(":")
+            for how in harms.split(","):
+                outcomes[kind, ending, frozenset([*first, f"{file}:{how}"])] = frozenset(buttons.split())
+    return outcomes
+
+
+def in_the_model(name, how, ending):
+    """What a harm may amount to in the model. None stands for no harm."""
+    is_partial = how in ("garbled", "flipped")
+    # Each of these hits only one of the sign state's two pages.
+    if name not in MODEL_FILES or (name == SIGN_STATE and is_partial):
+        return [None]
+    may_miss = name == JOURNAL or (name in (KEY, DATABASE) and (is_partial or how == "cut"))
+    is_written_again = ending == "running" and name in (KEY, KEY_COPY, SIGN_STATE, DATABASE) and how != "unreadable"
+    named = f"{MODEL_FILES[name]}:{MODEL_HARMS.get(how, how.capitalize())}"
+    return [named, None] if may_miss or is_written_again else [named]
+
+
+def expected_outcomes(kind, ending, harms):
+    """Each set of buttons that the model needs for something that these harms may amount to."""
+    outcomes, expected = read_outcomes(), set()
+    # A node that is harmed while it runs may crash.
+    for model_ending in ["stopped", "killed"] if ending == "running" else [ending]:
+        for drawn in itertools.product(*(in_the_model(name, how, ending) for name, how in harms.items())):
+            named = frozenset(filter(None, drawn))
+            each = [outcomes.get((kind, model_ending, frozenset([it])), ()) for it in named]
+            expected.add(outcomes.get((kind, model_ending, named), frozenset().union(*each)))
+    return expected
 
 
 class TrustingCoin(Coin):
     """A coin whose first restart key has been revoked."""
 
     def write_network_file(self):
+        # The last founder becomes the holder's board.
+        self.network.mount_tmpfs(self.founders[-1].directory, CARD_MIB)
         super().write_network_file()
         self.key_files = [self.network.directory / f"restart-{it}.pem" for it in range(2)]
         made = [run(self.network.program, "key", "new", it, "--json") for it in self.key_files]
@@ -110,6 +165,34 @@ def holders_board(network):
     return card, coin
 
 
+def log_in_again(card):
+    if card.ask("/login").get("claim_seconds_left") is not None:
+        pytest.fail("anybody may claim the board")
+    if "error" in card.ask("/v1/settings") and not card.trouble():
+        card.token = card.ask("/login", PASSWORD).get("token", card.token)
+
+
+def start_on_failing_disk(card, disk):
+    """Starts the board, and then lets its disk recover. Returns the buttons of its page, and the backup from there."""
+    card.set_disk(disk)
+    card.start()
+    log_in_again(card)
+    trouble, backup = card.trouble(), {}
+    # A node may run on a full disk, and an owner without password and login sees no trouble.
+    ways = trouble and [it["way"] for it in trouble["ways"]]
+    if trouble:
+        assert trouble["damage"] == "disk", trouble
+        if "download" in ways:
+            backup = card.ask("/rescue", PASSWORD | {"way": "download"})
+            assert "file" in backup or backup["error"]["code"] == "no_password", backup
+
+    card.set_disk("sound")
+    # A page that has read this signal starts again, as it would within a minute.
+    card.process.send_signal(signal.SIGHUP)
+    wait("the restart", 30, lambda: (card.trouble() or {}).get("damage") != "disk", pause=0.1)
+    return ways, backup.get("file")
+
+
 def recover(card, harms, coin):
     """Waits until the board votes again, and returns the buttons that it has needed."""
     pressed = []
@@ -117,14 +200,12 @@ def recover(card, harms, coin):
     def has_voted():
         if card.process.poll() is not None:
             card.start()
-        if card.ask("/login").get("claim_seconds_left") is not None:
-            pytest.fail("anybody may claim the board")
-        if "error" in card.ask("/v1/settings") and not card.trouble():
-            card.token = card.ask("/login", PASSWORD).get("token", card.token)
+        log_in_again(card)
         if trouble := card.trouble():
             if trouble["damage"] not in [VITAL.get(it) for it in harms] + ["sign_state"] * (DATABASE in harms):
                 pytest.fail(f"the page says: {trouble}")
-            ways = [it["way"] for it in trouble["ways"] if it["way"] != "retry"]
+            # The owner of a lone board knows that there is nobody to wait for.
+            ways = [it["way"] for it in trouble["ways"] if it["way"] not in ("retry", "listen")]
             way = "new_network" if {"fetch_chain", "new_network"} <= set(ways) else ways[0]
             card.do("/rescue", PASSWORD | card.backup | {"way": way})
             pressed.append(way)
@@ -150,32 +231,60 @@ def prepare(card, *, is_alone):
     card.back_up()
 
 
+def strike(card, ending, rng):
+    """Ends the board and harms its files, in one order or the other. Returns the harms."""
+    if ending == "killed":
+        kill(card.process)
+    elif ending == "stopped":
+        card.stop()
+    harms = draw_files(card, ending, rng)
+    for name, how in harms.items():
+        harm(card, name, how, rng)
+    if ending == "running":
+        time.sleep(rng.random() * 3)
+        card.process.terminate()
+        card.process.wait(60)
+    return harms
+
+
+def play_case(card, coin, rng):
+    """Draws a case, and compares its outcome with the model's. Returns the buttons that it has needed."""
+    ending, disk = rng.choice(["killed", "stopped", "running"]), rng.choice(["sound"] * 4 + ["full", "read-only"])
+    harms = strike(card, ending, rng)
+    card.network.log(f"{ending}, on a {disk} card: {harms}")
+
+    ways, backup = (card.start(), None) if disk == "sound" else start_on_failing_disk(card, disk)
+    pressed = recover(card, harms, coin)
+    card.bad_files.clear()
+    if DATABASE in harms:
+        # Damage to a page that the node does not read shows only in the check after a crash.
+        kill(card.process)
+        card.start()
+        pressed += recover(card, harms, coin)
+
+    expected = expected_outcomes("holder" if coin else "lone", ending, harms)
+    if ways:
+        assert {*pressed, *["no_download"] * ("download" not in ways)} in expected
+    else:
+        assert set(pressed) in [it - {"no_download"} for it in expected]
+    if backup:
+        assert card.do("/v1/node/preview", PASSWORD | {"file": backup})["is_public"] == bool(coin)
+    return pressed
+
+
 @pytest.mark.parametrize("seed", range(2))
 @pytest.mark.parametrize("kind", ["holder", "lone"])
 def test_board_works_again_or_says_what_is_lost(network, kind, seed, size):
     rng, taps = random.Random(f"{kind} {seed}"), []
     card, coin = holders_board(network) if kind == "holder" else (lone_board(network), None)
     prepare(card, is_alone=not coin)
-    # Damage to a page that the node does not read shows only at the next check.
-    unnoticed = set()
     for case in range(size or CASES):
         if not coin:
             run(*card.command("write", "--wait", record := f"record {case}"))
         before, texts = card.do("/v1/status"), {it: (card.directory / it).read_text() for it in (CONFIGURATION, KEY)}
         seal = json.loads(run(*card.command("seal", str(before["seal"]["index"]), "--json")))["id"]
-        if is_killed := rng.random() < 0.5:
-            kill(card.process)
-        harms = draw_files(card, rng)
-        network.log(f"case {case}, {'after a kill' if is_killed else 'while it runs'}: {harms}")
-        for name, how in harms.items():
-            harm(card.directory / name, how, rng)
-        if not is_killed:
-            time.sleep(rng.random() * 3)
-            card.process.terminate()
-            card.process.wait(60)
-        card.start()
-        pressed = recover(card, {*harms, *unnoticed}, coin)
-        unnoticed = set() if "new_network" in pressed else unnoticed | ({DATABASE} & harms.keys())
+
+        pressed = play_case(card, coin, rng)
         network.log(f"case {case} needed {pressed or 'no tap'}")
         taps += pressed[:1]
 

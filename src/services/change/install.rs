@@ -21,6 +21,7 @@ use super::{
     KEY_FILE, NETWORK_FILE, NextFolder, Plan, copy, lock, move_if_found, old_folder, repair,
     write_private,
 };
+use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::config::raw::Raw;
 use crate::base::input::config::{self, CONFIG_FILE_NAME, Layers};
@@ -68,7 +69,7 @@ const INSTALL_ADVICE: &str = "the configuration's disk needs room, and a service
 pub(crate) enum Installed {
     /// It is carried out, or there was none.
     All,
-    /// It has changed nothing, and is dropped.
+    /// It has failed before it replaced a file, and is dropped.
     GivenUp(Failure),
 }
 
@@ -78,9 +79,13 @@ pub(crate) fn all(layers: &Layers) -> Result<Installed, Failure> {
     let next = NextFolder::in_dir(&sign_dir);
     let Some(plan) = next.read_plan() else { return Ok(Installed::All) };
     if plan == Plan::SignAgain {
-        repair::begin_wait(layers, true)?;
-        repair::mark_sign_state_incomplete(layers)?;
-        return next.clear().map(|()| Installed::All);
+        let waits = repair::begin_wait(layers, true);
+        return match waits.and_then(|()| repair::mark_sign_state_incomplete(layers)) {
+            Ok(()) => next.clear().map(|()| Installed::All),
+            Err(failure) if failure.exit() == Exit::Later => Err(failure),
+            // The plan would block the repair of the file that it has failed on.
+            Err(failure) => give_up(&next, failure),
+        };
     }
     if plan == Plan::KeepConfiguration {
         // The plan goes even if that fails, since the page can offer it again.

@@ -3,6 +3,8 @@
 import contextlib
 import http.client
 import json
+import os
+from pathlib import Path
 
 from lib import internet
 from lib.boards import kill
@@ -15,6 +17,7 @@ PASSWORD = {"password": "correct horse"}
 DATABASE, JOURNAL, SIGN_STATE = "data/chain/data.mdb", "data/chain/journal", "sign/sign-state"
 # After these exit codes, systemd does not start the node again.
 FINAL_EXITS = (0, 65, 66, 76, 77, 78)
+CARD_MIB = 2048
 
 
 class Card:
@@ -23,9 +26,12 @@ class Card:
     def __init__(self, network, directory, ip):
         self.network, self.directory, self.ip = network, directory, ip
         self.process, self.token, self.backup = None, None, {}
+        self.bad_files = []
 
     def start(self):
         quiet = ["env", "HYPERNODE_PORT_MAPPING=off", "HYPERNODE_LOCAL_DISCOVERY=off"]
+        if self.bad_files:
+            quiet += [f"LD_PRELOAD={self.build_bad_sectors()}", f"BAD_FILES= {' '.join(self.bad_files)} "]
         places = ["--dir", self.directory, "--http", f"{self.ip}:{HTTP_PORT}", "--listen", f"{self.ip}:{PORT}"]
         pace = ["--clock", "local", "--slot", "1s", "--slots", "2"]
         # Without these capabilities, the modes of files count for root too.
@@ -77,6 +83,25 @@ class Card:
     def zero(self, name):
         (path := self.directory / name).write_bytes(bytes(path.stat().st_size))
 
+    def make_unreadable(self, name):
+        """It counts from the next start, until `bad_files` is cleared."""
+        file = (self.directory / name).stat()
+        self.bad_files.append(f"{file.st_dev}:{file.st_ino}")
+
+    def build_bad_sectors(self):
+        if not (library := self.network.directory / "bad-sectors.so").exists():
+            source = Path(__file__).with_name("bad_sectors.c")
+            run("cc", "-Wall", "-Werror", "-shared", "-fPIC", source, "-o", library)
+        return library
+
+    def set_disk(self, state):
+        """Makes the card "full", "read-only" or "sound". It must be a tmpfs of its own."""
+        disk = os.statvfs(self.directory)
+        used = (disk.f_blocks - disk.f_bfree) * disk.f_frsize
+        options = {"full": f"size={used}", "read-only": "ro", "sound": f"rw,size={CARD_MIB}m"}[state]
+        # The children of a node that was killed keep their files open for a moment.
+        wait(f"a {state} card", 30, lambda: run("mount", "-o", f"remount,{options}", self.directory) == "", pause=0.2)
+
     def trouble(self):
         return self.ask("/rescue").get("trouble")
 
@@ -104,6 +129,7 @@ class Card:
 def lone_board(network):
     internet.sh(f"ip route add local {address(0)}/24 dev lo")
     card = Card(network, network.directory / "anna", address(1))
+    network.mount_tmpfs(card.directory, CARD_MIB)
     card.claim()
     card.do("/setup", {"network": "village", "name": "anna", "mailbox": False})
     card.wait_for_health()

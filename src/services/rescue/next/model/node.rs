@@ -121,6 +121,12 @@ impl World {
             SignFile::FolderMissing => Protection::New,
             SignFile::Intact { .. } | SignFile::Damaged => return,
         };
+        self.make_sign_state(protection);
+    }
+
+    /// It names the key in the key file, and is the witness of the node's key from then on.
+    pub(super) fn make_sign_state(&mut self, protection: Protection) {
+        assert_eq!(self.key.key(), Some(Key::Own), "it adopts another key: {self:#?}");
         self.sign_state = SignFile::Intact { protection, vote: 0 };
     }
 

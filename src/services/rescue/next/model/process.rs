@@ -197,7 +197,7 @@ impl Process {
         };
         self.has_repair_failed = installed.is_err();
 
-        if self.world.disk.is_read_only() || plan == Plan::SignAgain && installed.is_err() {
+        if self.world.disk.is_read_only() {
             self.failed_start = Some(FailedStart { exit: Exit::Storage, is_about_database: false });
         } else {
             self.world.plan = None;
@@ -273,9 +273,7 @@ impl Process {
             }
             Step::ForgetVotes => self.write(|it| it.database.vote = 0)?,
             Step::PutSignStateAside => self.write(|it| it.sign_state = SignFile::Missing)?,
-            Step::BeginSignState => self.write(|it| {
-                it.sign_state = SignFile::Intact { protection: Protection::Waiting, vote: 0 };
-            })?,
+            Step::BeginSignState => self.write(|it| it.make_sign_state(Protection::Waiting))?,
         }
         Ok(())
     }
