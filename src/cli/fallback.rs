@@ -6,6 +6,7 @@
 //!
 //! May import: `command_line`, `global_options`.
 
+use crate::services::rescue;
 use std::fs;
 use std::path::Path;
 
@@ -74,6 +75,8 @@ pub(crate) fn name_start_command(failure: Failure, config: Option<&Path>) -> Fai
         Some(config) if has_devnet_ended(config) => failure.action(
             "its devnet has ended: start that again with `hypernode devnet --keep`, or a new one",
         ),
+        // The advice names the page already.
+        Some(config) if rescue::waits_on_its_page(config) => failure,
         Some(config) => failure
             .action(format!("start it with `hypernode run --config {}`", shell_quote(config))),
         None => failure,

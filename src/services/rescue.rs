@@ -25,6 +25,7 @@ use crate::base::text::output::print_stderr;
 use crate::settings::API_SOCKET;
 use crate::shell::disk::directory::{Lock, LockError};
 use crate::shell::disk::file_permissions::restore_owner_bits;
+use crate::shell::disk::run_mark::RunMarkFile;
 use crate::shell::disk::sign_state_file;
 use crate::shell::driver::{AfterStop, Rescue};
 use board::Board;
@@ -61,6 +62,11 @@ pub(crate) fn find_socket(named: Option<&Path>) -> Option<PathBuf> {
     let config = main_file(named)?;
     let usual = || (config == Path::new(config::FILE)).then(|| API_SOCKET.into());
     Review::of(&config).and_then(|it| it.layers.api_socket()).ok().or_else(usual)
+}
+
+/// Whether the node of this configuration cannot start, and has said so for its page.
+pub(crate) fn waits_on_its_page(named: &Path) -> bool {
+    find_socket(Some(named)).is_some_and(|it| RunMarkFile::beside(&it).read().trouble.is_some())
 }
 
 /// The package's first step of a start, which alone may write beside the configuration.

@@ -40,8 +40,7 @@ pub(crate) fn find_database_damage(
     let was_alone =
         |dir| WayBack::read(dir, engine.network()).is_ok_and(|it| it.is_alone == Some(true));
     let is_stuck = |node: &Node| {
-        has_lost_own_seals(node, now)
-            && (node.newest_seal().index > 0 || dir.is_some_and(was_alone))
+        has_lost_own_seals(node, now) && (node.sealed_height().0 > 0 || dir.is_some_and(was_alone))
     };
     if engine.node().is_ok_and(is_stuck) {
         let text = "the database has lost its newest seals, and the records in them. Restart the \

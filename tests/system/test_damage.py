@@ -7,6 +7,7 @@ import shutil
 import socket
 
 import pytest
+from lib import internet
 from lib.boards import kill
 from lib.cards import DATABASE, JOURNAL, PASSWORD, SIGN_STATE, Card, lone_board
 from lib.commands import attempt, released_program, run
@@ -30,6 +31,20 @@ def test_founder_without_sign_state_and_chain_does_not_sign_twice(network, order
     assert (status["sign_state"]["vote"], status["seal"]["index"]) == (None, 0)
     assert status["health"] != "healthy"
     assert card.do("/v1/restore")["stage"] == "searching"
+
+
+def test_lone_board_whose_first_round_is_not_sealed_yet_is_asked_about_its_lost_sign_state(network):
+    internet.sh(f"ip route add local {address(0)}/24 dev lo")
+    card = Card(network, network.directory / "anna", address(1), slot="10s")
+    card.claim()
+    card.do("/setup", {"network": "village", "name": "anna", "mailbox": False})
+    wait("the first record", 120, lambda: run(*card.command("write", "--wait", "a record")))
+    card.stop()
+    card.zero(SIGN_STATE)
+    card.start()
+    assert "sign_alone" in card.ways()
+    card.do("/rescue", PASSWORD | {"way": "sign_alone"})
+    assert wait("the node", 30, lambda: card.do("/v1/restore"))["stage"] is None
 
 
 def test_damage_lets_nobody_in(network):
@@ -59,6 +74,7 @@ def test_lost_key_without_a_backup_ends_in_a_new_network(network):
     card.start()
     # The updater asks in this way, and rolls back a release with which the node does not run.
     assert attempt(*card.command("status", "--json")).returncode == 3
+    assert "its page offers the repair" in attempt(*card.command("status")).stderr
     assert card.ask("/rescue", {"way": "fetch_chain"})["error"]["code"] == "not_offered"
     assert card.ask("/rescue", {"way": "new_network"})["error"]["code"] == "wrong_password"
     card.do("/rescue", PASSWORD | {"way": "new_network"})

@@ -166,9 +166,10 @@ impl<'a> Board<'a> {
     fn take_step(&self, step: Step) -> Result<(), Failure> {
         let (layers, data_dir) = (self.layers(), self.layers().data_dir());
         match step {
-            Step::CountRepair => self.mark.count_repair().map_err(|error| {
-                file::write_failure(self.mark.folder(), &error).after("it cannot be counted")
-            })?,
+            Step::CountRepair => {
+                let counted = self.mark.count_repair();
+                counted.map_err(|error| file::write_failure(self.mark.folder(), &error))?;
+            }
             Step::RestoreConfiguration => repair::plan_configuration(layers, self.config, true)?,
             Step::RevertConfiguration => repair::plan_configuration(layers, self.config, false)?,
             Step::KeepConfiguration => repair::plan_keeping_configuration(layers)?,
@@ -269,7 +270,10 @@ impl<'a> Board<'a> {
                 let is = "is damaged, or follows a restart of the network that was voided";
                 Some(database::failure(&data_dir, is))
             }
-            Cause::SealsLost => Some(database::failure(&data_dir, "lacks the newest seals")),
+            Cause::SealsLost => {
+                let advice = "if you have an archive with those seals, restore it";
+                Some(database::failure(&data_dir, "lacks the newest seals").action(advice))
+            }
             Cause::SignStateLost => {
                 SignStateFile::look(&layers.sign_state_dir()).err().map(sign_state_failure)
             }

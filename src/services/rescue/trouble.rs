@@ -185,7 +185,8 @@ impl Way {
                 "This is the last resort for a board that was the only member. You lose all \
                  records, stored values, monitors and their history, and old invitations stop \
                  working. Your password and alert settings stay. A backup holds no chain: it can \
-                 bring back your monitors later, but no records.",
+                 bring back your monitors later, but no records. If you have an archive of the chain, \
+                 restore that instead.",
             ),
         }
     }

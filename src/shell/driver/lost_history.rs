@@ -61,7 +61,7 @@ pub(super) fn wait_if_all_is_lost(
     way_back: &WayBack,
     engine: &Engine,
 ) -> Result<(), RunError> {
-    let has_chain = engine.node().is_ok_and(|node| node.newest_seal().index > 0);
+    let has_chain = engine.node().is_ok_and(|node| node.sealed_height().0 > 0);
     let before = PendingRestore::read(data_dir).unwrap_or_default();
     let mut pending = before.clone();
     if is_all_lost(signed.protection, signed.vote.is_some() || has_chain, way_back.has_had_chain())

@@ -84,7 +84,9 @@ impl Safeguards {
         let is_due = now >= self.next_check_at;
         if let Ok(node) = engine.node() {
             let numbers = (list_number(node.network()), node.newest_seal().index);
-            if std::mem::replace(&mut self.checked, numbers) != numbers && !is_due {
+            let is_first_seal = !self.way_back.has_had_chain() && node.sealed_height().0 > 0;
+            let has_changed = std::mem::replace(&mut self.checked, numbers) != numbers;
+            if (has_changed || is_first_seal) && !is_due {
                 self.note_chain(node);
                 self.save_way_back();
             }
@@ -136,7 +138,8 @@ impl Safeguards {
             self.is_unsaved |= self.way_back.add_hosts(&hosts);
         }
 
-        if node.newest_seal().index == 0 {
+        // Records can be final before the first round is sealed.
+        if node.sealed_height().0 == 0 {
             return;
         }
         let has_others = node.connected_members().next().is_some()

@@ -23,8 +23,8 @@ CARD_MIB = 2048
 class Card:
     """A board that `setup` runs, with its owner's browser."""
 
-    def __init__(self, network, directory, ip):
-        self.network, self.directory, self.ip = network, directory, ip
+    def __init__(self, network, directory, ip, slot="1s"):
+        self.network, self.directory, self.ip, self.slot = network, directory, ip, slot
         self.process, self.token, self.backup = None, None, {}
         self.bad_files = []
 
@@ -33,7 +33,7 @@ class Card:
         if self.bad_files:
             quiet += [f"LD_PRELOAD={self.build_bad_sectors()}", f"BAD_FILES= {' '.join(self.bad_files)} "]
         places = ["--dir", self.directory, "--http", f"{self.ip}:{HTTP_PORT}", "--listen", f"{self.ip}:{PORT}"]
-        pace = ["--clock", "local", "--slot", "1s", "--slots", "2"]
+        pace = ["--clock", "local", "--slot", self.slot, "--slots", "2"]
         # Without these capabilities, the modes of files count for root too.
         user = ["setpriv", "--bounding-set", "-dac_override,-dac_read_search"]
 

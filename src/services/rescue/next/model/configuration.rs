@@ -33,9 +33,12 @@ pub(super) struct InForce {
     pub has_contact: bool,
 }
 
+/// What a file holds, what its copy holds, and whether their dates are the same.
+type Comparison = (Text, Option<(Text, bool)>);
+
 /// Parsing takes long, so each review is made once.
 #[derive(Default)]
-pub(super) struct Reviews(BTreeMap<[(Text, Option<(Text, bool)>); 2], InForce>);
+pub(super) struct Reviews(BTreeMap<[Comparison; 2], InForce>);
 
 impl Reviews {
     pub(super) fn of(&mut self, world: &World) -> InForce {
