@@ -61,7 +61,8 @@ pub(super) fn wait_if_all_is_lost(
     way_back: &WayBack,
     engine: &Engine,
 ) -> Result<(), RunError> {
-    let has_chain = engine.node().is_ok_and(|node| node.sealed_height().0 > 0);
+    // The node has not adopted the seals of an unfinished round again yet, so ask its database.
+    let has_chain = matches!(engine.read(tables::last_seal), Ok(Ok(Some(_))));
     let before = PendingRestore::read(data_dir).unwrap_or_default();
     let mut pending = before.clone();
     if is_all_lost(signed.protection, signed.vote.is_some() || has_chain, way_back.has_had_chain())

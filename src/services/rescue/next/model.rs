@@ -21,12 +21,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::services::rescue::trouble::{Damage, Trouble, Way};
 use card::{Disk, File, Harm, Kind, World};
 use configuration::Reviews;
-use node::Health;
-use process::{End, Process};
+use process::{End, Health, Process};
 
 mod card;
 mod configuration;
-mod node;
 mod outcomes;
 mod process;
 

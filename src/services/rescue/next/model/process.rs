@@ -6,7 +6,6 @@ use super::card::{
     SignFile, Text, TextFile, World,
 };
 use super::configuration::{InForce, NETWORK_ID, Reviews, change_of, network_file};
-use super::node::{Health, Stop};
 use crate::base::exit::Exit;
 use crate::services::change::last_good::Change;
 use crate::services::rescue::facts::{
@@ -18,6 +17,10 @@ use crate::services::rescue::steps::{Step, steps_of_repair, steps_of_way};
 use crate::services::rescue::trouble::{Damage, Trouble, Way};
 use crate::shell::disk::file_io::DiskState;
 use crate::shell::disk::key_copy::KeyFileState;
+pub(super) use node::Health;
+use node::Stop;
+
+mod node;
 
 /// A process decides at most so often: start, check, repair, and ask.
 const DECISIONS_MAX: usize = 5;

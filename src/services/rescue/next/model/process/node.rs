@@ -4,18 +4,18 @@
 
 use hypernode_core::types::sign::{ProtectionState, UnprovenReason};
 
-use super::card::{
+use super::{Process, Refused};
+use crate::base::exit::Exit;
+use crate::services::rescue::facts::{ConfigurationState, FailedStart};
+use crate::services::rescue::next::model::card::{
     Database, Disk, FLUSHED_SEAL, Journal, Key, KeyText, Kind, LAST_SEAL, NETWORK, OLD_SEAL, Pages,
     Protection, SignFile, Text, WayBack, World,
 };
-use super::process::{Process, Refused};
-use crate::base::exit::Exit;
-use crate::services::rescue::facts::{ConfigurationState, FailedStart};
 use crate::shell::driver::lost_history::is_all_lost;
 
 /// What the page of the running node says.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Health {
+pub(in crate::services::rescue::next::model) enum Health {
     Works,
     ConfigurationCut,
     SealsLost,
