@@ -32,15 +32,15 @@ class BismuthKey:
     @staticmethod
     def read(path: Path) -> "BismuthKey":
         """Takes a `wallet.der` in either form, or a `wallet.json` with one address."""
+        if path.is_dir():
+            raise Failure(f"{path} is a directory; give --key the wallet's file")
         private_key = find_private_key(path, read_text(path).strip())
         if "-----BEGIN" not in private_key:
             raise Failure(f"{path} has a password, or the key of a Bis1 address; {NEW_KEY_ADVICE}")
         try:
             return BismuthKey(private_key)
         except (IndexError, TypeError, ValueError):
-            raise Failure(
-                f"the key in {path} is damaged, or has a password; take a backup, or {NEW_KEY_ADVICE}"
-            ) from None
+            raise Failure(f"{path} has no key of Bismuth that can be read; check --key, or {NEW_KEY_ADVICE}") from None
 
     def sign(self, time: float, recipient: str, coins: Decimal, operation: str, data: str) -> Transaction:
         head = f"{time:.2f}", self.address, recipient, f"{coins:.8f}"

@@ -81,7 +81,8 @@ def note_paid_by_hand(payer: Payer, files: list[PayoutFile], period: Period) -> 
 
 
 def describe_file(payer: Payer, file: PayoutFile, bill: Bill, history: History, notes: Notes) -> Entry:
-    if file.is_paid_by_hand or is_covered(file.period, notes.paid_by_hand):
+    is_marked = file.period in history.own_periods(file.period.network, are_accepted=True)
+    if file.is_paid_by_hand or (is_covered(file.period, notes.paid_by_hand) and not is_marked):
         return Entry(file.period, State.BY_HAND)
     account = assess(make_bill(payer, replace(bill, parts=file.read(is_edited=True)))[0], history, notes)
     txids = [it.txid for it in account.payments]
@@ -92,7 +93,9 @@ def describe_file(payer: Payer, file: PayoutFile, bill: Bill, history: History, 
         return Entry(file.period, State.UNKNOWN, txids, note=note, advice=advice)
     if is_covered(file.period, notes.settled):
         return Entry(file.period, State.MINED, txids, is_final=True)
-    return describe_account(account)
+
+    entry = describe_account(account)
+    return entry if bill.is_by_hand else replace(entry, advice="`sudo hypernode-wallet answer` says how to settle it")
 
 
 def describe(entry: Entry) -> str:

@@ -48,7 +48,9 @@ EXIT_NEEDS_OPERATOR = 78
 
 class Parser(argparse.ArgumentParser):
     def error(self, message: str) -> NoReturn:
-        tell_node(f"the options in /etc/hypernode-pay.env are wrong: {message}", None)
+        tell_node(
+            f"the options in /etc/hypernode-pay.env are wrong: {message}; run `sudo hypernode-wallet timer` again", None
+        )
         super().error(message)
 
 
@@ -143,4 +145,5 @@ def tell_node(text: str, error: Exception | None) -> None:
 def show(options: argparse.Namespace, result: Json) -> None:
     values = {key: " ".join(map(str, it)) if isinstance(it, list) else it for key, it in result.items()}
     lines = (f"{key:12} {value}" for key, value in values.items() if value not in (None, ""))
-    print(json.dumps(result) if options.json else printable("\n".join(lines)), flush=True)
+    if options.json or result:
+        print(json.dumps(result) if options.json else printable("\n".join(lines)), flush=True)

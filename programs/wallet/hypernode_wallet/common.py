@@ -54,5 +54,5 @@ def write_text(path: Path, text: str) -> None:
 
 def parse_coins(text: str) -> Decimal:
     if not re.fullmatch(r"\d{1,12}(\.\d{1,8})?", text):
-        raise argparse.ArgumentTypeError("expected coins, such as 0.0001")
+        raise argparse.ArgumentTypeError(f"expected coins, such as 700 or 0.0001, and not {text[:40]!r}")
     return Decimal(text)

@@ -83,6 +83,14 @@ class Notes:
         first, last = min(it.first for it in joined), max(it.last for it in joined)
         self.settled = [*(it for it in self.settled if it not in neighbours), Period(period.network, first, last)]
 
+    def take_back(self, period: Period) -> bool:
+        """Opens those of these rounds again that a person has called paid. Returns whether there were any."""
+        words = [it for it in self.paid_by_hand if it.overlaps(period)]
+        self.paid_by_hand = [it for it in self.paid_by_hand if it not in words]
+        self.paid_by_hand += [rest for it in words for rest in it.without(period)]
+        self.taken_back += words
+        return bool(words)
+
     def is_answered(self, evidence: str, period: Period) -> bool:
         return any(it.covers(evidence, period) for it in self.answers)
 

@@ -87,9 +87,7 @@ def take_word(payer: Payer, bill: Bill, history: History, notes: Notes) -> None:
     doubts = assess(replace(bill, is_by_hand=False), history, notes).doubts
     if evidence := [it for doubt in doubts for it in doubt.evidence]:
         notes.answers.append(Answer(bill.period.first, evidence))
-    if bill.period in notes.paid_by_hand:
-        notes.paid_by_hand.remove(bill.period)
-        notes.taken_back.append(bill.period)
+    notes.take_back(bill.period)
     payer.store.write_notes(notes)
     payer.trust_new_store()
 
@@ -97,7 +95,7 @@ def take_word(payer: Payer, bill: Bill, history: History, notes: Notes) -> None:
 def refuse_other_bounds(account: Account) -> None:
     """A file cannot say what is left of rounds that another payout has begun."""
     if paid := next((it for it in account.ours if it.period != account.period), None):
-        raise paid_already(paid)
+        raise Failure(f"{paid_already(paid)}; write a file for other rounds")
     for it in account.attempts:
         if it.period and it.period != account.period and not it.is_abandoned:
             raise Failure(
@@ -109,11 +107,11 @@ def refuse_other_bounds(account: Account) -> None:
 def refuse_closed_and_doubtful(account: Account, notes: Notes) -> None:
     period = account.period
     if closed := next((it for it in notes.paid_by_hand if it.overlaps(period)), None):
-        raise Failure(f"{closed} are paid already, by hand; if not, pay just these rounds, and add --not-paid-before")
+        raise Failure(f"{closed} are paid already, by hand; if {period} are not, add --not-paid-before")
     if closed := next((it for it in notes.settled if it.overlaps(period)), None):
         raise Failure(f"{closed} are paid already, as the timer has found")
     if account.doubts:
-        raise Failure(f"{account.doubts[0].reason}; if no round from {period.first} on is paid, add --not-paid-before")
+        raise Failure(f"{account.doubts[0].reason}; if no round from {period.first} on was paid, add --not-paid-before")
 
 
 def handle_paid(order: Order, payer: Payer, account: Account) -> Json:

@@ -55,6 +55,12 @@ class Period:
     def precedes(self, other: "Period") -> bool:
         return self.network == other.network and self.last < other.first
 
+    def without(self, other: "Period") -> list["Period"]:
+        """What is left before and after the other rounds."""
+        before = Period(self.network, self.first, min(self.last, other.first - 1))
+        after = Period(self.network, max(self.first, other.last + 1), self.last)
+        return [it for it in (before, after) if it.first <= it.last]
+
     def overlaps(self, other: "Period") -> bool:
         return self.network == other.network and self.first <= other.last and other.first <= self.last
 

@@ -1,6 +1,7 @@
 """The options of the commands that pay. They are parsed here, once, and the payer that they name is opened here."""
 
 import argparse
+import sqlite3
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -79,7 +80,7 @@ def open_payer(options: PayerOptions, *, may_write: bool) -> Iterator[Payer]:
 @contextmanager
 def open_bitcoin_payer(options: PayerOptions, may_write: bool) -> Iterator[Payer]:
     with open_ledger(options.ledger) as ledger:
-        if not ledger.execute("SELECT 1 FROM sqlite_master WHERE name = 'reward_scripts'").fetchone():
+        if not is_written_by_follow(ledger):
             raise Failure(f"{options.ledger} is not a ledger that `follow` has written; on Bismuth, add --key FILE")
 
         rpc = connect(options.access, options.network)
@@ -92,12 +93,18 @@ def open_bitcoin_payer(options: PayerOptions, may_write: bool) -> Iterator[Payer
 def open_bismuth_payer(options: PayerOptions, key_file: Path, may_write: bool) -> Iterator[Payer]:
     key, node = BismuthKey.read(key_file), BismuthNode(options.access.url)
     with open_ledger(options.ledger) as ledger:
+        if is_written_by_follow(ledger):
+            raise Failure(f"--key is only for Bismuth, and {options.ledger} is the ledger of another coin")
         if ledger.execute("SELECT 1 FROM transactions WHERE address = 'Hyperblock'").fetchone():
             raise Failure(f"{options.ledger} has only the sums of old blocks; give --ledger the node's ledger.db")
 
         usual = store_path_for(f"bismuth-{key.address[:16]}")
         with open_chosen_store(StoreChoice(options.store, usual, may_write, must_be_shared=True)) as store:
             yield BismuthPayer(options.network, node, key, ledger, store, options.fees)
+
+
+def is_written_by_follow(ledger: sqlite3.Connection) -> bool:
+    return bool(ledger.execute("SELECT 1 FROM sqlite_master WHERE name = 'reward_scripts'").fetchone())
 
 
 def add_payer_options(command: argparse.ArgumentParser) -> None:

@@ -184,6 +184,9 @@ def explaining_failures(path: Path) -> Iterator[None]:
     except sqlite3.Error as error:
         if error.sqlite_errorcode == sqlite3.SQLITE_BUSY:
             raise Unavailable(f"another `pay` is using {path}; try again when it has ended") from None
+        if error.sqlite_errorcode in (sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_CORRUPT):
+            advice = "check --store, or move the file away. The coin's chain shows what is paid, so that is safe"
+            raise Failure(f"{path} is damaged, or no store of payouts; {advice}") from None
         raise Failure(f"cannot store payouts in {path} ({error}); name another file with --store") from None
 
 

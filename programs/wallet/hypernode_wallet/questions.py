@@ -35,9 +35,9 @@ def describe_question(question: Question) -> str:
         paid = f"`{COMMAND} --paid {period.first}-{period.last}`"
         return f"{period} are not paid, since {question.reason}. {by_hand}. Then run {paid}"
 
-    paid = f"Name all rounds that are paid, also later ones, with `{COMMAND} --paid FROM-TO`"
-    not_paid = f"If no other round from {period.first} on is, run `{COMMAND} --not-paid-from {period.first}`"
-    return f"{period} may be paid: {question.reason}. {paid}. {not_paid}"
+    paid = f"If any rounds were, also later ones, name them with `{COMMAND} --paid FROM-TO`"
+    not_paid = f"If others are left, run `{COMMAND} --not-paid-from {period.first}`"
+    return f"{period} may have been paid already, since {question.reason}. {paid}. {not_paid}"
 
 
 def note_paid(notes: Notes, paid: Period) -> None:
@@ -46,13 +46,8 @@ def note_paid(notes: Notes, paid: Period) -> None:
         raise Failure(f"round {paid.last} was not over when the timer last ran, so it cannot be paid; check the rounds")
     notes.paid_by_hand.append(paid)
 
-    questions, notes.questions = notes.questions, []
-    for question in questions:
-        period = question.period
-        if period.first < paid.first:
-            notes.questions.append(replace(question, period=replace(period, last=min(period.last, paid.first - 1))))
-        if period.last > paid.last:
-            notes.questions.append(replace(question, period=replace(period, first=max(period.first, paid.last + 1))))
+    questions = notes.questions
+    notes.questions = [replace(it, period=rest) for it in questions for rest in it.period.without(paid)]
 
     # What has raised the last doubt is explained now, and must not raise it again for the next period.
     if questions and paid.first <= questions[-1].period.last <= paid.last:
@@ -60,14 +55,15 @@ def note_paid(notes: Notes, paid: Period) -> None:
 
 
 def note_not_paid(notes: Notes, first: int) -> None:
-    question = next((it for it in notes.questions if it.period.first <= first <= it.period.last), None)
+    """It is about the first question that reaches this round, since a person may just have named its start as paid."""
+    question = next((it for it in notes.questions if first <= it.period.last), None)
     if not question:
-        asked = " and ".join(str(it.period) for it in notes.questions) or "nothing"
-        raise Failure(f"the timer has not asked about round {first}, but about {asked}")
+        advice = "to take back an answer, use --take-back FROM-TO"
+        raise Failure(f"the timer has no open question about round {first} or a later one; {advice}")
     if not question.evidence:
         raise Failure(describe_question(question))
 
-    later = [it.period.first - 1 for it in notes.questions if it.period.first > first]
+    later = [it.period.first - 1 for it in notes.questions if it.period.first > question.period.last]
     notes.answers.append(Answer(first, question.evidence, min(later, default=None)))
 
     left = [replace(question, period=replace(question.period, last=first - 1))] if question.period.first < first else []
@@ -78,7 +74,7 @@ def note_not_paid(notes: Notes, first: int) -> None:
 def answer(options: argparse.Namespace) -> Json:
     """Tell the timer whether rounds are paid, where the coin's chain cannot. Without an option, show its questions."""
     path: Path = options.store or timer_store_path()
-    is_answering = options.paid is not None or options.not_paid_from is not None
+    is_answering = any(it is not None for it in (options.paid, options.not_paid_from, options.take_back))
     if is_answering and os.path.exists(path) and not os.access(path, os.W_OK):
         raise Failure(f"you may not write {path}; add sudo")
 
@@ -89,28 +85,49 @@ def answer(options: argparse.Namespace) -> Json:
 
         # The server may have paid for a rehearsal first.
         notes = timers[-1]
-        if options.paid is not None:
-            note_paid(notes, Period(notes.network_id, *options.paid))
-        elif options.not_paid_from is not None:
-            note_not_paid(notes, options.not_paid_from)
+        effect = apply_answer(notes, options)
         store.write_notes(notes)
 
-    if is_answering:
-        log("It is noted. The timer goes on with its next run, within ten minutes.")
+    if effect:
+        log(f"{effect} Its next run is within ten minutes.")
     for text in [f"Open: {describe_question(it)}" for it in notes.questions] or ["The timer has no open question."]:
         log(text)
-    return {"questions": [f"{it.period.first}-{it.period.last}" for it in notes.questions]}
+    return (
+        {"questions": [{"from": it.period.first, "to": it.period.last} for it in notes.questions]}
+        if options.json
+        else {}
+    )
+
+
+def apply_answer(notes: Notes, options: argparse.Namespace) -> str | None:
+    """Returns what the timer will do now."""
+    if options.paid:
+        note_paid(notes, period := Period(notes.network_id, *options.paid))
+        return (
+            f"The timer will not pay {period}. If that is wrong, undo it with --take-back {period.first}-{period.last}."
+        )
+
+    if options.take_back:
+        if not notes.take_back(period := Period(notes.network_id, *options.take_back)):
+            raise Failure(f"nobody has called any of {period} paid")
+        return f"The timer will look at {period} again, and pay what is owed or ask about it."
+
+    if options.not_paid_from is not None:
+        note_not_paid(notes, options.not_paid_from)
+        return f"The timer will pay what is owed from round {options.not_paid_from} on."
+    return None
 
 
 def parse_rounds(text: str) -> tuple[int, int]:
-    found = re.fullmatch(r"(\d{1,10})(?:-(\d{1,10}))?", text.strip(), re.ASCII)
-    if not found or int(found[1]) > int(found[2] or found[1]):
-        raise argparse.ArgumentTypeError("expected the first and the last round, such as 0-167")
-    return int(found[1]), int(found[2] or found[1])
+    found = re.fullmatch(r"(\d{1,10})-(\d{1,10})", text.strip(), re.ASCII)
+    if not found or int(found[1]) > int(found[2]):
+        raise argparse.ArgumentTypeError(f"expected the first and the last round, such as 0-167, and not {text[:40]!r}")
+    return int(found[1]), int(found[2])
 
 
 def add_answer_options(command: argparse.ArgumentParser) -> None:
     add = command.add_mutually_exclusive_group().add_argument
-    add("--paid", type=parse_rounds, metavar="FROM-TO", help="these rounds are paid, or are not to be paid")
-    add("--not-paid-from", type=int, metavar="ROUND", help="what the timer names has paid no round from this one on")
+    add("--paid", type=parse_rounds, metavar="FROM-TO", help="these rounds were paid, or are not to be paid")
+    add("--not-paid-from", type=int, metavar="ROUND", help="no other round from this one on was paid")
+    add("--take-back", type=parse_rounds, metavar="FROM-TO", help="undo --paid for these rounds")
     command.add_argument("--store", type=Path, help="the timer's store, if it is not the package's")

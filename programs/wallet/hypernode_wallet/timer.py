@@ -84,7 +84,7 @@ class Timer:
                 return {"next_round": span.period.first}
 
             entry = self.take_step(self.reckoner.by_plan(span.period, history, span.rounds_with_blocks), history)
-            log(f"{entry.period}: {entry.state} {entry.note}".rstrip())
+            log(f"{entry.period}: {entry.state}" + (f"; {entry.note}" if entry.note else ""))
             if not entry.is_final and entry.state != State.UNKNOWN:
                 return entry.to_json()
             start = entry.period.last + 1

@@ -68,17 +68,19 @@ def timer(options: argparse.Namespace, network: Network) -> Json:
     if set_up.needs_alert:
         try_alert(set_up.timer.node)
 
-    result = {"user": set_up.user.name, "first_round": first_round, "rounds": trial.plan.rounds}
+    # People have read all that in the lines above.
+    result = {"user": set_up.user.name, "first_round": first_round, "rounds": trial.plan.rounds} if options.json else {}
     if set_up.is_dry_run:
         log("All is ready, and nothing is changed.")
         return result
-    if set_up.first_round is None:
+    if set_up.first_round is None or (trial.is_unusually_large and sys.stdin.isatty()):
         confirm(first_round)
 
     write_text(OPTIONS_FILE, f"OPTIONS={join_words([*set_up.words, '--first-round', str(first_round)])}\n")
     take_over(set_up, trial)
     start_timer(set_up.user)
-    log(f"The timer runs. Keep a copy of this command, with --first-round {first_round}, and a backup of the wallet.")
+    log(f"The timer runs as the user {set_up.user.name}.")
+    log(f"Keep a copy of this command, with --first-round {first_round}, and a backup of the wallet.")
     return result
 
 
@@ -204,7 +206,9 @@ def try_alert(node: OwnNode) -> None:
 
 def confirm(first_round: int) -> None:
     if not sys.stdin.isatty():
-        raise Failure(f"nothing is changed yet; if that is right, run this again with --first-round {first_round}")
+        raise Failure(
+            f"nothing is changed yet; to confirm this plan, run the command again with --first-round {first_round}"
+        )
     print(f"Pay from round {first_round} on? [y/N] ", end="", file=sys.stderr, flush=True)
     if sys.stdin.readline().strip().lower() not in ("y", "yes"):
         raise Failure("nothing is changed; name the first round that is not paid with --first-round")

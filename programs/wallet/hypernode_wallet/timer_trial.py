@@ -39,17 +39,19 @@ class Trial:
 
         # What the person has answered in `try_payout`.
         self.answers: list[Answer] = []
+        # What it has found to be owed for periods that are over, and for the running one.
+        self.owed_now = self.owed_next = Decimal(0)
 
     def propose_first_round(self, present: int | None) -> int:
         """Shows the payouts on the chain. `present` is the first round of a timer that is set up already."""
         history = self.payer.observe(Period(self.network_id, 0, 0))
         payouts = self.list_payouts(history)
         if not payouts:
-            log("marks        the coin's chain has no payout of this network")
+            log("paid before  nothing that the coin's chain shows")
         for period, transfers in list(payouts.items())[-SHOWN_MAX:]:
             coins = sum(self.total_to_members(it) for it in transfers)
             whose = "this wallet" if any(it.is_ours for it in transfers) else "another wallet"
-            log(f"marks        {period}: {self.show(coins)} from {whose}, as in {transfers[0].txid}")
+            log(f"paid before  {period}: {self.show(coins)} from {whose}, as in {transfers[0].txid}")
 
         if present is not None:
             return present
@@ -95,7 +97,7 @@ class Trial:
         accounts = [self.assess_sealed_part(it, history) for it in spans if it.period.first <= self.sealed_round]
         self.settle_doubts(accounts, is_not_paid_before=is_not_paid_before)
         self.try_wallet(accounts, history)
-        self.show_plan(accounts[: len(spans) - 1], spans[-1].due_round)
+        self.show_plan(accounts[: len(spans) - 1], spans[-1])
 
     def list_spans(self, start: int, history: History) -> list[Span]:
         """The open periods. All but the last are over."""
@@ -128,7 +130,9 @@ class Trial:
         account = self.reckoner.with_amount(recent, nothing_paid, self.plan.coins_per_period).account
         if not account.owed:
             raise Failure(f"nobody has earned anything in {recent}; run this again when members are active")
-        log(f"figures      {len(account.owed)} payees in {recent}")
+        if total_of(account.round_up(account.owed)) > 2 * self.plan.coins_per_period:
+            raise Failure(f"rounding up to {account.bill.least:f} would more than double the payout; check --at-least")
+        log(f"payees       {len(account.owed)} in {recent}")
 
         log(f"wallet       {self.show(self.payer.balance())}")
         # The payer would name the fee too, in other words.
@@ -141,19 +145,28 @@ class Trial:
         except MustWait as wait:
             log(f"signature    works, but {wait}")
 
-    def show_plan(self, over: list[Account], next_end: int) -> None:
+    def show_plan(self, over: list[Account], running: Span) -> None:
+        """Fails if the wallet cannot pay what is owed already, which a wrong first round would explain."""
         plan, network = self.plan, self.options.payer.network
         amount = self.show(plan.coins) + (" for each round with blocks," if plan.is_per_round else "")
         log(f"plan         {amount} every {plan.rounds} rounds, from round {plan.first_round} on")
 
         due = [it for it in over if it.owed]
+        self.owed_now = sum((total_of(it.round_up(it.owed)) for it in due), Decimal(0))
         if due:
-            total = sum(total_of(it.round_up(it.owed)) for it in due)
-            log(f"owed now     {self.show(total)} for rounds {due[0].period.first} to {due[-1].period.last}")
+            log(f"owed now     {self.show(self.owed_now)} for rounds {due[0].period.first} to {due[-1].period.last}")
 
-        end = datetime.fromtimestamp(network.start_of(next_end + 1), UTC)
-        when = f", on {end:%Y-%m-%d at %H:%M} UTC" if network.origin else ""
-        log(f"next         after round {next_end}{when}")
+        self.owed_next = plan.amount_for(running.period, running.period.length)
+        end = datetime.fromtimestamp(network.start_of(running.period.last + 1), UTC)
+        when = f", after {end:%Y-%m-%d %H:%M} UTC" if network.origin else ""
+        log(f"next         up to {self.show(self.owed_next)} for {running.period}{when}")
+
+        if self.owed_now > self.payer.balance():
+            raise Failure("the wallet has less than is owed now; add coins, or give a later --first-round")
+
+    @property
+    def is_unusually_large(self) -> bool:
+        return self.owed_now + self.owed_next > 3 * self.plan.coins_per_period
 
 
 @contextmanager

@@ -95,13 +95,25 @@ class OnBitcoin(unittest.TestCase):
         self.world.answer(paid=(0, 3))
         self.assertEqual(pay_all(self.world), 8)
 
+    def test_wrong_answer_that_rounds_are_paid_can_be_taken_back(self):
+        self.world.pass_rounds(3)
+        events.payout_without_mark(self.world)
+        self.world.pass_rounds(5)
+        self.world.run_timer()
+        self.world.answer(paid=(0, 7))
+        self.assertEqual(self.world.run_timer()["next_round"], 8)
+
+        self.world.answer(take_back=(3, 7))
+        pay_all(self.world)
+        self.assertEqual(self.list_reports(), [(3, 3, 10, []), (4, 7, 40, [])])
+
     def test_earlier_first_round_needs_an_answer(self):
         self.world.plan = replace(self.world.plan, first_round=4)
         self.world.pass_rounds(5)
         self.world.run_timer()
 
         self.world.plan = replace(self.world.plan, first_round=0)
-        self.assertIn("rounds 0 to 3 may be paid", self.world.run_timer()["warning"])
+        self.assertIn("rounds 0 to 3 may have been paid", self.world.run_timer()["warning"])
         self.assertEqual(self.world.payments, {})
 
     def test_directory_has_no_files_that_overlap(self):

@@ -4,6 +4,7 @@
 mod coin;
 mod holders;
 mod keepers;
+mod payer;
 
 use std::collections::BTreeSet;
 

@@ -201,7 +201,7 @@ class World(ExitStack):
             return store.read_notes(NETWORK_ID)
 
     def answer(self, **what):
-        questions.answer(Namespace(**{"store": None, "paid": None, "not_paid_from": None} | what))
+        questions.answer(Namespace(**dict.fromkeys(["store", "json", "paid", "not_paid_from", "take_back"]) | what))
 
     def lose_server(self):
         for folder in self.state, self.folder / "home":
