@@ -84,7 +84,7 @@ class Timer:
                 return {"next_round": span.period.first}
 
             entry = self.take_step(self.reckoner.by_plan(span.period, history, span.rounds_with_blocks), history)
-            log(f"{entry.period}: {entry.state} {entry.note}".rstrip())
+            log(f"{entry.period}: {entry.state}" + (f"; {entry.note}" if entry.note else ""))
             if not entry.is_final and entry.state != State.UNKNOWN:
                 return entry.to_json()
             start = entry.period.last + 1
@@ -195,7 +195,7 @@ class Timer:
                 self.node.announce_plan(words)
                 self.notes.announced_plan = words
         except Failure as failure:
-            self.warnings.append(f"the holders are not told of them: {failure}")
+            self.warnings.append(f"the holders have not been told of them yet: {failure}")
 
     def check_balance(self) -> None:
         needed = RESERVE_PERIODS * (self.plan.coins_per_period + (self.options.payer.fees.limit or 0))

@@ -6,7 +6,6 @@ use super::card::{
     SignFile, Text, TextFile, World,
 };
 use super::configuration::{InForce, NETWORK_ID, Reviews, change_of, network_file};
-use super::node::{Health, Stop};
 use crate::base::exit::Exit;
 use crate::services::change::last_good::Change;
 use crate::services::rescue::facts::{
@@ -18,6 +17,10 @@ use crate::services::rescue::steps::{Step, steps_of_repair, steps_of_way};
 use crate::services::rescue::trouble::{Damage, Trouble, Way};
 use crate::shell::disk::file_io::DiskState;
 use crate::shell::disk::key_copy::KeyFileState;
+pub(super) use node::Health;
+use node::Stop;
+
+mod node;
 
 /// A process decides at most so often: start, check, repair, and ask.
 const DECISIONS_MAX: usize = 5;
@@ -197,7 +200,7 @@ impl Process {
         };
         self.has_repair_failed = installed.is_err();
 
-        if self.world.disk.is_read_only() || plan == Plan::SignAgain && installed.is_err() {
+        if self.world.disk.is_read_only() {
             self.failed_start = Some(FailedStart { exit: Exit::Storage, is_about_database: false });
         } else {
             self.world.plan = None;
@@ -273,9 +276,7 @@ impl Process {
             }
             Step::ForgetVotes => self.write(|it| it.database.vote = 0)?,
             Step::PutSignStateAside => self.write(|it| it.sign_state = SignFile::Missing)?,
-            Step::BeginSignState => self.write(|it| {
-                it.sign_state = SignFile::Intact { protection: Protection::Waiting, vote: 0 };
-            })?,
+            Step::BeginSignState => self.write(|it| it.make_sign_state(Protection::Waiting))?,
         }
         Ok(())
     }
