@@ -27,6 +27,8 @@ class Maintainer:
         self.ledger = stage.network.directory / "payer-ledger.db"
         self.first_round = stage.sealed_round()
         self.paid_until, self.transactions = self.first_round - 1, []
+        # How many payouts have left out a seller that was still listed. Its board cannot tell its part of those.
+        self.exceptions = 0
         self.coin.fund("treasury", 100)
 
     def pay(self):
@@ -44,6 +46,7 @@ class Maintainer:
         self.server.ask("rewards", "--announce", payout["file"].replace(".csv", ".json"), "--transaction", sent)
         self.paid_until = payout["to"]
         self.transactions.append(sent)
+        self.exceptions += "sold" in payout
         self.stage.log(f"payout {len(self.transactions)}: rounds {payout['from']} to {payout['to']}")
 
     def pay_until(self, count):
@@ -102,11 +105,11 @@ def test_total_is_what_the_wallet_has_received(network, size):
     listed = board.get("/v1/payouts")
     check_value(listed, SPEC["components"]["schemas"]["Payouts"], "payouts")
     print(f"the wallet has received {received}, and the board says: {listed['message']}")
-    assert (Decimal(listed["total"]), listed["is_complete"]) == (sum(received.values()), True), listed
+    assert (Decimal(listed["total"]), listed["missing"]) == (sum(received.values()), maintainer.exceptions), listed
 
     rows = list(csv.DictReader(io.StringIO(board.run("payouts", "--csv").stdout)))
     for address, amount in received.items():
         assert sum(Decimal(it["amount"]) for it in rows if it["reward_address"] == address) == amount
     for row in rows:
         assert datetime.date.fromisoformat(row["date"]) and row["transaction"] in maintainer.transactions
-        assert all(cell[0].isalnum() for cell in row.values()), row
+        assert all(cell[0].isalnum() for cell in row.values() if cell), row
