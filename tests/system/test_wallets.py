@@ -125,7 +125,8 @@ def check_can_be_found(it, server, stranger):
         assert board.ask("address", it.reward)["address"] == node
     for board in (it.board, server):
         said = board.say("rewards") + board.say("address", it.reward)
-        assert (said.count(it.reward), said.count(it.outpoint), OUR_HASH.findall(said)) == (2, 1, []), said
+        # A board names its own reward address once more, in the line about what it has earned.
+        assert said.count(it.reward) >= 2 and said.count(it.outpoint) == 1 and not OUR_HASH.search(said), said
 
 
 def pay(coin, server, holders):
