@@ -258,7 +258,8 @@ impl Planner<'_> {
              command leave.",
             self.advise_spending()
         );
-        let node = LabelledText::new("node", "The node", self.data_to_end().unwrap_or_default());
+        let node =
+            LabelledText::new("old_node", "The node", self.data_to_end().unwrap_or_default());
         ChangeStep { text, fields: vec![node], ..self.new_end_step() }
     }
 

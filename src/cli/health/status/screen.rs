@@ -109,13 +109,15 @@ fn notes(full: &Lines) -> Vec<String> {
     let first_step = labelled(&[FIRST_STEP_LABEL]).next();
     let transaction =
         first_step.unwrap_or_else(|| labelled(&TRANSACTION_LABELS).collect::<Vec<_>>().join("\n"));
+    // The step of a change is too long for this screen, and its fields alone would mislead.
+    let is_changing = labelled(&["now"]).next().is_some();
     let is_said = |it: &Paragraph| {
         ["warning", "verdict", "today", "week", "away"].contains(&it.label.as_str())
     };
     let problems = full.paragraphs.iter().filter(|it| it.is_problem && !is_said(it));
     labelled(&["warning"])
         .chain(labelled(&["next"]))
-        .chain(Some(transaction).filter(|it| !it.is_empty()))
+        .chain(Some(transaction).filter(|it| !it.is_empty() && !is_changing))
         .chain(problems.map(|it| it.text.clone()))
         .collect()
 }
