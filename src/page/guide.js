@@ -188,12 +188,15 @@ function Progress({ change, masternode, onSaved }) {
   const aside = `${steps.filter((it) => it.isDone).length} of ${steps.length} done`;
   const isToSwitchOff = steps.some((it) => it.id === "switch_off");
 
+  const hasSent = steps.some((it) => it.isDone && it.id !== "add_coins");
+  const [stop, yes] = hasSent ? ["Close this guide", "Yes, close it"] : ["Call it off", "Yes, call it off"];
+
   const result = html`<${Outcome} tone="good" text=${change.summary} />
     <${IfWriting}><${Button} id="close" class="primary" action=${close}>Close<//><//>`;
   const waysOut = html`
     ${isToSwitchOff && (hasContact ? hint("Your phone is told when the board is no longer needed.") : html`<p class="small"><a href="#/settings/alerts">Turn on alerts</a>, and your phone is told when the board is no longer needed.</p>`)}
     <${Fold} title="What it costs"><${Costs} change=${change} /><//>
-    <${IfWriting}><div class="fields"><${Confirm} text="Call it off" yes="Yes, call it off" onYes=${() => run(close)}>
+    <${IfWriting}><div class="fields"><${Confirm} text=${stop} yes=${yes} onYes=${() => run(close)}>
       <p>This takes back no transaction. If you have sent one, go on with the steps, or the board may earn nothing.</p>
     <//></div><//>`;
   return html`<${Card} id="progress" title=${change.headline} aside=${aside}><div class="stack">

@@ -28,14 +28,16 @@ pub(super) fn list(situation: &Situation, goal: &ChangeGoal) -> Vec<LabelledText
 
     costs.push(LabelledText::new("fee", "Fee", describe_fee(situation, goal)));
     costs.push(LabelledText::new("shares", "Lost shares", describe_lost_shares(situation, goal)));
-    costs.push(LabelledText::new("place", "Your place", describe_place(situation, goal)));
+    costs.push(LabelledText::new("place", "Place in the network", describe_place(situation, goal)));
     costs
 }
 
 fn describe_old_board(situation: &Situation, goal: &ChangeGoal) -> String {
     let node = goal.old_node.as_deref().unwrap_or_default();
     let state = match situation.old_board(goal).filter(|it| it.is_registered) {
-        _ if node == situation.node => "has the same key as this one",
+        _ if needs_new_key(situation, goal) => {
+            "is this board's own address. Go on only if it comes from the stolen board's backup"
+        }
         Some(old) if old.is_running => "still earns for you",
         Some(_) => "earns nothing, because it does not answer",
         None => "earns nothing at present",
@@ -46,6 +48,7 @@ fn describe_old_board(situation: &Situation, goal: &ChangeGoal) -> String {
 fn describe_fee(situation: &Situation, goal: &ChangeGoal) -> String {
     let is_leaving = goal.kind == ChangeKind::Leave;
     match situation.terms.sender {
+        Sender::Wallet if needs_new_key(situation, goal) => "That of two transactions.".to_owned(),
         Sender::Wallet => format!("{} coins in all.", coins(open_fees(situation, goal))),
         Sender::Tool(_) => {
             "That of one ordinary transaction. The command shows it first if you add --dry-run."
@@ -68,7 +71,8 @@ fn describe_lost_shares(situation: &Situation, goal: &ChangeGoal) -> String {
     // A seal between two transactions drops the node for a round, and makes it a newcomer.
     let with_gap = round_for_people(newcomer_ms + terms.round_ms);
     let is_one_transaction = matches!(terms.sender, Sender::Tool(_));
-    let old_board_earns = situation.old_board(goal).is_some_and(|it| it.is_running);
+    let old_board_earns =
+        needs_new_key(situation, goal) || situation.old_board(goal).is_some_and(|it| it.is_running);
 
     match goal.kind {
         ChangeKind::Leave => format!(
@@ -81,8 +85,8 @@ fn describe_lost_shares(situation: &Situation, goal: &ChangeGoal) -> String {
             )
         }
         ChangeKind::TopUp | ChangeKind::Reward => format!(
-            "None if one seal takes in both transactions, so send the second as soon as it is \
-             shown. Otherwise those of about {with_gap}. The change counts after about {counts_after}."
+            "Usually none, if you send the second transaction as soon as it appears. Otherwise the \
+             board earns nothing for about {with_gap}. The change counts after about {counts_after}."
         ),
         ChangeKind::NewBoard | ChangeKind::Stolen if !old_board_earns => format!(
             "None by this change. This board earns about {} after the last transaction.",
@@ -109,6 +113,10 @@ fn describe_place(situation: &Situation, goal: &ChangeGoal) -> &'static str {
              are waiting. It earns nothing until enough members have left."
         }
     }
+}
+
+fn needs_new_key(situation: &Situation, goal: &ChangeGoal) -> bool {
+    goal.old_node.as_ref() == Some(&situation.node)
 }
 
 /// An estimate of hours needs no minutes.

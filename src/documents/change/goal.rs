@@ -85,8 +85,8 @@ const BAD_WEIGHT: Obstacle = Obstacle {
 };
 const SAME_REWARD: Obstacle = Obstacle {
     code: "same_reward",
-    message: "no new reward address is given",
-    action: "give another one than is registered",
+    message: "your rewards go to this address already",
+    action: "enter the new one",
 };
 
 impl Situation {

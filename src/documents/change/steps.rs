@@ -198,9 +198,15 @@ impl Planner<'_> {
     fn with_transaction(&self, step: ChangeStep, kind: OrderKind, data: &str) -> ChangeStep {
         let owner = self.situation.owner().map_or("", String::as_str);
         let link = bis_link(owner, kind.operation(), data);
+        let lead = match kind {
+            OrderKind::Register => {
+                "The old registration has ended. Now send a second transaction. "
+            }
+            OrderKind::Unregister => "",
+        };
         let text = format!(
-            "With your wallet, send 0 coins from the owner's address to itself. Scan the code, or \
-             copy the fields. {SEND_ONCE}"
+            "{lead}With your wallet, send 0 coins from the owner's address to itself. Scan the \
+             code, or copy the fields. {SEND_ONCE}"
         );
         let fields = vec![
             LabelledText::new("sender", "From and to", owner),

@@ -52,8 +52,9 @@ fn begin(request: &ApiRequest<'_>, kind: ChangeKind, order: ChangeOrder) -> Resu
 
     let is_configured = settings.configured.has_registration();
     if is_configured && kind == ChangeKind::Reward && reward != settings.registration().reward {
-        let message = "the node's configuration sets the reward address";
-        return Err(ApiError::conflict("configured", message, "change it there first"));
+        let message = "this node takes its addresses from its configuration, and not from the page";
+        let action = "set `reward` in its hypernode.toml, restart it, and come back here";
+        return Err(ApiError::conflict("configured", message, action));
     }
 
     // A holder who corrects the new address must still get the registered one back.
