@@ -42,7 +42,7 @@ pub(super) struct Keepers {
     careful_from: u64,
     /// When their command has sent something.
     pub runs: Vec<u64>,
-    /// Whether they have kept a restart of replaced keys, because all members followed it.
+    /// Whether they have kept a restart of replaced keys, because no other chain could go on.
     pub has_used_may_halt: bool,
     rng: Rng,
 }

@@ -15,6 +15,8 @@ use crate::world::World;
 
 /// "Wait a round; if they still do not agree, add --force." The keeper waits so many.
 const ROUNDS_BEFORE_FORCE: u64 = 3;
+/// For so long the keeper hopes that a member comes back, which is longer than any power cut.
+const ROUNDS_OF_HOPE: u64 = 15;
 
 /// What the command has signed, and how it was called.
 pub(super) struct Remedy {
@@ -30,8 +32,10 @@ enum Advice {
     Wait,
     /// Run the command beside another member.
     UseAnotherNode,
-    /// The same, or add `--may-halt` if all members follow the restart of replaced keys.
+    /// The same, or add `--may-halt` if no other chain can go on.
     AvoidThief,
+    /// Wait for a block. If none comes, run the command beside a member on another chain.
+    AwaitBlock,
     /// Run it beside a member with more seals, or give those up with `--force`.
     KeepOrUndoSeals,
     /// Add `--force` if nothing is sealed elsewhere.
@@ -46,6 +50,8 @@ pub(super) struct WayOut {
     pub home: usize,
     /// Since when the command has said that the voters could seal by themselves.
     voters_present_since: Option<u64>,
+    /// Since when only a member that is away could help.
+    hopes_since: Option<u64>,
 }
 
 impl Remedy {
@@ -60,7 +66,7 @@ impl Remedy {
 
 impl WayOut {
     pub(super) fn new(home: usize) -> WayOut {
-        WayOut { home, voters_present_since: None }
+        WayOut { home, voters_present_since: None, hopes_since: None }
     }
 
     /// Runs the command if a node advises that, until it signs something or says to wait.
@@ -68,24 +74,34 @@ impl WayOut {
         let mut hosts = Vec::from_iter(running_members(world));
         hosts.compact_sort_by_key(|host| (*host != self.home, *host));
         if !hosts.iter().any(|host| says(world, *host, "hypernode network restart")) {
-            self.voters_present_since = None;
+            *self = WayOut::new(self.home);
             return None;
         }
 
-        let mut all_follow_thief = true;
-        for host in hosts.iter().copied() {
+        let (mut thiefs_follower, mut has_other_chain) = (None, false);
+        for host in hosts {
             match self.try_beside(world, host, keys) {
                 Ok(remedy) => return Some(remedy),
                 Err(Advice::KeepOrUndoSeals) => return self.choose_chain(world, host, keys),
-                Err(Advice::UseAnotherNode) => all_follow_thief = false,
-                Err(Advice::AvoidThief) => {}
-                Err(Advice::Wait | Advice::CheckElsewhere | Advice::ForceLater) => return None,
+                Err(Advice::UseAnotherNode) => has_other_chain = true,
+                Err(Advice::AvoidThief) => thiefs_follower = thiefs_follower.or(Some(host)),
+                Err(Advice::AwaitBlock) if self.has_lost_hope(world) => {}
+                Err(
+                    Advice::Wait | Advice::AwaitBlock | Advice::CheckElsewhere | Advice::ForceLater,
+                ) => return None,
             }
         }
 
-        let consent = Consent { may_halt: true, ..PLAIN };
-        let host = hosts.first().filter(|_| all_follow_thief && are_all_running(world))?;
-        self.call(world, Call::new(*host, keys, consent)).ok()
+        let host = thiefs_follower.filter(|_| !has_other_chain)?;
+        if !are_all_running(world) && !self.has_lost_hope(world) {
+            return None;
+        }
+        self.call(world, Call::new(host, keys, Consent { may_halt: true, ..PLAIN })).ok()
+    }
+
+    fn has_lost_hope(&mut self, world: &World) -> bool {
+        let since = *self.hopes_since.get_or_insert(world.now);
+        world.now >= since + ROUNDS_OF_HOPE * round_ms(world)
     }
 
     /// Keeps the chain with the most seals that the command accepts.
@@ -102,7 +118,10 @@ impl WayOut {
         for host in others {
             match self.try_beside(world, host, keys) {
                 Ok(remedy) => return Some(remedy),
-                Err(Advice::Wait | Advice::CheckElsewhere | Advice::ForceLater) => return None,
+                Err(Advice::AwaitBlock) if self.has_lost_hope(world) => {}
+                Err(
+                    Advice::Wait | Advice::AwaitBlock | Advice::CheckElsewhere | Advice::ForceLater,
+                ) => return None,
                 Err(Advice::UseAnotherNode | Advice::AvoidThief | Advice::KeepOrUndoSeals) => {}
             }
         }
@@ -133,6 +152,7 @@ impl WayOut {
             Advice::Wait
             | Advice::UseAnotherNode
             | Advice::AvoidThief
+            | Advice::AwaitBlock
             | Advice::KeepOrUndoSeals => false,
         };
         if may_force { self.call(world, Call::new(host, keys, FORCE)) } else { Err(advice) }
@@ -140,7 +160,7 @@ impl WayOut {
 
     fn call(&mut self, world: &mut World, call: Call) -> Result<Remedy, Advice> {
         let signed = call.restart(world, None).map_err(Advice::of)?;
-        (self.home, self.voters_present_since) = (call.host, None);
+        *self = WayOut::new(call.host);
         Ok(Remedy { host: call.host, consent: call.consent, signed })
     }
 }
@@ -160,6 +180,7 @@ impl Advice {
             Refusal::Restart(Objection::Refused(RestartRefusal::VotersPresent)) => {
                 Advice::ForceLater
             }
+            Refusal::Restart(Objection::Refused(RestartRefusal::NoBlock)) => Advice::AwaitBlock,
             Refusal::Restart(_) | Refusal::List(_) => Advice::Wait,
         }
     }

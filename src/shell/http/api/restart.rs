@@ -199,7 +199,8 @@ fn refusal_error(refusal: RestartRefusal) -> ApiError {
         RestartRefusal::NoBlock => ApiError::unavailable(
             "not_ready",
             "no finished round has a block after the last seal yet",
-            "ask again in a round; this node now forges also without peers. If that lasts, none of the members with turns runs: start one of the last voters",
+            "ask again in a round; this node now forges also without peers. If that lasts, none of the \
+             members with turns runs: start one of the last voters, or use a member on another chain",
         ),
         _ => refuse(
             "not_up_to_date",

@@ -104,7 +104,7 @@ fn explain_risk(risk: RestartRisk) -> (&'static str, &'static str) {
         RestartRisk::ReplacedKeys => (
             "most of the present keys have not signed it, so it may be a thief's",
             "run `hypernode network restart` beside a member that does not follow it. Add \
-             --may-halt only if all members do, and you trust the voters that it names",
+             --may-halt only if no other chain can go on, and you trust the voters that it names",
         ),
         RestartRisk::Followed => (
             "the list in force has voided it, and only this node's side follows it",
