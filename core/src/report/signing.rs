@@ -60,7 +60,7 @@ pub(super) fn explain_halt(facts: &Facts) -> Option<Reason> {
         _ => return check_halt(&facts.status),
     };
     let text = format!(
-        "a restart contradicts what this node holds for seal {}, so it has halted and signs \
+        "this node has another seal {} than a restart names, so it has halted and signs \
          nothing; {advice}",
         halt.index
     );

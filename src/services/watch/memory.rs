@@ -195,6 +195,8 @@ impl Memory {
 
     fn queue_alarms(&mut self, now: u64, facts: &PollFindings) -> Vec<Message> {
         let (before, mut messages) = (std::mem::take(&mut self.lasting), Vec::new());
+        // That alert names the repair, and one about the halt would tell the owner to wait.
+        let is_left_behind = facts.conditions.iter().any(|it| it.code() == "restart_voided");
         for condition in &facts.conditions {
             let (event, subject) = (condition.event, condition.subject.as_deref());
             let key = format!("{event} {}", subject.unwrap_or_default());
@@ -212,7 +214,8 @@ impl Memory {
             let grace = grace.max(patience);
             let is_due = condition.is_certain || now >= begun + grace;
             let is_symptom = event == Event::SealLate && self.has_said(Event::SealLate)
-                || event == Event::CutOff && !facts.is_public && self.has_explained_isolation();
+                || event == Event::CutOff && !facts.is_public && self.has_explained_isolation()
+                || condition.code() == "halted" && is_left_behind;
             if !is_due
                 || is_symptom
                 || self.said.contains_key(&key)
