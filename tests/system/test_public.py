@@ -11,6 +11,8 @@ Run one story at a time on a small machine. Nodes that get too little CPU miss t
 the test reports that as faults.
 """
 
+import contextlib
+import itertools
 import os
 import re
 import time
@@ -159,6 +161,66 @@ def test_one_restart_helps_when_five_of_twelve_vanish(network, open_phone):
         stage.restore_power(gone[0])
         stage.settle("with a newcomer, and one that is back", rounds=12)
         assert stage.facts[newcomer].registration.reward in stage.payout()
+
+
+def test_holder_who_seals_on_behind_a_cut_comes_back_with_one_tap(network, open_phone):
+    stage = Stage(network)
+    with contextlib.closing(stage.coin):
+        # One holder has three boards, and 9 of a weight of 13.
+        stage.found()
+        near = [*stage.servers, stage.add_holder("small")]
+        far = [stage.add_holder(f"large{number}", is_open=True) for number in (1, 2, 3)]
+        for board, weight in zip([near[-1], *far], [1, 3, 3, 3], strict=True):
+            stage.register(board, weight)
+        wait("seven voters", network.rounds(12), lambda: len(stage.voters()) == 7)
+        # Newcomers need some rounds until they have turns, and have found each other.
+        admitted = stage.sealed_round()
+        wait("their turns", network.rounds(6), lambda: stage.sealed_round() >= admitted + 4)
+        stage.payout()
+
+        for board in far:
+            board.cut_off_from(*near)
+        cut_in = stage.round_at(time.time())
+        wait("seals behind the cut", network.rounds(10), lambda: stage.sealed_round(far[0]) >= cut_in + 3)
+        assert stage.sealed_round() <= cut_in
+        restarted = stage.restart("--force")
+        wait("a seal after the restart", network.rounds(6), lambda: stage.sealed_round() > restarted)
+        stage.payout()
+
+        def has_alert(board):
+            return any(it.owner == board.name and "etch the chain again" in it.text for it in network.ntfy.messages)
+
+        for board in far:
+            board.reconnect()
+        reconnected = time.time()
+        for board in far:
+            wait(f"the alert of {board}", network.rounds(12), lambda it=board: has_alert(it))
+        stage.figure(f"all three boards have alerted {time.time() - reconnected:.0f} s after the cut")
+        assert not any(has_alert(it) for it in near)
+        undone = ["rewards", "--from", "0", "--amount", "1000", "--payout", network.directory / "undone"]
+        assert "has halted" in far[0].say(*undone)
+
+        for board in far:
+            phone = log_in(open_phone(board))
+            phone.sees("#health", "gone on without this board")
+            phone.sees("#health button", "Fetch the chain again")
+            phone.tap("#health button")
+            wait(f"the chain of {board}", network.rounds(6), lambda it=board: stage.sealed_round(it) > restarted)
+            phone.browser.terminate()
+        tapped = stage.round_at(time.time())
+        wait("all votes", network.rounds(16), lambda: len(stage.voters()) == 7)
+        back = stage.sealed_round()
+        stage.figure(f"they vote again {back - tapped} rounds after the last tap")
+
+        # From now on each seal needs their votes.
+        wait("five more seals", network.rounds(7), lambda: stage.sealed_round() >= back + 5)
+        rounds = [it["round"] for it in stage.seals(restarted + 1)]
+        assert max(later - earlier for earlier, later in itertools.pairwise(rounds)) <= 2, rounds
+        assert {stage.facts[it].registration.reward for it in far} <= set(stage.payout())
+        period = ["rewards", "--from", "0", "--to", str(stage.paid_until)]
+        assert all(it.ask(*period)["rewards"] == near[0].ask(*period)["rewards"] for it in far)
+        assert not stage.faults
+        print(*stage.figures, sep="\n")
 
 
 def test_pasted_line_keeps_the_key_unless_a_new_one_is_asked_for(network, open_phone):

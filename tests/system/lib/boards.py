@@ -290,6 +290,15 @@ class Board:
     def restore_line(self):
         self.router.sh("nft delete table inet dead_line")
 
+    def cut_off_from(self, *others):
+        """Every packet to or from these homes is lost, until `reconnect`. All else works."""
+        homes = ", ".join(it.router.ip for it in others)
+        rules = f"type filter hook forward priority -10; ip saddr {{ {homes} }} drop; ip daddr {{ {homes} }} drop;"
+        self.router.sh("nft -f -", f"table inet cut {{ chain forward {{ {rules} }}; }}\n")
+
+    def reconnect(self):
+        self.router.sh("nft delete table inet cut")
+
     def _plug_in(self):
         self.machine = internet.Machine(self.name, self.router)
         self.machine.set_addresses(self.ip)

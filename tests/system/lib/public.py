@@ -235,10 +235,10 @@ class Stage:
         self._happened(f"the ledger of {server} returns to the true chain")
         self.coin.end_fork(server.name)
 
-    def restart(self):
+    def restart(self, *options):
         """Two of the three restart keys sign, on a server. Returns the round in which the command succeeded."""
         words = ["network", "restart", "--key", self.restart_keys[0], "--key", self.restart_keys[2]]
-        words += ["--out", self.network.directory / "restarted.toml"]
+        words += ["--out", self.network.directory / "restarted.toml", *options]
         wait("the restart", self.network.rounds(6), lambda: self.honest_readers()[0].ask(*words), pause=3)
         for facts in self.facts.values():
             facts.was_left_out = not facts.runs
