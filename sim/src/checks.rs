@@ -384,6 +384,9 @@ impl InvariantChecker {
         // Where agreement is broken, each side refuses what the other builds.
         let whole = self.seals.conflicting_indices().next().is_none();
         let conflicting = matches!(why, Refusal::ConflictsWithSeal | Refusal::Seal);
+        // A host that has halted over a restart knows none of the seals after it.
+        let is_halted = hosts[index].node().is_some_and(|it| it.halted().is_some());
+        let conflicting = conflicting || *why == Refusal::UnknownSeal && is_halted;
         let parted = conflicting && self.oracle.has_listed_checkpoint();
         // A forger that had not heard of the seal yet may have made a block that conflicts with it,
         // or that lies in the sealed round.

@@ -7,6 +7,7 @@ use std::thread;
 use hypernode_sim::internal::{Outcome, SEQUENCES, try_sequence};
 
 #[test]
+#[allow(clippy::disallowed_methods, reason = "each simulation stays on one thread")]
 fn every_sequence_of_three_steps_has_a_way_out() {
     let first = hypernode_seeds::first_seed().unwrap_or(0);
     let cores = thread::available_parallelism().map_or(1, usize::from);
