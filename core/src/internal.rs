@@ -55,9 +55,9 @@ pub mod report {
 
 pub mod trust {
     pub use crate::node::division::{
-        Consent, check_list, is_left_behind, next_list, voided_restarts,
+        Consent, check_list, is_left_behind, last_seals_of_others, next_list, voided_restarts,
     };
-    pub use crate::node::restart::{Objection, Standstill};
+    pub use crate::node::restart::{Objection, Sealing, Standstill};
     pub use crate::node::trust::{
         follow_lists, list_input, recent_hosts, rival_list, stored_lists,
     };

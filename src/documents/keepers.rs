@@ -3,6 +3,7 @@
 use hypernode_core::internal::trust::{SignedList, TrustList};
 use hypernode_core::types::extension::restart::Restart;
 use hypernode_core::types::hash::Hash;
+use hypernode_core::types::name::Name;
 use serde::{Deserialize, Serialize};
 
 use super::VoterDocument;
@@ -54,4 +55,16 @@ pub(crate) struct TrustDocument {
     /// The ids of restarts that the node follows, although the list in force has voided them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub voided: Vec<Hash>,
+    /// The connected members that show another last seal than the node has.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub elsewhere: Vec<MemberElsewhere>,
+}
+
+/// A member that is on another chain, or lags behind.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct MemberElsewhere {
+    pub address: String,
+    pub name: Option<Name>,
+    /// The index of its last seal.
+    pub seal: u64,
 }

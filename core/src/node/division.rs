@@ -16,7 +16,7 @@
 //! No node gives up its chain by itself. Even nodes that waited for a certificate could all delete
 //! the last good chain, one after the other.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Node;
 use crate::contract::note::Ruling;
@@ -28,6 +28,7 @@ use crate::types::clock::Now;
 use crate::types::compact::CollectTree;
 use crate::types::extension::restart::VoidedRestart;
 use crate::types::hash::Hash;
+use crate::types::key::PublicKey;
 use crate::types::network::trust_list::{ListRefusal, RestartRisk, SignedList, TrustList};
 
 /// What a keeper has agreed to.
@@ -109,6 +110,12 @@ pub fn is_left_behind(node: &Node, now: Now) -> bool {
 pub fn voided_restarts(node: &Node) -> Vec<Hash> {
     let followed = node.trust.restarts().all().filter(|it| it.is_adopted && it.is_void());
     followed.map(|it| it.checkpoint.id()).collect()
+}
+
+/// The connected members that show another last seal than a node has, each with its index.
+pub fn last_seals_of_others(node: &Node) -> BTreeMap<PublicKey, u64> {
+    let members = node.members_on_other_chains();
+    members.filter_map(|peer| Some((peer.key?, seal_index(peer)))).collect_tree()
 }
 
 impl Node {

@@ -19,8 +19,8 @@ use crate::contract::tables::Reader;
 use crate::rules::quorum::is_two_thirds;
 use crate::rules::sealed::Heard;
 use crate::types::address::Address;
-use crate::types::checkpoint::Voter;
-use crate::types::clock::{Now, Round};
+use crate::types::checkpoint::{Checkpoint, Voter};
+use crate::types::clock::{Now, Round, Timestamp};
 use crate::types::extension::restart::Restart;
 use crate::types::extension::trust::TrustSummary;
 use crate::types::key::PublicKey;
@@ -114,6 +114,26 @@ impl Node {
         let round = self.replica.voting_round(now);
         let is_finished = now.wall >= self.replica.chain().seals().sealable_at(round);
         if is_finished { round.next() } else { round }
+    }
+}
+
+/// How far a node is from a standstill.
+#[derive(Debug, Clone, Copy)]
+pub struct Sealing {
+    pub newest: Checkpoint,
+    /// When seals will have stalled, if no other one comes.
+    pub stalls_at: Timestamp,
+}
+
+impl Sealing {
+    /// Where this node stands.
+    pub fn of(node: &Node) -> Sealing {
+        let seals = node.replica.chain().seals();
+        let newest = *seals.certified();
+        Sealing {
+            newest,
+            stalls_at: seals.sealable_at(Round(newest.round.0 + UNSEALED_ROUNDS_MIN)),
+        }
     }
 }
 

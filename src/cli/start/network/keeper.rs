@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::{api, file, secret};
-use crate::base::text::output::{escape_path, print_stderr};
+use crate::base::text::output::{escape_path, print_stderr, shell_quote};
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::Document;
 
@@ -117,8 +117,10 @@ impl<'a> Keys<'a> {
     ) -> Result<impl Iterator<Item = &SecretKey> + use<'_, 'a>, Failure> {
         if let Some((path, _)) = self.0.iter().find(|(_, key)| !allowed.contains(&key.public())) {
             let message = format!("{} is no restart key of {}", escape_path(path), network.name);
-            return Err(Failure::new(Exit::Failed, "not_a_restart_key", message)
-                .action("compare `hypernode key show` with what `hypernode network trust` shows"));
+            return Err(Failure::new(Exit::Failed, "not_a_restart_key", message).action(format!(
+                "compare `hypernode key show {}` with what `hypernode network trust` shows",
+                shell_quote(path)
+            )));
         }
         Ok(self.0.iter().map(|(_, key)| key))
     }

@@ -12,6 +12,8 @@ use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::internal::trust::list_number;
+use hypernode_core::rules::quorum::is_two_thirds;
+use hypernode_core::types::checkpoint::Voter;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::extension::restart;
 use hypernode_core::types::hash::Hash;
@@ -25,7 +27,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::{api, file, network_file};
 use crate::base::text::output::{Output, escape_path, print_stderr, shell_quote};
 use crate::cli::global_options::GlobalOptions;
-use crate::documents::keepers::{RestartDocument, RestartOrder, VoteChanges};
+use crate::documents::keepers::{RestartDocument, RestartOrder, TrustDocument, VoteChanges};
 use crate::shell::host::clock::sleep;
 use crate::units::duration::words;
 use crate::units::number::format_count;
@@ -65,7 +67,7 @@ pub(crate) struct Restart {
     #[argh(switch)]
     pub unchecked: bool,
 
-    /// keep a restart that replaced keys have signed, because all members follow it
+    /// keep a restart that replaced keys have signed, because no other chain can go on
     #[argh(switch)]
     pub may_halt: bool,
 }
@@ -76,6 +78,8 @@ struct RestartReport {
     id: Hash,
     round: Round,
     voters: usize,
+    /// Whether seals would stop again if the heaviest of them failed.
+    needs_heaviest_voter: bool,
     /// Null unless this run has had a node check the restart.
     votes: Option<VoteChanges>,
     /// How many seals of other members it undoes. Null if the node sees none.
@@ -95,6 +99,12 @@ impl Restart {
             Some(document) => self.check(global, document)?,
             None => match self.draft(global) {
                 Err(failure) if failure.has_code("needs_list") => return self.reunite(global, out),
+                Err(failure) if failure.has_code("not_stalled") && !self.key.is_empty() => {
+                    // A keeper can so try a key before it is needed.
+                    let trust: TrustDocument = global.client()?.fetch_json("/v1/trust")?;
+                    let network = FILE.parse_network(&trust.network)?;
+                    return keys.among(network.restart_keys(), &network).and(Err(failure));
+                }
                 drafted => drafted?,
             },
         };
@@ -122,6 +132,7 @@ impl Restart {
             id,
             round,
             voters,
+            needs_heaviest_voter: needs_heaviest(&document.restart.voters),
             votes,
             undone_seals,
             missing_signatures,
@@ -192,6 +203,9 @@ impl Restart {
         if left_ms == 0 || left_ms > 3 * clock.slot_ms || self.key.is_empty() {
             return Ok(document);
         }
+        if self.file.is_none() {
+            self.check_network_file(&document.restart)?;
+        }
         print_stderr(format_args!(
             "waiting {} for this round to end, so that it is paid",
             words(left_ms)
@@ -208,13 +222,12 @@ impl Restart {
         document: &RestartDocument,
     ) -> Result<Option<PathBuf>, Failure> {
         let listed = document.restart.to_listed();
-        let default = || PathBuf::from(format!("network-seal-{}.toml", listed.checkpoint.index));
-        let path = self.out.clone().unwrap_or_else(default);
+        let path = self.network_file(&document.restart);
         // A restart cannot be repeated, so a path that does not work must be found before it.
         let is_written =
             network_file::load_file(&path).is_ok_and(|it| it.checkpoints.contains(&listed));
         if !is_written {
-            file::check_creatable(&path, "network file")?;
+            self.check_network_file(&document.restart)?;
         }
         let order = self.order(Some(&document.restart));
         let answer = global.client().and_then(|node| node.post("/v1/restart", &order));
@@ -232,6 +245,24 @@ impl Restart {
             text = format!("{text}\n{}", listed.to_toml());
         }
         file::create(&path, &text, FILE_MODE, "network file").map(|()| Some(path))
+    }
+
+    fn network_file(&self, restart: &restart::Restart) -> PathBuf {
+        let default = || PathBuf::from(format!("network-seal-{}.toml", restart.checkpoint.index));
+        self.out.clone().unwrap_or_else(default)
+    }
+
+    /// Fails if the new network file could not be written.
+    fn check_network_file(&self, restart: &restart::Restart) -> Result<(), Failure> {
+        let checked = file::check_creatable(&self.network_file(restart), "network file");
+        checked.map_err(|failure| match failure.has_code("exists") && self.out.is_none() {
+            true => failure.action(
+                "nothing is sent. You may have sent a restart for this seal before, and a second \
+                 one divides the nodes. If a trust list has voided it, or the file is of another \
+                 network, name a new one with --out",
+            ),
+            false => failure,
+        })
     }
 
     fn print(
@@ -257,12 +288,16 @@ impl Restart {
         if let Some(VoteChanges { gained, lost }) = &report.votes {
             for (change, voters) in [("loses its vote", lost), ("gains a vote", gained)] {
                 for voter in voters {
+                    let name = voter.name.as_ref().map_or(String::new(), |it| format!("  {it}"));
                     out.line(format_args!(
-                        "  {change:14}  {}  weight {}",
+                        "  {change:14}  {}  weight {}{name}",
                         voter.address, voter.weight
                     ))?;
                 }
             }
+        }
+        if report.needs_heaviest_voter {
+            out.line("Until more members vote, seals stop again if the heaviest voter fails.")?;
         }
         match (&report.network_file, &self.file) {
             (Some(path), _) => out.line(format_args!(
@@ -280,4 +315,10 @@ impl Restart {
             (None, None) => out.line(format_args!("Nothing is sent. It needs {missing}: give --key for each.")),
         }
     }
+}
+
+fn needs_heaviest(voters: &[Voter]) -> bool {
+    let weights = || voters.iter().map(|it| u64::from(it.weight));
+    let (all, heaviest) = (weights().sum(), weights().max().unwrap_or(0));
+    !is_two_thirds(all - heaviest, all)
 }

@@ -24,7 +24,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::{api, file, network_file};
 use crate::base::text::output::Output;
 use crate::cli::global_options::GlobalOptions;
-use crate::documents::keepers::TrustDocument;
+use crate::documents::keepers::{MemberElsewhere, TrustDocument};
 use signers::Signers;
 
 const FILE: FileKind =
@@ -119,6 +119,8 @@ struct TrustReport {
     /// The keys whose signatures would help.
     may_sign: Vec<PublicKey>,
     warnings: Vec<String>,
+    /// The members that show another last seal than the keeper's node.
+    elsewhere: Vec<MemberElsewhere>,
     /// The new network file. Null if the list was not sent.
     network_file: Option<PathBuf>,
 }
@@ -149,6 +151,8 @@ impl Trust {
         }
 
         let mut report = TrustReport::new(&document, &network, &signers)?;
+        // This stays out of the file, since each keeper must learn it from a node.
+        report.elsewhere = std::mem::take(&mut document.elsewhere);
         if purpose == Purpose::Change {
             report.warnings.extend(document.voided.iter().map(|id| {
                 format!("this node follows restart {id}, but the list in force has voided it: see `hypernode status`")
@@ -274,10 +278,8 @@ impl Trust {
             return Ok((given, false));
         };
         FILE.own_network(&own.network, &network)?;
-        Ok((
-            TrustDocument { network: own.network, rival: own.rival.or(given.rival), ..given },
-            true,
-        ))
+        let TrustDocument { network, elsewhere, .. } = own;
+        Ok((TrustDocument { network, rival: own.rival.or(given.rival), elsewhere, ..given }, true))
     }
 
     /// Gives the list to the node, writes the new network file, and returns its path.
@@ -318,6 +320,7 @@ impl TrustReport {
             missing_signatures: signers.missing(signed),
             may_sign: signers.wanted(signed),
             warnings: text::warnings(&after, document.rival.as_ref()),
+            elsewhere: Vec::new(),
             network_file: None,
         })
     }

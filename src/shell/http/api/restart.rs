@@ -3,11 +3,12 @@
 
 use hypernode_core::contract::event::Request;
 use hypernode_core::contract::event::step::Input;
-use hypernode_core::internal::trust::{Objection, Standstill};
+use hypernode_core::internal::trust::{Objection, Sealing, Standstill};
 use hypernode_core::node::{Node, RestartRefusal};
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::Voter;
+use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::extension::restart::Restart;
 use hypernode_core::types::network::Network;
 
@@ -16,7 +17,11 @@ use super::answer::{ApiResult, ask_core, ok};
 use super::request::ApiRequest;
 use crate::documents::keepers::{RestartDocument, RestartOrder, VoteChanges};
 use crate::documents::{VoterDocument, find_member};
+use crate::units::duration::words;
 use crate::units::number::format_count;
+
+/// For so many seals after a restart, a keeper who tries another one is told that it is done.
+const SEALS_OF_RECENT_RESTART: u64 = 24;
 
 /// Drafts a restart, or takes a signed one and passes it to the core.
 pub(crate) async fn draft_or_submit(request: &ApiRequest<'_>) -> ApiResult {
@@ -78,7 +83,32 @@ async fn examine(
         // Too few peers may be left for the jurors to forge.
         ask_core(request.context(), Request::ForgeAlone).await?;
     }
+    if let Err(Objection::Refused(RestartRefusal::NotStalled)) = outcome {
+        return Err(not_stalled_error(request.engine().node()?, request.now().wall));
+    }
     outcome.map_err(objection_error)
+}
+
+/// Tells a keeper who comes too early from one who comes too late.
+fn not_stalled_error(node: &Node, now: Timestamp) -> ApiError {
+    let Sealing { newest, stalls_at } = Sealing::of(node);
+    let mut message = format!(
+        "seals have not stalled: the newest is seal {}, of round {}",
+        newest.index, newest.round
+    );
+
+    let last = node.network().checkpoints.iter().rfind(|it| it.voters.is_some());
+    let last = last.map(|it| it.checkpoint);
+    if let Some(restart) = last.filter(|it| it.index + SEALS_OF_RECENT_RESTART >= newest.index) {
+        message +=
+            &format!(". Restart {} has taken effect at seal {}", restart.id(), restart.index);
+    }
+
+    let action = format!(
+        "do nothing for now. If no other seal comes, a restart is possible in {}",
+        words(stalls_at.since(now).max(1).next_multiple_of(1_000))
+    );
+    ApiError::unprocessable("not_stalled", message, &action)
 }
 
 fn is_followed(restart: &Restart, network: &Network) -> bool {

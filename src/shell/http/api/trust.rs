@@ -2,14 +2,14 @@
 //! (`docs/operate/trust.md`).
 
 use hypernode_core::internal::trust::{
-    Consent, ListRefusal, RestartRisk, SignedList, check_list, list_input, next_list, rival_list,
-    voided_restarts,
+    Consent, ListRefusal, RestartRisk, SignedList, check_list, last_seals_of_others, list_input,
+    next_list, rival_list, voided_restarts,
 };
 
 use super::answer::{ApiResult, ok};
 use super::request::ApiRequest;
 use super::{ApiError, restart};
-use crate::documents::keepers::TrustDocument;
+use crate::documents::keepers::{MemberElsewhere, TrustDocument};
 
 pub(super) fn show(request: &ApiRequest<'_>) -> ApiResult {
     let engine = request.engine();
@@ -21,7 +21,13 @@ pub(super) fn show(request: &ApiRequest<'_>) -> ApiResult {
     }
     let next = SignedList { list: next_list(node, request.now()), signatures: Default::default() };
     let (network, rival) = (network.to_toml(), rival_list(node).cloned());
-    ok("hypernode.trust/1", TrustDocument { next, network, rival, voided: voided_restarts(node) })
+    let describe = |(key, seal)| {
+        let (address, name) = engine.names().of(&key);
+        MemberElsewhere { address, name, seal }
+    };
+    let elsewhere = last_seals_of_others(node).into_iter().map(describe).collect();
+    let voided = voided_restarts(node);
+    ok("hypernode.trust/1", TrustDocument { next, network, rival, voided, elsewhere })
 }
 
 /// Says whether a keeper should sign a list, and sends nothing.

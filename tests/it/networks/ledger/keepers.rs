@@ -165,6 +165,9 @@ fn restart_that_a_node_refuses_is_not_signed_and_a_list_voids_one_that_is() {
     coin.pass_seals(3);
     coin.refuses(BEN, &format!("{sign} ../2.pem"), "not_stalled");
     assert_eq!(coin.file("restart.json"), half_signed);
+    coin.refuses(BEN, "network restart --key ../2.pem", "not_stalled");
+    coin.says(BEN, "key new ../stranger.pem");
+    coin.refuses(BEN, "network restart --key ../stranger.pem", "not_a_restart_key");
 
     coin.signs(OFFLINE, &format!("{sign} ../2.pem"), 0);
     coin.signs(BEN, "network trust --key ../1.pem --key ../2.pem", 0);
@@ -234,6 +237,7 @@ fn restart_command_reunites_divided_nodes_with_a_list_that_goes_from_keeper_to_k
     let sign = "network restart --file ../restart.json --key";
     let draft = coin.signs(ANNA, &format!("{sign} ../1.pem"), 1);
     assert_eq!(draft["list"]["restarts"], json!([id]));
+    assert_ne!(draft["elsewhere"], json!([]));
     assert!(coin.signs(CLEO, &format!("{sign} ../2.pem"), 0)["network_file"].is_string());
     assert_reunited(&mut coin);
 }

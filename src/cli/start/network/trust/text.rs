@@ -10,6 +10,7 @@ use super::TrustReport;
 use crate::base::failure::Failure;
 use crate::base::text::output::{Output, escape_path, print_stderr, shell_quote};
 use crate::cli::start::network::launch_check::find_trust_risks;
+use crate::documents::keepers::MemberElsewhere;
 use crate::units::number::format_count;
 
 /// What the keepers should know about a network with their new list.
@@ -73,6 +74,14 @@ pub(super) fn print_reunion(
         out.line("  keeps no restart")?;
     }
 
+    if !report.elsewhere.is_empty() {
+        out.line("These members have another last seal than this node. Those on another chain lose its seals, and must fetch the chain again. Do not pay the rounds of such a chain.")?;
+    }
+    for MemberElsewhere { address, name, seal } in &report.elsewhere {
+        let name = name.as_ref().map_or(String::new(), |it| format!("  {it}"));
+        out.line(format_args!("  at seal {seal}  {address}{name}"))?;
+    }
+
     // A file from another keeper may hold more than a node's draft.
     let unchanged = TrustList { restarts: list.restarts.clone(), ..TrustList::after(network) };
     if *list == unchanged {
@@ -86,7 +95,7 @@ pub(super) fn print_reunion(
         return print_next_signature(report, "restart", file, out);
     };
     out.line(format_args!(
-        "It is sent, and halts over the voided restarts end by themselves. Publish {} as the new network file.\n\
+        "It is sent. The nodes on the winning chain go on by themselves, and the others alert their owners. Publish {} as the new network file.\n\
          If no seal comes within two rounds, run `hypernode network restart` once more, beside the node that has drafted this list.",
         escape_path(path)
     ))
