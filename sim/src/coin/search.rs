@@ -337,6 +337,11 @@ mod tests {
     }
 
     #[test]
+    fn voided_restart_does_not_bring_back_the_blocks_that_an_earlier_one_has_dropped() {
+        assert_solved(&[Restart(3), Restart(1), Restart(3)], 1);
+    }
+
+    #[test]
     fn board_that_has_voted_far_ahead_does_not_stop_the_winners() {
         assert_solved(&[Thief(1), Cut(0b1100), Rounds], 0);
     }

@@ -468,8 +468,17 @@ impl Chain {
     /// from its block. Otherwise the adoption of the later seals deletes them. `from` is the height
     /// of the seal before, below which this has been done already.
     fn delete_conflicting_blocks(&mut self, from: Height, db: &mut Overlay) {
+        let up_to = if self.awaits_seal() { self.seals.adopted().height } else { Height(u64::MAX) };
+        self.delete_conflicting_blocks_between(from, up_to, db);
+    }
+
+    /// Deletes the conflicting blocks that were left to a later seal, which will not be adopted.
+    pub(crate) fn delete_leftover_blocks(&mut self, db: &mut Overlay) {
+        self.delete_conflicting_blocks_between(self.seals.adopted().height, Height(u64::MAX), db);
+    }
+
+    fn delete_conflicting_blocks_between(&mut self, from: Height, up_to: Height, db: &mut Overlay) {
         let seal = *self.seals.adopted();
-        let up_to = if self.awaits_seal() { seal.height } else { Height(u64::MAX) };
         // A round seal can be of the block of the quick seal before it.
         let at_height = (from == seal.height).then_some(seal.block).into_iter().collect_tree();
         let mut survivors =
