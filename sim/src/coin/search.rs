@@ -342,6 +342,11 @@ mod tests {
     }
 
     #[test]
+    fn node_that_has_halted_over_a_voided_restart_keeps_its_blocks() {
+        assert_solved(&[Cut(0b1100), Restart(2), Rounds], 3);
+    }
+
+    #[test]
     fn board_that_has_voted_far_ahead_does_not_stop_the_winners() {
         assert_solved(&[Thief(1), Cut(0b1100), Rounds], 0);
     }

@@ -474,7 +474,11 @@ impl Chain {
 
     /// Deletes the conflicting blocks that were left to a later seal, which will not be adopted.
     pub(crate) fn delete_leftover_blocks(&mut self, db: &mut Overlay) {
-        self.delete_conflicting_blocks_between(self.seals.adopted().height, Height(u64::MAX), db);
+        // Beside a restart in the place of our seal, our own best chain would count as conflicting.
+        let seal = *self.seals.adopted();
+        if self.network.listed(seal.index).is_none_or(|it| it.checkpoint == seal) {
+            self.delete_conflicting_blocks_between(seal.height, Height(u64::MAX), db);
+        }
     }
 
     fn delete_conflicting_blocks_between(&mut self, from: Height, up_to: Height, db: &mut Overlay) {

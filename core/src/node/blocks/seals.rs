@@ -237,7 +237,9 @@ impl Blocks {
             self.chain.discard(false);
             self.drop_discarded_seals(ctx, peers);
         }
-        self.chain.delete_leftover_blocks(&mut ctx.db);
+        if restart.index > self.chain.seals().adopted().index {
+            self.chain.delete_leftover_blocks(&mut ctx.db);
+        }
 
         let ends_halt = self.is_halted_only_over(restart);
         if ends_halt {
