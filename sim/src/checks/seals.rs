@@ -118,6 +118,9 @@ impl InvariantChecker {
                     self.on_evidence_written(time, index, host, value)
                 }
                 (Table::Halt, Some(value)) => self.on_halted(time, index, host, value),
+                (Table::Halt, None) => {
+                    self.seals.halted.remove(&index);
+                }
                 _ => {}
             }
         }
@@ -132,6 +135,13 @@ impl InvariantChecker {
         };
         let checkpoint = *stored.checkpoint();
         let (number, id) = (checkpoint.index, checkpoint.id());
+        let before = self.seals.stored_by_host.get(&index).and_then(|held| held.get(&number));
+        if before.is_some_and(|it| *it != checkpoint) && host.has_trust_list() {
+            // A voided restart is deleted, and another stored in its place, in one batch.
+            let adopted = self.seals.newest_adopted(index).copied();
+            self.on_seal_deleted(time, index, host, &tables::index_key(number), adopted.as_ref());
+        }
+
         let held = self.seals.stored_by_host.entry(index).or_default();
         let newest = held.last_key_value().is_none_or(|(newest, _)| *newest < number);
         let other = held.insert(number, checkpoint).filter(|other| *other != checkpoint);
@@ -162,8 +172,23 @@ impl InvariantChecker {
         let adopted = adopted.map_or(0, |seal| seal.index);
         self.seals.stored_by_host.entry(index).or_default().remove(&number);
         let is_kept = host.honest && number >= Floor::of(&host.disk).seal;
-        if is_kept && (number <= adopted || !host.has_trusted_checkpoint_after(adopted)) {
+        // A trust list may have voided the restart on which the seal rested.
+        let may_discard = host.has_trusted_checkpoint_after(adopted) || host.has_trust_list();
+        if is_kept && (number <= adopted || !may_discard) {
             self.blame(time, index, format!("deletes seal {number}"));
+        }
+
+        // The blocks that the discarded seal has excluded count again.
+        if is_kept && host.has_trust_list() {
+            self.reload_blocks(index, host);
+            if let Some(newest) = tables::last_seal(&host.disk).ok().flatten() {
+                let newest = newest.checkpoint();
+                self.held[index].set_seal(
+                    newest,
+                    host.lists_checkpoint(newest.index),
+                    &self.oracle,
+                );
+            }
         }
     }
 
@@ -282,9 +307,25 @@ impl InvariantChecker {
         }
         let broken =
             self.seals.conflicting_indices().next().is_some() || self.seals.may_break_agreement;
-        if host.honest && !broken && !self.hosts_allowed_to_halt.contains(&index) {
-            self.blame(time, index, "halts");
+        let reason = tables::parse::<HaltRecord>(value).map(|it| it.reason);
+        let is_excused = self.hosts_allowed_to_halt.contains(&index)
+            || reason.as_ref().is_some_and(|it| self.is_caused_by_restart(it));
+        if host.honest && !broken && !is_excused {
+            let why = reason.map(|it| it.to_string()).unwrap_or_default();
+            self.blame(time, index, format!("halts: {why}"));
         }
+    }
+
+    /// Whether a halt is over a restart, and a seal that is really not on the chain of that restart.
+    fn is_caused_by_restart(&self, reason: &HaltReason) -> bool {
+        let HaltReason::Listed { held, listed } = reason else { return false };
+        let is_on_chain_of = |seal: &Checkpoint, later: &Checkpoint| {
+            self.oracle.round_seals(&later.id()).iter().any(|it| it.checkpoint == *seal)
+        };
+        !self.participants.network.restart_keys().is_empty()
+            && self.oracle.is_listed(&listed.seal())
+            && !is_on_chain_of(&held.checkpoint, listed)
+            && !is_on_chain_of(listed, &held.checkpoint)
     }
 
     /// Whether a stored halt record proves its reason without any other data.

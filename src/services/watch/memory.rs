@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use hypernode_core::contract::note::MissReason;
 use hypernode_core::contract::status::Duty;
 use hypernode_core::internal::homes::line::VerdictKind;
+use hypernode_core::internal::report::reasons::ReasonKind;
 use hypernode_core::internal::report::turns::{PastTurn, TurnOutcome};
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::contact::Contact;
@@ -194,6 +195,8 @@ impl Memory {
 
     fn queue_alarms(&mut self, now: u64, facts: &PollFindings) -> Vec<Message> {
         let (before, mut messages) = (std::mem::take(&mut self.lasting), Vec::new());
+        // That alert names the repair, and one about the halt would tell the owner to wait.
+        let is_left_behind = facts.conditions.iter().any(|it| it.code() == "restart_voided");
         for condition in &facts.conditions {
             let (event, subject) = (condition.event, condition.subject.as_deref());
             let key = format!("{event} {}", subject.unwrap_or_default());
@@ -211,7 +214,8 @@ impl Memory {
             let grace = grace.max(patience);
             let is_due = condition.is_certain || now >= begun + grace;
             let is_symptom = event == Event::SealLate && self.has_said(Event::SealLate)
-                || event == Event::CutOff && !facts.is_public && self.has_explained_isolation();
+                || event == Event::CutOff && !facts.is_public && self.has_explained_isolation()
+                || condition.code() == "halted" && is_left_behind;
             if !is_due
                 || is_symptom
                 || self.said.contains_key(&key)
@@ -334,7 +338,10 @@ impl Memory {
         let new = new.filter(|duty| turn_of(duty).is_none_or(is_news));
         let missed: Vec<_> = new.filter_map(|duty| Some((duty, duty.missed?))).collect();
         let (last, why) = missed.last()?;
-        if facts.is_public && !coin::keeps_missing_turns(&facts.slots) {
+        // In a standstill turns fail for lack of peers, and the standstill has its own alert.
+        let is_standstill =
+            facts.reasons.iter().any(|(_, code)| ReasonKind::of(code).is_about_network);
+        if facts.is_public && (is_standstill || !coin::keeps_missing_turns(&facts.slots)) {
             return None;
         }
 

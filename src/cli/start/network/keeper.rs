@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::{api, file, secret};
-use crate::base::text::output::{escape_path, print_stderr};
+use crate::base::text::output::{escape_path, print_stderr, shell_quote};
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::Document;
 
@@ -38,12 +38,20 @@ impl FileKind {
     ) -> Result<Option<T>, Failure> {
         let Some(path) = path else { return Ok(None) };
         if !file::exists(path)? {
-            let (path, name) = (escape_path(path), self.name);
-            print_stderr(format_args!("there is no {path} yet: asking the node for a new {name}"));
             return Ok(None);
         }
         let text = file::read(path, FILE_BYTES_MAX, self.name)?;
         serde_json::from_slice(text.as_bytes()).map(Some).map_err(|error| self.damaged(&error))
+    }
+
+    /// Says that a mistyped name of a file begins anew. Call it before the node is asked for a draft.
+    pub(super) fn note_new_file(&self, path: Option<&Path>) {
+        if let Some(path) = path.map(escape_path) {
+            print_stderr(format_args!(
+                "there is no {path} yet: asking the node for a new {}",
+                self.name
+            ));
+        }
     }
 
     pub(super) fn write(&self, path: &Path, document: &impl Serialize) -> Result<(), Failure> {
@@ -109,11 +117,19 @@ impl<'a> Keys<'a> {
     ) -> Result<impl Iterator<Item = &SecretKey> + use<'_, 'a>, Failure> {
         if let Some((path, _)) = self.0.iter().find(|(_, key)| !allowed.contains(&key.public())) {
             let message = format!("{} is no restart key of {}", escape_path(path), network.name);
-            return Err(Failure::new(Exit::Failed, "not_a_restart_key", message)
-                .action("compare `hypernode key show` with what `hypernode network trust` shows"));
+            return Err(Failure::new(Exit::Failed, "not_a_restart_key", message).action(format!(
+                "compare `hypernode key show {}` with what `hypernode network trust` shows",
+                shell_quote(path)
+            )));
         }
         Ok(self.0.iter().map(|(_, key)| key))
     }
+}
+
+/// Whether a file is there and holds a trust list. Whoever reads it in full says what is wrong with it.
+pub(super) fn holds_list(path: &Path) -> bool {
+    let text = file::read(path, FILE_BYTES_MAX, "file").unwrap_or_default();
+    serde_json::from_str::<serde_json::Value>(&text).is_ok_and(|it| it["next"].is_object())
 }
 
 /// Has the keeper's node check something. `None` if no node runs, or its version lacks the route.

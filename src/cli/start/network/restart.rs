@@ -4,12 +4,16 @@
 //! A running node drafts the restart, and the keys sign it. They may be with several people, so a
 //! file can carry it from one to the next. A signed restart halts every node that has sealed since,
 //! so a signature is written only after the keeper's own node has accepted the restart.
+//!
+//! If the node answers that the nodes are divided, the command makes a trust list instead.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::internal::trust::list_number;
+use hypernode_core::rules::quorum::is_two_thirds;
+use hypernode_core::types::checkpoint::Voter;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::extension::restart;
 use hypernode_core::types::hash::Hash;
@@ -17,12 +21,13 @@ use hypernode_core::types::network::Network;
 use serde::Serialize;
 
 use super::keeper::{self, FILE_MODE, FileKind, Keys};
+use super::trust::{Purpose, Trust};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::{api, file, network_file};
 use crate::base::text::output::{Output, escape_path, print_stderr, shell_quote};
 use crate::cli::global_options::GlobalOptions;
-use crate::documents::keepers::{RestartDocument, RestartOrder, VoteChanges};
+use crate::documents::keepers::{RestartDocument, RestartOrder, TrustDocument, VoteChanges};
 use crate::shell::host::clock::sleep;
 use crate::units::duration::words;
 use crate::units::number::format_count;
@@ -30,8 +35,9 @@ use crate::units::number::format_count;
 const FILE: FileKind =
     FileKind { name: "restart", schema: "hypernode.restart/1", code: "bad_restart" };
 
-/// Let a public network go on when a third of its voters are gone. More than half of the restart
+/// Bring the seals of a public network back, on the chain of this node. More than half of the restart
 /// keys sign, and all nodes follow by themselves. The members that run and vote become the voters.
+/// If earlier restarts have divided the nodes, it makes a trust list that reunites them.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "restart")]
 pub(crate) struct Restart {
@@ -44,11 +50,12 @@ pub(crate) struct Restart {
     #[argh(option)]
     pub file: Option<PathBuf>,
 
-    /// where to write the new network file; network-seal-INDEX.toml otherwise
+    /// where to write the new network file; network-seal-INDEX.toml or network-list-NUMBER.toml
+    /// otherwise
     #[argh(option)]
     pub out: Option<PathBuf>,
 
-    /// restart although the old voters might still seal; every node that has such a seal halts
+    /// go on although others have sealed on, or might; every node that has such a seal halts
     #[argh(switch)]
     pub force: bool,
 
@@ -59,6 +66,10 @@ pub(crate) struct Restart {
     /// sign on a machine without a node, after your node has checked the file
     #[argh(switch)]
     pub unchecked: bool,
+
+    /// keep a restart that replaced keys have signed, because no other chain can go on
+    #[argh(switch)]
+    pub may_halt: bool,
 }
 
 #[derive(Serialize)]
@@ -67,8 +78,12 @@ struct RestartReport {
     id: Hash,
     round: Round,
     voters: usize,
+    /// Whether seals would stop again if the heaviest of them failed.
+    needs_heaviest_voter: bool,
     /// Null unless this run has had a node check the restart.
     votes: Option<VoteChanges>,
+    /// How many seals of other members it undoes. Null if the node sees none.
+    undone_seals: Option<u64>,
     missing_signatures: usize,
     /// The new network file. Null if the restart was not sent.
     network_file: Option<PathBuf>,
@@ -77,12 +92,26 @@ struct RestartReport {
 impl Restart {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let keys = Keys::read(&self.key)?;
+        if self.file.as_deref().is_some_and(keeper::holds_list) {
+            return self.reunite(global, out);
+        }
         let mut document = match FILE.read(self.file.as_deref())? {
             Some(document) => self.check(global, document)?,
-            None => self.draft(global)?,
+            None => match self.draft(global) {
+                Err(failure) if failure.has_code("needs_list") => return self.reunite(global, out),
+                Err(failure) if failure.has_code("not_stalled") && !self.key.is_empty() => {
+                    // A keeper can so try a key before it is needed.
+                    let trust: TrustDocument = global.client()?.fetch_json("/v1/trust")?;
+                    let network = FILE.parse_network(&trust.network)?;
+                    return keys.among(network.restart_keys(), &network).and(Err(failure));
+                }
+                drafted => drafted?,
+            },
         };
+
         // The changes stay out of the file, since each keeper must learn them from a node.
-        let (network, votes) = (FILE.parse_network(&document.network)?, document.votes.take());
+        let (votes, undone_seals) = (document.votes.take(), document.undone_seals.take());
+        let network = FILE.parse_network(&document.network)?;
         for key in keys.among(network.restart_keys(), &network)? {
             document.restart.sign(key, &network);
         }
@@ -95,15 +124,40 @@ impl Restart {
         if let Some(path) = &self.file {
             FILE.write(path, &document)?;
         }
+
         let (checkpoint, voters) = (document.restart.checkpoint, document.restart.voters.len());
         let (index, id, round) = (checkpoint.index, checkpoint.id(), checkpoint.round);
-        let report =
-            RestartReport { index, id, round, voters, votes, missing_signatures, network_file };
+        let report = RestartReport {
+            index,
+            id,
+            round,
+            voters,
+            needs_heaviest_voter: needs_heaviest(&document.restart.voters),
+            votes,
+            undone_seals,
+            missing_signatures,
+            network_file,
+        };
         match global.json {
             true => out.json("network.restart", &report)?,
             false => self.print(&report, &network, out)?,
         }
         Ok(Exit::Done)
+    }
+
+    /// Drafts, signs or sends the list that makes the chain of the keeper's node win.
+    fn reunite(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let Restart { key, file, out: network_file, force, unchecked, may_halt, .. } = self;
+        let list = Trust {
+            key,
+            file,
+            out: network_file,
+            unchecked,
+            may_halt,
+            without_rival_keys: force,
+            ..Trust::default()
+        };
+        list.run_for(Purpose::Reunite { may_undo_seals: force }, global, out)
     }
 
     fn order(&self, restart: Option<&restart::Restart>) -> RestartOrder {
@@ -126,7 +180,7 @@ impl Restart {
             FILE.go_on_unchecked(
                 self.unchecked || self.key.is_empty() || list_number(&network) == 0,
             )?;
-            return Ok(RestartDocument { votes: None, ..given });
+            return Ok(RestartDocument { votes: None, undone_seals: None, ..given });
         };
         if !given.restart.is_intact(&FILE.own_network(&checked.network, &network)?) {
             let message = "this restart was signed under another trust list than the node's";
@@ -139,6 +193,7 @@ impl Restart {
     /// Asks the node for an unsigned restart. The blocks of the present round will be dropped, so
     /// if it is too late to forge others, this waits until the round can be sealed with them.
     fn draft(&self, global: &GlobalOptions) -> Result<RestartDocument, Failure> {
+        FILE.note_new_file(self.file.as_deref());
         let (node, order) = (global.client()?, self.order(None));
         let document: RestartDocument = api::parse(&node.post("/v1/restart", &order)?)?;
         let clock = FILE.parse_network(&document.network)?.clock;
@@ -147,6 +202,9 @@ impl Restart {
         let left_ms = forging_ms.saturating_sub(elapsed_ms);
         if left_ms == 0 || left_ms > 3 * clock.slot_ms || self.key.is_empty() {
             return Ok(document);
+        }
+        if self.file.is_none() {
+            self.check_network_file(&document.restart)?;
         }
         print_stderr(format_args!(
             "waiting {} for this round to end, so that it is paid",
@@ -164,13 +222,12 @@ impl Restart {
         document: &RestartDocument,
     ) -> Result<Option<PathBuf>, Failure> {
         let listed = document.restart.to_listed();
-        let default = || PathBuf::from(format!("network-seal-{}.toml", listed.checkpoint.index));
-        let path = self.out.clone().unwrap_or_else(default);
+        let path = self.network_file(&document.restart);
         // A restart cannot be repeated, so a path that does not work must be found before it.
         let is_written =
             network_file::load_file(&path).is_ok_and(|it| it.checkpoints.contains(&listed));
         if !is_written {
-            file::check_creatable(&path, "network file")?;
+            self.check_network_file(&document.restart)?;
         }
         let order = self.order(Some(&document.restart));
         let answer = global.client().and_then(|node| node.post("/v1/restart", &order));
@@ -190,6 +247,24 @@ impl Restart {
         file::create(&path, &text, FILE_MODE, "network file").map(|()| Some(path))
     }
 
+    fn network_file(&self, restart: &restart::Restart) -> PathBuf {
+        let default = || PathBuf::from(format!("network-seal-{}.toml", restart.checkpoint.index));
+        self.out.clone().unwrap_or_else(default)
+    }
+
+    /// Fails if the new network file could not be written.
+    fn check_network_file(&self, restart: &restart::Restart) -> Result<(), Failure> {
+        let checked = file::check_creatable(&self.network_file(restart), "network file");
+        checked.map_err(|failure| match failure.has_code("exists") && self.out.is_none() {
+            true => failure.action(
+                "nothing is sent. You may have sent a restart for this seal before, and a second \
+                 one divides the nodes. If a trust list has voided it, or the file is of another \
+                 network, name a new one with --out",
+            ),
+            false => failure,
+        })
+    }
+
     fn print(
         &self,
         report: &RestartReport,
@@ -205,15 +280,24 @@ impl Restart {
         out.line(format_args!(
             "It seals all rounds up to {round} with their rewards, and drops later blocks."
         ))?;
+        if let Some(seals) = report.undone_seals.map(|it| format_count(it, "seal")) {
+            out.line(format_args!(
+                "It undoes {seals} of other members. Their boards halt, and offer to fetch the chain again."
+            ))?;
+        }
         if let Some(VoteChanges { gained, lost }) = &report.votes {
             for (change, voters) in [("loses its vote", lost), ("gains a vote", gained)] {
                 for voter in voters {
+                    let name = voter.name.as_ref().map_or(String::new(), |it| format!("  {it}"));
                     out.line(format_args!(
-                        "  {change:14}  {}  weight {}",
+                        "  {change:14}  {}  weight {}{name}",
                         voter.address, voter.weight
                     ))?;
                 }
             }
+        }
+        if report.needs_heaviest_voter {
+            out.line("Until more members vote, seals stop again if the heaviest voter fails.")?;
         }
         match (&report.network_file, &self.file) {
             (Some(path), _) => out.line(format_args!(
@@ -231,4 +315,10 @@ impl Restart {
             (None, None) => out.line(format_args!("Nothing is sent. It needs {missing}: give --key for each.")),
         }
     }
+}
+
+fn needs_heaviest(voters: &[Voter]) -> bool {
+    let weights = || voters.iter().map(|it| u64::from(it.weight));
+    let (all, heaviest) = (weights().sum(), weights().max().unwrap_or(0));
+    !is_two_thirds(all - heaviest, all)
 }

@@ -3,11 +3,12 @@
 
 use hypernode_core::contract::event::Request;
 use hypernode_core::contract::event::step::Input;
-use hypernode_core::internal::trust::{Objection, Standstill};
+use hypernode_core::internal::trust::{Objection, Sealing, Standstill};
 use hypernode_core::node::{Node, RestartRefusal};
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::Voter;
+use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::extension::restart::Restart;
 use hypernode_core::types::network::Network;
 
@@ -16,6 +17,11 @@ use super::answer::{ApiResult, ask_core, ok};
 use super::request::ApiRequest;
 use crate::documents::keepers::{RestartDocument, RestartOrder, VoteChanges};
 use crate::documents::{VoterDocument, find_member};
+use crate::units::duration::words;
+use crate::units::number::format_count;
+
+/// For so many seals after a restart, a keeper who tries another one is told that it is done.
+const SEALS_OF_RECENT_RESTART: u64 = 24;
 
 /// Drafts a restart, or takes a signed one and passes it to the core.
 pub(crate) async fn draft_or_submit(request: &ApiRequest<'_>) -> ApiResult {
@@ -52,11 +58,16 @@ async fn examine(
         let (engine, now) = (request.engine(), request.now());
         let (node, network) = (engine.node()?, engine.network());
         require_keys(network)?;
-        let document =
-            |restart, votes| RestartDocument { restart, network: network.to_toml(), votes };
+        let document = |restart| RestartDocument {
+            restart,
+            network: network.to_toml(),
+            votes: None,
+            undone_seals: None,
+        };
         if let Some(restart) = order.restart.clone().filter(|it| is_followed(it, network)) {
-            return Ok(document(restart, None));
+            return Ok(document(restart));
         }
+
         let without = find_members(node, &order.without)?;
         engine.read(|db| {
             let standstill = Standstill::find(node, &without, order.force, now)?;
@@ -64,14 +75,40 @@ async fn examine(
             let (old, new, names) = (&node.sealed_state().voters, &restart.voters, engine.names());
             let votes =
                 VoteChanges { gained: only_in(new, old, names), lost: only_in(old, new, names) };
-            Ok(document(restart, Some(votes)))
+            let undone_seals = standstill.seals_to_undo();
+            Ok(RestartDocument { votes: Some(votes), undone_seals, ..document(restart) })
         })?
     };
     if let Err(Objection::Refused(RestartRefusal::NoBlock)) = outcome {
         // Too few peers may be left for the jurors to forge.
         ask_core(request.context(), Request::ForgeAlone).await?;
     }
+    if let Err(Objection::Refused(RestartRefusal::NotStalled)) = outcome {
+        return Err(not_stalled_error(request.engine().node()?, request.now().wall));
+    }
     outcome.map_err(objection_error)
+}
+
+/// Tells a keeper who comes too early from one who comes too late.
+fn not_stalled_error(node: &Node, now: Timestamp) -> ApiError {
+    let Sealing { newest, stalls_at } = Sealing::of(node);
+    let mut message = format!(
+        "seals have not stalled: the newest is seal {}, of round {}",
+        newest.index, newest.round
+    );
+
+    let last = node.network().checkpoints.iter().rfind(|it| it.voters.is_some());
+    let last = last.map(|it| it.checkpoint);
+    if let Some(restart) = last.filter(|it| it.index + SEALS_OF_RECENT_RESTART >= newest.index) {
+        message +=
+            &format!(". Restart {} has taken effect at seal {}", restart.id(), restart.index);
+    }
+
+    let action = format!(
+        "do nothing for now. If no other seal comes, a restart is possible in {}",
+        words(stalls_at.since(now).max(1).next_multiple_of(1_000))
+    );
+    ApiError::unprocessable("not_stalled", message, &action)
 }
 
 fn is_followed(restart: &Restart, network: &Network) -> bool {
@@ -121,10 +158,21 @@ fn objection_error(objection: Objection) -> ApiError {
             "this node cannot tell yet who votes",
             "ask again in two slots",
         ),
-        Objection::Divided => ApiError::unprocessable(
-            "divided",
-            "other nodes follow a restart already, and a second one would halt them",
-            "`hypernode status` says whether a trust list should name that one",
+        Objection::NeedsList => ApiError::unprocessable(
+            "needs_list",
+            "the nodes are divided, so a trust list must first say which restarts hold",
+            "run `hypernode network restart` of the node's version. If you have a file with a restart, delete all its copies first",
+        ),
+        Objection::CannotVote => ApiError::unprocessable(
+            "cannot_vote",
+            "the nodes are divided, and this one could not vote on its own chain",
+            "run this beside another member's node: one that signs, and has kept its database",
+        ),
+        Objection::UndoesSeals(seals) => undoes_seals_error("divided", seals),
+        Objection::TooMany(most) => ApiError::unprocessable(
+            "too_many_restarts",
+            format!("the network has had {most} restarts, and its nodes take no more"),
+            "list a checkpoint in the network file with `hypernode network checkpoint`, and give that file to each node",
         ),
         Objection::LeavesOut { kept, all } => ApiError::unprocessable(
             "leaves_out",
@@ -134,6 +182,18 @@ fn objection_error(objection: Objection) -> ApiError {
             "ask its author why; if you agree, name those that it leaves out with --without",
         ),
     }
+}
+
+/// The refusal when this node's chain would win against one with more seals.
+pub(super) fn undoes_seals_error(code: &'static str, seals: u64) -> ApiError {
+    let seals = format_count(seals, "seal");
+    ApiError::unprocessable(
+        code,
+        format!(
+            "other members have sealed on, and going on from this node would undo {seals} of theirs"
+        ),
+        "to keep those, run `hypernode network restart` beside one of those members. To give them up, run it here with --force",
+    )
 }
 
 fn refusal_error(refusal: RestartRefusal) -> ApiError {
@@ -169,7 +229,8 @@ fn refusal_error(refusal: RestartRefusal) -> ApiError {
         RestartRefusal::NoBlock => ApiError::unavailable(
             "not_ready",
             "no finished round has a block after the last seal yet",
-            "ask again in a round; this node now forges also without peers",
+            "ask again in a round; this node now forges also without peers. If that lasts, none of the \
+             members with turns runs: start one of the last voters, or use a member on another chain",
         ),
         _ => refuse(
             "not_up_to_date",
