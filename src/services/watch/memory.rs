@@ -195,6 +195,8 @@ impl Memory {
 
     fn queue_alarms(&mut self, now: u64, facts: &PollFindings) -> Vec<Message> {
         let (before, mut messages) = (std::mem::take(&mut self.lasting), Vec::new());
+        // That alert names the repair, and one about the halt would tell the owner to wait.
+        let is_left_behind = facts.conditions.iter().any(|it| it.code() == "restart_voided");
         for condition in &facts.conditions {
             let (event, subject) = (condition.event, condition.subject.as_deref());
             let key = format!("{event} {}", subject.unwrap_or_default());
@@ -213,6 +215,7 @@ impl Memory {
             let is_due = condition.is_certain || now >= begun + grace;
             let is_symptom = event == Event::SealLate && self.has_said(Event::SealLate)
                 || event == Event::CutOff && !facts.is_public && self.has_explained_isolation()
+                || condition.code() == "halted" && is_left_behind
                 || self.has_said_notice(condition);
             if !is_due
                 || is_symptom
