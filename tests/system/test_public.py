@@ -87,6 +87,7 @@ def test_holder_is_paid_by_the_page_alone(network, size, open_phone):
         assert any(it[stage.facts[board].address] for it in stage.read_chain(stage.round_at(time.time())).values())
         assert stage.payout()[owner] > 0
         phone.sees("#registered", owner)
+        phone.tap("nav a[href='#/network']")
         phone.sees("#trust", "2 of the 3")
         holder.look(phone, "earning", may_be_well=True)
 
