@@ -97,6 +97,8 @@ function Page({ route, token }) {
   useEffect(() => void (canWrite && adoptTimeZone()), [canWrite]);
 
   const network = overview && html`<span class="soft">on ${overview.network}</span>`;
+  // Between the two transactions of a change, the node's own advice would be to switch the board off.
+  const isGuided = view === "change" && overview && !live.error;
   return html`<${OverviewContext.Provider} value=${{ ...overview, canWrite }}>
     <${Header} title=${html`<span class="clipped">${name} ${network}</span>`}>
       ${
@@ -112,7 +114,7 @@ function Page({ route, token }) {
       ${
         overview && view === "home"
           ? html`<${overview.public ? MasternodeHome : Home} key=${overview.network} live=${live} overview=${overview} />`
-          : html`<${Health} live=${live} onlyTrouble=${view !== "round" || overview?.public} />
+          : html`${!isGuided && html`<${Health} live=${live} onlyTrouble=${view !== "round" || overview?.public} />`}
               ${overview && html`<${View} tab=${tab} view=${view} route=${rest} live=${live} />`}`
       }
     <//>

@@ -32,7 +32,7 @@ const isAboutRegistration = (/** @type {Reason} */ reason) => REGISTRATION_REASO
 /** @param {Overview} overview @param {Masternode} masternode @param {Monitor[]} monitors @returns {Summary} */
 function summarize(overview, { registration, warnings, quorum, ledger, why_no_earnings, change }, monitors) {
   const guidance = summarizeChange(change);
-  if (guidance && (change?.is_begun || change?.kind === "new_board")) return guidance;
+  if (guidance && (change?.is_begun || ["new_board", "reward"].includes(change?.kind ?? ""))) return guidance;
   const { stage, title, message, next, next_at } = registration;
   // The IP address of a home changes often. That costs nothing, so it is only among the tips.
   // An active board that is not heard has a reason with a title of its own.

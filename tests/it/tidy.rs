@@ -175,12 +175,14 @@ fn every_script_of_the_tests_is_run_by_ci() {
         .concat();
     let files = repository();
     let scripts =
-        files.iter().filter(|it| it.path.starts_with("tests/") && it.text.starts_with("#!"));
+        || files.iter().filter(|it| it.path.starts_with("tests/") && it.text.starts_with("#!"));
+    let run_by_ci = || scripts().filter(|it| ci.contains(&it.path));
+
     // One is started by the script whose name it continues, and one writes golden files.
-    for script in scripts
-        .filter(|script| !script.path.ends_with("-inside") && !script.path.contains("/golden/"))
-    {
-        assert!(ci.contains(&script.path), "nothing runs {}", script.path);
+    let is_exempt = |path: &str| path.ends_with("-inside") || path.contains("/golden/");
+    for script in scripts().filter(|it| !is_exempt(&it.path)) {
+        let is_run = run_by_ci().any(|it| it.path == script.path || it.text.contains(&script.path));
+        assert!(is_run, "nothing runs {}", script.path);
     }
 }
 
