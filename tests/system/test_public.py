@@ -38,7 +38,7 @@ def open_phone(pytestconfig):
 
 def log_in(phone):
     phone.order("open", re.search(r"http://\S+#token=\S+", phone.board.say("page"))[0])
-    phone.sees("#income")
+    phone.sees("#health")
     phone.tap("nav a[href='#/network']")
     phone.sees("#ledger")
     return phone
