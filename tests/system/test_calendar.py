@@ -196,12 +196,15 @@ class Story:
     def check_health(self):
         """A node is healthy, except for some minutes after its own troubles, and while a needed voter is away."""
         stall = self.troubles[0]
+        # While few members vote, the others truly lack a quorum for as long as a founder reboots.
+        reboots = [it for it in self.troubles if it.machine in self.founders and it.kind == "reboot"]
         for machine in self.machines:
             own = [it for it in self.troubles if it.machine == machine]
             excused = [(it.began, it.ended + RECOVERY_SECONDS) for it in own]
             excused.append((stall.began, stall.ended + RECOVERY_SECONDS + self.launch.slot_seconds))
             for at, (health, codes, _), uptime in self.looks[machine]:
                 is_excused = uptime < MINUTE or any(began <= at <= ended for began, ended in excused)
+                is_excused |= "votes_missing" in codes and any(0 <= at - it.began <= 2 * BOOT_SECONDS for it in reboots)
                 assert health == "healthy" or is_excused, f"{machine} in round {self.launch.round_at(at):.2f}: {codes}"
 
     def check_estimates(self):
