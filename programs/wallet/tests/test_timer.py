@@ -9,8 +9,12 @@ from dataclasses import replace
 from decimal import Decimal
 from pathlib import Path
 
+from hypernode_wallet.autopay import run_timer
 from hypernode_wallet.common import Failure
+from hypernode_wallet.fees import Fees
 from hypernode_wallet.payout import Period
+from hypernode_wallet.payout_options import TimerOptions, open_payer
+from hypernode_wallet.timer_trial import Trial
 from model import events
 from model.bismuth import Bismuth
 from model.bitcoin import Bitcoin
@@ -21,7 +25,7 @@ TOOL = Path(__file__).resolve().parents[3] / "examples/bitcoin_ledger.py"
 
 
 class OnBitcoin(unittest.TestCase):
-    family = Bitcoin
+    family, low_fee_limit = Bitcoin, Decimal("0.0012")
 
     def setUp(self):
         self.world = self.enterContext(World(self.family))
@@ -107,6 +111,27 @@ class OnBitcoin(unittest.TestCase):
         pay_all(self.world)
         self.assertEqual(self.list_reports(), [(3, 3, 10, []), (4, 7, 40, [])])
 
+    def test_new_wallet_asks_before_it_adds_to_the_payout_of_an_earlier_one(self):
+        self.world.pass_rounds(4)
+        pay_all(self.world)
+        events.server_lost(self.world)
+        events.new_wallet(self.world)
+        events.amount_raised(self.world)
+
+        self.assertIn("of another wallet has paid for rounds 0 to 3", str(self.world.run_timer()))
+
+    def test_limit_on_fees_is_for_the_whole_payout(self):
+        self.world.run_timer()
+        self.world.pass_rounds(4)
+        self.world.make_final()
+        self.world.coin.follow()
+
+        # Each limit would do for the first three payees, who are sent to together.
+        payer = self.world.payer_options(store=self.world.state / "signed.db", fees=Fees(limit=self.low_fee_limit))
+        options = TimerOptions(payer, self.world.plan, self.world.node, self.world.state / "payouts")
+        self.assertRaisesRegex(Failure, "--max-fee", run_timer, options)
+        self.assertEqual(self.world.payments, {})
+
     def test_earlier_first_round_needs_an_answer(self):
         self.world.plan = replace(self.world.plan, first_round=4)
         self.world.pass_rounds(5)
@@ -128,7 +153,42 @@ class OnBitcoin(unittest.TestCase):
 
 
 class OnBismuth(OnBitcoin):
-    family = Bismuth
+    family, low_fee_limit = Bismuth, Decimal("0.04")
+
+
+class SetUp(unittest.TestCase):
+    def setUp(self):
+        self.world = self.enterContext(World(Bismuth))
+
+    def begin_trial(self):
+        options = TimerOptions(self.world.payer_options(), self.world.plan, self.world.node, self.world.state)
+        return Trial(options, self.enterContext(open_payer(options.payer, may_write=False)))
+
+    def test_first_round_follows_the_payouts_of_an_earlier_wallet(self):
+        self.world.pass_rounds(8)
+        pay_all(self.world)
+        events.server_lost(self.world)
+        events.new_wallet(self.world)
+        events.strangers_dust(self.world)
+
+        self.assertEqual(self.begin_trial().propose_first_round(None), 8)
+
+    def test_payment_without_a_mark_needs_a_persons_word(self):
+        self.world.pass_rounds(4)
+        events.payout_without_mark(self.world)
+        trial = self.begin_trial()
+
+        self.assertRaisesRegex(Failure, "--not-paid-before", trial.try_payout, 0, is_not_paid_before=False)
+        trial.try_payout(3, is_not_paid_before=True)
+        self.assertEqual([it.first_round for it in trial.answers], [3])
+
+    def test_plan_that_owes_more_than_the_wallet_has_is_refused(self):
+        self.world.plan = replace(self.world.plan, coins=Decimal(60_000))
+        self.world.pass_rounds(9)
+        trial = self.begin_trial()
+
+        self.assertRaisesRegex(Failure, "later --first-round", trial.try_payout, 0, is_not_paid_before=False)
+        trial.try_payout(8, is_not_paid_before=False)
 
 
 class Status(unittest.TestCase):

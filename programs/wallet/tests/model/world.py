@@ -56,6 +56,9 @@ class Hypernode(OwnNode):
     def __init__(self, world):
         vars(self).update(world=world, seals=[], with_blocks=set(), reports=[], plans=[], skipped=set())
 
+    def require_reader(self):
+        """It is one."""
+
     def sealed_round(self):
         return self.seals[-1] if self.seals else None
 
