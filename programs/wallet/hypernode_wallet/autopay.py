@@ -1,14 +1,12 @@
 """The command `autopay`, which the timer runs. Its result goes into a file, from which the node tells its owner."""
 
-import argparse
 import json
 import time
 from contextlib import suppress
 from pathlib import Path
 
 from .common import Json, write_text
-from .network import Network
-from .payout_options import TimerOptions, add_payer_options, add_plan_options, open_payer
+from .payout_options import TimerOptions, open_payer
 from .rpc import Unavailable
 from .timer import Timer
 from .timer_files import STATUS_FILE
@@ -17,16 +15,9 @@ from .timer_files import STATUS_FILE
 PATIENCE_SECONDS = 3600
 
 
-def autopay(options: argparse.Namespace, network: Network) -> Json:
+def autopay(options: TimerOptions) -> Json:
     """Pay each period that is over. The timer runs this; it is safe to repeat."""
-    result = run_timer(TimerOptions.of(options, network))
-    # On Bismuth, each run would write hundreds of ids into the journal.
-    if options.key and not options.json and "transactions" in result:
-        result["transactions"] = len(result["transactions"])
-    return result
-
-
-def run_timer(options: TimerOptions) -> Json:
+    options = options.with_default_fee_limit()
     options.directory.mkdir(parents=True, exist_ok=True)
     with open_payer(options.payer, may_write=True) as payer:
         timer = Timer(options, payer)
@@ -56,19 +47,3 @@ def read_status(directory: Path) -> Json:
         return dict(json.loads((directory / STATUS_FILE).read_text()))
     except (OSError, TypeError, ValueError):
         return {}
-
-
-def find_directory(words: list[str]) -> Path | None:
-    """The directory of a command line of `autopay`, even if its other options are wrong."""
-    if words[:1] != ["autopay"]:
-        return None
-    parser = argparse.ArgumentParser(add_help=False)
-    parser.add_argument("--payouts", type=Path, nargs="?")
-    directory: Path | None = parser.parse_known_args(words)[0].payouts
-    return directory
-
-
-def add_autopay_options(command: argparse.ArgumentParser) -> None:
-    add_payer_options(command)
-    command.add_argument("--payouts", type=Path, required=True, metavar="DIRECTORY", help="where the payout files go")
-    add_plan_options(command, has_defaults=False)

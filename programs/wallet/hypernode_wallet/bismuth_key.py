@@ -3,7 +3,6 @@
 The library is PyCryptodome, which Bismuth itself uses, and which Debian ships. It has no curve for `Bis1` addresses.
 """
 
-import argparse
 import base64
 import hashlib
 import json
@@ -87,15 +86,11 @@ def write_new_wallet(path: Path) -> str:
     return key.address
 
 
-def new_key(options: argparse.Namespace) -> Json:
+def new_key(file: Path) -> Json:
     """On Bismuth: make a wallet for the payouts, and show its address. It has no password."""
-    address = write_new_wallet(options.file)
-    log(f"Back up {options.file}, and send the coins for the payouts to this address.")
+    address = write_new_wallet(file)
+    log(f"Back up {file}, and send the coins for the payouts to this address.")
     return {"address": address}
-
-
-def add_new_key_options(command: argparse.ArgumentParser) -> None:
-    command.add_argument("file", type=Path, help="the new wallet.der")
 
 
 def load(module: str) -> ModuleType:

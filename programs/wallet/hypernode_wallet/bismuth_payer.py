@@ -25,7 +25,7 @@ from .network import Network
 from .owed import Account
 from .payer import MustWait, Sent
 from .payout import Mark, Period
-from .payout_store import PayoutStore
+from .payout_store import Fact, PayoutStore
 from .rpc import RpcFailure, Unavailable
 
 # Bismuth's nodes take back at most 59 blocks. Below the height 1,450,000 they allow more, which we do not expect.
@@ -38,8 +38,6 @@ MEMPOOL_SECONDS = 7200
 UNMINED_MAX = 100
 # The node refuses a transaction that is dated after its own clock.
 BACKDATE_SECONDS = 2
-# Facts in the store: when it was made, and the user's word that no other store has signed.
-MADE_AT, IS_FIRST = "made at", "is the first"
 
 
 class BismuthPayer:
@@ -58,7 +56,7 @@ class BismuthPayer:
     ) -> None:
         self.node, self.key, self.store, self.fees = node, key, store, fees
         self.ledger = BismuthLedger(ledger, network, key.address)
-        store.note_once(MADE_AT, f"{time.time():.2f}")
+        store.note_once(Fact.MADE_AT, f"{time.time():.2f}")
         # What the last call of `observe` has read.
         self.expired_before, self.unmined_count = 0.0, 0
 
@@ -140,7 +138,7 @@ class BismuthPayer:
     def trust_new_store(self) -> None:
         """The word counts only if the ledger does not contradict it."""
         if all(self.store.find(txid) for txid in self.ledger.list_own_payment_ids()):
-            self.store.note_once(IS_FIRST, "yes")
+            self.store.note_once(Fact.IS_FIRST, "yes")
 
     def sort_batches(self, account: Account) -> tuple[list[Transaction], Amounts, int]:
         """What can be sent again, what can be signed, and how many payees must wait until their attempts are void."""
@@ -186,8 +184,10 @@ class BismuthPayer:
         return rows
 
     def require_no_lost_store(self) -> None:
-        if self.store.find(IS_FIRST) or float(self.store.find(MADE_AT) or "inf") < self.expired_before:
+        made_at = float(self.store.read_fact(Fact.MADE_AT) or "inf")
+        if self.store.read_fact(Fact.IS_FIRST) or made_at < self.expired_before:
             return
+
         wait = "this machine is new, so it waits about 26 hours, until payments that another one has signed are void"
         if self.ledger.list_own_payment_ids():
             raise MustWait(wait)

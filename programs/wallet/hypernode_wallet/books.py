@@ -1,28 +1,25 @@
 """The command `books`, which says for each file of a directory where its payout stands."""
 
-import argparse
 from dataclasses import replace
 from itertools import pairwise
 from pathlib import Path
 
 from .common import Failure, Json
 from .entry import Entry, State, describe_account
-from .fees import Fees
 from .history import History
-from .network import Network
 from .notes import Notes
 from .owed import Bill, assess
 from .payer import Payer, make_bill
 from .payout import BY_HAND_EXTENSION, PayoutFile, Period
-from .payout_options import PayerOptions, add_payer_options, open_payer
+from .payout_options import PayerOptions, open_payer
 from .plan import skip_closed
 from .timer_files import STATUS_FILE
 
 
-def books(options: argparse.Namespace, network: Network) -> Json:
+def books(options: PayerOptions, directory: Path, paid_by_hand: Path | None, *, as_json: bool) -> Json:
     """List each payout of a directory as owed, sent, mined or unknown. Nothing is sent."""
-    entries = read_books(PayerOptions.of(options, network, Fees()), options.payouts, options.paid_by_hand)
-    if options.json:
+    entries = read_books(options, directory, paid_by_hand)
+    if as_json:
         return {"payouts": [it.to_json() for it in entries]}
     return {str(it.period): describe(it) for it in entries}
 
@@ -102,9 +99,3 @@ def describe(entry: Entry) -> str:
     shown = entry.transactions[:1] + [f"and {len(entry.transactions) - 1} more"] * (len(entry.transactions) > 1)
     advice = entry.advice if entry.state == State.UNKNOWN else ""
     return "  ".join([f"{entry.state:<7}", *shown, "; ".join(filter(None, [entry.note, advice]))]).rstrip()
-
-
-def add_books_options(command: argparse.ArgumentParser) -> None:
-    add_payer_options(command)
-    command.add_argument("payouts", type=Path, help="the directory of `hypernode rewards --payout`")
-    command.add_argument("--paid-by-hand", type=Path, metavar="FILE", help="note that you have paid this file yourself")

@@ -7,14 +7,12 @@ The collateral is usually in the vault, while the fee and any further coins come
 cannot fund a transaction with an input that is not theirs. So each wallet prices its own part, and we join the parts.
 """
 
-import argparse
 from dataclasses import dataclass
 from decimal import Decimal
 
 from .collateral import Collateral, lock_collaterals, open_wallets, refuse_to_spend
 from .common import Failure, Json, log
-from .fees import Fees
-from .holder import check_wallet, continue_attempts, preview, refuse_if_registered, relock
+from .holder import HolderOptions, check_wallet, continue_attempts, preview, refuse_if_registered, relock
 from .holdings import advise_on_other_vaults, find_sent
 from .network import Network
 from .registration import Node, Registration, encode_payload, find_registration, owner_of
@@ -50,7 +48,7 @@ class Wanted:
     reward_script: str
 
 
-def change(options: argparse.Namespace, network: Network, rpc: Rpc) -> Json:
+def change(options: HolderOptions, network: Network, rpc: Rpc) -> Json:
     """Register another node, weight or reward address with the old collateral, in one transaction."""
     if not network.has_rules:
         raise Failure("this network's file has the older form; run `leave`, and then `register`")
@@ -77,7 +75,7 @@ def change(options: argparse.Namespace, network: Network, rpc: Rpc) -> Json:
         vout = find_new_collateral(network, joined, wanted)
 
         coins = Decimal(wanted.weight * network.collateral)
-        Fees.of(options).approve(network, joined["fee"], coins)
+        options.fees.approve(network, joined["fee"], coins)
         if options.dry_run:
             return preview(joined, coins)
         result = send(options, network, joined["hex"], wallets[0], old.wallet)
@@ -97,7 +95,7 @@ def find_holding(held: list[Holding], node: Node, usual: Rpc) -> Holding:
     raise Failure(f"this wallet has no collateral for {node.address}; {'; '.join(filter(None, advice))}")
 
 
-def choose_registration(options: argparse.Namespace, network: Network, old: Holding, node: Node) -> Wanted:
+def choose_registration(options: HolderOptions, network: Network, old: Holding, node: Node) -> Wanted:
     """What the options leave open stays as it is. Fails if nothing would change, so a second run costs no fee."""
     largest = max(old.collaterals, key=lambda it: it.amount)
     transaction = old.wallet.call("decoderawtransaction", old.wallet.call("gettransaction", largest.txid, True)["hex"])
@@ -115,7 +113,7 @@ def choose_registration(options: argparse.Namespace, network: Network, old: Hold
     return wanted
 
 
-def choose_address(options: argparse.Namespace, network: Network, source: Rpc, wallets: list[Rpc]) -> str:
+def choose_address(options: HolderOptions, network: Network, source: Rpc, wallets: list[Rpc]) -> str:
     """The new collateral stays in the wallet of the old one, so that the backup of that wallet still covers it."""
     address = str(options.to or source.call("getnewaddress", f"{network.name} collateral"))
     if not options.reward:
@@ -130,11 +128,11 @@ def choose_address(options: argparse.Namespace, network: Network, source: Rpc, w
     return address
 
 
-def build(options: argparse.Namespace, network: Network, usual: Rpc, old: Holding, wanted: Wanted, to: str) -> Json:
+def build(options: HolderOptions, network: Network, usual: Rpc, old: Holding, wanted: Wanted, to: str) -> Json:
     """Returns the decoded transaction, with its `hex` and its `fee`."""
     coins = wanted.weight * network.collateral
     payload = encode_payload(network, wanted.node, wanted.weight, wanted.reward_script).hex()
-    funding = {"includeWatching": bool(options.psbt), **Fees.of(options).funding_options}
+    funding = {"includeWatching": bool(options.psbt), **options.fees.funding_options}
     moving_fee = price_move(network, old, {to: old.amount, "data": payload}, funding | {"changeAddress": to})
 
     # The usual wallet picks coins for a payment of what is missing, and so prices its inputs and the change.
@@ -178,7 +176,7 @@ def find_new_collateral(network: Network, transaction: Json, wanted: Wanted) -> 
     return found.vout
 
 
-def send(options: argparse.Namespace, network: Network, unsigned: str, usual: Rpc, source: Rpc) -> Json:
+def send(options: HolderOptions, network: Network, unsigned: str, usual: Rpc, source: Rpc) -> Json:
     if source is usual:
         result = send_or_export(usual, unsigned, options.psbt)
     elif options.psbt:

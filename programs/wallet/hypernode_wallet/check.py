@@ -4,7 +4,6 @@ It makes one new address, and signs transactions that pay the wallet itself. Non
 0.14 to 0.16, such as Dogecoin, it cannot tell whether they would be relayed.
 """
 
-import argparse
 from collections.abc import Callable
 from decimal import Decimal
 from functools import cached_property
@@ -38,7 +37,7 @@ class CheckFailure(Failure):
         self.report = report
 
 
-def check(_: argparse.Namespace, network: Network, rpc: Rpc) -> Json:
+def check(network: Network, rpc: Rpc) -> Json:
     """Try every call on the coin's node, and say what will not work. Nothing is spent."""
     # A wrong address or login is said once, and not for each trial.
     rpc.call("getblockhash", 0)

@@ -1,48 +1,38 @@
-"""The command line."""
+"""The command line. Only this file reads what argparse returns, so mypy checks the options everywhere else."""
 
 import argparse
 import csv
 import json
 import sqlite3
 import sys
-from collections.abc import Callable
+from dataclasses import replace
+from decimal import Decimal
 from pathlib import Path
 from typing import NoReturn
 
-from .autopay import add_autopay_options, autopay, find_directory, note_failure
-from .bismuth_key import add_new_key_options, new_key
-from .books import add_books_options, books
+from .autopay import autopay, note_failure
+from .bismuth_key import new_key
+from .books import books
 from .change import change
 from .check import PLANNED_NETWORK, CheckFailure, check
 from .coins import NodeAccess, connect
 from .common import Failure, Json, log, printable
-from .fees import add_fee_options
+from .fees import SATOSHI_PER_BYTE, Fees
+from .flags import add_commands, find_directory
 from .follow import follow
-from .holder import leave, lock, register
+from .holder import HolderOptions, leave, lock, register
 from .holdings import holdings
 from .network import Network
-from .pay import add_pay_options, pay
-from .questions import add_answer_options, answer
-from .registration import WEIGHT_MAX
-from .timer_setup import add_timer_options, timer, timer_off
-
-Command = Callable[..., Json]
-AddOptions = Callable[[argparse.ArgumentParser], None]
+from .own_node import OwnNode
+from .pay import Order, pay
+from .payout import PayoutFile
+from .payout_options import PayerOptions, TimerOptions
+from .plan import Plan
+from .questions import Reply, answer
+from .rpc import Rpc
+from .timer_setup import PAYOUTS_DIRECTORY, SetUp, count_rounds_in_week, timer, timer_off
 
 DESCRIPTION = "Connects a hypernode network to a relative of Bitcoin, and pays its rewards there or on Bismuth."
-# These commands work on Bismuth too, so they find the coin's node by themselves.
-PAYING_COMMANDS: dict[Command, AddOptions] = {
-    pay: add_pay_options,
-    books: add_books_options,
-    timer: add_timer_options,
-    autopay: add_autopay_options,
-}
-# These need neither the network nor the coin's node.
-LOCAL_COMMANDS: dict[Command, AddOptions] = {
-    answer: add_answer_options,
-    timer_off: lambda _: None,
-    new_key: add_new_key_options,
-}
 # EX_CONFIG of sysexits.h. It tells a service manager that a restart will not help.
 EXIT_NEEDS_OPERATOR = 78
 
@@ -55,86 +45,152 @@ class Parser(argparse.ArgumentParser):
         super().error(message)
 
 
-def parse_options() -> argparse.Namespace:
-    parser = Parser(description=DESCRIPTION)
-    commands = parser.add_subparsers(required=True)
-    runs: list[Command] = [register, change, holdings, lock, leave, follow, *PAYING_COMMANDS, *LOCAL_COMMANDS, check]
-    for run in runs:
-        command = commands.add_parser(run.__name__.replace("_", "-"), help=run.__doc__, description=run.__doc__)
-        command.set_defaults(run=run)
-        command.add_argument("--json", action="store_true", help="print one JSON object")
-
-        if run not in LOCAL_COMMANDS:
-            add_coin_options(command, run)
-        if add_options := (PAYING_COMMANDS | LOCAL_COMMANDS).get(run):
-            add_options(command)
-    return parser.parse_args()
-
-
-def add_coin_options(command: argparse.ArgumentParser, run: Command) -> None:
-    add = command.add_argument
-    add("--network", required=run is not check, help="the join line, a file with it, or the network file")
-    add("--rpc", help="the coin's node, as HOST:PORT; by default the usual port of the network's coin")
-    add("--cookie", type=Path, help="its .cookie, its .conf, or a file with USER:PASSWORD")
-    add("--wallet", help="the wallet's name, if the coin's node has several")
-
-    if run is follow:
-        add("--ledger", type=Path, required=True, help="the ledger file")
-        add("--once", action="store_true", help="end when the ledger has caught up")
-    if run in (register, change, leave):
-        add("node", type=str.strip, help="IP:PORT:ADDRESS, as the node shows it")
-        add("--to", type=str.strip, metavar="ADDRESS", help="where the collateral goes; a new address by default")
-        add("--psbt", type=Path, metavar="FILE", help="send nothing, and write a PSBT for a cold wallet to sign")
-        add("--dry-run", action="store_true", help="send nothing, and show the fee")
-        add_fee_options(command)
-    if run in (change, leave, holdings):
-        add("--vault", metavar="WALLET", help="the wallet with the collaterals, if yours has another name by now")
-    if run is change:
-        add("--from", dest="old_node", type=str.strip, metavar="NODE", help="the old node, if it is another one")
-    if run in (register, change):
-        weight, meaning = (1, "1 by default") if run is register else (None, "the old one by default")
-        add("--reward", type=str.strip, metavar="ADDRESS", help="where rewards go; not the collateral's wallet")
-        add("--weight", type=int, choices=range(1, WEIGHT_MAX + 1), default=weight, help=meaning)
-        add("--change", type=str.strip, metavar="ADDRESS", help="where change goes, if the wallet cannot say")
-
-
 def main() -> None:
-    options = parse_options()
+    given = parse_command_line(sys.argv[1:])
     try:
-        show(options, run_command(options))
+        show(given, run_command(given))
     except KeyboardInterrupt:
         sys.exit(130)
     except Exception as error:
-        text = explain(options, error)
+        text = explain(given, error)
         tell_node(text or f"the tool has crashed with {error!r}; see `journalctl -t hypernode-pay`", error)
         if text is None:
             raise
 
         if isinstance(error, CheckFailure):
-            show(options, error.report)
+            show(given, error.report)
         log(f"error: {text}")
-        sys.exit(EXIT_NEEDS_OPERATOR if options.run is follow and not options.once else 1)
+        is_service = given.command == "follow" and not given.once
+        sys.exit(EXIT_NEEDS_OPERATOR if is_service else 1)
 
 
-def run_command(options: argparse.Namespace) -> Json:
-    run: Command = options.run
-    if run in LOCAL_COMMANDS:
-        return run(options)
-
-    network = PLANNED_NETWORK if options.network is None else Network.read(options.network)
-    if run in PAYING_COMMANDS:
-        return run(options, network)
-    return run(options, network, connect(NodeAccess(options.rpc, options.cookie, options.wallet), network))
+def parse_command_line(words: list[str]) -> argparse.Namespace:
+    parser = Parser(description=DESCRIPTION)
+    add_commands(parser)
+    return parser.parse_args(words)
 
 
-def explain(options: argparse.Namespace, error: Exception) -> str | None:
+def run_command(given: argparse.Namespace) -> Json:
+    # These need neither the network nor the coin's node.
+    match given.command:
+        case "answer":
+            return answer(Reply(given.paid, given.not_paid_from, given.take_back), given.store, as_json=given.json)
+        case "timer-off":
+            return timer_off()
+        case "new-key":
+            return new_key(given.file)
+
+    # These work on Bismuth too, so they find the coin's node by themselves.
+    network = PLANNED_NETWORK if given.network is None else Network.read(given.network)
+    match given.command:
+        case "pay":
+            return shorten_for_bismuth(given, pay(read_order(given, network)))
+        case "books":
+            return books(read_payer(given, network, Fees()), given.payouts, given.paid_by_hand, as_json=given.json)
+        case "timer":
+            return timer(read_set_up(given, network), as_json=given.json)
+        case "autopay":
+            return shorten_for_bismuth(given, autopay(read_autopay(given, network)))
+
+    return run_on_bitcoin(given, network, connect(read_access(given), network))
+
+
+def run_on_bitcoin(given: argparse.Namespace, network: Network, rpc: Rpc) -> Json:
+    match given.command:
+        case "register":
+            return register(read_registration(given), network, rpc)
+        case "change":
+            return change(replace(read_registration(given), vault=given.vault, old_node=given.old_node), network, rpc)
+        case "leave":
+            return leave(replace(read_holder(given), vault=given.vault), network, rpc)
+        case "holdings":
+            return holdings(network, rpc, given.vault, as_json=given.json)
+        case "lock":
+            return lock(network, rpc)
+        case "follow":
+            return follow(network, rpc, given.ledger, once=given.once)
+        case "check":
+            return check(network, rpc)
+    raise AssertionError(f"nothing runs the command {given.command}")
+
+
+# From flags to typed options
+
+
+def read_access(given: argparse.Namespace) -> NodeAccess:
+    return NodeAccess(given.rpc, given.cookie, given.wallet)
+
+
+def read_fees(given: argparse.Namespace, *, may_raise: bool) -> Fees:
+    satoshis_per_byte: Decimal | None = given.fee_rate
+    return Fees(satoshis_per_byte and satoshis_per_byte * SATOSHI_PER_BYTE, given.max_fee, may_raise)
+
+
+def read_holder(given: argparse.Namespace) -> HolderOptions:
+    fees = read_fees(given, may_raise=given.raise_fee)
+    return HolderOptions(given.node, fees, to=given.to, psbt=given.psbt, dry_run=given.dry_run)
+
+
+def read_registration(given: argparse.Namespace) -> HolderOptions:
+    return replace(read_holder(given), weight=given.weight, reward=given.reward, change=given.change)
+
+
+def read_payer(given: argparse.Namespace, network: Network, fees: Fees) -> PayerOptions:
+    return PayerOptions(network, read_access(given), given.ledger, given.key, given.store, given.at_least, fees)
+
+
+def read_order(given: argparse.Namespace, network: Network) -> Order:
+    return Order(
+        read_payer(given, network, read_fees(given, may_raise=given.raise_fee)),
+        PayoutFile.at(given.file),
+        may_send=given.send,
+        is_not_paid_before=given.not_paid_before,
+        is_edited=given.edited,
+        may_skip_unpayable=given.skip_unpayable,
+    )
+
+
+def read_timer(given: argparse.Namespace, network: Network, first_round: int, directory: Path) -> TimerOptions:
+    payer = read_payer(given, network, read_fees(given, may_raise=True))
+    rounds = given.rounds or count_rounds_in_week(network)
+    plan = Plan(first_round, rounds, given.amount or given.per_round, is_per_round=not given.amount)
+    node = OwnNode(given.hypernode, given.network, given.api, given.config)
+    return TimerOptions(payer, plan, node, directory)
+
+
+def read_autopay(given: argparse.Namespace, network: Network) -> TimerOptions:
+    return read_timer(given, network, given.first_round, given.payouts)
+
+
+def read_set_up(given: argparse.Namespace, network: Network) -> SetUp:
+    return SetUp(
+        read_timer(given, network, first_round=0, directory=PAYOUTS_DIRECTORY),
+        given.first_round,
+        given.user,
+        is_not_paid_before=given.not_paid_before,
+        needs_alert=not given.no_alert,
+        is_dry_run=given.dry_run,
+    )
+
+
+# Results and failures
+
+
+def shorten_for_bismuth(given: argparse.Namespace, result: Json) -> Json:
+    """Each payee has a transaction there, and neither people nor the journal need hundreds of ids."""
+    if given.key and not given.json and "transactions" in result:
+        return result | {"transactions": len(result["transactions"])}
+    return result
+
+
+def explain(given: argparse.Namespace, error: Exception) -> str | None:
     """None for an error that is a fault of this program."""
     if isinstance(error, FileNotFoundError):
         return f"{error.filename}: there is no such file or directory; check the path"
     if isinstance(error, Failure | OSError | csv.Error):
         return str(error)
     if isinstance(error, sqlite3.Error):
-        return f"{options.ledger}: {error}; --ledger must name the file that the node reads as its ledger"
+        return f"{given.ledger}: {error}; --ledger must name the file that the node reads as its ledger"
     if isinstance(error, KeyError):
         return f"an answer of the coin's node lacks {error}; `check` says what works with this coin"
     return None
@@ -146,8 +202,8 @@ def tell_node(text: str, error: Exception | None) -> None:
         note_failure(directory, text, error)
 
 
-def show(options: argparse.Namespace, result: Json) -> None:
+def show(given: argparse.Namespace, result: Json) -> None:
     values = {key: " ".join(map(str, it)) if isinstance(it, list) else it for key, it in result.items()}
     lines = (f"{key:12} {value}" for key, value in values.items() if value not in (None, ""))
-    if options.json or result:
-        print(json.dumps(result) if options.json else printable("\n".join(lines)), flush=True)
+    if given.json or result:
+        print(json.dumps(result) if given.json else printable("\n".join(lines)), flush=True)

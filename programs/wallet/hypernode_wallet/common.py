@@ -1,6 +1,5 @@
 """What all commands share: failures, messages, and reading text files."""
 
-import argparse
 import os
 import re
 import sys
@@ -50,9 +49,3 @@ def write_text(path: Path, text: str) -> None:
     # The timer's user and the node must be able to read it, whoever has written it.
     draft.chmod(0o644)
     draft.replace(path)
-
-
-def parse_coins(text: str) -> Decimal:
-    if not re.fullmatch(r"\d{1,12}(\.\d{1,8})?", text):
-        raise argparse.ArgumentTypeError(f"expected coins, such as 700 or 0.0001, and not {text[:40]!r}")
-    return Decimal(text)

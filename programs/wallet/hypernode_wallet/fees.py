@@ -4,18 +4,18 @@ We never replace a transaction that waits in the mempool. Litecoin 0.21 crashes 
 and Dash has no replacements. So a second transaction spends its change, and pays for both.
 """
 
-import argparse
-import re
 from dataclasses import dataclass
 from decimal import Decimal
 
-from .common import UNIT, Failure, Json, log, parse_coins
+from .common import UNIT, Failure, Json, log
 from .network import Network
 from .rpc import Rpc
 from .wallet import CoinId, broadcast, sign
 
 # A fee above both this part of the amount and this many coins is paid only if --max-fee allows it.
 USUAL_SHARE_MAX, SMALL_FEE = Decimal("0.2"), Decimal("0.001")
+# One satoshi for each byte, in coins for 1,000 bytes.
+SATOSHI_PER_BYTE = 1000 * UNIT
 RAISE_ADVICE = "to raise its fee, run this again with --raise-fee"
 
 
@@ -30,10 +30,6 @@ class Fees:
     # What has been paid already, and counts towards the limit.
     spent: Decimal = Decimal(0)
 
-    @staticmethod
-    def of(options: argparse.Namespace) -> "Fees":
-        return Fees(rate_of(options.fee_rate), options.max_fee, options.raise_fee)
-
     @property
     def funding_options(self) -> Json:
         return {"feeRate": self.rate} if self.rate else {}
@@ -46,28 +42,6 @@ class Fees:
             advice = f"give a higher --max-fee than {network.show(limit)}, or else wait until fees have fallen"
             raise Failure(f"{text}; to pay that, {advice}")
         log(f"The fee is {network.show(fee)}, for an amount of {network.show(amount)}.")
-
-
-def parse_rate(text: str) -> Decimal:
-    if not re.fullmatch(r"\d{1,9}(\.\d{1,3})?", text) or Decimal(text) < 1:
-        raise argparse.ArgumentTypeError("expected satoshis for each byte, such as 12.5; nodes relay nothing below 1")
-    return Decimal(text)
-
-
-def rate_of(satoshis_per_byte: Decimal | None) -> Decimal | None:
-    return satoshis_per_byte and satoshis_per_byte * 1000 * UNIT
-
-
-def add_rate_option(command: argparse.ArgumentParser) -> None:
-    meaning = "satoshis for each byte; by default the wallet chooses"
-    command.add_argument("--fee-rate", type=parse_rate, metavar="N", help=meaning)
-
-
-def add_fee_options(command: argparse.ArgumentParser) -> None:
-    add_rate_option(command)
-    add = command.add_argument
-    add("--max-fee", type=parse_coins, metavar="COINS", help="the highest fee to pay; by default 20 %% of the amount")
-    add("--raise-fee", action="store_true", help="pay a higher fee for a transaction that is not mined")
 
 
 def is_in_mempool(rpc: Rpc, txid: str) -> bool:

@@ -1,8 +1,8 @@
 """The command `follow`, which runs unattended. It waits where that can help, and otherwise fails with the cause."""
 
-import argparse
 import sqlite3
 import time
+from pathlib import Path
 
 from .common import Json, log
 from .ledger import Ledger
@@ -13,22 +13,23 @@ from .rpc import Rpc, RpcFailure, Unavailable
 REFUSALS_MAX = 5
 
 
-def follow(options: argparse.Namespace, network: Network, rpc: Rpc) -> Json:
+def follow(network: Network, rpc: Rpc, ledger_file: Path, *, once: bool) -> Json:
     """Keep a ledger file up to date with the coin's chain."""
     ledger, last_state, refusals = None, "", 0
     while True:
         try:
-            ledger = ledger or Ledger(options.ledger, network, rpc)
+            ledger = ledger or Ledger(ledger_file, network, rpc)
             while not ledger.advance():
                 log(f"at block {ledger.tip()[0]}")
-            if options.once:
+            if once:
                 return {"height": ledger.tip()[0]}
             state, refusals = "following the chain", 0
         except (RpcFailure, sqlite3.OperationalError) as failure:
             refusals = 0 if is_temporary(failure) else refusals + 1
-            if options.once or refusals == REFUSALS_MAX:
+            if once or refusals == REFUSALS_MAX:
                 raise
             state = f"waiting: {failure}"
+
         if state != last_state:
             log(state)
         last_state = state

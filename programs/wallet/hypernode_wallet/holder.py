@@ -1,7 +1,8 @@
 """A holder's commands: `register`, `lock` and `leave`."""
 
-import argparse
+from dataclasses import dataclass
 from decimal import Decimal
+from pathlib import Path
 
 from .coins import require_same_coin
 from .collateral import (
@@ -22,14 +23,40 @@ from .rpc import Rpc, RpcFailure, Unavailable
 from .wallet import CoinId, fund, has_address, require_coins, require_signer, script_of, send_or_export
 
 
-def register(options: argparse.Namespace, network: Network, rpc: Rpc) -> Json:
+@dataclass(frozen=True)
+class HolderOptions:
+    """What a person has told `register`, `change` or `leave`."""
+
+    # IP:PORT:ADDRESS, as the node shows it.
+    node: str
+    fees: Fees = Fees()
+    # Where the collateral goes.
+    to: str | None = None
+    psbt: Path | None = None
+    dry_run: bool = False
+
+    # For `register` and `change`. The last is the address for the transaction's change.
+    weight: int | None = None
+    reward: str | None = None
+    change: str | None = None
+    # For `change` and `leave`: the wallet with the collaterals.
+    vault: str | None = None
+    # For `change`.
+    old_node: str | None = None
+
+
+def register(options: HolderOptions, network: Network, rpc: Rpc) -> Json:
     """Register a node. The collateral stays yours."""
-    node, coins, fees = Node.parse(network, options.node), options.weight * network.collateral, Fees.of(options)
+    node = Node.parse(network, options.node)
+    weight = options.weight or 1
+    coins = weight * network.collateral
     check_register_options(options, network, rpc)
+
     earlier = [it for it in find_sent(network, rpc) if not it.is_leaving]
     unmined = [it for it in earlier if not it.is_mined and it.node.address == node.address]
     if result := continue_attempts(options, network, unmined, rpc):
         return result
+
     with open_wallets(network, rpc) as wallets:
         collaterals = [it for wallet in wallets for it in lock_collaterals(network, wallet)]
     refuse_if_registered(network, node, [it.node for it in collaterals] + [it.node for it in earlier if it.is_mined])
@@ -43,11 +70,13 @@ def register(options: argparse.Namespace, network: Network, rpc: Rpc) -> Json:
     vault = vault_name(rpc) if wants_vault and not obstacle else None
     address, reward = choose_addresses(options, network, rpc, use_vault=bool(vault) and not options.dry_run)
     script = script_of(rpc, reward, "--reward" if network.has_rules else "--to")
-    outputs = {address: coins, "data": encode_payload(network, node, options.weight, script).hex()}
+
+    outputs = {address: coins, "data": encode_payload(network, node, weight, script).hex()}
     change = {"changeAddress": options.change} if options.change else {}
-    funding = {"changePosition": 2, "includeWatching": bool(options.psbt), **change, **fees.funding_options}
+    funding = {"changePosition": 2, "includeWatching": bool(options.psbt), **change, **options.fees.funding_options}
     funded = fund(rpc, [{"txid": txid, "vout": vout} for txid, vout in sorted(shared)], outputs, funding)
     refuse_to_spend(collaterals, funded)
+
     # Read the transaction as the readers will. For example, the change may happen to equal the collateral.
     found = find_registration(network, funded)
     if not found or found.vout is None or found != Registration(node, found.vout, script):
@@ -55,7 +84,7 @@ def register(options: argparse.Namespace, network: Network, rpc: Rpc) -> Json:
 
     if not vault:
         warn_of_shared_wallet(obstacle, shares_address=address == reward)
-    fees.approve(network, funded["fee"], Decimal(coins))
+    options.fees.approve(network, funded["fee"], Decimal(coins))
     if options.dry_run:
         return preview(funded, coins)
 
@@ -76,10 +105,9 @@ def preview(funded: Json, amount: Decimal | int) -> Json:
     return {"amount": f"{amount:.8f}", "fee": f"{funded['fee']:.8f}"}
 
 
-def continue_attempts(options: argparse.Namespace, network: Network, attempts: list[Sent], payer: Rpc) -> Json | None:
+def continue_attempts(options: HolderOptions, network: Network, attempts: list[Sent], payer: Rpc) -> Json | None:
     """Sends an unmined attempt again, or has `payer` raise its fee. Returns None if a new transaction is to be made,
     which must share a coin with each of them."""
-    fees = Fees.of(options)
     newest_first = [it for it in reversed(attempts) if not it.is_abandoned]
     mempool = payer.call("getrawmempool") if newest_first else []
     # One in the mempool has replaced the others. A wallet's times are whole seconds, and may not show that.
@@ -88,12 +116,15 @@ def continue_attempts(options: argparse.Namespace, network: Network, attempts: l
         if options.dry_run or options.psbt:
             advice = f"run this again without {'--psbt' if options.psbt else '--dry-run'}; --max-fee limits the cost"
             raise Failure(f"{what} already, and {it.describe()}; {advice}")
+
         if it.txid in mempool:
-            if not fees.may_raise:
+            if not options.fees.may_raise:
                 raise Failure(f"{what} already, and waits for a block; {RAISE_ADVICE}")
             free = list_free_coins(network, payer, from_strangers=True)
-            return {"transaction": it.txid, "raised_by": raise_fee(network, payer, it.txid, free, fees, it.amount)}
-        if fees.may_raise:
+            child = raise_fee(network, payer, it.txid, free, options.fees, it.amount)
+            return {"transaction": it.txid, "raised_by": child}
+
+        if options.fees.may_raise:
             give_up(it.wallet, it.txid)
             continue
         try:
@@ -107,7 +138,7 @@ def continue_attempts(options: argparse.Namespace, network: Network, attempts: l
     return None
 
 
-def check_register_options(options: argparse.Namespace, network: Network, rpc: Rpc) -> None:
+def check_register_options(options: HolderOptions, network: Network, rpc: Rpc) -> None:
     if options.reward and not network.has_rules:
         raise Failure("this network pays rewards to the collateral's address; leave out --reward")
     if options.psbt and network.has_rules and not options.reward:
@@ -115,7 +146,7 @@ def check_register_options(options: argparse.Namespace, network: Network, rpc: R
     check_wallet(options, network, rpc)
 
 
-def check_wallet(options: argparse.Namespace, network: Network, rpc: Rpc) -> None:
+def check_wallet(options: HolderOptions, network: Network, rpc: Rpc) -> None:
     """Fails unless the wallet is of the network's coin, takes the given addresses, and can sign or export."""
     require_same_coin(network, rpc)
     for option, address in ("--to", options.to), ("--reward", options.reward), ("--change", options.change):
@@ -130,7 +161,7 @@ def refuse_if_registered(network: Network, node: Node, registered: list[Node]) -
             raise Failure(f"this wallet has registered {it} already; to change that, use `change` or `leave`")
 
 
-def choose_addresses(options: argparse.Namespace, network: Network, rpc: Rpc, use_vault: bool) -> tuple[str, str]:
+def choose_addresses(options: HolderOptions, network: Network, rpc: Rpc, use_vault: bool) -> tuple[str, str]:
     """The addresses for the collateral and for the rewards. Fails if --reward is in the collateral's wallet."""
     with open_wallets(network, rpc, create_vault=use_vault) as wallets:
         address = options.to or wallets[1 if use_vault else 0].call("getnewaddress", f"{network.name} collateral")
@@ -161,7 +192,7 @@ def relock(network: Network, rpc: Rpc) -> None:
         log(f"warning: {failure}. Run `lock` before you pay from this wallet.")
 
 
-def lock(_: argparse.Namespace, network: Network, rpc: Rpc) -> Json:
+def lock(network: Network, rpc: Rpc) -> Json:
     """List your collaterals, and keep the wallet from spending them until it stops."""
     with open_wallets(network, rpc) as wallets:
         nodes = {it.txid: str(it.node) for wallet in wallets for it in lock_collaterals(network, wallet)}
@@ -169,7 +200,7 @@ def lock(_: argparse.Namespace, network: Network, rpc: Rpc) -> Json:
     return nodes
 
 
-def leave(options: argparse.Namespace, network: Network, rpc: Rpc) -> Json:
+def leave(options: HolderOptions, network: Network, rpc: Rpc) -> Json:
     """End a registration, by moving its collateral to a new address of your wallet."""
     node = Node.parse(network, options.node)
     if options.to is not None:
@@ -184,6 +215,7 @@ def leave(options: argparse.Namespace, network: Network, rpc: Rpc) -> Json:
             unmined = [it for it in find_sent(network, wallet) if it.is_leaving and is_meant(it.node)]
             if result := continue_attempts(options, network, unmined, wallets[0]):
                 return result
+
             held = lock_collaterals(network, wallet)
             ending = [it for it in held if is_meant(it.node)]
             # Coins that were sent to the vault later would stay in a closed wallet.
@@ -192,30 +224,34 @@ def leave(options: argparse.Namespace, network: Network, rpc: Rpc) -> Json:
                 coins = {(it.txid, it.vout): it.amount for it in ending} | strays
                 require_signer(wallet, options.psbt)
                 address = options.to or wallets[0].call("getnewaddress")
-                return move_coins(options, network, wallet, (coins, address), held)
+                return move_coins(options, network, wallet, coins, address, held)
+
     advice = "; ".join(filter(None, ["`holdings` lists those that it has", advise_on_other_vaults(rpc)]))
     raise Failure(f"this wallet has no collateral for {options.node!r}; {advice}")
 
 
 def move_coins(
-    options: argparse.Namespace,
+    options: HolderOptions,
     network: Network,
     wallet: Rpc,
-    order: tuple[dict[CoinId, Decimal], str],
+    coins: dict[CoinId, Decimal],
+    address: str,
     held: list[Collateral],
 ) -> Json:
     """Sends coins to an address, and takes the fee from them. No other collateral is spent."""
-    (coins, address), fees = order, Fees.of(options)
     funding = {"subtractFeeFromOutputs": [0], "includeWatching": bool(options.psbt), "changeAddress": address}
-    total, inputs = sum(coins.values(), Decimal(0)), [{"txid": txid, "vout": vout} for txid, vout in coins]
+    total = sum(coins.values(), Decimal(0))
+    inputs = [{"txid": txid, "vout": vout} for txid, vout in coins]
     if ending := [it.outpoint for it in held if (it.txid, it.vout) in coins]:
         wallet.call("lockunspent", True, ending)
+
     try:
-        funded = fund(wallet, inputs, {address: total}, funding | fees.funding_options)
+        funded = fund(wallet, inputs, {address: total}, funding | options.fees.funding_options)
         refuse_to_spend([it for it in held if (it.txid, it.vout) not in coins], funded)
-        fees.approve(network, funded["fee"], total)
+        options.fees.approve(network, funded["fee"], total)
         if options.dry_run:
             return preview(funded, total)
+
         result = send_or_export(wallet, funded["hex"], options.psbt)
         if "transaction" in result:
             log("Sent. The node's vote may still be needed, so check its page before you switch it off.")

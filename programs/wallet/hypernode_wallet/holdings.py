@@ -4,7 +4,6 @@ A wallet's list of coins does not show all of this. A collateral may have gone t
 unmined transaction spends is hidden, also after that transaction has left the mempool.
 """
 
-import argparse
 from collections import defaultdict
 from dataclasses import dataclass
 from decimal import Decimal
@@ -81,7 +80,7 @@ def advise_on_other_vaults(rpc: Rpc) -> str:
     return f"to look into another wallet of this tool, add --vault with one of: {', '.join(others)}" if others else ""
 
 
-def holdings(options: argparse.Namespace, network: Network, rpc: Rpc) -> Json:
+def holdings(network: Network, rpc: Rpc, vault: str | None, *, as_json: bool) -> Json:
     """List your collaterals, registrations and unmined transactions. Nothing is sent."""
     rows: list[Json] = []
 
@@ -89,22 +88,26 @@ def holdings(options: argparse.Namespace, network: Network, rpc: Rpc) -> Json:
         row = {"kind": kind, "node": node and str(node), "transaction": txid, "amount": f"{amount:.8f}"}
         rows.append(row | {"state": state})
 
-    with open_wallets(network, rpc, name=options.vault) as wallets:
+    with open_wallets(network, rpc, name=vault) as wallets:
         for wallet in wallets:
             name, collaterals = wallet.call("getwalletinfo").get("walletname", ""), find_collaterals(network, wallet)
             for it in collaterals:
                 add("collateral", it.node, it.txid, it.amount, f"in the wallet {name!r}")
+
             for sent in find_sent(network, wallet):
                 if not sent.is_abandoned:
                     kind = "leave" if sent.is_leaving else "registration"
                     add(kind, sent.node, sent.txid, sent.amount, sent.describe())
+
             held = {(it.txid, it.vout) for it in collaterals}
             coins = wallet.call("listunspent", 0) if wallet is not wallets[0] else []
             if rest := sum(it["amount"] for it in coins if (it["txid"], it.get("vout")) not in held):
                 add("other coins", None, None, rest, f"in the wallet {name!r}; `leave` brings them back")
+
     if advice := advise_on_other_vaults(rpc):
         log(f"This may not be all: {advice}")
-    if options.json:
+
+    if as_json:
         return {"holdings": rows}
     lines = {f"{number}. {it['kind']}": describe_row(network, it) for number, it in enumerate(rows, 1)}
     return lines or {"holdings": "none"}

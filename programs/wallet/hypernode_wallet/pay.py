@@ -1,19 +1,16 @@
 """The command `pay`, which sends the rewards of a payout file exactly once, on any coin."""
 
-import argparse
 import time
 from dataclasses import dataclass, replace
-from pathlib import Path
 
 from .common import Failure, Json, log
-from .fees import RAISE_ADVICE, Fees, add_fee_options
+from .fees import RAISE_ADVICE
 from .history import History, Progress, Transfer, total_of
-from .network import Network
 from .notes import Answer, Notes
 from .owed import Account, Bill, assess
 from .payer import Payer, Sent, make_bill, send_owed
 from .payout import BY_HAND_EXTENSION, PayoutFile, Period
-from .payout_options import PayerOptions, add_payer_options, open_payer
+from .payout_options import PayerOptions, open_payer
 from .rpc import Unavailable
 
 # On Bismuth a large payout goes out as blocks make room for it.
@@ -32,24 +29,8 @@ class Order:
     may_skip_unpayable: bool = False
 
 
-def pay(options: argparse.Namespace, network: Network) -> Json:
+def pay(order: Order) -> Json:
     """Pay a file of `hypernode rewards --payout`. The wallet pays the fee. It is safe to repeat."""
-    order = Order(
-        PayerOptions.of(options, network, Fees.of(options)),
-        PayoutFile.at(options.file),
-        may_send=options.send,
-        is_not_paid_before=options.not_paid_before,
-        is_edited=options.edited,
-        may_skip_unpayable=options.skip_unpayable,
-    )
-    result = pay_file(order)
-    # People need not see hundreds of ids.
-    if order.payer.key and not options.json and "transactions" in result:
-        result["transactions"] = len(result["transactions"])
-    return result
-
-
-def pay_file(order: Order) -> Json:
     file = order.file
     if file.is_paid_by_hand:
         undo = f"delete {file.beside(BY_HAND_EXTENSION)}, and add --not-paid-before"
@@ -211,14 +192,3 @@ def warn_of_other_rounds(file: PayoutFile, history: History, notes: Notes) -> No
     if first_unpaid < current.first:
         gap = Period(current.network, first_unpaid, current.first - 1)
         log(f"warning: this wallet has sent no payout for {gap}; `hypernode-wallet books` shows what is owed")
-
-
-def add_pay_options(command: argparse.ArgumentParser) -> None:
-    add_payer_options(command)
-    add = command.add_argument
-    add("file", type=Path, help="the payout's .csv file")
-    add("--send", action="store_true", help="send the coins; otherwise only show the amounts and the fee")
-    add("--not-paid-before", action="store_true", help="pay although the books call these rounds unknown")
-    add("--edited", action="store_true", help="pay although the amounts differ from those of the .json file")
-    add("--skip-unpayable", action="store_true", help="leave out the addresses that cannot be paid")
-    add_fee_options(command)

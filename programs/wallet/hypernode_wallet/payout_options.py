@@ -1,10 +1,9 @@
-"""The options of the commands that pay. They are parsed here, once, and the payer that they name is opened here."""
+"""The options of the commands that pay. The payer that they name is opened here."""
 
-import argparse
 import sqlite3
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from decimal import Decimal
 from pathlib import Path
 
@@ -14,8 +13,8 @@ from .bismuth_payer import BismuthPayer
 from .bitcoin_payer import BitcoinPayer
 from .chain_marks import open_ledger
 from .coins import NodeAccess, connect
-from .common import Failure, parse_coins
-from .fees import SMALL_FEE, Fees, add_rate_option, rate_of
+from .common import Failure
+from .fees import SMALL_FEE, Fees
 from .network import Network
 from .own_node import OwnNode
 from .payer import Payer
@@ -39,11 +38,6 @@ class PayerOptions:
     at_least: Decimal = Decimal(0)
     fees: Fees = Fees()
 
-    @staticmethod
-    def of(options: argparse.Namespace, network: Network, fees: Fees) -> "PayerOptions":
-        access = NodeAccess(options.rpc, options.cookie, options.wallet)
-        return PayerOptions(network, access, options.ledger, options.key, options.store, options.at_least, fees)
-
 
 @dataclass(frozen=True)
 class TimerOptions:
@@ -53,18 +47,14 @@ class TimerOptions:
     # Where the payout files go.
     directory: Path
 
-    @staticmethod
-    def of(options: argparse.Namespace, network: Network) -> "TimerOptions":
-        plan = Plan(options.first_round, options.rounds, options.amount or options.per_round, not options.amount)
-
-        limit = options.max_fee
+    def with_default_fee_limit(self) -> "TimerOptions":
         # Bismuth's fee is fixed, so it needs no limit.
-        if limit is None and not options.key:
-            limit = max(SMALL_FEE, round(UNATTENDED_FEE_SHARE * plan.coins_per_period, 8))
-        payer = PayerOptions.of(options, network, Fees(rate_of(options.fee_rate), limit, may_raise=True))
+        if self.payer.fees.limit is not None or self.payer.key:
+            return self
 
-        node = OwnNode(options.hypernode, options.network, options.api, options.config)
-        return TimerOptions(payer, plan, node, options.payouts)
+        limit = max(SMALL_FEE, round(UNATTENDED_FEE_SHARE * self.plan.coins_per_period, 8))
+        fees = replace(self.payer.fees, limit=limit)
+        return replace(self, payer=replace(self.payer, fees=fees))
 
 
 @contextmanager
@@ -105,47 +95,3 @@ def open_bismuth_payer(options: PayerOptions, key_file: Path, may_write: bool) -
 
 def is_written_by_follow(ledger: sqlite3.Connection) -> bool:
     return bool(ledger.execute("SELECT 1 FROM sqlite_master WHERE name = 'reward_scripts'").fetchone())
-
-
-def add_payer_options(command: argparse.ArgumentParser) -> None:
-    add = command.add_argument
-    add("--ledger", type=Path, required=True, help="the ledger file")
-    add("--key", type=Path, metavar="FILE", help="on Bismuth: the paying wallet.der or wallet.json")
-    add("--store", type=Path, help="the file for signed transactions; by default the timer's, or one in your home")
-    add("--at-least", type=parse_coins, default=Decimal(0), help="round smaller amounts up to this")
-
-
-def add_plan_options(command: argparse.ArgumentParser, *, has_defaults: bool) -> None:
-    """With `has_defaults`, the command finds the first round and the length of a period by itself."""
-    add = command.add_argument
-    is_required = not has_defaults
-    add("--first-round", type=parse_round, required=is_required, metavar="ROUND", help="where the first period begins")
-    add("--rounds", type=parse_count, required=is_required, metavar="N", help="the rounds in a period; a week is usual")
-
-    amount = command.add_mutually_exclusive_group(required=True).add_argument
-    amount("--amount", type=parse_amount, metavar="COINS", help="what each period pays")
-    amount("--per-round", type=parse_amount, metavar="COINS", help="or what each round with blocks pays")
-
-    add("--max-fee", type=parse_amount, metavar="COINS", help="the highest fee for a payout; by default 5 %% of it")
-    add_rate_option(command)
-    add("--hypernode", default="hypernode", metavar="PROGRAM", help="the node's program, if it is not on the PATH")
-    add("--config", metavar="FILE", help="the node's configuration, if it is not the installed one")
-    add("--api", metavar="SOCKET", help="the node's socket, in place of its configuration")
-
-
-def parse_round(text: str) -> int:
-    if not (text.isascii() and text.isdigit() and len(text) <= 10 and int(text) < 2**32):
-        raise argparse.ArgumentTypeError("expected the number of a round, such as 0")
-    return int(text)
-
-
-def parse_count(text: str) -> int:
-    if not (text.isascii() and text.isdigit() and len(text) <= 10 and 0 < int(text) < 2**32):
-        raise argparse.ArgumentTypeError("expected a number of rounds, such as 168")
-    return int(text)
-
-
-def parse_amount(text: str) -> Decimal:
-    if not (coins := parse_coins(text)):
-        raise argparse.ArgumentTypeError("expected more than 0 coins")
-    return coins

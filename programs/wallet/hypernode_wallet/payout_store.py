@@ -1,7 +1,8 @@
 """The file that keeps each signed transaction before it is sent, and the notes beside it.
 
 Release 0.6.0 refuses a store with any other table, and must be able to take over after a rollback. So the notes are in
-a file of their own, which the store's lock guards too.
+a file of their own, which the store's lock guards too. The two facts that say how far back a store knows all
+transactions cannot go there: they must be lost with the transactions, and 0.6.0 looks for them in the same table.
 """
 
 import json
@@ -10,6 +11,7 @@ import sqlite3
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
+from enum import StrEnum
 from pathlib import Path
 
 from .common import Failure, Json, write_text
@@ -20,8 +22,16 @@ from .rpc import Rpc, Unavailable
 STORE_WAIT_SECONDS = 60
 # Where `hypernode-pay@.service` keeps its files.
 TIMER_DIRECTORY = Path("/var/lib/hypernode-pay")
-# Rows with this mark hold a fact about the file itself, and no transaction.
+# A row with this mark holds a `Fact`, and no transaction.
 NO_MARK = Mark(Period("00000000", 0, 0), bytes(8))
+
+
+class Fact(StrEnum):
+    """What a store knows about itself. The values are stored."""
+
+    MADE_AT = "made at"
+    # The user's word that no other store has signed for this wallet.
+    IS_FIRST = "is the first"
 
 
 class PayoutStore:
@@ -45,15 +55,17 @@ class PayoutStore:
         with explaining_failures(self.path):
             return {txid: Mark.decode(mark) for txid, mark in self.db.execute(query, [NO_MARK.encode()])}
 
-    def find(self, key: str) -> str | None:
-        """A signed transaction by its id, or a fact by its name."""
+    def find(self, txid: str) -> str | None:
+        """The text of a signed transaction."""
         with explaining_failures(self.path):
-            row = self.db.execute("SELECT signed FROM signed_payouts WHERE txid = ?", [key]).fetchone()
+            row = self.db.execute("SELECT signed FROM signed_payouts WHERE txid = ?", [txid]).fetchone()
         return str(row[0]) if row else None
 
-    def note_once(self, name: str, fact: str) -> None:
-        """Keeps a fact that must be lost together with the transactions."""
-        self.add(name, NO_MARK, fact)
+    def read_fact(self, fact: Fact) -> str | None:
+        return self.find(fact.value)
+
+    def note_once(self, fact: Fact, value: str) -> None:
+        self.add(fact.value, NO_MARK, value)
 
     def read_notes(self, network_id: str) -> Notes:
         if network_id not in self.notes:

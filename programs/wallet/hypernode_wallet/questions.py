@@ -1,9 +1,7 @@
 """What the timer asks a person when the coin's chain cannot tell whether rounds are paid, and the command `answer`."""
 
-import argparse
 import os
-import re
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from .common import Failure, Json, log
@@ -17,6 +15,15 @@ COMMAND = "sudo hypernode-wallet answer"
 
 class Unanswered(Failure):
     """The payouts wait for a person."""
+
+
+@dataclass(frozen=True)
+class Reply:
+    """What a person has told `answer`: one of these, or nothing. A pair is the first and the last round."""
+
+    paid: tuple[int, int] | None = None
+    not_paid_from: int | None = None
+    take_back: tuple[int, int] | None = None
 
 
 def add_question(questions: list[Question], new: Question) -> list[Question]:
@@ -71,10 +78,10 @@ def note_not_paid(notes: Notes, first: int) -> None:
     notes.questions[at : at + 1] = left
 
 
-def answer(options: argparse.Namespace) -> Json:
+def answer(reply: Reply, store_file: Path | None = None, *, as_json: bool = False) -> Json:
     """Tell the timer whether rounds are paid, where the coin's chain cannot. Without an option, show its questions."""
-    path: Path = options.store or timer_store_path()
-    is_answering = any(it is not None for it in (options.paid, options.not_paid_from, options.take_back))
+    path = store_file or timer_store_path()
+    is_answering = reply != Reply()
     if is_answering and os.path.exists(path) and not os.access(path, os.W_OK):
         raise Failure(f"you may not write {path}; add sudo")
 
@@ -85,49 +92,32 @@ def answer(options: argparse.Namespace) -> Json:
 
         # The server may have paid for a rehearsal first.
         notes = timers[-1]
-        effect = apply_answer(notes, options)
+        effect = apply_answer(notes, reply)
         store.write_notes(notes)
 
     if effect:
         log(f"{effect} Its next run is within ten minutes.")
     for text in [f"Open: {describe_question(it)}" for it in notes.questions] or ["The timer has no open question."]:
         log(text)
-    return (
-        {"questions": [{"from": it.period.first, "to": it.period.last} for it in notes.questions]}
-        if options.json
-        else {}
-    )
+
+    questions = [{"from": it.period.first, "to": it.period.last} for it in notes.questions]
+    return {"questions": questions} if as_json else {}
 
 
-def apply_answer(notes: Notes, options: argparse.Namespace) -> str | None:
+def apply_answer(notes: Notes, reply: Reply) -> str | None:
     """Returns what the timer will do now."""
-    if options.paid:
-        note_paid(notes, period := Period(notes.network_id, *options.paid))
+    if reply.paid:
+        note_paid(notes, period := Period(notes.network_id, *reply.paid))
         return (
             f"The timer will not pay {period}. If that is wrong, undo it with --take-back {period.first}-{period.last}."
         )
 
-    if options.take_back:
-        if not notes.take_back(period := Period(notes.network_id, *options.take_back)):
+    if reply.take_back:
+        if not notes.take_back(period := Period(notes.network_id, *reply.take_back)):
             raise Failure(f"nobody has called any of {period} paid")
         return f"The timer will look at {period} again, and pay what is owed or ask about it."
 
-    if options.not_paid_from is not None:
-        note_not_paid(notes, options.not_paid_from)
-        return f"The timer will pay what is owed from round {options.not_paid_from} on."
+    if reply.not_paid_from is not None:
+        note_not_paid(notes, reply.not_paid_from)
+        return f"The timer will pay what is owed from round {reply.not_paid_from} on."
     return None
-
-
-def parse_rounds(text: str) -> tuple[int, int]:
-    found = re.fullmatch(r"(\d{1,10})-(\d{1,10})", text.strip(), re.ASCII)
-    if not found or int(found[1]) > int(found[2]):
-        raise argparse.ArgumentTypeError(f"expected the first and the last round, such as 0-167, and not {text[:40]!r}")
-    return int(found[1]), int(found[2])
-
-
-def add_answer_options(command: argparse.ArgumentParser) -> None:
-    add = command.add_mutually_exclusive_group().add_argument
-    add("--paid", type=parse_rounds, metavar="FROM-TO", help="these rounds were paid, or are not to be paid")
-    add("--not-paid-from", type=int, metavar="ROUND", help="no other round from this one on was paid")
-    add("--take-back", type=parse_rounds, metavar="FROM-TO", help="undo --paid for these rounds")
-    command.add_argument("--store", type=Path, help="the timer's store, if it is not the package's")

@@ -3,7 +3,6 @@
 The first payout may be a week away. So everything that it will need is tried now, as the user whom the timer runs as.
 """
 
-import argparse
 import os
 import re
 import subprocess
@@ -16,9 +15,10 @@ from pathlib import Path
 
 from .autopay import read_status
 from .common import Failure, Json, log, write_text
+from .fees import SATOSHI_PER_BYTE
 from .network import Network
 from .own_node import NO_PLAN, OwnNode
-from .payout_options import TimerOptions, add_payer_options, add_plan_options, open_payer, parse_round
+from .payout_options import PayerOptions, TimerOptions, open_payer
 from .payout_store import TIMER_DIRECTORY, open_store, timer_store_path
 from .timer_files import STATUS_FILE
 from .timer_trial import Trial
@@ -47,44 +47,46 @@ class SetUp:
     # Its plan has no first round yet.
     timer: TimerOptions
     first_round: int | None
-    user: User
-    # The options for `autopay`, except for the first round.
-    words: list[str]
+    user_name: str | None
     is_not_paid_before: bool
     needs_alert: bool
     is_dry_run: bool
 
 
-def timer(options: argparse.Namespace, network: Network) -> Json:
+def timer(set_up: SetUp, *, as_json: bool) -> Json:
     """Set up the timer that pays the rewards, or change it. This tries all that a payout needs. Run it with sudo."""
     require_package()
-    set_up = read_options(options, network)
+    options = adapt_to_service(set_up.timer)
+    words = join_words(list_autopay_words(options))
+    user = find_user(set_up.user_name, options.payer.ledger)
+    # The default limit is not among the words, so it follows the amount if somebody edits them.
+    options = options.with_default_fee_limit()
 
-    with running_as(set_up.user), open_payer(set_up.timer.payer, may_write=False) as payer:
-        trial = Trial(set_up.timer, payer)
+    with running_as(user), open_payer(options.payer, may_write=False) as payer:
+        trial = Trial(options, payer)
         proposed = trial.propose_first_round(read_first_round())
         first_round = proposed if set_up.first_round is None else set_up.first_round
         trial.try_payout(first_round, is_not_paid_before=set_up.is_not_paid_before)
     if set_up.needs_alert:
-        try_alert(set_up.timer.node)
+        try_alert(options.node)
 
     # People have read all that in the lines above.
-    result = {"user": set_up.user.name, "first_round": first_round, "rounds": trial.plan.rounds} if options.json else {}
+    result = {"user": user.name, "first_round": first_round, "rounds": trial.plan.rounds} if as_json else {}
     if set_up.is_dry_run:
         log("All is ready, and nothing is changed.")
         return result
     if set_up.first_round is None or (trial.is_unusually_large and sys.stdin.isatty()):
         confirm(first_round)
 
-    write_text(OPTIONS_FILE, f"OPTIONS={join_words([*set_up.words, '--first-round', str(first_round)])}\n")
-    take_over(set_up, trial)
-    start_timer(set_up.user)
-    log(f"The timer runs as the user {set_up.user.name}.")
+    write_text(OPTIONS_FILE, f"OPTIONS={words} --first-round {first_round}\n")
+    take_over(options.payer, user, trial, is_not_paid_before=set_up.is_not_paid_before)
+    start_timer(user)
+    log(f"The timer runs as the user {user.name}.")
     log(f"Keep a copy of this command, with --first-round {first_round}, and a backup of the wallet.")
     return result
 
 
-def timer_off(_options: argparse.Namespace) -> Json:
+def timer_off() -> Json:
     """Turn the timer off, and tell the holders that no payout is planned. Run it with sudo."""
     require_package()
     disable_timers()
@@ -109,34 +111,47 @@ def require_package() -> None:
         raise Failure("only root can change the timer; add sudo")
 
 
-def read_options(options: argparse.Namespace, network: Network) -> SetUp:
-    if options.store:
-        raise Failure(f"the timer's store is always {timer_store_path()}; leave out --store")
-    if not options.rounds and not network.round_seconds:
+def count_rounds_in_week(network: Network) -> int:
+    if not network.round_seconds:
         raise Failure("the length of a round is not known; say with --rounds how many make a period")
-    first_round = options.first_round
+    return max(1, WEEK_SECONDS // network.round_seconds)
 
-    # The service has another working directory, and cannot read /etc/hypernode.
-    options.network = OwnNode(options.hypernode, options.network).join_line()
-    for name in "ledger", "key", "cookie":
-        if path := getattr(options, name):
-            setattr(options, name, path.expanduser().absolute())
-    if os.sep in options.hypernode or options.config or options.api:
+
+def adapt_to_service(options: TimerOptions) -> TimerOptions:
+    """The service has another working directory, and cannot read /etc/hypernode."""
+    payer, node = options.payer, options.node
+    if payer.store:
+        raise Failure(f"the timer's store is always {timer_store_path()}; leave out --store")
+    if os.sep in node.program or node.config or node.api:
         raise Failure("the timer asks the installed node; leave out --hypernode, --config and --api, or run `autopay`")
-    options.rounds = options.rounds or max(1, WEEK_SECONDS // network.round_seconds)
-    options.first_round, options.payouts = 0, PAYOUTS_DIRECTORY
 
-    names = ["network", "rpc", "cookie", "wallet", "ledger", "key", "rounds", "amount", "per_round"]
-    names += ["at_least", "max_fee", "fee_rate"]
-    given = {name: getattr(options, name) for name in names if getattr(options, name) not in (None, 0)}
-    words = [word for name, value in given.items() for word in (f"--{name.replace('_', '-')}", show_value(value))]
-    join_words(words)
+    cookie = payer.access.cookie and make_absolute(payer.access.cookie)
+    key = payer.key and make_absolute(payer.key)
+    payer = replace(payer, access=replace(payer.access, cookie=cookie), ledger=make_absolute(payer.ledger), key=key)
+    return replace(options, payer=payer, node=replace(node, network=node.join_line()))
 
-    user = find_user(options.user, options.ledger)
-    timer_options = TimerOptions.of(options, network)
-    return SetUp(
-        timer_options, first_round, user, words, options.not_paid_before, not options.no_alert, options.dry_run
-    )
+
+def make_absolute(path: Path) -> Path:
+    return path.expanduser().absolute()
+
+
+def list_autopay_words(options: TimerOptions) -> list[str]:
+    """The command line that gives `autopay` these options, except for its directory and the first round."""
+    payer, plan = options.payer, options.plan
+    values = {
+        "--network": options.node.network,
+        "--rpc": payer.access.url,
+        "--cookie": payer.access.cookie,
+        "--wallet": payer.access.wallet,
+        "--ledger": payer.ledger,
+        "--key": payer.key,
+        "--rounds": plan.rounds,
+        "--per-round" if plan.is_per_round else "--amount": plan.coins,
+        "--at-least": payer.at_least or None,
+        "--max-fee": payer.fees.limit,
+        "--fee-rate": payer.fees.rate and payer.fees.rate / SATOSHI_PER_BYTE,
+    }
+    return [word for flag, value in values.items() if value is not None for word in (flag, show_value(value))]
 
 
 def show_value(value: object) -> str:
@@ -189,10 +204,10 @@ def running_as(user: User) -> Iterator[None]:
 def read_first_round() -> int | None:
     """That of the timer that is set up here already."""
     try:
-        found = re.findall(r"--first-round[ =]+(\d+)", OPTIONS_FILE.read_text())
-        return parse_round(found[-1])
-    except (IndexError, OSError, ValueError, argparse.ArgumentTypeError):
+        found = re.findall(r"--first-round[ =]+(\d{1,9})\b", OPTIONS_FILE.read_text(), re.ASCII)
+    except (OSError, ValueError):
         return None
+    return int(found[-1]) if found else None
 
 
 def try_alert(node: OwnNode) -> None:
@@ -214,21 +229,21 @@ def confirm(first_round: int) -> None:
         raise Failure("nothing is changed; name the first round that is not paid with --first-round")
 
 
-def take_over(set_up: SetUp, trial: Trial) -> None:
+def take_over(options: PayerOptions, user: User, trial: Trial, *, is_not_paid_before: bool) -> None:
     """Makes the timer's store, with what was signed by hand so far, and what the person has answered."""
     TIMER_DIRECTORY.mkdir(exist_ok=True)
     TIMER_DIRECTORY.chmod(0o755)
     for path in [TIMER_DIRECTORY, *TIMER_DIRECTORY.glob("signed.db*")]:
-        os.chown(path, set_up.user.uid, set_up.user.gid, follow_symlinks=False)
+        os.chown(path, user.uid, user.gid, follow_symlinks=False)
 
     with ExitStack() as opened:
         earlier_stores = [opened.enter_context(open_store(it, create=False)) for it in list_stores_in_homes()]
-        opened.enter_context(running_as(set_up.user))
-        payer = opened.enter_context(open_payer(replace(set_up.timer.payer, store=timer_store_path()), may_write=True))
+        opened.enter_context(running_as(user))
+        payer = opened.enter_context(open_payer(replace(options, store=timer_store_path()), may_write=True))
 
         for earlier in earlier_stores:
             payer.store.take_in(earlier, trial.network_id)
-        if set_up.is_not_paid_before:
+        if is_not_paid_before:
             payer.trust_new_store()
 
         notes = payer.store.read_notes(trial.network_id)
@@ -267,13 +282,3 @@ def run_systemctl(*words: str) -> None:
     done = subprocess.run(["systemctl", "--quiet", *words], capture_output=True, text=True, check=False)
     if done.returncode:
         raise Failure(f"`systemctl {' '.join(words)}` has failed: {done.stderr.strip()}")
-
-
-def add_timer_options(command: argparse.ArgumentParser) -> None:
-    add_payer_options(command)
-    add_plan_options(command, has_defaults=True)
-    add = command.add_argument
-    add("--user", help="whom the timer runs as; by default the owner of the ledger file")
-    add("--not-paid-before", action="store_true", help="your word that only marked payouts were made, and only here")
-    add("--no-alert", action="store_true", help="go on although no message can reach you")
-    add("--dry-run", action="store_true", help="try everything, and change nothing")

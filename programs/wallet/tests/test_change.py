@@ -3,11 +3,12 @@
 import io
 import json
 import unittest
-from argparse import Namespace
 from contextlib import redirect_stderr
 
 from hypernode_wallet.change import change
 from hypernode_wallet.common import Failure
+from hypernode_wallet.fees import Fees
+from hypernode_wallet.holder import HolderOptions
 from hypernode_wallet.registration import Node, encode_payload
 from samples import NEW_FORM, NODE, REWARD_SCRIPT, SCRIPT, FakeNode, transaction
 
@@ -56,11 +57,8 @@ class Changing(unittest.TestCase):
     def fund(self, unfunded, _options):
         return {"hex": unfunded | {"vin": unfunded["vin"] or [{"txid": self.picks, "vout": 0}]}, "fee": 0.25}
 
-    def change(self, **more):
-        options = Namespace(node=NODE, old_node=None, weight=2, reward=None, to=None, change=None, psbt=None)
-        vars(options).update({"vault": None, "dry_run": False, "fee_rate": None, "max_fee": None, "raise_fee": False})
-        vars(options).update(more)
-        return change(options, NEW_FORM, self.node)
+    def change(self, node=NODE, weight=2, **more):
+        return change(HolderOptions(node, weight=weight, **more), NEW_FORM, self.node)
 
     def assert_refused(self, cause, **options):
         self.assertRaisesRegex(Failure, cause, self.change, **options)
@@ -96,4 +94,4 @@ class Changing(unittest.TestCase):
 
     def test_dry_run_and_a_fee_above_the_limit_send_nothing(self):
         self.assertEqual(self.change(dry_run=True)["fee"], "0.50000000")
-        self.assert_refused("the fee would be", max_fee=0.4)
+        self.assert_refused("the fee would be", fees=Fees(limit=0.4))

@@ -2,11 +2,11 @@
 
 import io
 import unittest
-from argparse import Namespace
 from contextlib import redirect_stderr
 
 from hypernode_wallet.common import Failure
-from hypernode_wallet.holder import continue_attempts, register
+from hypernode_wallet.fees import Fees
+from hypernode_wallet.holder import HolderOptions, continue_attempts, register
 from hypernode_wallet.holdings import Sent
 from hypernode_wallet.registration import Node, encode_payload
 from samples import NEW_FORM, NODE, REWARD_SCRIPT, SCRIPT, TXID, FakeNode, transaction
@@ -44,9 +44,7 @@ class Registering(unittest.TestCase):
         }
 
     def register(self, reward="other", **more):
-        options = Namespace(node=NODE, weight=1, reward=reward, to=None, change=None, psbt=None)
-        vars(options).update({"dry_run": False, "fee_rate": None, "max_fee": None, "raise_fee": False} | more)
-        return register(options, NEW_FORM, self.node)
+        return register(HolderOptions(NODE, reward=reward, **more), NEW_FORM, self.node)
 
     def assert_refused(self, cause, **options):
         self.assertRaisesRegex(Failure, cause, self.register, **options)
@@ -85,12 +83,11 @@ class Registering(unittest.TestCase):
         self.node.methods["getrawmempool"] = lambda: ["raised"]
         node = Node.parse(NEW_FORM, NODE)
         attempts = [Sent(self.node, node, False, it, it, set(), 25, False, False) for it in ("raised", "replaced")]
-        options = Namespace(psbt=None, dry_run=False, fee_rate=None, max_fee=None, raise_fee=False)
         with self.assertRaisesRegex(Failure, "raised has registered .* already"):
-            continue_attempts(options, NEW_FORM, attempts, self.node)
+            continue_attempts(HolderOptions(NODE), NEW_FORM, attempts, self.node)
         self.assertEqual(self.sent, [])
 
     def test_high_fee_needs_the_users_word(self):
         self.fee = 6
         self.assert_refused("the fee would be 6 coins, which is 24.0 % of the amount")
-        self.assertEqual(self.register(max_fee=6)["fee"], "6.00000000")
+        self.assertEqual(self.register(fees=Fees(limit=6))["fee"], "6.00000000")

@@ -3,7 +3,6 @@
 import hashlib
 import itertools
 import unittest
-from argparse import Namespace
 from dataclasses import replace
 from unittest.mock import patch
 
@@ -107,7 +106,7 @@ class Following(unittest.TestCase):
         """Returns what the command has said, if it still runs after so many seconds."""
         sleep = patch("time.sleep", side_effect=[None] * seconds + [KeyboardInterrupt])
         with sleep, patch("hypernode_wallet.follow.log") as log, self.assertRaises(KeyboardInterrupt):
-            follow(Namespace(ledger=":memory:", once=False), NEW_FORM, self.node)
+            follow(NEW_FORM, self.node, ":memory:", once=False)
         return [call.args[0] for call in log.call_args_list]
 
     def test_lower_node_orphans_nothing_until_it_has_other_blocks(self):

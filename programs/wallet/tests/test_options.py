@@ -1,15 +1,18 @@
-"""What --network takes, and where the coin's node is looked for."""
+"""What --network takes, where the coin's node is looked for, and how `timer` hands its options to `autopay`."""
 
 import tempfile
 import textwrap
 import unittest
 from dataclasses import replace
+from decimal import Decimal
 from pathlib import Path
 from unittest.mock import patch
 
+from hypernode_wallet.cli import parse_command_line, read_autopay, read_set_up
 from hypernode_wallet.coins import locate_node, require_same_coin
 from hypernode_wallet.common import Failure
 from hypernode_wallet.network import Network
+from hypernode_wallet.timer_setup import PAYOUTS_DIRECTORY, adapt_to_service, list_autopay_words
 from samples import NEW_FORM, FakeNode
 
 SAMPLE = Path(__file__).parents[3] / "tests/system/join_line"
@@ -65,3 +68,31 @@ class Defaults(unittest.TestCase):
         node.methods["decodescript"] = lambda _: {"address": "1A1zP1eP5QGefi2DMPTfTL5SLmv7DivfNa"}
         require_same_coin(replace(NEW_FORM, coin="bitcoin"), node)
         self.assertRaisesRegex(Failure, "another chain", require_same_coin, LITECOIN, node)
+
+
+class TimerFlags(unittest.TestCase):
+    def read_timer(self, flags):
+        given = parse_command_line(["timer", "--network", LINE, "--ledger", "ledger.db", *flags.split()])
+        return adapt_to_service(read_set_up(given, Network.read(LINE)).timer)
+
+    def test_service_gets_the_options_that_were_tried(self):
+        on_bitcoin = "--amount 700 --rpc host:1 --cookie ~/cookie --wallet a --fee-rate 12.5 --max-fee 0.00000001"
+        on_bismuth = "--per-round 0.5 --rounds 24 --key wallet.der --at-least 1"
+        for flags in on_bitcoin, on_bismuth:
+            tried = self.read_timer(flags)
+            words = ["autopay", *list_autopay_words(tried), "--first-round", "0", "--payouts", str(PAYOUTS_DIRECTORY)]
+            self.assertEqual(read_autopay(parse_command_line(words), Network.read(LINE)), tried)
+
+    def test_service_gets_whole_paths(self):
+        payer = self.read_timer("--amount 700 --key wallet.der --cookie ~/cookie").payer
+        self.assertEqual((payer.ledger, payer.key), (Path.cwd() / "ledger.db", Path.cwd() / "wallet.der"))
+        self.assertEqual(payer.access.cookie, Path.home() / "cookie")
+
+    def test_options_that_the_service_cannot_have_are_refused(self):
+        for flag in "--store", "--config", "--api", "--hypernode":
+            self.assertRaisesRegex(Failure, f"leave out .*{flag}", self.read_timer, f"--amount 700 {flag} /other")
+
+    def test_default_is_a_week_with_fees_of_five_percent_at_most(self):
+        options = self.read_timer("--amount 700 --fee-rate 12.5").with_default_fee_limit()
+        self.assertEqual((options.plan.rounds, options.payer.fees.limit), (168, 35))
+        self.assertEqual(options.payer.fees.rate, Decimal("0.000125"))

@@ -9,22 +9,19 @@ import shutil
 import sqlite3
 import tempfile
 import unittest
-from argparse import ArgumentParser, Namespace
-from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
-from hypernode_wallet.autopay import PATIENCE_SECONDS, add_autopay_options, autopay, note_failure
-from hypernode_wallet.bismuth_payer import IS_FIRST
+from hypernode_wallet.autopay import PATIENCE_SECONDS, note_failure
+from hypernode_wallet.cli import parse_command_line, run_command
 from hypernode_wallet.common import Failure, Json
 from hypernode_wallet.ledger import Ledger
 from hypernode_wallet.network import Network
 from hypernode_wallet.own_node import OwnNode
-from hypernode_wallet.pay import add_pay_options, pay
 from hypernode_wallet.payout import Mark
-from hypernode_wallet.payout_store import open_store
+from hypernode_wallet.payout_store import Fact, open_store
 from hypernode_wallet.registration import Node, encode_payload, output_script, reward_address_of
 from hypernode_wallet.rpc import Unavailable
 from samples import FakeNode
@@ -33,11 +30,8 @@ RELEASED = Path(__file__).resolve().parents[3] / "tests/released"
 EMPTY_BLOCK = {"mediantime": 0, "tx": [{"vout": []}]}
 
 
-def parse(add_options: Callable[[ArgumentParser], None], *words: object) -> Namespace:
-    add_options(parser := ArgumentParser())
-    return parser.parse_args(
-        list(map(str, words)), Namespace(network="unused", rpc=None, cookie=None, wallet=None, json=True)
-    )
+def run_tool(command: str, network_file: Path, *words: object) -> Json:
+    return run_command(parse_command_line([command, "--json", "--network", str(network_file), *map(str, words)]))
 
 
 def copy_recording(test: unittest.TestCase, name: str) -> Path:
@@ -90,9 +84,9 @@ class WalletOf050(unittest.TestCase):
 
     def pay_again(self) -> Json:
         [file] = self.directory.glob("payout-*.csv")
-        options = parse(add_pay_options, file, "--ledger", self.directory / "ledger.db", "--send")
+        words = [file, "--ledger", self.directory / "ledger.db", "--send"]
         with patch("hypernode_wallet.payout_options.connect", return_value=self.node):
-            return pay(options, self.network)
+            return run_tool("pay", self.directory / "network.toml", *words)
 
     def find_payout(self) -> Json:
         [payout] = filter(Mark.find, self.node.transactions.values())
@@ -200,7 +194,7 @@ class TimerOf060(unittest.TestCase):
     def run_timer(self) -> Json:
         words = ["--ledger", self.directory / "ledger.db", "--store", self.directory / "signed.db"]
         words += ["--payouts", self.payouts, "--first-round", 0, "--rounds", 2, "--per-round", 2, "--max-fee", 0.01]
-        return autopay(parse(add_autopay_options, *words), Network.read(str(self.directory / "network.toml")))
+        return run_tool("autopay", self.directory / "network.toml", *words)
 
     def read_status(self) -> Json:
         return json.loads((self.payouts / ".status").read_text())
@@ -249,9 +243,9 @@ class BismuthOf060(unittest.TestCase):
 
     def test_only_the_dropped_payment_is_sent_again_and_nothing_is_signed_anew(self) -> None:
         [file] = self.directory.glob("payout-*.csv")
-        options = parse(add_pay_options, file, "--ledger", self.directory / "ledger.db", "--key", "unused", "--send")
+        words = [file, "--ledger", self.directory / "ledger.db", "--key", "unused", "--send"]
 
-        pay(options, Network.read(str(RELEASED / "0.6.0/public/network.toml")))
+        run_tool("pay", RELEASED / "0.6.0/public/network.toml", *words)
 
         self.node.send.assert_called_once_with(self.recorded["dropped"])
         self.wallet.sign.assert_not_called()
@@ -259,4 +253,4 @@ class BismuthOf060(unittest.TestCase):
     def test_store_keeps_the_word_that_no_other_machine_has_signed(self) -> None:
         [path] = self.directory.rglob("payouts-bismuth-*.db")
         with open_store(path, create=False) as store:
-            self.assertEqual(store.find(IS_FIRST), "yes")
+            self.assertEqual(store.read_fact(Fact.IS_FIRST), "yes")

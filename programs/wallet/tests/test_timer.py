@@ -9,7 +9,7 @@ from dataclasses import replace
 from decimal import Decimal
 from pathlib import Path
 
-from hypernode_wallet.autopay import run_timer
+from hypernode_wallet.autopay import autopay
 from hypernode_wallet.common import Failure
 from hypernode_wallet.fees import Fees
 from hypernode_wallet.payout import Period
@@ -129,7 +129,7 @@ class OnBitcoin(unittest.TestCase):
         # Each limit would do for the first three payees, who are sent to together.
         payer = self.world.payer_options(store=self.world.state / "signed.db", fees=Fees(limit=self.low_fee_limit))
         options = TimerOptions(payer, self.world.plan, self.world.node, self.world.state / "payouts")
-        self.assertRaisesRegex(Failure, "--max-fee", run_timer, options)
+        self.assertRaisesRegex(Failure, "--max-fee", autopay, options)
         self.assertEqual(self.world.payments, {})
 
     def test_earlier_first_round_needs_an_answer(self):

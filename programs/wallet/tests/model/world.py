@@ -4,21 +4,21 @@ import json
 import os
 import shutil
 import tempfile
-from argparse import Namespace
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
 from decimal import ROUND_DOWN, Decimal
 from pathlib import Path
+from types import SimpleNamespace
 from unittest.mock import patch
 
 from hypernode_wallet import questions
-from hypernode_wallet.autopay import run_timer
+from hypernode_wallet.autopay import autopay
 from hypernode_wallet.coins import NodeAccess
 from hypernode_wallet.common import UNIT, Failure
 from hypernode_wallet.fees import Fees
 from hypernode_wallet.network import Network
 from hypernode_wallet.own_node import NoFigures, OwnNode, Shares
-from hypernode_wallet.pay import Order, pay_file
+from hypernode_wallet.pay import Order, pay
 from hypernode_wallet.payout import PayoutFile, Period
 from hypernode_wallet.payout_options import PayerOptions, TimerOptions
 from hypernode_wallet.payout_store import open_store
@@ -114,11 +114,11 @@ class World(ExitStack):
             "payout_options.store_path_for": lambda _: self.folder / "home/store.db",
             "payout_options.connect": getattr(self.coin, "connect", None),
             "payout_options.BismuthNode": lambda _: self.coin,
-            "payout_options.BismuthKey": Namespace(read=lambda _: self.coin),
+            "payout_options.BismuthKey": SimpleNamespace(read=lambda _: self.coin),
             "chain_marks.now": lambda: self.now,
-            "bismuth_payer.time": Namespace(time=lambda: self.now),
-            "bismuth_ledger.time": Namespace(time=lambda: self.now),
-            "pay.time": Namespace(monotonic=lambda: self.now, sleep=lambda _: self.pass_minutes(1)),
+            "bismuth_payer.time": SimpleNamespace(time=lambda: self.now),
+            "bismuth_ledger.time": SimpleNamespace(time=lambda: self.now),
+            "pay.time": SimpleNamespace(monotonic=lambda: self.now, sleep=lambda _: self.pass_minutes(1)),
         }
         for name, value in stand_ins.items():
             self.enter_context(patch(f"hypernode_wallet.{name}", value))
@@ -172,7 +172,7 @@ class World(ExitStack):
         self.rate = self.plan.coins / self.plan.rounds
         payer = self.payer_options(store=self.state / "signed.db", fees=Fees(limit=Decimal(1), may_raise=True))
         try:
-            return run_timer(TimerOptions(payer, self.plan, self.node, self.state / "payouts"))
+            return autopay(TimerOptions(payer, self.plan, self.node, self.state / "payouts"))
         except (Failure, Killed) as failure:
             return failure
 
@@ -192,19 +192,19 @@ class World(ExitStack):
         order = Order(self.payer_options(), file, may_send=True)
         with suppress(Failure, Killed):
             try:
-                pay_file(order)
+                pay(order)
             except Failure as failure:
                 is_true = not self.is_touched(replace(period, last=10**6))
                 is_true &= not self.payments or "no other machine" not in str(failure)
                 if "--not-paid-before" in str(failure) and is_true and not self.has_lost_attempts():
-                    pay_file(replace(order, is_not_paid_before=True))
+                    pay(replace(order, is_not_paid_before=True))
 
     def read_notes(self):
         with open_store(self.state / "signed.db", create=False) as store:
             return store.read_notes(NETWORK_ID)
 
     def answer(self, **what):
-        questions.answer(Namespace(**dict.fromkeys(["store", "json", "paid", "not_paid_from", "take_back"]) | what))
+        questions.answer(questions.Reply(**what))
 
     def lose_server(self):
         for folder in self.state, self.folder / "home":
