@@ -329,7 +329,13 @@ def test_watcher_calls_the_board_by_its_name(network):
     stage.found()
     stage.register(board := stage.add_holder("board"))
     board.ask("watch", "--board-name", "Attic 2")
-    wait("the board's watchers", network.rounds(14), lambda: board.get("/v1/status")["alerts"]["watchers"])
+
+    # A board tells a watcher its name some seconds after it has chosen that watcher.
+    def knows_name(server):
+        file = server.directory / "data/watched.json"
+        return file.exists() and "Attic 2" in file.read_text()
+
+    wait("the watchers to learn the name", network.rounds(18), lambda: all(map(knows_name, stage.servers)))
 
     # Without its own sender, only a watcher can write.
     board.watch.terminate()
