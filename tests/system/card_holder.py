@@ -19,6 +19,7 @@ from types import SimpleNamespace
 
 from lib import holder
 from lib.coin import COLLATERAL, Coin
+from lib.coin_network import Server, set_up_servers, short_rounds
 from lib.commands import REPOSITORY, run
 from lib.phone import Phone
 from lib.waiting import wait
@@ -61,20 +62,14 @@ def ask(*words):
 
 def launch(coin, cleanup):
     """Makes the network, registers and starts its servers, and returns its join line."""
-    first, *others = SERVERS
-    file = DIRECTORY / first / "network.toml"
-    words = ["network", "new", "--name", "coin", "--as", first, "--public", SERVERS[first], *coin.options]
-    for name in others:
-        (DIRECTORY / name).mkdir()
-        key = ask("key", "new", DIRECTORY / name / "key.pem")["public_key"]
-        words += ["--member", f"{name}={key}@{SERVERS[name]}"]
-    words += ["--slot", "12s", "--slots", "4", "--start", "30s", "--clock", "local", "--no-start"]
-    made = ask(*words, "--ledger", coin.ledger(first), "--dir", DIRECTORY / first)
-    for name in others:
-        ask("init", "--network", file, "--ledger", coin.ledger(name), "--dir", DIRECTORY / name)
+    servers = [Server(name, ip, DIRECTORY / name, coin.ledger(name)) for name, ip in SERVERS.items()]
+    rounds = short_rounds(slot_seconds=12, slots=4, start_seconds=30)
+    file, registrations = set_up_servers(PROGRAM, servers, *coin.options, *rounds)
+
     coin.start(file)
-    for it in made["registrations"]:
-        coin.register(it["name"], it["data"])
+    for name, data in registrations.items():
+        coin.register(name, data)
+
     run("ip", "address", "add", f"{HOME_IP}/32", "dev", "lo")
     for name, ip in SERVERS.items():
         run("ip", "route", "add", "local", ip, "dev", "lo", "src", HOME_IP)

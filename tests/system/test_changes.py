@@ -8,14 +8,14 @@ litecoin   the holder runs the page's command with the tool from the page, on `l
 
 import json
 import shlex
-import time
 import urllib.request
 
 from lib import internet
 from lib.cluster import Cluster
 from lib.coin import Coin
+from lib.coin_network import Server, set_up_servers, short_rounds
 from lib.commands import run
-from lib.litecoin import COLLATERAL, MWEB_HEIGHT, RPC_PORT, Litecoin
+from lib.litecoin import COLLATERAL, RPC_PORT, Litecoin
 from lib.namespaces import PORT, address
 from lib.phone import LocalPhone
 from lib.waiting import wait
@@ -23,39 +23,12 @@ from test_holder import answers
 from test_openapi import SPEC, check_value
 
 PATIENCE = 120
-NETWORK = """name = "coin"
-origin = {origin}
-slot_seconds = {slot_seconds}
-slots = 3
-seal_slots = 1
-source = "ledger"
-readers = ["{key}@{endpoint}"]
-{coin}
-[rules]
-revision = 1
-[constants]
-clock = "local"
-[parameters]
-activity_rounds = 3
-voting_rounds = 168
-[ledger]
-collateral = {collateral}
-depth = 2
-step = 1
-first_height = {first_height}
-controller = "{controller}"
-addresses = "all"
-[[founders]]
-public_key = "{key}"
-weight = 3
-endpoint = "{endpoint}"
-"""
 
 
 class BismuthWallet:
     """The holder's wallet. It holds hardly more than the collateral, so each change needs coins for its fees."""
 
-    terms = {"coin": "", "slot_seconds": 1, "collateral": 10_000, "first_height": 1}
+    slot_seconds, options = 1, Coin.options
 
     def __init__(self, network):
         self.coin = Coin(network)
@@ -75,7 +48,8 @@ class BismuthWallet:
 
 
 class LitecoinWallet:
-    terms = {"coin": 'coin = "111,58,rltc"', "slot_seconds": 2, "collateral": COLLATERAL, "first_height": MWEB_HEIGHT}
+    slot_seconds = 2
+    options = ("--coin", "111,58,rltc", *Litecoin.ledger_options)
 
     def __init__(self, network):
         self.coin, self.tool = Litecoin(network), network.directory / "bitcoin_ledger.py"
@@ -103,15 +77,15 @@ class Story:
         internet.sh(f"ip route add local {address(0)}/24 dev lo")
 
         server, coin = self.nodes[1], wallet.coin
-        values = {"key": server.make_key(), "endpoint": f"{server.ip}:{PORT}", "controller": "0" * 56}
-        self.nodes.file.write_text(NETWORK.format(origin=int(time.time()) + 8, **values, **wallet.terms))
-        self.set_up(server, "--ledger", coin.ledger("server"))
+        servers = [Server(server.name, server.ip, server.directory, coin.ledger("server"))]
+        rounds = short_rounds(wallet.slot_seconds, slots=3, start_seconds=8)
+        self.nodes.file, registrations = set_up_servers(network.program, servers, *wallet.options, *rounds)
         coin.start(self.nodes.file)
-        coin.register("server", f"{server.ip}:{PORT}:{server.address}", weight=3)
+        coin.register("server", registrations[server.name], weight=3)
         server.start()
 
-    def set_up(self, node, *options):
-        words = ["init", "--network", self.nodes.file, "--dir", node.directory, *options, "--json"]
+    def set_up(self, node):
+        words = ["init", "--network", self.nodes.file, "--dir", node.directory, "--json"]
         node.address = json.loads(run(node.program, *words))["address"]
 
     def start_board(self, number):

@@ -129,14 +129,13 @@ def expected_outcomes(kind, ending, harms):
 class TrustingCoin(Coin):
     """A coin whose first restart key has been revoked."""
 
-    def write_network_file(self):
+    def set_up_nodes(self):
         # The last founder becomes the holder's board.
         self.network.mount_tmpfs(self.founders[-1].directory, CARD_MIB)
-        super().write_network_file()
         self.key_files = [self.network.directory / f"restart-{it}.pem" for it in range(2)]
         made = [run(self.network.program, "key", "new", it, "--json") for it in self.key_files]
         self.revoked, self.trusted = (json.loads(it)["public_key"] for it in made)
-        self.file.write_text(f"# Restart key: {self.revoked}\n" + self.file.read_text())
+        super().set_up_nodes("--restart-key", self.revoked)
 
     def revoke(self):
         keys = [word for file in self.key_files for word in ("--key", file)]

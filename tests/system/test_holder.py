@@ -6,6 +6,7 @@ has a ledger of its own, in which a stranger has registered the board.
 
 import contextlib
 import json
+import re
 import sqlite3
 import time
 import urllib.request
@@ -13,6 +14,7 @@ import urllib.request
 import pytest
 from lib import internet
 from lib.cluster import Cluster
+from lib.coin_network import Server, set_up_servers, short_rounds
 from lib.commands import attempt, run
 from lib.namespaces import PORT, address
 from lib.waiting import wait
@@ -20,26 +22,7 @@ from test_openapi import SPEC, check_value
 
 OWNER, REWARD, STRANGER, CONTROLLER = (letter * 56 for letter in "abcd")
 PATIENCE = 120
-NETWORK = """name = "coin"
-origin = {origin}
-slot_seconds = 1
-slots = 2
-seal_slots = 1
-source = "ledger"
-[constants]
-clock = "local"
-[parameters]
-activity_rounds = 3
-voting_rounds = 168
-dial_count = 8
-[ledger]
-collateral = 500
-depth = 20
-step = 1
-first_height = 1
-controller = "{controller}"
-addresses = "all"
-"""
+LEDGER_OPTIONS = ("--collateral", "500", "--depth", "20", "--step", "1", "--controller", CONTROLLER)
 
 
 class Coin(Cluster):
@@ -50,11 +33,8 @@ class Coin(Cluster):
         internet.sh(f"ip route add local {address(0)}/24 dev lo")
         self.ledger, self.forged = network.directory / "ledger.db", network.directory / "forged.db"
         self.board, self.founders = self.nodes[-1], self.nodes[:-1]
-        self.write_network_file()
-        for node in self:
-            made = run(node.program, "init", "--network", self.file, "--dir", node.directory, "--json")
-            node.address = json.loads(made)["address"]
-            node.data = f"{node.ip}:{PORT}:{node.address}"
+        self.set_up_nodes()
+
         for file in (self.ledger, self.forged):
             self.pow("new", "--at", int(time.time()) - age - 100, file=file)
             for node in self.founders:
@@ -62,16 +42,20 @@ class Coin(Cluster):
             if file == self.forged:
                 self.register(STRANGER, self.board.data, file)
             self.pow("mine", "--blocks", 30, "--at", int(time.time()) - age - 30, "--spacing", "1s", file=file)
-        for node in self.founders:
-            configure(node, ledger=self.forged if node.number == 3 else self.ledger)
 
-    def write_network_file(self):
-        readers = founders = ""
-        for node in self.founders:
-            key = node.make_key()
-            founders += f'[[founders]]\npublic_key = "{key}"\nendpoint = "{node.ip}:{PORT}"\n'
-            readers += f"# Ledger reader: {key}@{node.ip}:{PORT}\n" if node.number <= 3 else ""
-        self.file.write_text(readers + NETWORK.format(origin=int(time.time()) + 12, controller=CONTROLLER) + founders)
+    def set_up_nodes(self, *options):
+        program = self.network.program
+        ledgers = {it: self.forged if it.number == 3 else self.ledger for it in self.founders}
+        servers = [Server(it.name, it.ip, it.directory, ledger) for it, ledger in ledgers.items()]
+        readers = [word for it in self.founders[:3] for word in ("--reader", it.name)]
+        rounds = short_rounds(slot_seconds=1, slots=2, start_seconds=12)
+        self.file, registrations = set_up_servers(program, servers, *LEDGER_OPTIONS, *rounds, *readers, *options)
+
+        made = json.loads(run(program, "init", "--network", self.file, "--dir", self.board.directory, "--json"))
+        registrations[self.board.name] = f"{self.board.ip}:{PORT}:{made['address']}"
+        for node in self:
+            node.data = registrations[node.name]
+            node.address = node.data.split(":")[2]
 
     def pow(self, *words, file=None):
         run(self.network.program, "pow-ledger", *map(str, words), file or self.ledger)
@@ -196,7 +180,7 @@ def earn(coin, data):
     with urllib.request.urlopen(f"http://{board.http}/metrics") as metrics:
         assert 'hypernode_registration{stage="active"} 1' in metrics.read().decode()
     changed = board.request("/v1/masternode", {"owner": CONTROLLER, "reward": OWNER})
-    assert [it["code"] for it in changed["warnings"]] == ["owner_differs", "reward_differs"]
+    assert [it["code"] for it in changed["warnings"]] == ["owner_differs", "reward_differs", "new_key"]
     assert OWNER in reasons(board)["registration_differs"]
     assert board.request("/v1/masternode", {"owner": OWNER, "reward": ""})["warnings"] == []
     coin.send("register", "--owner", OWNER, "--data", coin[4].data)
@@ -259,10 +243,9 @@ def test_stale_ledger_is_named_until_it_grows(network):
     assert finding["level"] == "warning" and "7 days old" in finding["message"]
     assert "7 days old" in in_directory(coin[1], "registry", "explain").stdout
     # Here the board knows its reader only from its configuration.
-    reader, rest = coin.file.read_text().split("\n", 1)
-    for file in coin.directory.rglob("network.toml"):
-        file.write_text(rest)
-    configure(coin.board, readers=reader.split()[-1])
+    line = re.search(r'readers = \["(.*)"\]\n', text := coin.file.read_text())
+    coin.file.write_text(text.replace(line[0], ""))
+    configure(coin.board, readers=line[1])
     for node in coin:
         node.start()
         expect(node, "ledger", fresh=False)

@@ -9,6 +9,7 @@ from collections import Counter
 from decimal import Decimal
 
 import pytest
+from lib.coin_network import Founder, make_network
 from lib.waiting import wait
 
 FOUNDERS = ("one", "two", "three")
@@ -50,12 +51,9 @@ class Launch:
 
     def found(self, subnet, *options):
         """Returns what the founders have to register."""
-        words = ["network", "new", "--name", "coin", "--as", "one", "--dir", "one", "--public", f"{subnet}.1"]
-        for number, name in enumerate(FOUNDERS[1:], 2):
-            words += ["--member", f"{name}={self.keys[name]}@{subnet}.{number}"]
-        words += [word for name in "abc" for word in ("--restart-key", self.keys[name])]
-        words += ["--collateral", 50, "--ledger", "ledger.db", "--clock", "local", "--no-start"]
-        return [it["data"] for it in self.ask(*words, *options)["registrations"]]
+        founders = [Founder(name, f"{subnet}.{number}", self.keys.get(name)) for number, name in enumerate(FOUNDERS, 1)]
+        options = ["--dir", "one", "--collateral", 50, "--ledger", "ledger.db", "--clock", "local", *options]
+        return list(make_network(self.ask, founders, *options, restart_keys=[self.keys[it] for it in "abc"]).values())
 
     def register(self, owner, data, coins=51):
         self.write_ledger("pay", "--to", owner * 56, "--amount", coins)
@@ -116,7 +114,8 @@ def test_check_passes_the_defaults_and_names_each_mistake(launch):
         (("step = 10", "step = 2000"), "changes_slow founder_late"),
     ]:
         assert launch.check(*edit) == set(codes.split()), edit
-    for comment in (f"Ledger raeder: {'ab' * 32}", f"Restart key: {'ab' * 32}", "Ledger reader: in the cellar"):
+    key = launch.ask("key", "new", "spare.pem")["public_key"]
+    for comment in (f"Ledger raeder: {key}", f"Restart key: {key}", "Ledger reader: in the cellar"):
         assert launch.check("^", f"# {comment}\n") == {None}, comment
     launch.write_ledger("mine", "--at", int(time.time()) + 7200)
     assert "ledger_ahead" in launch.check()

@@ -6,6 +6,7 @@ import shutil
 
 import tomllib
 
+from .coin_network import Founder, make_network
 from .fast_clock import HOUR
 from .internet import sh
 
@@ -20,7 +21,7 @@ class Launch:
         self.file, self.weights = world.shared / "coin.toml", {}
         self.clock.start(coin.keep_mining())
 
-        made = self._make_network(options)
+        registrations = self._make_network(options)
         shutil.copy(founders[0].root / NETWORK_FILE[1:], self.file)
         self.settings = tomllib.loads(self.file.read_text())
         self.origin, self.slot_seconds = self.settings["origin"], self.settings["slot_seconds"]
@@ -31,8 +32,8 @@ class Launch:
         for founder in founders:
             coin.buy(founder.name, 1)
         self.clock.run_until(self.clock.now + coin.block_seconds)
-        for founder, registration in zip(founders, made["registrations"], strict=True):
-            self._register(founder, registration["data"], 1)
+        for founder in founders:
+            self._register(founder, registrations[founder.name], 1)
 
         for founder in founders[1:]:
             founder.say("init", "--network", self.file, "--ledger", coin.ledger)
@@ -64,13 +65,15 @@ class Launch:
 
     def _make_network(self, options):
         first, *others = self.founders
-        words = ["--name", "coin", "--as", first.name, "--public", first.ip, "--contact", first.contact]
+        founders = [Founder(first.name, first.ip)]
         for other in others:
             sh(f"mkdir -m 750 {other.root}/etc/hypernode")
             key = other.ask("key", "new", "/etc/hypernode/key.pem")["public_key"]
-            words += ["--member", f"{other}={key}@{other.ip}"]
-        for number in range(3):
-            words += ["--restart-key", first.ask("key", "new", f"/root/restart-{number}.pem")["public_key"]]
+            founders.append(Founder(other.name, other.ip, key))
+        restart_keys = [first.ask("key", "new", f"/root/restart-{it}.pem")["public_key"] for it in range(3)]
 
-        words += ["--ledger", self.coin.ledger, *self.coin.options, *options, "--no-start", "--json"]
-        return json.loads(re.search("(?m)^{.*", first.say("network", "new", *words))[0])
+        def ask(*words):
+            return json.loads(re.search("(?m)^{.*", first.say(*words, "--json"))[0])
+
+        options = ["--contact", first.contact, "--ledger", self.coin.ledger, *self.coin.options, *options]
+        return make_network(ask, founders, *options, restart_keys=restart_keys)

@@ -21,8 +21,9 @@ BLOCK_SECONDS = 0.7
 
 
 class Litecoin:
-    options = ("--collateral", str(COLLATERAL), "--depth", "2", "--step", "1", "--first-height", str(MWEB_HEIGHT))
-    options += ("--register-with", "python3 bitcoin_ledger.py register --network coin.toml")
+    ledger_options = ("--collateral", str(COLLATERAL), "--depth", "2", "--step", "1")
+    ledger_options += ("--first-height", str(MWEB_HEIGHT))
+    options = (*ledger_options, "--register-with", "python3 bitcoin_ledger.py register --network coin.toml")
 
     def __init__(self, network):
         self.network, self.directory, self.file = network, network.directory / "litecoin", None

@@ -23,6 +23,7 @@ import tomllib
 from . import public_views
 from .boards import HTTP_PORT, SHORT_SLOTS
 from .coin import Coin, Registration
+from .coin_network import Founder, make_network, short_rounds
 from .commands import run
 from .ntfy import Ntfy
 from .public_alerts import Alerts
@@ -127,24 +128,23 @@ class Stage:
         """The coin's maintainer makes the network, and registers and starts the three servers."""
         first, *others = self.servers
         ledgers = {it: self.coin.ledger(it.name) for it in self.servers}
-        words = ["network", "new", "--name", "coin", "--as", first.name, "--public", first.public_address]
-        for server in others:
-            words += ["--member", f"{server}={self._make_key(server.directory / 'key.pem')}@{server.public_address}"]
-        for file in self.restart_keys:
-            words += ["--restart-key", self._make_key(file)]
-        # The default round takes an hour. The machine of a test may have no time server.
-        slot_seconds = self.network.round_seconds // (SHORT_SLOTS + 1)
-        words += ["--slot", f"{slot_seconds}s", "--slots", str(SHORT_SLOTS), "--start", "25s", "--clock", "local"]
-        words += [*self.coin.options, "--ledger", ledgers[first], "--no-start"]
-        if for_old_releases:
-            made = first.make_older_network(*words, "--contact", Ntfy.contact(first.name))
-        else:
-            made = self._set_up(first, *words)
+        founders = [Founder(first.name, first.public_address)]
+        founders += [Founder(it.name, it.public_address, self._make_key(it.directory / "key.pem")) for it in others]
+        restart_keys = [self._make_key(it) for it in self.restart_keys]
+
+        def ask(*words):
+            if for_old_releases:
+                return first.make_older_network(*words, "--contact", Ntfy.contact(first.name))
+            return self._set_up(first, *words)
+
+        rounds = short_rounds(self.network.round_seconds // (SHORT_SLOTS + 1), SHORT_SLOTS, start_seconds=25)
+        options = [*rounds, *self.coin.options, "--ledger", ledgers[first]]
+        data = make_network(ask, founders, *options, restart_keys=restart_keys)
         self.file.write_text((first.directory / "network.toml").read_text())
         self.origin = tomllib.loads(self.file.read_text())["origin"]
         self.line = first.ask("network", "line", self.file)["line"]
+
         self.coin.start(self.file)
-        data = {it["name"]: it["data"] for it in made["registrations"]}
         for server in self.servers:
             self.note_registered(server, self.coin.register(server.name, data[server.name]))
         for server in others:
