@@ -52,5 +52,8 @@ def test_mutants_are_drawn_by_the_seed_and_a_survivor_fails(checkout):
         assert sorted(orders[-1]) == sorted(kinds) and "4 found, of 4 tried" in summary
     assert orders[0] == orders[1] != orders[2]
     assert "no mutant was tried" in checkout.run("tests/mutants/run --for 0", 1)
+    [*lines, summary] = checkout.run("tests/mutants/run --draw shell=1 test=1").splitlines()
+    assert [it.split(":")[0] for it in lines] == ["shell", "test"] and "2 found, of 2 tried" in summary
+    assert "too few mutants for test=2" in checkout.run("tests/mutants/run --draw test=2", 2)
     assert "survives" in checkout.run("sed -i s/broken/fine/ tests/mutants/test.patch; tests/mutants/run test", 1)
     assert "already fails" in checkout.run("echo broken >rule; tests/mutants/run test", 1)
