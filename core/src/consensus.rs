@@ -311,6 +311,7 @@ impl Consensus {
             self.due = Monotonic(u64::MAX);
             return outcomes;
         };
+
         let (most, now) = (ctx.budget.left_for(SignatureConsumer::Votes), ctx.now.mono);
         let mut left = most;
         if self.verification_queue.len() > 1 {
@@ -322,6 +323,7 @@ impl Consensus {
                 &self.verifier,
             );
         }
+
         loop {
             let is_vote_useful = |vote: &Vote| open.is_vote_useful(now, vote);
             let queue = &mut self.verification_queue;
@@ -333,6 +335,7 @@ impl Consensus {
                 &self.verifier,
             );
             let Some(checked) = next else { break };
+
             if checked.signatures == SignatureCheck::Forged {
                 self.verification_queue.remove_peer(checked.from);
             }
@@ -343,8 +346,10 @@ impl Consensus {
             open.handle_checked(ctx, inputs, checked, &mut outcomes);
         }
         ctx.budget.spend(most - left);
+
         open.advance(ctx, inputs, &mut self.timing, &mut outcomes);
         outcomes.extend(open.needs_own_block(inputs).then_some(ConsensusOutcome::NeedsBlock));
+
         if inputs.may_sign && !ctx.out.writes_sign_state() {
             open.sign_and_send_next_vote(
                 ctx,
@@ -356,10 +361,12 @@ impl Consensus {
             );
         }
         outcomes.extend(open.decided());
+
         open.resend_if_stalled(ctx, inputs);
         if self.verification_queue.is_empty() {
             open.poll_votes(ctx, inputs);
         }
+
         self.due = if self.verification_queue.is_empty() {
             open.due(ctx.now, inputs, &self.timing)
         } else {
@@ -421,6 +428,7 @@ impl Consensus {
     ) {
         let index = inputs.chain.seals().adopted().index + 1;
         let ready = !inputs.chain.awaits_seal();
+
         // Two changes of the sign state open the same instance anew. It may have become proven or
         // unproven, and with it we may vote or only look on. Or peers have shown us votes of ours
         // that an old copy of the sign state lacked: then we must go on from the last of these, and
@@ -432,10 +440,12 @@ impl Consensus {
         if ready && self.open.as_ref().is_some_and(is_current) {
             return;
         }
+
         self.verification_queue.clear();
         if let Some(closed) = &self.open {
             closed.record_timing(ctx.now.mono, &mut self.timing);
         }
+
         self.open = ready.then(|| {
             let electorate = inputs.certificates.electorate().clone();
             let own = may_vote.then(|| self.key.public());
@@ -451,6 +461,7 @@ impl Consensus {
                 self.timing.begin_instance(ctx.now.mono, base_ms, inputs, &ctx.db);
             open
         });
+
         let next = inputs.chain.certified_index() + 1;
         let kept = if inputs.chain.seals().uses_quick_seals() {
             next + u64::from(ready)..next + 2

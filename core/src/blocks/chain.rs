@@ -295,6 +295,7 @@ impl Chain {
         if self.store.why_invalid(&point.hash).is_some() {
             return HeaderVerdict::Invalid;
         }
+
         let fields = &header.header;
         if self.network.clock.start_of(fields.round, fields.slot) > now.wall.plus(CLOCK_SKEW_MS_MAX)
         {
@@ -303,6 +304,7 @@ impl Chain {
         let Some(parent) = self.store.parent_of(fields, db) else {
             return HeaderVerdict::Orphan;
         };
+
         let place = Placement { chain: self, point: &point, header: fields, parent: &parent, db };
         if let Some(verdict) = place.check_seals() {
             return verdict;
@@ -312,12 +314,14 @@ impl Chain {
         {
             return HeaderVerdict::Surplus;
         }
+
         if let Err(why) = self.rules().check_header(&header, &parent.as_parent()) {
             return HeaderVerdict::Refused(why);
         }
         if let Some(verdict) = place.check_parent() {
             return verdict;
         }
+
         let anchor = parent.as_parent().anchor_of(fields.round);
         if !(fields.is_further() && self.seals.is_by_proposers(&anchor)) {
             if self.is_surplus(&header) && !is_wanted {
@@ -326,6 +330,7 @@ impl Chain {
             self.first_headers.note(fields, point.hash, self.rule_set());
             self.first_headers.find_equivocation(&header, &self.store.tree, self.rule_set());
         }
+
         self.insert(point, header, &parent, false, now.mono, db);
         if self.awaits_seal() {
             self.enforce_if_sealed(&point, db);

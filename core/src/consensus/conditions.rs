@@ -22,12 +22,15 @@ impl RuleCondition {
         if state.decision.is_some() {
             return all;
         }
+
         let mut committed =
             votes.committed().filter(|(_, value)| has_checkpoint(state, proposals, *value));
         all.extend(committed.next().map(|(view, value)| RuleCondition::Commits(view, value)));
         all.extend(votes.ahead().map(RuleCondition::Ahead));
+
         let Some(view) = state.view else { return all };
         all.extend(prepared_value(state, votes, proposals, view).map(RuleCondition::Prepares));
+
         let judged = proposals.of_view(view).filter_map(|Proposed { value, prepared, verdict }| {
             match (prepared, verdict) {
                 (_, Verdict::Unknown) => None,
@@ -42,6 +45,7 @@ impl RuleCondition {
             }
         });
         all.extend(judged);
+
         let candidate = state.value_to_propose.filter(|_| !state.has_proposed);
         match (candidate, &state.valid_value) {
             (Some(_), Some(valid)) if valid.view < view => {
@@ -50,6 +54,7 @@ impl RuleCondition {
             (Some(Some(value)), None) => all.push(RuleCondition::ProposeOwn(value)),
             _ => {}
         }
+
         if votes.is_past(Step::Prepare) {
             all.push(RuleCondition::PreparesAny);
         }

@@ -331,6 +331,7 @@ impl Instance {
     fn apply_rule(&mut self, condition: &RuleCondition, outputs: &mut Vec<Output>) -> bool {
         let Some((line, action)) = self.state.match_rule(condition) else { return false };
         self.count_rule_hit(line);
+
         match action {
             RuleAction::Enter(view) => {
                 self.enter_view(view);

@@ -145,6 +145,7 @@ impl OpenInstance {
         let (may_vote, gossip) = (own.is_some(), VoteGossip::new(index, own));
         let own = own.and_then(|own| electorate.position(&own));
         let slot_ms = chain.network().clock.slot_ms;
+
         let mut open = OpenInstance {
             index,
             signed,
@@ -177,6 +178,7 @@ impl OpenInstance {
             polling: None,
             electorate,
         };
+
         let stored = db.get(Table::Prepared, &tables::index_key(index));
         let stored: Option<Quorum> = stored.and_then(|bytes| tables::parse(&bytes));
         if let Some(quorum) = &stored {
@@ -184,6 +186,7 @@ impl OpenInstance {
         }
         let held = stored.as_ref().map(|quorum| Rc::new(Agreement::of(quorum)));
         open.highest_prepare_quorum = stored;
+
         let record = signed.filter(|record| record.index == index);
         if let (Some(record), Some(own)) = (record, own) {
             let (instance, outputs) =
@@ -231,6 +234,7 @@ impl OpenInstance {
             SignatureCheck::Forged => return outcomes.push(ConsensusOutcome::Ban(checked.from)),
             SignatureCheck::OtherElectorate => return,
         }
+
         match checked.item {
             ConsensusItem::Vote(vote) => {
                 let Some(indexed) = IndexedVote::of(&vote, &self.electorate) else { return };
@@ -272,6 +276,7 @@ impl OpenInstance {
         {
             return;
         }
+
         let was_held = self.instance.holds(&indexed);
         let known = self.checkpoints.len();
         self.remember_checkpoint(proposal.checkpoint);
@@ -280,6 +285,7 @@ impl OpenInstance {
             self.update_prepare_quorum(quorum);
             Rc::new(Agreement::of(quorum))
         });
+
         let verdict =
             self.verdict_on(ctx, inputs, &proposal.checkpoint, indexed.view, prepared.is_some());
         self.feed_input(ctx.now, Input::Proposal { vote: indexed, prepared, verdict }, outcomes);
@@ -291,6 +297,7 @@ impl OpenInstance {
             self.checkpoints.truncate(known);
             return;
         }
+
         let before = self.proposals.get(&indexed.view);
         // The proposer does not sign the prepare quorum in its proposal, so a peer that passes it
         // on can remove the quorum. If we get the whole proposal later, it takes the place of the
@@ -305,6 +312,7 @@ impl OpenInstance {
                 self.proposals.pop_last();
             }
         }
+
         if !was_held || is_fuller {
             let peers = match self.proposers_forge {
                 true => self.members_out_of_reach(inputs, Some((from, proposal.vote.voter))),
@@ -339,15 +347,18 @@ impl OpenInstance {
         while self.checkpoints.len() > CACHED_CHECKPOINTS_MAX {
             self.checkpoints.pop_front();
         }
+
         if self.certificate.is_some() {
             // The voting is over, and the algorithm ignores all further votes. Only `decided` has
             // something left to do.
             return;
         }
+
         self.proposers_forge = inputs.chain.proposers_forge_at(ctx.now.wall);
         if self.start_for_record_at(inputs, timing).is_some_and(|at| at <= ctx.now.mono) {
             self.feed_input(ctx.now, Input::Start, outcomes);
         }
+
         let cache_key = self.current_cache_key(ctx.now, inputs);
         // What we think of a proposal can change with our chain, a finished round or the PoW ledger
         // (`VerdictCacheKey`). It can also change while the state of our own candidate is being
@@ -360,6 +371,7 @@ impl OpenInstance {
             }
             self.recheck_proposals(ctx, inputs, outcomes);
         }
+
         self.fire_timeouts(ctx.now, inputs, timing, outcomes);
         // A time-out may have moved us into a late view, where other proposals are acceptable.
         let later = self.current_cache_key(ctx.now, inputs);
@@ -368,6 +380,7 @@ impl OpenInstance {
         {
             self.recheck_proposals(ctx, inputs, outcomes);
         }
+
         self.offer_candidate(ctx, inputs, outcomes);
         self.pass_on_proposed_block(ctx, inputs);
     }
@@ -654,6 +667,7 @@ impl OpenInstance {
     ) -> Option<OpenSeal> {
         let view = self.instance.view()?;
         let open_ms = now.since(self.started?);
+
         // While the voting goes on, some votes are always on their way, so we name only voters that
         // have been silent for a whole view. But when too many have left in the middle of a view,
         // that view never ends. Then we name those whose vote it lacks.
@@ -663,6 +677,7 @@ impl OpenInstance {
         let voter = |position: &u16| self.electorate.voter(*position);
         let missing = turnout.missing.iter().filter_map(voter).take(MISSING_VOTERS_SHOWN_MAX);
         let (missing, missing_names) = missing.map(|voter| names.of(&voter.public_key)).unzip();
+
         // Under rules 2 the first views end at once if their proposer is away, which delays nobody.
         let late_view = if rules.late_views_seal_one_block() { FIRST_SINGLE_BLOCK_VIEW } else { 1 };
         Some(OpenSeal {

@@ -170,6 +170,7 @@ impl ProposalCheck {
                 return *candidate;
             }
         }
+
         self.is_computing_state = false;
         let found = if cache_key.is_late_view {
             self.late_view_candidate(cache_key, inputs)
@@ -184,6 +185,7 @@ impl ProposalCheck {
                 None => quick::early_view_candidate(cache_key, inputs),
             }
         };
+
         self.candidate = Some((*cache_key, found));
         found
     }
@@ -230,8 +232,10 @@ impl ProposalCheck {
         if let Some(known) = self.computed.iter().find(is_same) {
             return Some(known.checkpoint);
         }
+
         let state = chain.state_with(point, renewed, db)?;
         let checkpoint = state.checkpoint(index, point.height, point.hash);
+
         if self.computed.len() == CACHED_STATES_MAX {
             self.computed.pop_front();
         }
@@ -289,6 +293,7 @@ impl ProposalCheck {
         {
             return Verdict::Wrong;
         }
+
         if !is_quick
             && cache_key.last_finished_round.is_none_or(|finished| checkpoint.round > finished)
         {
@@ -299,6 +304,7 @@ impl ProposalCheck {
             let soon = end <= now.wall.plus(CLOCK_SKEW_MS_MAX);
             return if soon { Verdict::Unknown } else { Verdict::Wrong };
         }
+
         let point = checkpoint.point();
         if chain.entry(&point.hash).is_some_and(|entry| entry.point != point) {
             return Verdict::Wrong;
@@ -311,6 +317,7 @@ impl ProposalCheck {
         if is_quick {
             return self.quick_seal_verdict(checkpoint, proposer, cache_key, inputs);
         }
+
         // Nothing is wrong with the block. Whether the proposal is right we can say only by our own
         // candidate. If that is still being computed, it may turn out to be the same, so we wait.
         // If we have none, there is nothing to wait for.
@@ -321,6 +328,7 @@ impl ProposalCheck {
         let Some(ours) = ours else {
             return if self.is_computing_state { Verdict::Unknown } else { Verdict::Sound };
         };
+
         let is_ours = ours.present == *checkpoint || ours.with_new_registry == Some(*checkpoint);
         let of_our_block = ours.present.point() == point;
         if of_our_block {

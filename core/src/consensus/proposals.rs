@@ -66,6 +66,7 @@ impl Proposals {
             }
             return Added::Equivocation(first);
         }
+
         if Some(vote.view) > now {
             // Keep only one future proposal for each proposer: that of the highest view.
             let of_voter = |(view, held): (&u32, &Vec<(IndexedVote, _)>)| {
@@ -79,6 +80,7 @@ impl Proposals {
         } else if now.is_some_and(|now| now - vote.view >= PAST_VIEWS_KEPT) {
             return Added::Ignored;
         }
+
         self.views.insert(vote.view, vec![(*vote, proposed)]);
         Added::New
     }

@@ -181,6 +181,7 @@ impl VerificationQueue {
                     check_quorum(quorum, electorate, done, left, network, verifier)
                 }
             };
+
             let Some(signatures) = verdict else {
                 self.waiting.push_front(waiting);
                 return None;

@@ -112,10 +112,12 @@ impl Votes {
         let Some(of_voter) = of_voter.filter(|_| vote.step != Step::Propose) else {
             return Added::Ignored;
         };
+
         if let Some((value, signature)) = of_voter.stored_vote(self.view, vote.view, vote.step) {
             let first = IndexedVote { value, signature, ..*vote };
             return if value == vote.value { Added::Known } else { Added::Equivocation(first) };
         }
+
         let (signed, steps_done) =
             ((vote.value, vote.signature), of_voter.prepare_and_commit_done(self.view));
         let weight = self.electorate.weight(vote.voter);
@@ -125,6 +127,7 @@ impl Votes {
                 added_step_weights(steps_done, of_voter.prepare_and_commit_done(self.view), weight);
             self.weight_past_prepare += past_prepare;
             self.weight_past_commit += past_commit;
+
             let counts = match vote.step {
                 Step::Prepare => &mut self.prepare_weights,
                 Step::Propose | Step::Commit => &mut self.commit_weights,
@@ -151,6 +154,7 @@ impl Votes {
                 return Added::Ignored;
             }
         }
+
         debug_assert!(
             self.weight_past_commit <= self.weight_past_prepare,
             "a commit counts as a prepare"
@@ -293,12 +297,14 @@ impl Votes {
             let byte = bitmap.get(usize::from(voter) / 8).copied().unwrap_or(0);
             now == view && byte >> (voter % 8) & 1 == 1
         };
+
         let all = || (0_u16..).zip(&self.by_voter);
         let of_view = all().flat_map(|(voter, of_voter)| of_voter.current.votes(now, voter));
         let wanted = of_view.filter(|vote| match vote.step {
             Step::Propose | Step::Prepare => !has(prepares, vote.voter),
             Step::Commit => !has(commits, vote.voter),
         });
+
         let earlier = all().filter_map(|(voter, of_voter)| {
             let (view, value, signature) = of_voter.last_commit?;
             let weight = self.commit_weights_by_view.get(&(view, value)).copied().unwrap_or(0);
@@ -306,6 +312,7 @@ impl Votes {
             let vote = IndexedVote { view, step, value: Some(value), voter, signature };
             self.electorate.exceeds_one_third(weight).then_some(vote)
         });
+
         wanted.chain(earlier).collect()
     }
 

@@ -236,6 +236,7 @@ impl Certificates {
         if checkpoint.index > self.backfill_end_index.map_or(next, |end| next.min(end)) {
             return Ok(SealRelation::Gap);
         }
+
         let (counts, electorate) = if checkpoint.index < next {
             let Some(held) = self.stored_checkpoint(checkpoint.index, db) else {
                 return Ok(SealRelation::Gap);
@@ -251,12 +252,14 @@ impl Certificates {
             (self.conflicting_listed_seal(checkpoint).copied(), self.electorate.clone())
         };
         electorate.check_weight(&seal.certificate).map_err(SealError::Quorum)?;
+
         if counts == Some(*checkpoint) {
             return Ok(SealRelation::Uncertified(electorate));
         }
         if let Some(counts) = counts {
             return Ok(SealRelation::Conflict(Box::new(counts), electorate));
         }
+
         if !self.last.may_precede(checkpoint) {
             return Err(SealError::Order);
         }

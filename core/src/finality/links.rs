@@ -64,6 +64,7 @@ pub(crate) fn find_links(
     if trusted.checkpoint.index >= newest {
         return Some(links);
     }
+
     let goal = signed_seal(db, network, newest)?;
     while !trusted.leads_to(&goal) {
         let mut probe = SealBisection::new(trusted.checkpoint.index, newest);
@@ -76,10 +77,12 @@ pub(crate) fn find_links(
             }
             probe.try_next(link.index()).then_some(())?;
         };
+
         trusted.advance(&link);
         links.push(link);
         (links.len() < LINKS_PER_PROOF_MAX).then_some(())?;
     }
+
     links.push(goal);
     Some(links)
 }

@@ -100,11 +100,13 @@ impl TrustLists {
                 if let Some(peer) = peers.peer_mut(from) {
                     peer.trust = Some(summary);
                 }
+
                 let wanted = self.wanted_of(&held);
                 if !wanted.is_empty() {
                     send(ctx, vec![from], &TrustMessage::Want(wanted));
                 }
             }
+
             TrustMessage::Want(digests) => {
                 let sent_before = ctx.out.count();
                 for signed in digests.iter().filter_map(|it| self.get(it)).take(self.stored.len()) {
@@ -112,6 +114,7 @@ impl TrustLists {
                 }
                 charge_member(ctx, peers, from, ctx.out.frame_bytes_from_output(sent_before));
             }
+
             // Signatures that do not count are no offence: the peer's file may name other keys.
             TrustMessage::List(signed) => {
                 charge_member(

@@ -165,6 +165,7 @@ impl<'a> AdmissionForecast<'a> {
         if self.state.registered(&address).is_some() {
             return JoinReport::with_stage(JoinStage::Admitted);
         }
+
         let accepted = self.accepted_newcomers.get(&address);
         let ballots = accepted.map_or(&self.ballots, |(_, ballots)| ballots);
         let (admission, request) =
@@ -174,6 +175,7 @@ impl<'a> AdmissionForecast<'a> {
             Some(Decision::Admit { name, .. }) => Some(name),
             _ => request.map(|it| it.name),
         };
+
         match (requests.end_reason(applicant), request) {
             _ if report.stage == JoinStage::Accepted => {
                 report.expected = accepted.and_then(|(round, _)| sealed_at(*round));
@@ -234,12 +236,14 @@ impl<'a> AdmissionForecast<'a> {
             let choices = ballots.get(&voter.public_key);
             choices.into_iter().flatten().any(|it| Some(it.decision) == admission)
         };
+
         let voters = self.state.voters.iter();
         let voters = voters.filter(|it| self.state.registered(&address(it)).is_some());
         let (yes, others): (Vec<&Voter>, Vec<&Voter>) = voters.partition(is_for);
         let (no, mut silent): (Vec<&Voter>, Vec<&Voter>) =
             others.into_iter().partition(|it| decliners.contains(&it.public_key));
         silent.compact_sort_by_key(|it| Reverse(it.weight));
+
         let weight = |voters: &[&Voter]| voters.iter().map(|it| u64::from(it.weight)).sum::<u64>();
         let total = weight(&yes) + weight(&no) + weight(&silent);
         let (mut reached, mut needed) = (weight(&yes), 0);
@@ -248,6 +252,7 @@ impl<'a> AdmissionForecast<'a> {
                 (reached, needed) = (reached + u64::from(voter.weight), needed + 1);
             }
         }
+
         let named =
             |voters: &[&Voter]| voters.iter().take(MEMBERS_PER_LIST_MAX).map(address).collect();
         let report = |stage| JoinReport {

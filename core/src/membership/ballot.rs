@@ -92,6 +92,7 @@ impl BallotKeeper {
     ) -> Vec<Decision> {
         let upgrade = self.upgrade.decisions_to_vote_for(&sealed.state, round, network);
         let switch = self.upgrade.switch_vote(&sealed.state, round);
+
         // The profile goes first: newcomers do not vote for it, and would soon outnumber the
         // founders.
         if network.profile.is_some()
@@ -105,6 +106,7 @@ impl BallotKeeper {
                 on_members.min().filter(|_| sealed.state.rule_set().decides_settings_together());
             return upgrade.into_iter().chain(beside).chain(switch).take(BALLOT_MAX).collect();
         }
+
         let mut whole = self.decisions();
         // Only a seal deletes an expired vote. A node that was away for long must not cast it.
         for vote in
@@ -112,6 +114,7 @@ impl BallotKeeper {
         {
             whole.retain(|it| *it != vote.decision);
         }
+
         // Do not vote for the new key of a member that our operator has a vote about. Otherwise it
         // could escape being dropped by changing its key.
         let is_free = |old: &Address| {
@@ -202,6 +205,7 @@ impl BallotKeeper {
             return;
         }
         self.last_compared_seal_index = Some(sealed.seal.index);
+
         let state = &sealed.state;
         let shown = self.sealed_choices(state);
         // With a new database we do not know what our operator is for, but the others do.
@@ -209,6 +213,7 @@ impl BallotKeeper {
             Some(ballot) => ballot.votes.clone(),
             None => shown.iter().map(counted_vote).collect(),
         };
+
         votes.retain(|it| {
             !matches!(it.decision, Decision::Set(Setting { parameter: SWITCH_PARAMETER_ID, .. }))
         });
@@ -220,6 +225,7 @@ impl BallotKeeper {
             self.upgrade.vote(&mut ctx.db, state, true, votes.remove(at).since, network);
             self.store(ctx, votes.clone(), None);
         }
+
         if !state.may_send(&network.address_of(&self.own), network) {
             votes.clear();
         }
@@ -229,6 +235,7 @@ impl BallotKeeper {
             let is_over = was_counted && !vote.is_counted;
             !is_over && is_fresh(vote.since, round, network) && !state.is_decided(&vote.decision)
         });
+
         if votes != self.votes() {
             self.store(ctx, votes, None);
         }

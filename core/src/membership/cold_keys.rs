@@ -59,6 +59,7 @@ impl ColdKeys {
             && !self.seat_of.contains_key(&named);
         let at = if is_first { Ok(self.seats.len()) } else { self.check(order) };
         let Some(at) = at.ok().filter(|_| order.is_signed(&network.id(), verifier)) else { return };
+
         if is_first {
             self.seats.push(MemberSeat {
                 cold_key: cold,
@@ -68,6 +69,7 @@ impl ColdKeys {
                 first_round: round,
             });
         }
+
         self.seat_of.extend([(cold, at), (named, at)]);
         let seat = &mut self.seats[at];
         seat.last_order_number = number;

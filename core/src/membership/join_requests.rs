@@ -128,6 +128,7 @@ impl JoinRequests {
         (peers, network, verifier): (&Peers, &Network, &Verifier),
     ) -> JoinVerdict {
         let is_member = state.registered(&network.address_of(&request.applicant)).is_some();
+
         // A revocation counts only if it is from the member that made the invitation.
         let counts =
             |it: &&Invited| it.revocation().is_none() || request.voucher.may_be_of(&it.inviter);
@@ -138,12 +139,14 @@ impl JoinRequests {
                 true | false => JoinVerdict::Used,
             };
         }
+
         // Members may pass a request on for as long as it is kept.
         let (until, grace) =
             (request.voucher.until(), if from.masternode { INVITATION_MS } else { 0 });
         if ctx.now.wall >= until.plus(grace) {
             return JoinVerdict::Expired;
         }
+
         let expires_too_late = expires_too_late(until, ctx.now.wall);
         let is_registered = |key: &PublicKey| state.registered(&network.address_of(key)).is_some();
         // Of a member that was just admitted, we may know the key only from its own request.
@@ -154,14 +157,17 @@ impl JoinRequests {
         let Some(inviter) = inviter.filter(|_| !expires_too_late) else {
             return JoinVerdict::NotInvited;
         };
+
         if is_member {
             return JoinVerdict::Member;
         }
         if !self.make_room(&mut ctx.db, &inviter) {
             return JoinVerdict::Full;
         }
+
         self.store(&mut ctx.db, Invited { request: *request, inviter, is_admitted: false });
         self.endings.remove(&mut ctx.db, &request.applicant);
+
         let members = peers.masternodes().filter(|peer| peer.id != from.id);
         ctx.out.broadcast(members.map(|peer| peer.id).collect(), Message::Join(Box::new(*request)));
         ctx.out.note(Note::JoinRequested { name: request.name, inviter });

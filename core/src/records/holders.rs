@@ -47,12 +47,14 @@ fn add_holder(
     db.get(Table::OwnRecords, &RowKind::Snapshot.key(&key)).is_none().then_some(())?;
     let header = tables::header(db, point)?.header.header;
     let (_, registry) = pruned::seal_and_registry(db, network, header.seal.index)?;
+
     let digest = hash("snapshot", &[&codec::encode(&snapshot)]).0;
     let mut holders: Vec<PublicKey> =
         pruned::get(db, RowKind::Holders, &digest).unwrap_or_default();
     if !holders.contains(&holder) {
         holders.push(holder);
     }
+
     let addresses: BTreeSet<_> = holders.iter().map(|it| network.address_of(it)).collect_tree();
     let weight = |it: &Registered| u64::from(it.weight);
     let held = registry.iter().filter(|it| addresses.contains(&it.address)).map(weight).sum();

@@ -126,6 +126,7 @@ impl RecordIndex {
         if self.due(sealed).is_none_or(|at| now < at) {
             return;
         }
+
         let (end, newest) = (sealed.checkpoint.height, self.last_block_with_records);
         let records = sealed.state.writers.iter().map(|writer| writer.last).sum();
         if self.indexed_height > end {
@@ -137,6 +138,7 @@ impl RecordIndex {
             self.next_step = now.plus(PAUSE_BETWEEN_STEPS_MS);
         }
         self.record_count = (self.indexed_height == end).then_some(records);
+
         let is_far = self.indexed_height < self.persisted_height
             || self.indexed_height.0 >= self.persisted_height.0 + SAVE_PROGRESS_EVERY_BLOCKS;
         if self.last_block_with_records != newest || is_far {

@@ -148,12 +148,14 @@ impl OwnRecords {
                 Some((u64::from_be_bytes(key.try_into().ok()?), tables::parse(&value)?))
             })
             .collect_tree();
+
         let (recovered_from_chain, records): (BTreeMap<_, _>, BTreeMap<_, _>) =
             records.into_iter().partition(|(_, it)| it.text.is_none() && it.key.is_none());
         let recovered_from_chain = recovered_from_chain
             .into_iter()
             .map(|(number, it)| (number, (it.digest, it.at)))
             .collect_tree();
+
         let numbers_by_idempotency_key =
             records.iter().filter_map(|(number, record)| Some((record.key?, *number)));
         let (numbers_by_idempotency_key, unsealed_bytes) = (
@@ -255,6 +257,7 @@ impl OwnRecords {
     ) -> Result<Vec<u64>, WriteRefusal> {
         let (mut numbers, mut new) = (Vec::new(), Vec::new());
         let (mut next, mut waiting) = (self.next_number(last), self.unsealed_bytes);
+
         for order in orders {
             let known = self.answer_for_retry(&order).transpose()?;
             if let Some(number) = known.or(order.number.filter(|number| *number < next)) {
@@ -264,6 +267,7 @@ impl OwnRecords {
             if order.number > Some(next) {
                 return Err(WriteRefusal::Gap { next });
             }
+
             let record = Record { number: next, topic: order.topic, content: order.content };
             if !record.is_valid_under(rules) || record.content.is_empty() {
                 return Err(WriteRefusal::Invalid);
@@ -273,10 +277,12 @@ impl OwnRecords {
             if bytes > share || waiting > waiting_max(share) {
                 return Err(WriteRefusal::Share);
             }
+
             numbers.push(next);
             new.push((record, order.key));
             next += 1;
         }
+
         for (Record { number, topic, content }, key) in new {
             let (digest, at) = (digest(&topic, &content), ctx.now.wall);
             let text = Some((topic, content));
@@ -429,9 +435,11 @@ impl OwnRecords {
         sealed_at: Timestamp,
     ) {
         self.expire_recovered(ctx);
+
         let waiting = self.records.range(self.first_unsealed_number..).map(|(number, _)| *number);
         let covered: Vec<u64> = waiting.take_while(|number| *number <= last).collect();
         self.first_unsealed_number = self.first_unsealed_number.max(last.saturating_add(1));
+
         for number in covered {
             let record = &self.records[&number];
             let is_displaced = record.is_displaced && record.text.is_some();
@@ -441,6 +449,7 @@ impl OwnRecords {
                 };
                 (!winner.content.is_empty()).then_some(winner)
             });
+
             // An expired write keeps its row, so that a retry does not revive it.
             if is_displaced && (winner.is_some() || !record.is_expiring()) {
                 let next = self.next_number(in_chain);
@@ -458,6 +467,7 @@ impl OwnRecords {
                 self.put(ctx, number, record);
             }
         }
+
         while let Some((&number, record)) = self.records.first_key_value() {
             let is_old = is_expired(record.at, self.expiry_time)
                 || self.numbers_by_idempotency_key.len() > IDEMPOTENCY_KEYS_MAX;

@@ -32,10 +32,12 @@ pub fn prove(
     let at = ids.iter().position(|it| it == id)?;
     let leaves: Vec<Hash> = ids.iter().map(message_leaf).collect();
     let message: Tx = messages.swap_remove(at);
+
     let trusted = Trusted::start(network);
     let start = trusted.checkpoint;
     let seals = links::find_links(db, network, trusted, sealed.index)?;
     let last = seals.last().map_or(start, |seal| seal.certificate.checkpoint);
+
     Some(Proof {
         root: Root::of(network),
         in_block: Inclusion::in_list(&leaves, at)?,

@@ -97,17 +97,20 @@ impl Departures {
         let start =
             if from <= network.first_round { 0 } else { seal_index_of(db, from.previous())? };
         let mut end = seal_index_of(db, to)?;
+
         // Payouts must be equal on all nodes, so what is pruned must not count from memory.
         if pruned::is_round_below(db, from)
             || self.newest.is_some_and(|it| tables::checkpoint(db, it.index) != Some(it))
         {
             *self = Departures::default();
         }
+
         let after = seals.counters_at(end)?;
         let members = after.members.iter().map(|member| member.address).collect_tree();
         let (entries, figures) =
             (seals.newest_registry_entries(end, members)?, after.since(before));
         let mut period = Period { entries, figures, leavers: Vec::new() };
+
         while end > start {
             let span = self.span_up_to(&seals, start, end)?;
             let in_period = |it: Leaver| Leaver { figures: done_since(it.figures, before), ..it };
@@ -302,12 +305,14 @@ impl<'a> StoredSeals<'a> {
                 _ => EarlierSeals::only(header.seal),
             };
             earlier_seals = Some((header.round, earlier));
+
             let forger = self.network.address_of(&header.forger);
             if !header.is_further() && members.contains(&forger) {
                 let work = work.entry(forger).or_default();
                 work.mark_heard(header.round);
                 work.blocks += u64::from(self.network.clock.is_forging(header.slot));
             }
+
             let is_heard = |it| work.get(it).is_some_and(|it| it.heard_in == Some(header.round));
             if members.iter().all(is_heard) {
                 continue;
@@ -486,23 +491,27 @@ pub fn of_pruned_period(
     let (start, is_first, floor) = (from.previous(), from <= network.first_round, Floor::of(db));
     let stops = sample_rounds(db, start, to);
     (stops.contains_key(&to) && (is_first || stops.contains_key(&start))).then_some(())?;
+
     let by_address = |registry: Vec<Registered>| registry.into_iter().map(|hn| (hn.address, hn));
     let (mut period, mut last) = (Period::default(), (start, Figures::default()));
     if is_first {
         period.entries.extend(by_address(genesis_state(network).registry));
         last.1 = counters_at_genesis(network);
     }
+
     for (round, seal) in stops {
         let (until, earlier) = last;
         if seal.is_none_or(|it| it <= floor.seal) && pruned::are_days_apart(network, until, round) {
             return None;
         }
+
         let reading = tables::figures_from(db, round)?.1;
         let registry = match seal {
             Some(index) => pruned::seal_and_registry(db, network, index)?.1,
             None => pruned::registry_of_day(db, round)?,
         };
         let entries: BTreeMap<_, _> = by_address(registry).collect_tree();
+
         let (done_earlier, done) = (earlier.since(before), reading.since(before));
         for member in &earlier.members {
             let (old, new) = (period.entries.get(&member.address), entries.get(&member.address));
@@ -520,6 +529,7 @@ pub fn of_pruned_period(
                 until,
             }));
         }
+
         period.entries.extend(entries);
         period.entries.retain(|address, _| reading.of(address).is_some());
         (period.figures, last) = (done, (round, reading));

@@ -193,6 +193,7 @@ impl LedgerFollower {
                 if *after != self.tip().map(|block| block.id) {
                     return Vec::new();
                 }
+
                 self.revision += u64::from(self.fault.take().is_some());
                 let applied = self.apply_blocks(blocks);
                 self.has_reached_end |= *end;
@@ -224,6 +225,7 @@ impl LedgerFollower {
         // A damaged block was not applied, so the reader sends it again each time. If it is not
         // among these, it was replaced.
         let before = self.damaged_block.take();
+
         for block in blocks {
             if self.tip().is_some_and(|tip| tip.height >= block.height) {
                 break;
@@ -232,6 +234,7 @@ impl LedgerFollower {
                 self.damaged_block = Some((block.height, what.clone()));
                 break;
             }
+
             self.revision += 1;
             let (undo, applied) = self.registry.apply(block);
             self.history.record(block, (&applied, &undo.changes), &self.registry, &self.network);
@@ -240,8 +243,10 @@ impl LedgerFollower {
             if self.journal.len() > UNDO_JOURNAL_BLOCKS_MAX {
                 self.block_below_journal = self.journal.pop_front().map(|entry| entry.block);
             }
+
             all.push(applied);
         }
+
         self.revision += u64::from(self.damaged_block != before);
         all
     }
@@ -365,6 +370,7 @@ impl LedgerFollower {
         if self.network.source != Source::Ledger {
             return None;
         }
+
         let tip = self.tip();
         let state = match (&self.fault, &self.damaged_block) {
             (Some(_), _) => LedgerState::Fault,
@@ -373,12 +379,15 @@ impl LedgerFollower {
             (None, None) if tip.is_some() => LedgerState::Reading,
             (None, None) => LedgerState::None,
         };
+
         let damage = |(height, what): &(u64, String)| {
             LedgerFault::Damaged(format!("from block {height} on: {what}"))
         };
         let wrong = self.fault.clone().or(self.damaged_block.as_ref().map(damage));
+
         let known = |round: Round| self.cutoff_height(round).map(|height| (round, height));
         let known = round.and_then(|round| known(round.next()).or_else(|| known(round)));
+
         Some(LedgerStatus {
             state,
             height: tip.map(|tip| tip.height),

@@ -135,6 +135,7 @@ pub fn decide(
 ) -> (Decided, Ballots) {
     let is_fresh = |choice: &Choice| is_fresh(choice.since, round, network);
     ballots.values_mut().for_each(|choices| choices.retain(is_fresh));
+
     let tallies = tally(&ballots, voters, &before, network).into_iter();
     let enough = tallies.filter(|it| is_two_thirds(it.weight, it.total)).map(|it| it.decision);
     let rules = RuleSet::from_settings(&before.later_parameters);
@@ -142,6 +143,7 @@ pub fn decide(
         |it: &Decision| rules.decides_settings_together() && matches!(it, Decision::Set(_));
     let (mut settings, others): (Vec<Decision>, Vec<Decision>) = enough.partition(is_setting);
     settings.compact_sort();
+
     let (mut decided, mut made) = (before, Vec::new());
     for choice in std::iter::once(&others[..]).chain(settings.chunks(1)) {
         let mut open = choice.iter().filter(|it| !decided.is_in_effect(it));
@@ -152,6 +154,7 @@ pub fn decide(
             decided = after;
         }
     }
+
     ballots.retain(|member, choices| {
         choices.retain(|choice| {
             let is_void = made.iter().any(|made| made.excludes(&choice.decision));
@@ -242,6 +245,7 @@ impl Decided {
             }
             Decision::Unvoid { member } => after.voids.retain(|void| void != member),
         }
+
         let stays = |it: &Voter| after.may_vote_on_decisions(&it.public_key, network);
         let has_room = after.registry.len().max(after.voids.len()) <= REGISTRY_MAX;
         let can_go_on = has_room && voters.iter().any(stays);

@@ -114,6 +114,7 @@ impl MemberStatsCounter {
             member.rounds += 1;
             member.shares += weight;
         }
+
         let Some(reports) = self.test_reports.take() else { return };
         for (test, result) in reports.results() {
             let tested = &mut self.member(test.tested).tests;

@@ -110,12 +110,14 @@ fn draw_jurors(state: &SealedState, round: Round, slots: usize) -> Vec<Address> 
     if total == 0 {
         return Vec::new();
     }
+
     // With fewer tickets than slots everybody gets two tickets for one, or three, and so on: the
     // chances stay the same.
     let times = (slots as u64).div_ceil(total).max(1);
     let mut prefix = Hasher::new("ticket");
     prefix.update(&state.beacon.0);
     prefix.update(&round.0.to_be_bytes());
+
     let mut tickets: Vec<(Hash, Address, u64)> = Vec::new();
     for (address, weight) in &ticket_holders {
         for number in 0..weight * times {
@@ -125,6 +127,7 @@ fn draw_jurors(state: &SealedState, round: Round, slots: usize) -> Vec<Address> 
             tickets.push((score.finish(), *address, number));
         }
     }
+
     if tickets.len() > slots {
         tickets.select_nth_unstable(slots);
         tickets.truncate(slots);
@@ -164,11 +167,13 @@ fn draw_tests(
     if registry.len() < 2 || kinds.is_empty() {
         return tests;
     }
+
     let mut prefix = Hasher::new("test");
     prefix.update(&state.beacon.0);
     prefix.update(&round.0.to_be_bytes());
     prefix.update(&u64::from(slot.0).to_be_bytes());
     let mut taken = BTreeSet::new();
+
     // In a small network all pairs are taken long before the last draw.
     let free = registry.iter().filter(|it| Some(&it.address) != forger).count();
     let possible = most.min(free * free.saturating_sub(1));
@@ -176,12 +181,14 @@ fn draw_tests(
         if tests.len() == possible {
             break;
         }
+
         let mut score = prefix.clone();
         score.update(&draw.to_be_bytes());
         let score = score.finish();
         let pick = |place: usize, of: usize| {
             usize::try_from(score.u64_at(place) % of as u64).expect("below a length")
         };
+
         let tester = registry[pick(0, registry.len())].address;
         let tested = registry[pick(1, registry.len())].address;
         let busy = forger.is_some_and(|forger| *forger == tester || *forger == tested);

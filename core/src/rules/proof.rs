@@ -211,25 +211,30 @@ impl Proof {
         if self.root.listed != root.listed {
             return Err(ProofError::OtherRoot);
         }
+
         let Body::Record(record) = &message.body else { return Err(ProofError::NoRecord) };
         if !message.is_signed(network, verifier) {
             return Err(ProofError::Signature);
         }
+
         let header = &self.header.header;
         if self.in_block.root(message_leaf(&message.id())) != Some(header.messages_root) {
             return Err(ProofError::NotInBlock);
         }
+
         let mut trusted = Trusted::start(network);
         for seal in &self.seals {
             seal.check(&trusted, network, verifier)?;
             trusted.advance(seal);
         }
+
         let seal = trusted.checkpoint;
         let place = (header.height.0.checked_sub(1), seal.height.0);
         let is_there = place == (Some(self.in_history.at), self.in_history.size);
         if !is_there || self.in_history.root(self.header.hash().0) != Some(seal.history) {
             return Err(ProofError::NotSealed);
         }
+
         let signed = self.seals.last().map(|it| (it.certificate.signatures.len(), it.voters.len()));
         Ok(Proven {
             record: record.clone(),
@@ -280,6 +285,7 @@ impl Proof {
         if lines.next() != Some((PROOF_HEADER_LINE, "")) {
             return Err(ProofError::Text(1));
         }
+
         let proof = Proof {
             root: Root {
                 network: lines.read_hex_field("network")?,
@@ -308,6 +314,7 @@ impl Proof {
                 seals
             },
         };
+
         // Comparing with the canonical text also rejects upper case, extra spaces and extra lines.
         if proof.to_text() == text {
             Ok(proof)

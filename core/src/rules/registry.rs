@@ -295,6 +295,7 @@ impl Registry {
         for (address, grown) in &touched {
             self.balances.add(address, *grown);
         }
+
         // Every registered owner had enough before this block, so only balances that shrank need a
         // look.
         for (owner, _) in touched.iter().filter(|(_, grown)| *grown < 0) {
@@ -306,6 +307,7 @@ impl Registry {
             }
         }
         undo.balance_deltas = touched;
+
         for order in block.rows.iter().filter_map(|row| row.order.as_deref()) {
             if self.scope.includes(order) {
                 let verdict = match order.kind {

@@ -304,6 +304,7 @@ impl SealedState {
         if parameters.is_some() {
             self.reset_beats_and_pace();
         }
+
         let heard = voters.iter().map(|voter| Heard {
             address: network.address_of(&voter.public_key),
             public_key: voter.public_key,
@@ -313,6 +314,7 @@ impl SealedState {
         self.voters = voters.to_vec();
         self.full_seals.clear();
         self.active_since = Round(0);
+
         // The file may name voters that were never registered. Their IP is unknown, so nobody can
         // dial them; they dial others.
         let brought = self.heard.iter().zip(voters);
@@ -431,6 +433,7 @@ pub(crate) fn genesis_state(network: &Network) -> SealedState {
         .iter()
         .map(|(_, founder)| Voter { public_key: founder.public_key, weight: founder.weight })
         .collect();
+
     SealedState {
         round,
         history: GrowingTree::default(),

@@ -193,6 +193,7 @@ impl SealedStateBuilder {
         self.last_referenced_seal = header.seal;
         self.first_round.get_or_insert(header.round);
         self.last_seen_rounds.insert(header.forger, header.round);
+
         // Before the switch every further block has the slot of its parent. After it a marked block
         // may come first in its slot, and must not take the place of the juror's.
         let at = (header.round, header.slot);
@@ -207,6 +208,7 @@ impl SealedStateBuilder {
                 header.reveal.iter().for_each(|secret| self.beacon.add_revealed_secret(secret));
             }
         }
+
         for message in messages {
             if self.earlier_seals.is_heard_by(message, header.seal, network) {
                 self.last_seen_rounds.insert(message.sender, header.round);
@@ -214,6 +216,7 @@ impl SealedStateBuilder {
                     self.figures.count_as_heard(message.sender);
                 }
             }
+
             match message.key() {
                 TxKey::Statement(statement) => {
                     self.included_message_keys.insert(statement);
@@ -226,6 +229,7 @@ impl SealedStateBuilder {
                     *self.last_record_numbers.entry(sender).or_default() += 1
                 }
             }
+
             if let Some((key, commitment)) = commitment_of(message, &self.beats) {
                 self.commitments.insert(key, commitment);
             }
@@ -266,9 +270,11 @@ impl SealedStateBuilder {
             self.last_block_round,
             network,
         );
+
         let registered = |entry: &&Registered| decided.is_registered(&entry.address);
         let registered: Vec<Registered> =
             decided.registry.iter().filter(registered).copied().collect();
+
         let values = &before.parameters;
         let full_seals = self.recent_full_seal_rounds(values.voting_rounds as usize);
         // The first round that counts as "within the last `count` full seals": every round, if
@@ -279,11 +285,13 @@ impl SealedStateBuilder {
         };
         let mut heard = self.last_heard_by_member(network);
         heard.retain(|_, entry| entry.last_round >= since(values.voting_rounds));
+
         let key_of = |address: &Address| heard.get(address).map(|it| it.public_key);
         let is_present = |key: &PublicKey| self.last_seen_rounds.contains_key(key);
         let voters =
             Election::new(network, &registered, key_of, &is_present).next_voters(&before.voters);
         let leaving = self.leaving_voters(network, &registered, &voters);
+
         let active_since = since(values.activity_rounds);
         let next = self.last_block_round.next();
         let commitments = self.commitments.iter().filter(|((due, _), _)| *due >= next);
@@ -292,6 +300,7 @@ impl SealedStateBuilder {
         let provable =
             |it: &&Offence| is_within_evidence_age(&it.kind, next, &self.last_referenced_seal);
         let ballots = ballots.into_iter().map(|(member, choices)| Ballot { member, choices });
+
         let mut state = SealedState {
             round: self.last_block_round,
             history: self.block_hash_tree.clone(),
@@ -318,6 +327,7 @@ impl SealedStateBuilder {
             writers: Vec::new(),
             figures: Figures::default(),
         };
+
         let members = heard.into_values().filter(|entry| state.member(&entry.address).is_some());
         state.heard = members.collect();
         state.writers = self.writers(network, &state);

@@ -214,6 +214,7 @@ impl ChainState {
         }
         self.anchors.named = header.seal;
         undo.first = !is_marked && self.forgers_this_round.insert(header.forger);
+
         for message in messages {
             match message.key() {
                 TxKey::Statement(statement) => {
@@ -225,6 +226,7 @@ impl ChainState {
                 TxKey::Record { .. } => self.record_usage.add(message),
             }
         }
+
         // When `beat_rounds` has changed, two heartbeats of a member can commit for the same round.
         // The later one counts.
         let made: BTreeMap<_, _> =
@@ -233,6 +235,7 @@ impl ChainState {
             let replaced = self.commitments.insert(key, commitment);
             undo.commitments.extend(replaced.map(|old| Commitment::from((key, old))));
         }
+
         let over =
             |offence: &Offence| !is_within_evidence_age(&offence.kind, header.round, &header.seal);
         undo.offences = self.offences.iter().copied().filter(over).collect();
@@ -256,6 +259,7 @@ impl ChainState {
         undo: Undo,
     ) {
         self.offences.extend(undo.offences);
+
         for message in messages {
             match message.key() {
                 TxKey::Statement(statement) => {
@@ -270,9 +274,11 @@ impl ChainState {
                 self.commitments.remove(&key);
             }
         }
+
         self.included_message_keys.extend(undo.statements);
         let commitments = undo.commitments.into_iter();
         self.commitments.extend(commitments.map(|it| ((it.round, it.public_key), it.commitment)));
+
         if undo.first {
             self.forgers_this_round.remove(&header.forger);
         }

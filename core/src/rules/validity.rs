@@ -106,6 +106,7 @@ impl Rules<'_> {
         if header.height != parent.point.height.next() || header.previous != parent.point.hash {
             return Err(Refusal::Parent);
         }
+
         let at = (header.round, header.slot);
         // Whether a juror's block may follow another one of its slot depends on that block, too
         // (`blocks/chain/proposed.rs`). Without the anchor we cannot tell, which is said below.
@@ -121,16 +122,19 @@ impl Rules<'_> {
         if clock.at(header.timestamp) != Some((header.round, header.slot)) {
             return Err(Refusal::Timestamp);
         }
+
         // A seal closes the round of its block: the next block must be of a later round.
         if self.plans.closes(&header.previous, header.round) {
             return Err(Refusal::RoundSealed);
         }
         self.check_referenced_seal(header, parent)?;
+
         let anchor = self.anchor(&parent.anchor_of(header.round))?;
         // A proposer's block may have any forger. The voters check who may forge it (§24).
         if !(header.is_further() && anchor.state.proposers_forge()) {
             self.check_juror(header, parent, &anchor)?;
         }
+
         if !signed.is_signed(self.network, self.verifier) {
             return Err(Refusal::Signature);
         }
@@ -233,6 +237,7 @@ impl Rules<'_> {
         if !body.ids().windows(2).all(|pair| pair[0] < pair[1]) {
             return Err(Refusal::Order);
         }
+
         let anchor = self.anchor(&state.anchor_of(header.round));
         if !(header.is_further()
             && anchor.as_ref().is_ok_and(|it| it.state.rule_set().allows_many_blocks_per_slot()))
@@ -241,6 +246,7 @@ impl Rules<'_> {
         }
         let anchor = anchor?;
         self.check_message_counts(&body.messages, &anchor.state.parameters)?;
+
         let block = BlockContext { round: header.round, seal: header.seal };
         let mut keys = BTreeSet::new();
         for message in &body.messages {
@@ -250,6 +256,7 @@ impl Rules<'_> {
             }
             self.check_message_content(message, &block, state)?;
         }
+
         let mut written = state.record_usage_in(header.round);
         let mut records: Vec<&Tx> =
             body.messages.iter().filter(|it| record_number(it).is_some()).collect();
@@ -316,11 +323,13 @@ impl Rules<'_> {
         if message.round.next() < block.round || message.round < self.network.first_round {
             return Err(Refusal::Expired);
         }
+
         let anchor = self.anchor(&state.anchor_of(message.round))?;
         let sender = self.plans.address_of(&message.sender);
         if !anchor.state.may_send(&sender, self.network) {
             return Err(Refusal::Unregistered);
         }
+
         match &message.body {
             // Any commitment is valid. A sender that does not know the secret behind it harms only
             // itself: in the round in which the secret is due it cannot forge, and its slots stay
@@ -343,6 +352,7 @@ impl Rules<'_> {
                     // `Evidence` would blame the peer, which may honestly still be under rules 1.
                     return Err(Refusal::Expired);
                 }
+
                 let named = || self.plans.anchor(&block.seal);
                 if evidence.is_of_proposer()
                     && named().is_some_and(|it| it.state.rule_set().allows_double_proposals())
@@ -386,6 +396,7 @@ impl Rules<'_> {
         if !is_within_evidence_age(&kind, block.round, &block.seal) {
             return Err(Refusal::Expired);
         }
+
         if anchor.state.member(&self.network.address_of(&offender)).is_none() {
             return Err(Refusal::Unregistered);
         }
@@ -451,14 +462,17 @@ impl Rules<'_> {
         let newest = self.plans.newest_anchor_up_to(parent.point.height).map(|anchor| anchor.seal);
         let seal = newest.filter(|seal| seal.index > parent.seal.index).unwrap_or(parent.seal);
         let block = BlockContext { round, seal };
+
         let reveal =
             if is_marked { Header::MARK } else { self.secret_to_reveal(round, state, key)? };
+
         // An encoded list begins with its length, which takes up to 5 bytes.
         let mut bytes_left = BODY_BYTES_MAX - 5;
         let mut left_out = Vec::new();
         let mut keys = BTreeSet::new();
         let mut written = state.record_usage_in(round);
         let mut chosen: Vec<IdentifiedTx> = Vec::new();
+
         for candidate in candidates {
             if chosen.len() == messages_max {
                 break;
@@ -469,6 +483,7 @@ impl Rules<'_> {
             } else {
                 self.check_message(&candidate.tx, &block, state)
             };
+
             let bytes = codec::encode(&candidate.tx).len();
             match verdict {
                 Ok(()) if bytes <= bytes_left => {
@@ -486,10 +501,12 @@ impl Rules<'_> {
                 Err(why) => left_out.push((candidate.id, why)),
             }
         }
+
         chosen.compact_sort_by_key(|candidate| candidate.id);
         let ids: Vec<TxId> = chosen.iter().map(|candidate| candidate.id).collect();
         let messages: Vec<Tx> = chosen.into_iter().map(|candidate| candidate.tx).collect();
         self.check_message_counts(&messages, &parameters)?;
+
         let header = Header {
             height: parent.point.height.next(),
             round,

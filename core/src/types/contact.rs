@@ -68,6 +68,7 @@ impl Contact {
         if text.len() > CONTACT_MAX {
             return Err(ContactError::Characters);
         }
+
         if let Some(mail) = text.strip_prefix("mailto:") {
             let (user, host) = mail.rsplit_once('@').ok_or(ContactError::Mail)?;
             let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._+-".contains(&byte);
@@ -78,6 +79,7 @@ impl Contact {
             check_host_name(host)?;
             return Ok(Contact(text.to_owned()));
         }
+
         let Some((scheme @ ("https" | "http"), rest)) = text.split_once("://") else {
             return Err(ContactError::Kind);
         };
@@ -86,6 +88,7 @@ impl Contact {
         if !path.bytes().all(is_plain) {
             return Err(ContactError::Characters);
         }
+
         let (host, _) = split_port(authority)?;
         match scheme == "https" || is_private_host(host) || is_home_name(host) {
             true => Ok(Contact(text.to_owned())),

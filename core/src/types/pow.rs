@@ -182,6 +182,7 @@ pub fn units_of_decimal(text: &str) -> Option<i128> {
     if text.len() > NUMBER_CHARS_MAX {
         return None;
     }
+
     let (negative, rest) = match text.strip_prefix('-') {
         Some(rest) => (true, rest),
         None => (false, text.strip_prefix('+').unwrap_or(text)),
@@ -195,6 +196,7 @@ pub fn units_of_decimal(text: &str) -> Option<i128> {
     if digits.is_empty() || !digits.iter().all(u8::is_ascii_digit) {
         return None;
     }
+
     // How many of the digits are whole units. The rest only decides how to round.
     let kept = i64::try_from(whole.len()).ok()? + exponent + DECIMALS;
     let mut units: i128 = 0;
@@ -210,11 +212,13 @@ pub fn units_of_decimal(text: &str) -> Option<i128> {
             return None;
         }
     }
+
     let missing = kept - i64::try_from(digits.len()).ok()?;
     if missing > 0 && units > 0 {
         let scale = 10_i128.checked_pow(u32::try_from(missing).ok()?)?;
         units = units.checked_mul(scale)?;
     }
+
     if next > 5 || next == 5 && (!rest_is_zero || units % 2 == 1) {
         units += 1;
     }

@@ -161,6 +161,7 @@ impl SignState {
         if let SignRecord::Correction(other) = asked {
             return Ok(SignState { protection: other.protection, ..self.merged(&other) });
         }
+
         if self.protection != ProtectionState::Proven {
             return Err(Box::new(SignError::Unproven { protection: self.protection, asked }));
         }
@@ -170,6 +171,7 @@ impl SignState {
                 None => SignError::Unknown { asked },
             }));
         }
+
         // Within an instance a lock is never given up, only replaced by one of a later view.
         if let (SignRecord::Vote(vote), Some(held)) = (asked, self.vote) {
             let view = |lock: Option<Lock>| lock.map(|lock| lock.view);
@@ -177,6 +179,7 @@ impl SignState {
                 return Err(Box::new(SignError::Conflict { held: SignRecord::Vote(held), asked }));
             }
         }
+
         match asked {
             SignRecord::Block(block) => {
                 let gaps = self.gaps.signed(self.last_signed_slot(), block.position());
@@ -264,6 +267,7 @@ impl SignState {
                 (Ordering::Greater, false)
             }
         };
+
         match (order, same) {
             (Ordering::Less, _) => Comparison::AlreadySigned,
             (Ordering::Equal, true) => Comparison::Identical,

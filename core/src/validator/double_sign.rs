@@ -178,6 +178,7 @@ impl DoubleSignProtection {
             state_change_cause: None,
             foreign_signature: None,
         };
+
         let from = signed.block.map_or((Round(0), Slot(0)), |block| (block.round, block.slot));
         let heights = STARTUP_SCAN_ROUNDS * u64::from(protection.network.clock.slots);
         let duty = newest_block_from_duties(from, db);
@@ -196,6 +197,7 @@ impl DoubleSignProtection {
                 Comparison::AlreadySigned | Comparison::Identical => {}
             }
         }
+
         let known = signed.merged(seen);
         if known.gaps != signed.gaps {
             // An old sign state can have the same last block as a new one. This happens after the
@@ -253,9 +255,11 @@ impl DoubleSignProtection {
         if fields.forger != self.own_key || fields.is_further() {
             return SignatureCheck::Skipped;
         }
+
         let (round, slot) = (fields.round, fields.slot);
         let record = SignRecord::Block(BlockRecord { round, slot, hash: header.hash() });
         let clock = self.network.clock;
+
         // A block of a slot still to come may be the mistake of a clock that was ahead. It proves
         // nothing, and in the sign state it would close all slots before it.
         let slots = clock.slots + u32::from(self.seal_slots_have_jurors) * clock.seal_slots;
@@ -265,10 +269,12 @@ impl DoubleSignProtection {
         if !is_new {
             return SignatureCheck::Skipped;
         }
+
         ctx.budget.spend(1);
         if !header.is_signed(&self.network, &self.verifier) {
             return SignatureCheck::Forged;
         }
+
         let was_watching =
             self.watching_since.is_some_and(|(_, at)| clock.start_of(round, slot) >= at);
         self.on_unknown_signature(ctx, record, was_watching, signed);
@@ -287,6 +293,7 @@ impl DoubleSignProtection {
         if vote.voter != self.own_key || is_unguarded {
             return SignatureCheck::Skipped;
         }
+
         let &Vote { index, view, step, value, .. } = vote;
         // A commit for a value shows the lock under which it was cast.
         let lock = value.filter(|_| step == Step::Commit).map(|value| Lock { view, value });
@@ -298,10 +305,12 @@ impl DoubleSignProtection {
         if !is_new {
             return SignatureCheck::Skipped;
         }
+
         ctx.budget.spend(1);
         if !vote.is_signed(&self.network, &self.verifier) {
             return SignatureCheck::Forged;
         }
+
         // A vote does not say when it was made, so we cannot compare it with the moment at which we
         // began to watch. But after two rounds of listening we have heard all that we voted before
         // the start. A vote that is new to us then is from another node. That does not hold for a
@@ -340,6 +349,7 @@ impl DoubleSignProtection {
         if tx.sender != self.own_key || !matches!(tx.body, Body::Heartbeat { .. }) {
             return SignatureCheck::Skipped;
         }
+
         // Only a round that began while we were watching counts, and not the first such round:
         // before the restart our clock may have been a little ahead, so that we sent that heartbeat
         // ourselves.
@@ -350,6 +360,7 @@ impl DoubleSignProtection {
         if !was_watching || !is_due || is_sent {
             return SignatureCheck::Skipped;
         }
+
         ctx.budget.spend(1);
         if !tx.is_signed(&self.network, &self.verifier) {
             return SignatureCheck::Forged;
@@ -381,16 +392,19 @@ impl DoubleSignProtection {
             self.update_listening(round, inputs, signed);
             self.trust_newcomer(ctx.now, inputs, signed);
         }
+
         if signed.protection == ProtectionState::New && self.is_before_first_round(ctx.now, inputs)
         {
             self.set_protection(ProtectionState::Proven, signed);
         }
         self.is_key_restored &= signed.protection != ProtectionState::Proven;
+
         if signed.protection != self.last_reported_state {
             self.last_reported_state = signed.protection;
             let record = self.state_change_cause.take();
             ctx.out.note(Note::SignState { protection: signed.protection, record });
         }
+
         if self.is_sign_state_dirty && !ctx.out.writes_sign_state() {
             self.is_sign_state_dirty = false;
             ctx.out.guard(SignRecord::Correction(*signed));

@@ -114,6 +114,7 @@ pub(super) fn build_block(
         let tx = Tx::sign(round, body, inputs.key, inputs.network, inputs.verifier);
         IdentifiedTx { id: tx.id(), tx }
     });
+
     let built = inputs.chain.rules().build_block_with_mark(
         &inputs.chain.tip().as_parent(),
         state,
@@ -141,11 +142,13 @@ fn may_forge(
     if let Some(distrust) = inputs.distrust {
         return Err(MissReason::Clock(distrust));
     }
+
     let best = inputs.chain.tip();
     let is_tip_proposed = inputs.chain.is_proposers_block(&best.point, db);
     if best.at.is_some_and(|last| last > at || last == at && !is_tip_proposed) {
         return Err(MissReason::SlotTaken);
     }
+
     let clock = &inputs.network.clock;
     // We wait for the bodies of a better chain in the first half of the slot only. A seal that is
     // not adopted yet holds us up in both halves.
@@ -157,6 +160,7 @@ fn may_forge(
     {
         return Err(MissReason::Behind);
     }
+
     let (connected, sharing) = inputs.peers.count_sharing_tip(&best.point);
     // A node that has nobody to dial is the only one on the network, and forges alone.
     let targets = inputs.peers.dial_list_len();
@@ -167,6 +171,7 @@ fn may_forge(
     if alone {
         return Err(MissReason::Peers);
     }
+
     // With more than two thirds of the votes our seal decides which chain counts, so we need not
     // ask peers for theirs. If we waited for peers, the network would stop when the only other
     // member goes offline.
@@ -178,6 +183,7 @@ fn may_forge(
     if connected < least {
         return Err(MissReason::Peers);
     }
+
     // With half of the others on our tip we are a majority, since we are on it, too. In the second
     // half of the slot we forge all the same: tips can differ for good, and then only a new block
     // brings the nodes together. The voters that wait for our block announce their tips too late.

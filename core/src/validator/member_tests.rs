@@ -166,9 +166,11 @@ impl MemberTests {
             return false;
         }
         self.end_slot(now, peers);
+
         let clock = data.chain.network().clock;
         let Some((round, slot)) = clock.at(now) else { return false };
         self.reports.retain(|(of, _), _| *of == round || of.next() == round);
+
         let (start, end) = (clock.start_of(round, slot), clock.end_of(round, slot));
         let [ask_at, ask_again_at] = [ASK_AT_SLOT_PERCENT, ASK_AGAIN_AT_SLOT_PERCENT]
             .map(|percent| start.plus(clock.slot_ms * percent / 100));
@@ -198,6 +200,7 @@ impl MemberTests {
             if test.next_question_at(&slot).is_none_or(|at| ctx.now.wall < at) {
                 continue;
             }
+
             let is_download = test.kind == TestKind::Bandwidth;
             if is_download && ctx.now.mono < self.next_download_test_at {
                 test.is_skipped = true;
@@ -206,6 +209,7 @@ impl MemberTests {
             let Some(peer) = peers.all().find(|it| it.address == Some(test.partner)) else {
                 continue;
             };
+
             self.question_seed = hash("next question", &[&self.question_seed.0]);
             let mut rng = Rng::new(&self.question_seed);
             let nonce = rng.next_u64();
@@ -223,6 +227,7 @@ impl MemberTests {
                 test.is_skipped = true;
                 continue;
             };
+
             if is_download {
                 self.next_download_test_at = ctx.now.mono.plus(BANDWIDTH_TEST_INTERVAL_MS);
             }
@@ -252,6 +257,7 @@ impl MemberTests {
         if !is_of_round || !is_from_tester || test.question_count >= QUESTIONS_PER_TEST_MAX {
             return;
         }
+
         test.question_count += 1;
         let is_upload = test.kind == TestKind::Bandwidth;
         let has_no_ledger = test.is_optional_sample && data.ledger.tip().is_none();
@@ -264,6 +270,7 @@ impl MemberTests {
             data.compute_answer(test.kind, question, &self.own_address, &ctx.db)
                 .map_or(TestAnswer::Missing, TestAnswer::Solution)
         };
+
         // In the tested member's report, `Passed` only means that it admits no fault.
         let has_failed =
             answer == TestAnswer::Missing && data.is_own_fault(test.kind, question, &ctx.db);
@@ -284,6 +291,7 @@ impl MemberTests {
             let Some(asked) = test.asked.take_if(|it| (it.peer, it.nonce) == (from, nonce)) else {
                 continue;
             };
+
             if *answer == TestAnswer::Declined && test.kind == TestKind::Bandwidth {
                 // No data has come, so we may ask somebody else.
                 (test.is_skipped, self.next_download_test_at) = (true, now);
@@ -293,6 +301,7 @@ impl MemberTests {
                 test.is_skipped = true;
                 continue;
             }
+
             let is_right = *answer == TestAnswer::Solution(asked.expected_answer);
             let outcome = if is_right { Outcome::Passed } else { Outcome::Failed };
             let took_ms = u16::try_from(now.since(asked.asked_at)).unwrap_or(u16::MAX);

@@ -74,6 +74,7 @@ impl NewcomerSeal {
                 let key = TxKey::Statement(Statement { round, sender: *own, subject });
                 chain.state().holds(&key) || mempool.contains_key(&key)
             });
+
         let is_newcomer = sealed.state.registered(&address).is_some()
             && !has_trace_of(own, &address, &sealed.state)
             && !has_unsealed_heartbeat

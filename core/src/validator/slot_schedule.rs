@@ -112,6 +112,7 @@ impl SlotSchedule {
             refused_signature_count: 0,
             due: Timestamp(0),
         };
+
         let round = network.clock.at(now.wall).map_or(0, |(round, _)| round.0);
         let from = tables::duty_key(Round(round.saturating_sub(ROUNDS_LOADED_AT_START)), Slot(0));
         for (key, value) in tables::entries(db, Table::Duties, from) {
@@ -183,10 +184,12 @@ impl SlotSchedule {
         let records_due_at = self.record_wait.update(ctx.now, inputs);
         let has_record = records_due_at.is_some_and(|at| at <= ctx.now.wall);
         self.block_demand.update(ctx.now.wall, inputs, has_record);
+
         debug_assert!(self.pending_own_slot.is_some() || self.last_failure.is_none());
         if let Some((round, slot)) = self.pending_own_slot.filter(|open| Some(*open) != at) {
             self.record_outcome(ctx, round, slot, DutyRecord::Missed(self.miss_reason()));
         }
+
         self.due = at.map_or(clock.origin, |(round, slot)| clock.end_of(round, slot));
         let (round, slot) = at?;
         if is_round_idle(inputs, round, &ctx.db) {
@@ -194,9 +197,11 @@ impl SlotSchedule {
             self.due = self.due.max(end.min(ctx.now.wall.plus(IDLE_SLEEP_MS_MAX)));
             self.block_demand.sleep(clock.start_of(round, slot)..self.due);
         }
+
         if inputs.distrust.is_none() {
             self.record_skipped_slots(ctx, inputs, (round, slot));
         }
+
         let plan = inputs.chain.plan(round);
         if plan.juror(slot) != Some(&self.own_address) || round < inputs.network.first_round {
             // The slot may have been ours a moment ago. A late block of the round before can name
@@ -205,6 +210,7 @@ impl SlotSchedule {
             (self.pending_own_slot, self.last_failure) = (None, None);
             return None;
         }
+
         self.due = records_due_at.filter(|_| !has_record).map_or(self.due, |it| it.min(self.due));
         self.tick_own_slot(ctx, inputs, signed, (round, slot), has_record)
     }
@@ -227,11 +233,13 @@ impl SlotSchedule {
                 PACED_FORGE_WINDOW_PERCENT
             });
         let [from, until] = [from, until].map(|it| start.plus(clock.slot_ms * it / 100));
+
         if let Some(pace_ms) =
             pace_ms.filter(|_| self.may_forge_again_in_slot(inputs.chain, (round, slot)))
         {
             return self.forge_again_in_slot(ctx, inputs, signed, pace_ms, until);
         }
+
         // Between beats a slot is a duty only if a block is needed while there is time to forge it.
         // A seal slot is for records.
         let is_in_time = ctx.now.wall < until || self.pending_own_slot.is_some();
@@ -247,6 +255,7 @@ impl SlotSchedule {
             (self.pending_own_slot, self.last_failure) = (None, None);
             return None;
         }
+
         // We ask about this very slot. If our clock was ahead for a while, later ones may be over
         // already, which says nothing about this one.
         if self.pending_own_slot != Some((round, slot)) && is_outcome_final(ctx, round, slot, until)
@@ -254,6 +263,7 @@ impl SlotSchedule {
             return None;
         }
         self.pending_own_slot = Some((round, slot));
+
         let from = match inputs.chain.proposers_forge_in(round) && !has_record {
             true => time_beside_proposers(inputs, (round, slot), from, &ctx.db),
             false => from,
@@ -266,6 +276,7 @@ impl SlotSchedule {
             self.record_outcome(ctx, round, slot, DutyRecord::Missed(self.miss_reason()));
             return None;
         }
+
         match forge(ctx, inputs, signed, round, slot) {
             Ok(forged) => Some(forged),
             Err(why) => {
@@ -409,11 +420,13 @@ impl SlotSchedule {
         if now >= until || inputs.distrust.is_some() {
             return None;
         }
+
         let from = since.plus(pace_ms);
         if now < from || inputs.signing_blocked.is_some() {
             self.due = self.due.min(if now < from { from } else { now.plus(pace_ms) });
             return None;
         }
+
         let built = build_block(now, inputs, inputs.chain.tip().at?.0, true).ok();
         let Some((block, rejected_txs)) =
             built.filter(|(block, _)| block.messages.iter().any(|it| record_number(it).is_some()))

@@ -30,6 +30,7 @@ impl Chain {
         let mut change = Change::default();
         let mut reorg: Option<Reorg> = None;
         self.store.delete_orphan_bodies(db);
+
         for _ in 0..BLOCKS_PER_EVENT_MAX {
             if let Some(to) = self.finality.pending_rollback_to {
                 if !self.roll_back(&to, db, &mut change) {
@@ -37,15 +38,18 @@ impl Chain {
                 }
                 continue;
             }
+
             if self.is_adoption_due() {
                 if !self.adopt_next_seal(db, &mut change) {
                     break;
                 }
                 continue;
             }
+
             let Some(target) = self.reorg_target.filter(|_| self.finality.breach.is_none()) else {
                 break;
             };
+
             // The reorganisation is kept from step to step. To compute it each time would cost the
             // square of its length.
             let known = reorg.take().filter(|reorg| reorg.target == target);
@@ -55,6 +59,7 @@ impl Chain {
                 self.reject_branch(target, None, db, &mut change);
                 continue;
             };
+
             reorg = self.step_reorg(next, db, budget, &mut change);
             if reorg.is_none() {
                 break;
@@ -63,6 +68,7 @@ impl Chain {
                 self.reorg_target = None;
             }
         }
+
         self.store.tree.evict_old_blocks(self.best.tip());
         change
     }
@@ -92,6 +98,7 @@ impl Chain {
                 self.reject_branch(point, None, db, change);
                 return Some(reorg);
             };
+
             // A block that a certified seal proves by its hash is not validated again (§12).
             let proven = self.entry(&point.hash).is_some_and(|entry| entry.proven);
             let verdict = match proven {
@@ -99,6 +106,7 @@ impl Chain {
                 true => Ok(true),
                 false => check.advance(self.rules(), &header.header, self.best.state(), budget),
             };
+
             match verdict {
                 Ok(false) => return None,
                 Ok(true) => {

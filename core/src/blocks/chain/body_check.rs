@@ -64,6 +64,7 @@ impl BodyCheck {
             Some(count) => count,
             None => rules.check_body_content(header, &self.body, state).map(|()| 0)?,
         };
+
         let mut batch: Vec<Claim> = Vec::new();
         for message in &self.body.messages[verified..] {
             let claim = message.claim(rules.network);
@@ -72,14 +73,17 @@ impl BodyCheck {
             if budget.left_for(SignatureConsumer::Bodies) < cost {
                 break;
             }
+
             budget.spend(cost);
             rules.check_evidence_signatures(message)?;
             batch.extend((!is_known).then_some(claim));
             verified += 1;
         }
+
         if !rules.verifier.verify_all(batch) {
             return Err(Refusal::Signature);
         }
+
         self.verified.set(Some(verified));
         Ok(verified == self.body.messages.len())
     }

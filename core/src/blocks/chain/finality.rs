@@ -221,6 +221,7 @@ impl Chain {
     /// is a certified block or an ancestor of one. Nothing else of them is checked.
     pub fn add_proven(&mut self, now: Monotonic, headers: Vec<SignedHeader>, db: &dyn Reader) {
         self.finality.newest_seal_with_header = self.newest_seal_with_block(db);
+
         for header in headers {
             let point = header.point();
             if self.knows(&point, db) {
@@ -229,14 +230,17 @@ impl Chain {
                 }
                 continue;
             }
+
             if let Some(why) = self.store.why_invalid(&point.hash) {
                 let Some((_, next)) = self.unproven(db) else { return };
                 self.finality.record_breach(Breach::Refused { index: next.index, why });
                 return;
             }
+
             let Some(parent) = self.store.parent_of(&header.header, db) else { return };
             self.insert(point, Rc::new(header), &parent, true, now, db);
         }
+
         while let Some(seal) = self.seal_after(self.finality.newest_seal_with_header.index, db) {
             if !self.knows(&seal.point(), db) {
                 break;
@@ -278,10 +282,12 @@ impl Chain {
             // The sealed block is on the best chain. Cancel a rollback that would undo it as early.
             self.finality.pending_rollback_to.take_if(|to| to.height < seal.height);
         }
+
         let conflicts = SealConflicts { chain: self, seal, path: path.as_ref(), db };
         if let Some(to) = conflicts.rollback_target() {
             self.finality.schedule_rollback(to);
         }
+
         if let Some(path) = &path {
             self.finality.mark_header_known(seal);
             let has_left = self.entry(&seal.block).is_none() && path.fork != seal.point();
@@ -293,10 +299,12 @@ impl Chain {
                 self.load_tree(path.fork.height.next(), db);
             }
         }
+
         self.drop_conflicting(seal, path.as_ref(), db);
         if !is_followed {
             self.admit_certified(seal.point(), db);
         }
+
         // Trim only after the conflicting blocks are gone: the sealed block's chain may have been
         // the lightest of all.
         self.store.trim(self.best.tip(), &self.seals);
@@ -386,10 +394,12 @@ impl Chain {
             self.finality.has_adoption_failed = true;
             return false;
         };
+
         let (before, from) = (self.sealed().clone(), self.seals.adopted().height);
         if seal.is_quick() {
             return self.adopt_quick_seal(&seal, db);
         }
+
         // A seal brings its registry if that is new. On a ledger network we take it as it is, and
         // elsewhere it must follow from the blocks.
         let renewed = stored.seal.registry.as_deref();
@@ -401,6 +411,7 @@ impl Chain {
             self.finality.has_adoption_failed = !further;
             return false;
         };
+
         let listed = self.network.listed(seal.index);
         if let Some(Listed { voters: Some(voters), parameters, .. }) = listed {
             state.bring((voters, *parameters), &before.state, &self.network);
@@ -410,6 +421,7 @@ impl Chain {
             self.finality.record_breach(Breach::State { index: seal.index, ours: ours.state });
             return false;
         }
+
         if state.has_rules_2() && !before.state.has_rules_2() {
             db.put(Table::OwnRecords, RowKind::Switch.key(&[]), &seal.index);
         }
@@ -487,12 +499,14 @@ impl Chain {
         let at_height = (from == seal.height).then_some(seal.block).into_iter().collect_tree();
         let mut survivors =
             BlocksSurvivingSeal { height: from, at_previous_height: BTreeSet::new(), at_height };
+
         let mut key = tables::height_key(from.next());
         while let Some((found, value)) = db.next(Table::Headers, &key) {
             let Some(point) = tables::parse_point_key(&found) else { break };
             if point.height > up_to {
                 break;
             }
+
             survivors.advance_to(point.height);
             let stays = match point.height <= seal.height {
                 true => self.main_at(point.height, db) == Some(point),
@@ -503,14 +517,17 @@ impl Chain {
                     survivors.at_previous_height.contains(&header.previous) && !is_closed
                 }),
             };
+
             if stays {
                 survivors.at_height.insert(point.hash);
             } else {
                 self.store.delete_branch(point, None, db);
             }
+
             key = found;
             key.push(0);
         }
+
         if self.reorg_target.is_some_and(|target| !self.knows(&target, db)) {
             self.reorg_target = None;
             self.choose_reorg_target(db);

@@ -51,6 +51,7 @@ impl Chain {
             seal: anchor.seal,
             anchor: anchor.seal,
         };
+
         let mut chain = Chain {
             store: BlockStore::new(network.clone(), genesis),
             best: BestChain::new(genesis, &anchor),
@@ -67,6 +68,7 @@ impl Chain {
             early: None,
             declined: DeclinedBlocks::default(),
         };
+
         let recent = chain.load(db)?;
         Ok((chain, recent))
     }
@@ -120,9 +122,11 @@ impl Chain {
             let sealed = self.store.tip_at(&checkpoint.point(), db).ok_or("a sealed block")?;
             self.best.reset_to_sealed(sealed, &self.seals.anchor().state);
         }
+
         let mut cached = CachedStateBuilder::new(self.sealed().clone());
         let mut listed = self.network.checkpoints.iter().map(|listed| &listed.checkpoint);
         let listed = listed.find(|listed| listed.index > checkpoint.index).copied();
+
         let mut height = checkpoint.height;
         while height < end {
             height = height.next();
@@ -132,6 +136,7 @@ impl Chain {
             let header = &signed.header;
             let tip = self.store.tip_at(&point, db).ok_or("a block of the best chain")?;
             self.best.extend(tip, header, &body, &self.seals);
+
             // The builder cannot go back, and will first be asked for the end of a finished round.
             // So the last round, which may still go on, is left out.
             //
@@ -142,6 +147,7 @@ impl Chain {
                 cached.apply(self, point, header, &body, db).ok_or("the state of an anchor")?;
             }
         }
+
         self.cached_builder = RefCell::new(cached);
         Ok(())
     }
@@ -166,9 +172,11 @@ impl Chain {
                     signed.hash() == point.hash && root.is_ok()
                 })
                 .ok_or("a block of the last two rounds")?;
+
             if signed.header.round < since {
                 break;
             }
+
             let below = previous_of(&signed.header).ok_or("a block of height 0")?;
             recent.push((point, body));
             point = below;

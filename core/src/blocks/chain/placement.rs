@@ -24,11 +24,13 @@ impl Placement<'_> {
         let Placement { chain, point, header, db, .. } = *self;
         let parent = &self.parent.point;
         let conflicting = Some(HeaderVerdict::Refused(Refusal::ConflictsWithSeal));
+
         let listed = chain.network.checkpoints.iter().map(|listed| &listed.checkpoint);
         let unlisted = |it: &Checkpoint| it.height == point.height && it.block != point.hash;
         if point.height <= chain.seals.adopted().height || listed.into_iter().any(unlisted) {
             return conflicting;
         }
+
         if !chain.awaits_seal() {
             return None;
         }
@@ -39,6 +41,7 @@ impl Placement<'_> {
         if below.is_some_and(|seal| seal.point() == *parent && seal.closes(header.round)) {
             return Some(HeaderVerdict::Refused(Refusal::RoundSealed));
         }
+
         if chain.entry(&parent.hash).is_some() {
             return None;
         }

@@ -67,11 +67,13 @@ impl CachedStateBuilder {
             let plan = chain.seals.plans().at(&anchors[0], round)?;
             let plan_before = chain.seals.plans().at(&anchors[1], round.previous())?;
             let [present, before] = anchors.map(|anchor| chain.seals.beats_at(&anchor));
+
             // After a restart `parent.seal` is its checkpoint, and not the seal in the header.
             let named = match parent.at {
                 Some(_) => chain.store.header_at(&parent.point, db)?.header.seal,
                 None => parent.seal,
             };
+
             self.builder.begin_round_with_beats(
                 BlockBeats { round, present, before },
                 EarlierSeals { named, anchor: parent.anchor },
@@ -80,6 +82,7 @@ impl CachedStateBuilder {
                 plan_before,
             );
         }
+
         self.builder.apply(&chain.network, &point.hash, header, messages);
         self.last_applied = point;
         Some(())
@@ -185,6 +188,7 @@ impl Chain {
         let blocks = height.0.checked_sub(self.sealed().checkpoint.height.0)?;
         let calls = blocks.div_ceil(BLOCKS_READ_PER_CALL_MAX as u64);
         let mut state = (0..calls).find_map(|_| self.state_at(&point, db))?;
+
         let seen = state.heard.iter().filter(|member| stays(member));
         let voter = |member: &Heard| {
             let weight = state.member(&member.address)?.weight;
@@ -194,11 +198,13 @@ impl Chain {
         if voters.is_empty() {
             return None;
         }
+
         let mut parameters = self.sealed().state.parameters;
         // A network file cannot hold the larger share of rules 2.
         parameters.record_bytes = parameters.record_bytes.min(RECORD_QUOTA_CEILING);
         settings.iter().for_each(|(parameter, value)| parameters.set(*parameter, *value));
         let parameters = (!settings.is_empty()).then_some(parameters);
+
         state.bring((&voters, parameters), &self.sealed().state, &self.network);
         let checkpoint = state.checkpoint(self.seals.adopted().index + 1, height, hash);
         let listed = Listed { checkpoint, voters: Some(voters), parameters };
@@ -215,10 +221,12 @@ impl Chain {
         if point.height <= self.sealed().checkpoint.height {
             return None;
         }
+
         let path = self.path_to(point, db)?;
         let on_way = |block: &Point| {
             path.contains(block) || block.height <= path.fork.height && self.is_main(block, db)
         };
+
         let mut cached = self.cached_builder.borrow_mut();
         let can_continue = cached.builder.before().seal == self.sealed().seal
             && cached.last_applied.height <= point.height
@@ -226,6 +234,7 @@ impl Chain {
         if !can_continue {
             *cached = CachedStateBuilder::new(self.sealed().clone());
         }
+
         for _ in 0..BLOCKS_READ_PER_CALL_MAX {
             if cached.last_applied == *point {
                 break;
@@ -239,6 +248,7 @@ impl Chain {
             let (header, messages) = self.store.read_block(&next, db)?;
             cached.apply(self, next, &header.header, &messages, db)?;
         }
+
         (cached.last_applied == *point).then(|| cached.builder.build(&self.network, renewed))
     }
 

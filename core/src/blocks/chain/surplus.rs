@@ -157,23 +157,27 @@ impl Chain {
         } else if !self.knows(&header.point(), db) {
             *without_voucher += 1;
         }
+
         if *without_voucher == 0 {
             return Some(self.add_all_or_none(now, waiting.drain(..).chain([header]), db));
         }
         if waiting.len() == UNVOUCHED_HEADERS_MAX {
             return Some(HeaderVerdict::Surplus);
         }
+
         // Slots must rise along a chain. If we checked that only later, one slot would be enough to
         // make us verify thousands of signatures.
         let slot_of = |it: &SignedHeader| (it.header.round, it.header.slot);
         if waiting.last().is_some_and(|parent| slot_of(parent) >= slot_of(&header)) {
             return Some(HeaderVerdict::Refused(Refusal::Slot));
         }
+
         // The verifier remembers the result, so the event that brings the last voucher does not
         // have to verify all of them.
         if !header.is_signed(&self.network, &self.verifier) {
             return Some(HeaderVerdict::Refused(Refusal::Signature));
         }
+
         waiting.push(header);
         None
     }

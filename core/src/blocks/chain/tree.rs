@@ -239,11 +239,13 @@ impl BlockTree {
                     (preferred.contains(&hash), entry.chain_weight(), hash)
                 })
                 .map(|entry| entry.point.hash);
+
             match worst {
                 Some(hash) => gone.extend(self.remove(&hash)),
                 None => break,
             }
         }
+
         self.has_trimmed_full_block |= gone.iter().any(|entry| entry.full);
         gone
     }

@@ -65,10 +65,12 @@ impl OpenInstance {
             && proposal.prepared.as_ref().is_none_or(|quorum| {
                 quorum.checkpoint == proposal.checkpoint && quorum.view < vote.view
             });
+
         let room = self.proposals.len() < STORED_PROPOSALS_MAX
             || self.proposals.keys().last() > Some(&vote.view);
         let Some(indexed) = IndexedVote::of(vote, &self.electorate) else { return false };
         let room = room && !self.instance.is_full(&indexed);
+
         in_time && whole && room && self.is_new_proposal(proposal) && {
             if Some(vote.view) > self.instance.view() {
                 self.may_admit_future_vote(now, &indexed)

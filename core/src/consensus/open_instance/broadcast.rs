@@ -32,12 +32,14 @@ impl OpenInstance {
         if self.instance.view().is_some_and(|now| record.view < now) {
             return;
         }
+
         // Our chain may have changed since the algorithm chose this vote. A prepare for a value
         // that we would refuse now becomes a prepare for nothing: without any vote of ours the
         // others might wait for ever. Only the vote that was signed last before a restart is sent
         // again as it was.
         let stays = signed.vote == Some(record) || self.would_still_cast(&record);
         let record = if stays { record } else { VoteRecord { value: None, ..record } };
+
         let quorum = prepared.as_ref().and_then(|prepared| self.quorum_of(prepared));
         if prepared.is_some() && quorum.is_none() {
             // A lock must never be written without the prepare quorum on which it rests.
@@ -46,6 +48,7 @@ impl OpenInstance {
         if let Some(quorum) = &quorum {
             self.update_prepare_quorum(quorum);
         }
+
         let needs_guard =
             record.step != Step::Propose || !inputs.chain.allows_double_proposals(&ctx.db);
         if needs_guard {
@@ -59,10 +62,12 @@ impl OpenInstance {
             (*signed, self.signed) = (state, state.vote);
             ctx.out.guard(asked);
         }
+
         let position = (record.index, record.view, record.step);
         let vote = Vote::sign(position, record.value, key, inputs.chain.network(), verifier);
         let indexed = IndexedVote::of(&vote, &self.electorate);
         let peers = connected_members(inputs, None);
+
         if record.step == Step::Propose {
             // After a restart our candidate has to be computed again. When it is another one now,
             // the proposal is lost.
@@ -71,11 +76,13 @@ impl OpenInstance {
             both.flatten().for_each(|checkpoint| self.remember_checkpoint(checkpoint));
             let checkpoint = record.value.and_then(|value| self.checkpoint(&value));
             let Some(checkpoint) = checkpoint else { return };
+
             let proposal = Proposal { vote, checkpoint, prepared: quorum };
             self.outgoing.record_proposal(proposal.clone());
             self.proposals.insert(record.view, proposal.clone());
             let has_quorum = proposal.prepared.is_some();
             let verdict = self.verdict_on(ctx, inputs, &checkpoint, record.view, has_quorum);
+
             self.send_proposers_block(ctx, inputs, checkpoint.point(), peers.clone());
             ctx.out.broadcast(peers, Message::Proposal(Box::new(proposal)));
             let Some(indexed) = indexed else { return };

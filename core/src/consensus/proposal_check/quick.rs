@@ -64,6 +64,7 @@ impl ProposalCheck {
         if forged > now.wall.plus(CLOCK_SKEW_MS_MAX + slot_ms) {
             return Verdict::Unknown;
         }
+
         let is_vouched = seal.vouched_time().is_some() && !cache_key.is_late_view;
         let time = Some(forged).filter(|it| is_vouched && is_within(slot_ms, *it, now));
         let is_right = chain.quick_seal_checkpoint(&point, time, db) == Some(*seal);
@@ -76,6 +77,7 @@ impl ProposalCheck {
                 false if cache_key.is_late_view => self.is_valid_step(point, chain, db),
                 false => chain.seals().uses_quick_seals() && chain.is_main(&point, db),
             };
+
         match is_ours {
             true => Verdict::Acceptable,
             // The block may be about to join our chain.

@@ -188,12 +188,14 @@ impl Certificates {
         if now < self.fetch.due || self.has_seals_to_verify() {
             return;
         }
+
         let answer_ms = self.fetch.answer_timeout_ms;
         self.fetch.due = now.plus(60_000);
         self.fetch.backoff.expire(now, self.last.index);
         if let Some(late) = self.fetch.request.take_if(|it| now.since(it.sent) >= answer_ms) {
             self.fetch.penalize_and_back_off(peers, late.peer, now);
         }
+
         let brings = self.next_listed_checkpoint().is_some_and(|listed| listed.voters.is_some());
         let asked = self.fetch.request.is_some()
             || !brings
@@ -206,6 +208,7 @@ impl Certificates {
         } else if !asked {
             self.ask_for_missing_certificate(ctx, peers);
         }
+
         let deadline = self.fetch.request.as_ref().map(|request| request.sent.plus(answer_ms));
         let retries = self.fetch.backoff.next_expiry();
         if let Some(next) = retries.into_iter().chain(deadline).min() {
@@ -292,6 +295,7 @@ impl Certificates {
             self.fetch.backoff.on_late_answer(from, ctx.now.mono, self.fetch.answer_timeout_ms);
             return Ok(false);
         };
+
         let indices = || seals.iter().map(|seal| seal.certificate.checkpoint.index);
         if !indices().is_sorted_by(|one, next| one.checked_add(1) == Some(*next)) {
             return Err(ByeReason::Invalid);
@@ -301,6 +305,7 @@ impl Certificates {
             self.fetch.penalize_and_back_off(peers, from, ctx.now.mono);
             return Ok(false);
         }
+
         if seals.is_empty() {
             // No reason to blame it: its newest seal may be a listed checkpoint, for which there is
             // no certificate.
@@ -309,6 +314,7 @@ impl Certificates {
             }
             return Ok(true);
         }
+
         let is_complete = seals.last().is_some_and(|it| {
             Some(it.certificate.checkpoint.index) >= request.announced_seal_index
         }) || seals.len() == SEALS_MAX
@@ -376,6 +382,7 @@ impl Certificates {
                 self.end_page(ctx, peers, &page);
                 break;
             };
+
             let class = match self.classify(&seal, &ctx.db) {
                 Ok(class) => class,
                 Err(why) => {
@@ -386,6 +393,7 @@ impl Certificates {
                     break;
                 }
             };
+
             let electorate = match &class {
                 SealRelation::Next => self.electorate.clone(),
                 SealRelation::Conflict(_, electorate) | SealRelation::Uncertified(electorate) => {
@@ -401,6 +409,7 @@ impl Certificates {
                     break;
                 }
             };
+
             let quorum = &seal.certificate;
             let (done, left) = (&mut page.verified_signatures, &mut signatures);
             let (network, verifier) = (&self.network, &self.verifier);
@@ -417,6 +426,7 @@ impl Certificates {
                     break;
                 }
             }
+
             match self.accept_verified(&mut ctx.db, class, seal) {
                 AddSealResult::Added => {
                     self.fetch.last_seal_sender = Some(page.from);
@@ -437,6 +447,7 @@ impl Certificates {
                 AddSealResult::Gap | AddSealResult::Refused(_) => {}
             }
         }
+
         ctx.budget.spend(most - signatures);
         checked
     }

@@ -93,10 +93,12 @@ impl History {
         let shortfall = |owner: &PowAddress, weight: u8| {
             i128::from(weight) * i128::from(network.collateral()) * COIN - registry.balance(owner)
         };
+
         for entry in &applied.dropped {
             let (ended, missing) = (Some(Box::new(*entry)), shortfall(&entry.owner, entry.weight));
             self.push(LedgerEvent { height, order: None, verdict: None, ended, missing }, network);
         }
+
         // After the drops there is one change for each accepted row. Below the first height, no row
         // has a verdict.
         let mut changes = changes.iter().skip(applied.dropped.len());
@@ -108,9 +110,11 @@ impl History {
                 Some(Change::Removed(entry)) => Some(Box::new(*entry)),
                 Some(Change::Added(_)) | None => None,
             };
+
             let poor = verdict.filter(|it| *it == Verdict::NoCollateral);
             let poor = poor.and_then(|_| network.address_forms().read(&order.sender));
             let missing = poor.map_or(0, |owner| shortfall(&owner, 1));
+
             let [sender, data] =
                 [&order.sender, &order.data].map(|it| shorten(it, ROW_TEXT_BYTES_MAX));
             let order = Some(Order { sender, data, ..*order });

@@ -168,6 +168,7 @@ impl LedgerFollower {
             let is_ours = event.verdict.is_some() || order.data.contains(&node.to_string());
             (still_matters && is_ours).then_some((event, order))
         };
+
         let (event, order) = owner
             .and_then(|owner| newest_refused(Subject::SentBy(owner)))
             .or_else(|| newest_refused(Subject::Named(*node)).filter(|_| entry.is_none()))?;

@@ -25,6 +25,7 @@ impl Proof {
             is_alone = false;
         }
         let (title_line, _) = words.next().ok_or(ProofError::Missing)?;
+
         // For each line of the cleaned text, its line number in the input, for error messages.
         let mut sources = vec![title_line];
         let (mut clean, mut ends) = (PROOF_HEADER_LINE.to_owned(), [0; TRAILING_WORDS_MAX + 1]);
@@ -41,12 +42,14 @@ impl Proof {
             ends.rotate_right(1);
             ends[0] = clean.len();
         }
+
         let stop = words.next().map(|(line, _)| line);
         let error = match Proof::parse(&clean) {
             Ok(proof) => return Ok((proof, is_alone && stop.is_none())),
             Err(ProofError::Text(line)) if line < sources.len() => sources[line - 1],
             Err(_) => stop.or(sources.last().copied()).unwrap_or(title_line),
         };
+
         // Without its last seal a proof would still parse, and hide that this seal is damaged.
         let last_part = clean.rfind(' ').unwrap_or_default();
         let mut shorter = ends[1..].iter().filter(|end| **end > last_part);

@@ -179,6 +179,7 @@ impl Verifier {
         let sign = || made.unwrap_or_else(|| Signature(*key.0.sk.sign(text, None)));
         let signature = self.0.borrow_mut().recorder.compute_or_replay(&[&text, &public.0], sign);
         self.cache_as_verified(Claim::of_text(public, text, signature).id);
+
         let is_new_greeting = made.is_none() && matches!(purpose, Purpose::Identity);
         if let (true, Some(greetings)) =
             (is_new_greeting, &mut self.0.borrow_mut().hello_signatures)

@@ -181,6 +181,7 @@ impl Network {
             |(public_key, name, weight)| Founder { public_key, name, weight, endpoint: None };
         let rules = definition.source.genesis_rules()?;
         let (source, addresses, collateral) = definition.source.to_file_values();
+
         validate(NetworkFile {
             name: definition.name,
             origin: definition.origin,
@@ -343,6 +344,7 @@ fn validate(file: NetworkFile) -> Result<Network, NetworkError> {
         let why = format!("{} are given, and {PEERS_MAX} are possible", file.peers.len());
         return Err(NetworkError::Value { key: "peers", item: None, why });
     }
+
     let clock = Clock {
         origin: Timestamp::from_secs(file.origin),
         slot_ms: file.slot_seconds * 1000,
@@ -354,6 +356,7 @@ fn validate(file: NetworkFile) -> Result<Network, NetworkError> {
     }
     let coin = parse_coin(&file).map_err(|why| value_error(None, ("coin", why.to_owned())))?;
     let profile = file.kind.as_deref().map(Profile::from_name).transpose();
+
     let mut network = Network {
         id: Default::default(),
         name: file.name,
@@ -377,6 +380,7 @@ fn validate(file: NetworkFile) -> Result<Network, NetworkError> {
         register_command: None,
         coin,
     };
+
     network.parse_trusted_keys(&file.readers, &file.restart_keys)?;
     if let Some(command) = &file.register_with {
         network.set_register_command(command)?;
@@ -384,6 +388,7 @@ fn validate(file: NetworkFile) -> Result<Network, NetworkError> {
     if has_implied_address_forms(&network) {
         network.address_forms = AddressForms::All;
     }
+
     network.id = hash("network", &[&network.definition()]);
     Ok(network)
 }
@@ -528,6 +533,7 @@ fn check_ledger(file: &NetworkFile) -> BoundsResult {
         (None, Source::Ledger) => return out_of_bounds_error("source", "needs a table [ledger]"),
         (Some(ledger), Source::Ledger) => ledger,
     };
+
     let controller = &ledger.controller;
     let hex = controller.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
     if controller.len() != 56 || !hex {

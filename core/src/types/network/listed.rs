@@ -124,12 +124,14 @@ pub(crate) fn check_entry(
     if is_low || before.is_some_and(|before| before.height >= entry.height) {
         return out_of_bounds_error("checkpoint.height", "from half the index up, ascending");
     }
+
     if let Some(parameters) = &entry.parameters {
         if entry.electorate.is_empty() {
             return out_of_bounds_error("checkpoint.parameters", "they need an electorate");
         }
         check_parameters(parameters, super::RECORD_QUOTA_CEILING)?;
     }
+
     if entry.electorate.is_empty() {
         return Ok(());
     }
@@ -145,6 +147,7 @@ pub(crate) fn check_entry(
             format!("{} is not 1, 2 or 3", voter.weight),
         );
     }
+
     let addresses: Vec<Address> =
         entry.electorate.iter().map(|it| Address::of(&it.public_key, prefix)).collect();
     let distinct: BTreeSet<_> = addresses.iter().collect_tree();
@@ -154,6 +157,7 @@ pub(crate) fn check_entry(
             "each key once, in the order of their addresses",
         );
     }
+
     if voters_digest(&entry.electorate) != entry.voters {
         let digest = voters_digest(&entry.electorate);
         return out_of_bounds_error(

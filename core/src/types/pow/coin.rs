@@ -43,6 +43,7 @@ impl Coin {
             let is_mweb = address.to_ascii_lowercase().contains("mweb1");
             return Err(if is_mweb { CONFIDENTIAL } else { MISTYPED });
         }
+
         if let Ok((prefix, version, program)) = segwit::decode(address) {
             let opcodes = match (version.to_u8(), program.len()) {
                 _ if self.bech32_prefix.as_deref() != Some(&prefix) => return Err(OTHER_COIN),
@@ -53,6 +54,7 @@ impl Coin {
             };
             return Ok([&opcodes[..], &program].concat());
         }
+
         let bytes = bs58::decode(address).into_vec().unwrap_or_default();
         let checked = bytes.split_last_chunk().filter(|(content, sum)| checksum(content) == **sum);
         let (content, _) = checked.ok_or(MISTYPED)?;

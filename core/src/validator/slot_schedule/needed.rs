@@ -103,16 +103,19 @@ impl BlockDemandHistory {
         while self.runs.back().is_some_and(|run| run.until > from.min(now)) {
             self.runs.pop_back();
         }
+
         let (connected, _) = inputs.peers.count_sharing_tip(&chain.tip().point);
         let is_alone = connected == 0 && inputs.peers.dial_list_len() > 0;
         let has_slept = now.since(from) > clock.round_ms() + clock.slot_ms;
         if is_alone || has_slept || chain.is_behind() {
             return;
         }
+
         let tip = chain.entry(&chain.tip().point.hash).map(|it| &it.header.header);
         let is_proposed =
             tip.is_some_and(|it| it.is_further() && chain.proposers_forge_in(it.round));
         let jurors_tip_slot = chain.tip().at.filter(|_| !is_proposed);
+
         while let Some((round, slot)) = clock.at(from).filter(|_| from.plus(clock.slot_ms) <= now) {
             // A message that came in the second half may not have reached the juror in time.
             let has_waited =
@@ -122,6 +125,7 @@ impl BlockDemandHistory {
                 false => has_waited && self.had_record,
             };
             let was_block_needed = is_due || jurors_tip_slot == Some((round, slot));
+
             let until = from.plus(clock.slot_ms);
             self.add(SlotRun { from, until, was_block_needed });
             from = until;
