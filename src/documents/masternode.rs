@@ -141,11 +141,13 @@ impl MasternodeDocument {
                 *shown = text.unwrap_or_else(|| UNKNOWN_PAYEE.to_owned());
             }
         }
+
         let register = status
             .transaction
             .as_ref()
             .and_then(|it| Some(bis_link(it.from.as_ref()?, &it.operation, it.data.as_ref()?)));
         let leave = status.leave.as_ref().map(|it| bis_link(&it.from, &it.operation, &it.data));
+
         MasternodeDocument {
             wallet: WalletDocument::new(network, (&node.address(), &status), reward),
             large_payees: describe_large_payees(network, &node.sealed_state().registry, ledger),
@@ -240,12 +242,14 @@ impl PeriodShare {
         let own = |count: fn(&FigureDocument) -> u64| -> u64 {
             payees.iter().filter(|it| it.address == address).map(count).sum()
         };
+
         let (shares, all_shares) = (own(|it| it.shares), payees.iter().map(|it| it.shares).sum());
         let percent = (1e5 * shares as f64 / u64::max(all_shares, 1) as f64).round() / 1e3;
         let (rounds, blocks) = (own(|it| it.rounds), own(|it| it.blocks));
         let missed_rounds = rounds_as_member.saturating_sub(rounds);
         let missed_slots = own(|it| it.slots).saturating_sub(blocks);
         let paid = payees.iter().filter(|it| it.address == address && it.shares > 0);
+
         let (all_rounds, all_slots) = (rounds + missed_rounds, blocks + missed_slots);
         let earned = format!("{percent} % of the rewards ({shares} of {all_shares} shares).");
         let message = match missed_rounds + missed_slots {
@@ -256,6 +260,7 @@ impl PeriodShare {
                  {all_slots} turns."
             ),
         };
+
         PeriodShare {
             from,
             to,

@@ -154,6 +154,7 @@ impl MemberList {
         now: Now,
     ) -> MemberList {
         let all = MembersDocument::new(node, network, now);
+
         let voted = all.decisions.iter().filter(|it| it.kind == "admit");
         let voted = voted.filter_map(|it| match it.decision {
             Some(WantedDecision::Admit { public_key, .. }) => Some(public_key),
@@ -162,12 +163,14 @@ impl MemberList {
         let keys: BTreeSet<_> =
             all.requests.iter().map(|it| it.public_key).chain(voted).collect_tree();
         let admissions = node.admissions(&Vec::from_iter(keys), now);
+
         let leave_warning = all.removal_warning(&all.own, network.source == Source::Members);
         let members = all.members;
         let (public, total) = (network.source == Source::Ledger, members.len());
         let is_member = |who: &str| members.iter().any(|it| is_called(it.name, &it.address, who));
         let follow_missing =
             follow.iter().filter(|who| public && !is_member(who)).cloned().collect();
+
         let names = MemberNames::of(network);
         let extend = |(member, entry): (MemberDocument, &Registered)| {
             let entry = Some(entry).filter(|it| public && it.owner != PowAddress([0; 28]));
@@ -184,6 +187,7 @@ impl MemberList {
             }
         };
         let members = members.into_iter().zip(&node.sealed_state().registry).map(extend).collect();
+
         MemberList {
             members,
             public,

@@ -156,6 +156,7 @@ impl MembersDocument {
         let state = node.sealed_state();
         let ballots = node.ballots(now);
         let open = tally(&ballots, &state.voters, &Decided::from(state), network);
+
         let versions = software_versions(node, now);
         let voters =
             state.voters.iter().map(|it| network.address_of(&it.public_key)).collect_tree();
@@ -179,6 +180,7 @@ impl MembersDocument {
             others: node.other_hosts(),
             decisions: Vec::new(),
         };
+
         for tally in &open {
             let mut open = decision_document(tally, &ballots, node, network);
             let lost = match tally.decision {
@@ -300,10 +302,12 @@ fn member_document(
     let address = hn.address.to_string();
     let is_connected = versions.contains_key(&address);
     let was_in_a_block = state.figures.of(&hn.address).is_some_and(|it| it.rounds > 0);
+
     // Among friends, this node soon misses whoever is not connected. Among strangers it does not.
     let is_out_of_sight = network.source == Source::Ledger && !is_connected;
     // After a power cut, the next heartbeat of a public network may be sealed only in an hour.
     let is_own_board = network.source == Source::Ledger && hn.address == node.address();
+
     let end_of = |round: Round| network.clock.end_of_forging(round);
     // Connections show an absence sooner than blocks, unless it began before this node started.
     let since = heard.filter(|_| !is_own_board).and_then(|heard| {
@@ -320,12 +324,14 @@ fn member_document(
             .or(Some(last).filter(|_| is_silent && !is_seen))
             .or(presence.cut_off().filter(|_| is_out_of_sight))
     });
+
     // The sealed state lacks the key of a friend who has not been in a block yet.
     let is_newcomer = heard.is_none() && network.source == Source::Members;
     let since = since.or_else(|| {
         let mut keys = is_newcomer.then(|| presence.known_members())?.map(|(key, _)| key);
         presence.not_up_since(keys.find(|key| network.address_of(key) == hn.address)?)
     });
+
     MemberDocument {
         name: hn.name,
         version: versions.get(&address).cloned(),
@@ -365,6 +371,7 @@ fn decision_document(
         ballots.get(*key).is_some_and(|it| it.iter().any(|it| it.decision == tally.decision))
     };
     let address = |key: &PublicKey| name_or_address(&network.address_of(key), state);
+
     let (kind, name, weight) = match tally.decision {
         Decision::Admit { member, name, weight } => {
             let is_member = state.registered(&member).is_some();
@@ -376,6 +383,7 @@ fn decision_document(
         Decision::Void { .. } => ("void", None, None),
         Decision::Unvoid { .. } => ("unvoid", None, None),
     };
+
     let (subject, value) = match tally.decision {
         Decision::Admit { member, .. }
         | Decision::Drop { member }
@@ -391,9 +399,11 @@ fn decision_document(
             None => (format!("parameter {}", setting.parameter), Some(setting.value)),
         },
     };
+
     let has_name = |hn: &&Registered| name.is_some() && hn.name == name;
     let holder = state.registry.iter().find(has_name).map(|hn| hn.address);
     let replaced = holder.filter(|holder| Some(holder) != tally.decision.member());
+
     DecisionDocument {
         kind: kind.to_owned(),
         subject,

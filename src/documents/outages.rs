@@ -75,12 +75,14 @@ impl OutagesDocument {
         let (histories, now) = (view.histories(now, listed), now.wall);
         let (mut outages, mut undecided, mut members) = (Vec::new(), Vec::new(), Vec::new());
         let is_listed = |to: Option<Timestamp>| to.unwrap_or(now) >= since;
+
         for (member, history) in histories {
             let (name, address) = (member.name, member.address.to_string());
             for outage in history.outages().into_iter().filter(|it| is_listed(it.to)) {
                 let verdict = view.explain(&member.address, &outage);
                 outages.push(OutageDocument { name, address: address.clone(), outage, verdict });
             }
+
             for it in history.unattributed_outages().into_iter().filter(|it| is_listed(it.to)) {
                 undecided.push(UnattributedOutageDocument {
                     name,
@@ -91,6 +93,7 @@ impl OutagesDocument {
                     to: it.to,
                 });
             }
+
             let tally = history.tally(since, now);
             members.push(UptimeDocument {
                 name,
@@ -101,6 +104,7 @@ impl OutagesDocument {
                 unknown_ms: tally.unknown_ms,
             });
         }
+
         outages.compact_sort_by_key(|it| Reverse(it.outage.from));
         undecided.compact_sort_by_key(|it| Reverse(it.from));
         let left_out = outages.len().saturating_sub(OUTAGES_PER_ANSWER_MAX);

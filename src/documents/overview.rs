@@ -157,6 +157,7 @@ impl OverviewDocument {
         let (network, peers) = (&**node.network(), node.peers(now));
         let names = &MemberNames::of(network);
         let name = names.name_or_start(status.name, &status.address);
+
         let mut members = MembersDocument::new(node, network, now).members;
         let (member_count, reach) = (members.len(), OutageView::new(node, line).connectivity(now));
         let unknown: BTreeSet<&String> = reach.unknown.iter().collect_tree();
@@ -167,6 +168,7 @@ impl OverviewDocument {
         }
         let [members_up, members_away] = [MemberState::Up, MemberState::Away]
             .map(|state| members.iter().filter(|it| it.state == state).count());
+
         // The first connection with each member wins.
         let by_address: BTreeMap<&str, &PeerStatus> =
             peers.iter().rev().filter_map(|it| Some((it.address.as_deref()?, it))).collect_tree();
@@ -177,6 +179,7 @@ impl OverviewDocument {
         });
         members.truncate(SHOWN_MEMBERS_MAX);
         members.compact_sort_by_key(|it| names.name_or_start(it.name, &it.address));
+
         let members = members.into_iter().map(|member| MemberView {
             name: names.name_or_start(member.name, &member.address),
             state: member.state,
@@ -188,6 +191,7 @@ impl OverviewDocument {
             connected: peer_of(&member.address).is_some(),
             round_trip_ms: peer_of(&member.address).and_then(|peer| peer.round_trip_ms),
         });
+
         let index = status.seal.newest_index();
         let voters = SealDocument::at(db, node.names(), index).map(|seal| seal.voters);
         let signers = voters.iter().flatten().filter(|voter| voter.signed == Some(true));
@@ -195,6 +199,7 @@ impl OverviewDocument {
             .round
             .map(|round| RoundWithOutcomes::describe(db, (node, network), now.wall, round));
         let seal = &status.seal;
+
         OverviewDocument {
             text_max: if status.beats.is_some() { LONG_CONTENT_MAX } else { CONTENT_MAX },
             height: status.tip.point.height,

@@ -88,6 +88,7 @@ impl DaysDocument {
             |(at, it): &(usize, &Registered)| *at < SHOWN_MEMBERS_MAX || it.address == own;
         let listed = || state.members().enumerate().filter(is_shown).map(|it| it.1);
         let db = &FiguresOfFew::new(db, listed().map(|it| it.address).collect_tree());
+
         let first_day = (now.wall.0 / DAY_MS + 1).saturating_sub(SHOWN_DAYS);
         let days: Vec<Timestamp> =
             (first_day..first_day + SHOWN_DAYS).map(|day| Timestamp(day * DAY_MS)).collect();
@@ -99,14 +100,17 @@ impl DaysDocument {
         };
         let by_day: Vec<_> = days.iter().map(|day| figures(*day, day.plus(DAY_MS))).collect();
         let month = figures(days[0], now.wall);
+
         let shown = state.figures.members.len().clamp(1, SHOWN_MEMBERS_MAX);
         let lookups = COUNTER_READS_PER_SEARCH_MAX / shown / state.figures.members.len().max(1);
         let (view, names) = (OutageView::new(node, line), MemberNames::of(network));
+
         let members = view.histories(now, listed()).map(|(member, history)| {
             let address = member.address.to_string();
             let of = |figures: &Option<FiguresDocument>| {
                 figures.as_ref()?.members.iter().find(|it| it.address == address).cloned()
             };
+
             let known_since = history.known_since().unwrap_or(now.wall);
             let recorded = |from, to| history.tally(from, to).uptime_per_mille().map(fraction);
             let present = days.iter().zip(&by_day).map(|(day, figures)| {
@@ -115,6 +119,7 @@ impl DaysDocument {
                     false => recorded(*day, day.plus(DAY_MS)),
                 }
             });
+
             let newer = history
                 .outages()
                 .into_iter()
@@ -122,6 +127,7 @@ impl DaysDocument {
                 .map(|it| Outage::new(it, view.explain(&member.address, &it), now.wall));
             let older = sealed_outages(db, network, state, &member.address, days[0], lookups);
             let outages = newer.chain(older.filter(|it| it.to <= known_since));
+
             MemberDays {
                 name: names.name_or_start(member.name, &address),
                 present: present.collect(),
@@ -208,6 +214,7 @@ fn find_offline_periods(
     let is_outage = |(first, last): &(PresenceCounters, PresenceCounters)| {
         last.total_rounds - first.total_rounds >= OUTAGE_ROUNDS_MIN
     };
+
     let (mut found, mut open): (Vec<(PresenceCounters, PresenceCounters)>, _) =
         (Vec::new(), vec![ends]);
     while let Some((first, last)) = open.pop().filter(|_| found.len() <= OUTAGES_PER_MEMBER_MAX) {
@@ -215,6 +222,7 @@ fn find_offline_periods(
         if heard >= last.total_rounds.saturating_sub(first.total_rounds) {
             continue;
         }
+
         if heard == 0 {
             match found.last_mut() {
                 Some(later) if later.0.total_rounds == last.total_rounds => later.0 = first,
@@ -233,6 +241,7 @@ fn find_offline_periods(
             break;
         }
     }
+
     let outages = found.into_iter().filter(is_outage).take(OUTAGES_PER_MEMBER_MAX);
     outages.map(|(first, last)| (first.round, last.round)).collect()
 }

@@ -166,10 +166,12 @@ impl RoundWithOutcomes {
         let plan = node
             .plan(&seal, round)
             .or_else(|| Some(Rc::new(Plan { round, jurors: draw?.0.to_vec(), tests: Vec::new() })));
+
         let heights = (first.0..).map(Height);
         let blocks = heights.map_while(|height| chain_block(db, height));
         let blocks: Vec<ChainBlock> =
             blocks.take_while(|it| it.stored.header.header.round == round).collect();
+
         // A juror's block in a forging slot adds weight in a beat, and only then.
         let by_weight = || {
             let block = blocks.iter().find(|it| it.is_jurors_first());
@@ -179,6 +181,7 @@ impl RoundWithOutcomes {
         };
         let is_heartbeat_round =
             node.is_beat(&seal, round).or(draw.map(|it| it.1)).or_else(by_weight);
+
         let context = SlotContext {
             db,
             node,
@@ -191,6 +194,7 @@ impl RoundWithOutcomes {
             is_heartbeat_round,
             blocks: &blocks,
         };
+
         let judged = |slots: Range<u32>| slots.map(|slot| context.describe_slot(Slot(slot)));
         let slots: Vec<SlotWithOutcome> = judged(0..clock.slots).collect();
         let seal_slots = judged(clock.slots..clock.slots + clock.seal_slots);
@@ -198,6 +202,7 @@ impl RoundWithOutcomes {
             seal_slots.filter(SlotWithOutcome::has_juror_or_block).collect();
         let missed =
             slots.iter().chain(&seal_slots).filter(|it| it.outcome() == SlotOutcome::Missed);
+
         let newest = tables::last_seal(db).ok().flatten();
         RoundWithOutcomes {
             round,
@@ -258,14 +263,17 @@ impl SlotContext<'_> {
         let blocks = || self.blocks.iter().filter(|it| it.stored.header.header.slot == slot);
         let block = blocks().find(|it| it.is_jurors_first());
         let forger = block.map(|it| network.address_of(&it.stored.header.header.forger));
+
         let duty = db.get(Table::Duties, &tables::duty_key(round, slot));
         let duty = duty.and_then(|bytes| tables::parse(&bytes));
+
         // If the draw is pruned, our duty record still shows that the slot was ours.
         let ours = (plan.is_none() && duty.is_some()).then(|| node.address());
         let absentee = self.absentee.filter(|_| clock.is_forging(slot));
         let juror =
             plan.and_then(|plan| plan.juror(slot)).copied().or(forger).or(absentee).or(ours);
         let own = juror == Some(node.address());
+
         // A node that was cut off may have forged in a slot that the network gave to another.
         let duty = duty.filter(|it| own || matches!(it, DutyRecord::Forged(_)));
         let (state, outcome) = match block {
@@ -276,17 +284,20 @@ impl SlotContext<'_> {
             None if clock.start_of(round, slot) <= now => (SlotState::Now, SlotOutcome::Now),
             None => (SlotState::ToCome, SlotOutcome::ToCome),
         };
+
         let why = match duty {
             Some(DutyRecord::Missed(why)) => Some(why),
             Some(DutyRecord::Forged(_)) => None,
             None => (own && outcome == SlotOutcome::Missed).then_some(MissReason::NotRunning),
         };
+
         let tests = plan.and_then(|plan| plan.tests.get(slot.0 as usize)).into_iter().flatten();
         let tests = tests.map(|test| TestDocument {
             tester: test.tester.to_string(),
             tested: test.tested.to_string(),
             kind: test.kind,
         });
+
         let facts = SlotDocument {
             slot,
             starts_at: clock.start_of(round, slot),

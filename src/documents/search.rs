@@ -107,6 +107,7 @@ impl AccountDocument {
         from: Option<Height>,
     ) -> AccountDocument {
         let names = Names { network, state: Some(state) };
+
         let (mut blocks, mut messages) = (Vec::new(), Vec::new());
         let searched = scan_chain(db, from, |point, list| {
             if let Some(stored) = tables::header(db, &point) {
@@ -121,6 +122,7 @@ impl AccountDocument {
             messages.extend(own.map(|tx| SentDocument::new(Some(point), tx, db, names)));
             true
         });
+
         let registered = state.registered(address).map(|hn| RegisteredDocument {
             endpoint: hn.endpoint().to_string(),
             weight: hn.weight,
@@ -130,6 +132,7 @@ impl AccountDocument {
         });
         let mut voters = state.voters.iter();
         let votes = voters.any(|voter| network.address_of(&voter.public_key) == *address);
+
         AccountDocument {
             address: address.to_string(),
             name: names.at(address),

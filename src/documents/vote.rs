@@ -122,6 +122,7 @@ impl VoteOrder {
         let find = |who: &String| {
             find_member(state.registry.iter(), who).ok_or_else(|| VoteError::NoMember(who.clone()))
         };
+
         let decision = match &self.decision {
             WantedDecision::Admit { name, public_key, weight } => {
                 let member = network.address_of(public_key);
@@ -144,6 +145,7 @@ impl VoteOrder {
             // An upgrade is no single decision: the node stores the request and votes by itself.
             WantedDecision::Upgrade { .. } => return Err(VoteError::NeedsRules2),
         };
+
         match self.is_for {
             true if state.is_decided(&decision) => Err(VoteError::IsSo),
             true if !state.can_decide(&decision, network) => {

@@ -70,8 +70,10 @@ impl WalletDocument {
             let network_file = Some(network.register_command().map(|_| network.to_toml())?);
             return Some(WalletDocument { network_file, ..WalletDocument::default() });
         };
+
         let line = join_line::encode(network).ok();
         let options = tool_options(coin, line.as_deref().unwrap_or("coin.toml"));
+
         let choice = |weight: u8| {
             let (transaction, script) =
                 (holder.transaction.as_ref()?, coin.script_of(reward).ok()?);
@@ -85,6 +87,7 @@ impl WalletDocument {
                 ),
             })
         };
+
         let entry = holder.registration.entry.as_ref().filter(|_| holder.transaction.is_none());
         Some(WalletDocument {
             coin: Some(coin.to_string()),

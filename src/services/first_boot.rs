@@ -125,6 +125,7 @@ impl Preseed {
         let report = self.file.with_file_name(REPORT_FILE);
         let page =
             if self.is_dry_run { PageState::Absent } else { PageState::open(Path::new("/"))? };
+
         // A card without a report is new, and its owner has to be told what to do.
         let is_set_up = !self.is_dry_run && file::exists(&report)?;
         let (has_file, unread) = (file::exists(&self.file)?, self.ignored_file_warnings());
@@ -133,10 +134,12 @@ impl Preseed {
         if is_set_up && !has_file && unread.is_empty() && copied.is_none() {
             return Ok(None);
         }
+
         // A missing file is a mistake only on a new card that cannot ask on a page.
         let is_needed = has_file || !is_set_up && page == PageState::Absent;
         let mut results = if is_needed { self.apply_file() } else { SectionResults::default() };
         results.mistakes.extend(unread);
+
         if !self.is_dry_run {
             let has_taken_some = !results.applied.is_empty() || !results.ignored.is_empty();
             let is_file_used = has_file && (results.mistakes.is_empty() || has_taken_some);
@@ -150,6 +153,7 @@ impl Preseed {
                     Err(why) => results.mistakes.push(format!("{name}: {why}")),
                 }
             }
+
             let reported = file::replace(&report, self.report(&results, page).as_bytes(), 0o644);
             if is_file_used {
                 // The file is needed to redo the setup after a power cut, so it may be deleted only
@@ -215,6 +219,7 @@ impl Preseed {
         let file = self.file.file_name().unwrap_or_default().to_string_lossy();
         let accounts = Accounts::new(&Table::new(), true);
         let login_user = accounts.login_user().filter(|_| Path::new(SSHD_CONFIG_FILE).exists());
+
         let mut text = format!("This board is called {name}.\n");
         if page != PageState::Absent {
             text += &format!(
@@ -231,6 +236,7 @@ impl Preseed {
                  [hypernode]\nreset_password = true\n"
             );
         }
+
         text += &match login_user {
             Some(login_user) => {
                 format!("\nFrom a computer in the same home: ssh {login_user}@{name}.local\n")
@@ -240,6 +246,7 @@ impl Preseed {
                  [user]\nname = \"anna\"\n\n[ssh]\nauthorized_keys = [\"the line in ~/.ssh/id_ed25519.pub on your computer\"]\n"
             ),
         };
+
         let mut list = |title: &str, names: &[String]| {
             if !names.is_empty() {
                 text += &format!("\n{title}\n  {}\n", names.join("\n  "));

@@ -54,14 +54,17 @@ pub(crate) fn migrate(layers: &Layers) -> Result<Migration, Failure> {
         Some(old) => old.successor.clone(),
         None => layers.network()?,
     };
+
     let key = secret::read(&layers.key()).map_err(|failure| match failure.exit() {
         Exit::Missing => failure.action("restore it from your backup: a new key is no founder's"),
         _ => failure,
     })?;
     let key = key.public();
+
     let old_sign_state = OldSignState::lock(&layers.sign_state_dir(), key)?;
     let is_old = old_network.is_some() || old_sign_state.is_some();
     let old_database = OldDatabase::lock(&layers.data_dir(), is_old)?;
+
     let mut report = Migration {
         migrated: is_old || old_database.is_some(),
         network: network.name.clone(),
@@ -70,6 +73,7 @@ pub(crate) fn migrate(layers: &Layers) -> Result<Migration, Failure> {
         kept: Vec::new(),
         warnings: Vec::new(),
     };
+
     if let Some(database) = old_database {
         let export = database.export()?;
         if export.damaged > 0 {
@@ -87,6 +91,7 @@ pub(crate) fn migrate(layers: &Layers) -> Result<Migration, Failure> {
             .warnings
             .push(format!("no old chain is written out: there is none in {}", dir.display()));
     }
+
     if report.migrated {
         report.kept.extend(detach_from_devnet(layers)?);
     }
@@ -94,6 +99,7 @@ pub(crate) fn migrate(layers: &Layers) -> Result<Migration, Failure> {
         report.kept.push(old.replace()?);
         report.warnings.extend(old.warnings);
     }
+
     if let Some(old) = old_sign_state {
         report.kept.push(old.replace(network.id())?);
         report.warnings.extend(old.warning());
@@ -102,6 +108,7 @@ pub(crate) fn migrate(layers: &Layers) -> Result<Migration, Failure> {
             "the sign state is missing or damaged: run `hypernode sign-state wait` before the node";
         report.warnings.push(why.to_owned());
     }
+
     Ok(report)
 }
 

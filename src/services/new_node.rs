@@ -126,6 +126,7 @@ impl NewNode {
             config_existed: false,
             options,
         };
+
         let with_advice = |failure: Failure| {
             match node.options.dir {
             Some(_) => failure,
@@ -135,16 +136,19 @@ impl NewNode {
             ),
         }
         };
+
         node.config_existed = file::exists(&node.config).map_err(with_advice)?;
         if node.api_socket.as_os_str().len() > SOCKET_PATH_MAX {
             let message = format!("{} is too long for a Unix socket", node.api_socket.display());
             return Err(Failure::new(Exit::Configuration, "api_socket", message)
                 .action("choose a directory with a shorter path"));
         }
+
         let folders = [node.config.parent(), node.key.parent()].into_iter().flatten();
         for folder in folders.chain([node.data_dir.as_path(), &node.sign_state_dir]) {
             make_folder(folder).map_err(with_advice)?;
         }
+
         node.remove_unfinished_key();
         node.key_existed = file::exists(&node.key).map_err(with_advice)?;
         if !node.key_existed {
@@ -300,6 +304,7 @@ impl NewNode {
         let folder = directory::folder_of(&self.config);
         let beside =
             |path: &Path| path.strip_prefix(folder).unwrap_or(path).to_string_lossy().into_owned();
+
         let mut values = vec![
             ("network", beside(choice)),
             ("listen", listen.to_string()),
@@ -308,6 +313,7 @@ impl NewNode {
             ("sign_dir", beside(&self.sign_state_dir)),
             ("api_socket", beside(&self.api_socket)),
         ];
+
         if !peers.is_empty() {
             let peers: Vec<String> = peers.iter().map(HostPort::to_string).collect();
             values.push(("peers", peers.join(", ")));
@@ -321,6 +327,7 @@ impl NewNode {
             PagePort::Local => values.push(("local_page", local_page(listen).to_string())),
             PagePort::Http(http) => values.push(("http", http.clone())),
         }
+
         let mut text = "# A hypernode (`hypernode run --config` this file).\n".to_owned();
         for (name, value) in values {
             let value = toml::Value::String(value);

@@ -101,6 +101,7 @@ impl SetupPage {
                 .with_cause(&error)
                 .action("end the other `hypernode setup`, or name another directory with --dir")
         })?;
+
         let cannot_listen = |error: std::io::Error| {
             Failure::new(Exit::Later, "listen", format!("cannot listen on {at}"))
                 .with_cause(&error)
@@ -110,9 +111,11 @@ impl SetupPage {
         let listener = tcp::bind(at).and_then(TryInto::try_into).map_err(cannot_listen)?;
         file::replace(&dir.join(ADDRESS_FILE), at.to_string().as_bytes(), 0o600)?;
         open_first_claim(dir)?;
+
         let routes = SetupRoutes::new(self);
         let server = Server::new(&self.port, dir, &routes);
         print_stderr(format_args!("there is no node yet: set it up at {}", port_url(at)));
+
         let made = async {
             match maker {
                 Some(maker) => make_node(maker).await?,

@@ -134,6 +134,7 @@ impl WatchService {
         let mut poller = Poller::new(api, config);
         poller.has_unreported_loss = self.memory.was_lost;
         poller.down_monitors.take_if(|_| self.worker.is_some());
+
         loop {
             let request = self.prepare_poll();
             let reported = request.order.sent.len();
@@ -144,6 +145,7 @@ impl WatchService {
                     break done;
                 }
             };
+
             let (facts, monitor_messages) = result?;
             if facts.node_answered {
                 self.unreported_sent_notices.drain(..reported);
@@ -152,6 +154,7 @@ impl WatchService {
                 .iter()
                 .chain(&monitor_messages)
                 .try_for_each(&mut *print)?;
+
             // The node must learn of a sent notice at once, or another member would write as well.
             let mut pause = Timer::after(POLL_INTERVAL);
             while (self.unreported_sent_notices.is_empty() || !facts.node_answered)

@@ -66,6 +66,7 @@ impl NetworkSummary {
                 keys,
             },
         );
+
         let no_readers = network.readers().is_empty().then_some(
             "This network names no readers. A node without its own copy of the ledger cannot \
              check a registration, or help to admit new members.",
@@ -74,6 +75,7 @@ impl NetworkSummary {
             "This network names no address of any node, so a new node may find nobody. A \
              member's join line has addresses.",
         );
+
         NetworkSummary {
             network: network.name.clone(),
             id: network.id(),

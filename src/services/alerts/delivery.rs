@@ -82,6 +82,7 @@ impl Action<'_> {
 
     fn run_curl(self, url: &Webhook, ip: Option<IpAddr>, deadline: Instant) -> SendResult {
         require_installed("curl")?;
+
         let mut curl;
         match self {
             Action::Check => return Ok(()),
@@ -97,13 +98,16 @@ impl Action<'_> {
                 curl.set("data-raw", &post.body);
             }
         }
+
         let ip = ip.ok_or_else(|| "HN_ADDRESS must hold the IP address of the page".to_owned())?;
         curl.set("connect-to", &format!("::{}:", format_ip(ip))).set_deadline(deadline);
         // A message that waits long for a dead line may be false when the line returns.
         curl.set("connect-timeout", "40");
+
         // The status decides. A message has arrived even if the rest of the answer breaks off.
         let mut answer = Vec::new();
         let (status, error) = curl.run_into(&mut answer)?;
+
         let reason = read_refusal(&answer).map(|it| format!(", {it}")).unwrap_or_default();
         let refused = format!("the page has refused the message (HTTP {status}{reason})");
         Err(SendError::from(match (status, self) {

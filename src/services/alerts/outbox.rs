@@ -112,9 +112,11 @@ impl Outbox {
         if self.sending.is_some() {
             return;
         }
+
         // Times in the future are from a clock that was ahead.
         self.counts.retain(|_, (day, _)| (*day..*day + DAY_SECONDS).contains(&now));
         self.waiting.iter_mut().for_each(|it| it.since = Some(it.since.unwrap_or(now).min(now)));
+
         let (counts, is_muted) = (&self.counts, is_muted || self.has_no_contact);
         let left = |message: &Message| {
             let sent = counts.get(&rate_limit_key(message)).map_or(0, |(_, count)| *count);
@@ -130,6 +132,7 @@ impl Outbox {
             !(it.is_held
                 && matches!(it.message.event, Event::SlotMissed | Event::Outage | Event::Test))
         });
+
         let Some(next) = self.waiting.iter().find(|it| !is_held(it)) else { return };
         let mut message = next.message.clone();
         if left(&message) == 1 {

@@ -86,6 +86,7 @@ impl AlertQueue {
         // The source may have changed meanwhile.
         let envelope = self.first_for(&envelope).cloned().unwrap_or(envelope);
         let Envelope { recipient, subject, source, .. } = &envelope;
+
         let delivery = match result {
             Ok(()) => {
                 let (member, subject) =
@@ -100,6 +101,7 @@ impl AlertQueue {
                 Delivery::Failed
             }
         };
+
         // The messages behind a failed one fail too. If our line is dead they may be false, and
         // must not slip out when it returns.
         let leaves = |it: &Envelope| {
@@ -108,6 +110,7 @@ impl AlertQueue {
         };
         let ended = self.queued.iter().filter(|it| leaves(it)).cloned().collect();
         self.queued.retain(|it| !leaves(it));
+
         if let Some(next) = self.first_for(&envelope) {
             self.start(next.clone());
         }

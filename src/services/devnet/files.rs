@@ -169,6 +169,7 @@ impl DevnetFiles {
         let last = root.join(node_name(usize::from(options.nodes) - 1));
         directory.check_socket_path_length(&last.join("api.sock"))?;
         directory.clear(is_made_by_devnet)?;
+
         let net = pick_subnet(options.nodes)?;
         let mut nodes = Vec::new();
         for number in 0..options.nodes {
@@ -178,6 +179,7 @@ impl DevnetFiles {
             secret::create(&dir.join(KEY_FILE), &key)?;
             nodes.push((key.public(), endpoint(net, number)));
         }
+
         let mut network = new_network(options, origin, &nodes)?;
         if options.kind == Kind::Coin {
             let key = secret::generate()?;
@@ -187,6 +189,7 @@ impl DevnetFiles {
         let network = network.to_toml();
         let text = format!("# The network of a devnet, made by `hypernode devnet`.\n{network}");
         write(&root.join(NETWORK_FILE), &text)?;
+
         let files = DevnetFiles::read(directory)?;
         if files.kind != Kind::Members {
             let holders = files.nodes.iter().enumerate().map(|(number, node)| Holder {
@@ -200,6 +203,7 @@ impl DevnetFiles {
             let holders: Vec<Holder> = holders.collect();
             ledger::create_ledger(&root.join(LEDGER_FILE), &files.network, &holders)?;
         }
+
         for member in &files.nodes {
             sign_state::begin(&member.sign_state_dir(), &files.network, member.public_key)?;
         }

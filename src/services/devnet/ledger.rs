@@ -62,6 +62,7 @@ pub(super) fn create_ledger(
             at = at.plus(PREMINED_BLOCK_GAP_MS);
             ledger.mine("miner", at).map(|_| ())
         };
+
         for holder in holders {
             let stake = i128::from(holder.weight) * i128::from(network.collateral());
             ledger.send(&Sent {
@@ -74,13 +75,16 @@ pub(super) fn create_ledger(
             })?;
         }
         mine(&mut ledger)?;
+
         for holder in holders {
             let Some(data) = holder.registration.clone() else { continue };
             let sender = holder.owner.to_string();
             ledger.send(&registry_transaction(sender, OrderKind::Register, data))?;
         }
+
         (0..=CONFIRMATIONS).try_for_each(|_| mine(&mut ledger))
     };
+
     begin().map_err(|error| ledger_failure(path, &error))
 }
 

@@ -95,6 +95,7 @@ impl Newcomer {
             }
             _ => return None,
         };
+
         self.progress = progress;
         Some(format!("{:>4} s  {text}", now.since(self.started_at) / 1000))
     }

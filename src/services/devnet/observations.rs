@@ -285,6 +285,7 @@ impl Observations {
     ) -> Summary {
         let from = Round(base.0 + 1).max(self.first_kept());
         let until = Round(base.0 + rounds);
+
         let on_chain: BTreeSet<BlockHash> =
             chain.iter().filter_map(|link| link.hash).collect_tree();
         let filled: BTreeSet<(Round, Slot)> =
@@ -294,16 +295,19 @@ impl Observations {
                 (0..self.network.clock.slots).map(move |slot| (Round(round), Slot(slot)))
             })
             .collect();
+
         let mut missed = BTreeMap::new();
         for place in counted.iter().filter(|place| !filled.contains(place)) {
             *missed.entry(self.miss_reason(place).to_owned()).or_insert(0) += 1;
         }
         let blocks = counted.iter().filter(|place| filled.contains(place)).count() as u64;
+
         let is_fork = |seen: &&RecentBlock| {
             (from..until).contains(&seen.round) && !on_chain.contains(&seen.point.hash)
         };
         let seals = self.seals.summarise(from..until, chain);
         let names = self.members.iter().map(|(name, _)| name.clone());
+
         Summary {
             nodes: self.members.len(),
             rounds,

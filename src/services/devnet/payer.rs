@@ -70,9 +70,11 @@ fn pay(reader: &Path, ledger: &Path, from: Round) -> Option<Round> {
     let (amount, payees) = (i128::from(rounds * COINS_PER_ROUND) * COIN, period.into_payees());
     let total = amount.try_into().ok()?;
     let sums = sum_by_address(total, &payees);
+
     let ledger = (rounds >= ROUNDS_PER_PAYOUT && !sums.is_empty())
         .then(|| DummyLedger::open(ledger))?
         .ok()?;
+
     // A payment that fails is left out, so that the others are not made twice.
     let has_failed = |(address, sum): &(&str, u64)| {
         let (sender, recipient, data) =
@@ -82,6 +84,7 @@ fn pay(reader: &Path, ledger: &Path, from: Round) -> Option<Round> {
             .send(&Sent { sender, recipient, amount: (*sum).into(), fee: 0, operation, data })
             .is_err()
     };
+
     let report = PayoutReport {
         from,
         to,
@@ -97,6 +100,7 @@ fn pay(reader: &Path, ledger: &Path, from: Round) -> Option<Round> {
             .collect(),
         last_rounded_up: find_last_rounded_up(total, &payees),
     };
+
     // A missing report is no fault.
     write(reader, &report.to_record());
     Some(to.next())

@@ -96,6 +96,7 @@ fn poll_forever(
     let mut tip = None;
     let mut wrote_in = None;
     let mut polls = 0_u32;
+
     loop {
         let answer: Option<StatusDocument> = get(socket, "/v1/status").ok();
         let health = answer.as_ref().map(|it| it.verdict.health);
@@ -106,6 +107,7 @@ fn poll_forever(
         if let Some(status) = &mut answer {
             status.duties.missed += lost;
         }
+
         let mut blocks = Vec::new();
         if let Some(status) = &answer {
             let moved = tip.replace(status.tip.point) != Some(status.tip.point);
@@ -115,12 +117,14 @@ fn poll_forever(
                     get(socket, &path).map_or(Vec::new(), |answer: RecentDocument| answer.blocks);
             }
         }
+
         let is_new_round = |it: &&NodeStatus| it.round != wrote_in && !it.seal_slot;
         if let Some(status) = answer.as_ref().filter(|it| records && is_new_round(it)) {
             if write_sample_record(socket, status) {
                 wrote_in = status.round;
             }
         }
+
         polls = polls.wrapping_add(1);
         let answer = PollResult { node, health, holder, status: answer.map(Box::new), blocks };
         if sender.send_blocking(answer).is_err() {

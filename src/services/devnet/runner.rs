@@ -141,6 +141,7 @@ impl Runner {
             // The devnet shows everything else without it.
             let _ = payer::start(reader, ledger);
         }
+
         let clock = self.files.network.clock;
         let base = clock.at(self.now()).map_or(Round(0), |(round, _)| round);
         let last = rounds.map(|rounds| Round(base.0 + rounds - 1));
@@ -153,6 +154,7 @@ impl Runner {
                 break true;
             }
         };
+
         let (rounds, since, until) = match (stopped, last) {
             (false, Some(last)) => {
                 let seal = clock.end_of_forging(last);
@@ -170,6 +172,7 @@ impl Runner {
         if let Some(last) = last.filter(|_| !stopped) {
             self.wait_until_sealed(last);
         }
+
         let agreed = self.live_nodes_share_tip(&tips);
         let chain = self.fetch_most_common_chain(&tips, base.next())?;
         let summary = self.observed.summarise(base, rounds, &chain, &tips);
@@ -187,9 +190,11 @@ impl Runner {
                 .with_cause(&error)
                 .action("end other programs")
         };
+
         // Catch signals before starting any node, so that the nodes are always stopped with us.
         let signals = Signals::new([Signal::Int, Signal::Term, Signal::Hup, Signal::Quit]);
         let signals = signals.map_err(failed)?;
+
         let (clock, ledger) = (SystemClock::start(), directory.path().join(LEDGER_FILE));
         let is_coin = files.kind == Kind::Coin;
         let newcomer =
@@ -198,14 +203,17 @@ impl Runner {
             Source::Ledger if options.mining => Some(Miner::open(&ledger, &files.network)?),
             Source::Ledger | Source::Members => None,
         };
+
         let processes = NodeProcesses::start(&files.nodes, options.etcd)?;
         let pause = Duration::from_millis(POLL_MS_MAX.min(files.network.clock.slot_ms / 8));
         let sockets = files.nodes.iter().map(|node| node.socket()).collect();
         let answers = poll::start(sockets, pause, options.records && !is_coin).map_err(failed)?;
+
         // In a coin's devnet the second node is a reader, and the last one an ordinary member.
         let victim = if is_coin { files.nodes.len() } else { files.nodes.len().min(2) } - 1;
         let hints = hints(&files, options, victim, processes.id(victim));
         let view = DevnetView::new(&files, options.json, hints).map_err(failed)?;
+
         let reader = files.nodes.get(NEWCOMER + 1).filter(|_| is_coin && options.mining);
         Ok(Runner {
             payments: reader.map(|it| (it.socket(), ledger)),
@@ -319,6 +327,7 @@ impl Runner {
             Wakeup::Elapsed
         };
         let pause = smol::block_on(stop.or(pause));
+
         while let Ok(answer) = self.answers.try_recv() {
             let news = self.observed.observe(answer);
             self.view.print_news(&news, &self.observed);
@@ -329,15 +338,18 @@ impl Runner {
             }
         }
         self.view.print_missing_voters(&self.observed);
+
         let now = self.now();
         if let Some(miner) = &mut self.miner {
             miner.mine_if_due(now);
         }
         self.update_process_states();
+
         let clock = self.files.network.clock;
         let snapshot =
             FrameInput { now: self.clock.now().wall, clock, process_states: &self.process_states };
         self.view.draw(&snapshot, &self.observed);
+
         // Stop if the output is closed (`| head`), unless a JSON summary is still expected.
         if self.view.is_closed() && !self.options.json { Wakeup::Interrupted } else { pause }
     }

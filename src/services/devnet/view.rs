@@ -82,6 +82,7 @@ impl DevnetView {
             true => Sink::Terminal(writer),
             false => Sink::Lines(LineWriter::new(writer, "")),
         };
+
         let clock = files.network.clock;
         let nodes = format_count(files.nodes.len() as u64, "node");
         let folder = files.nodes.first().and_then(|node| node.dir.parent());
@@ -457,6 +458,7 @@ fn holder_row(
     let Some((status, holder)) = answer.filter(|_| state != ProcessState::Stopped) else {
         return [vec![name, address], vec![String::new(); 4], vec![state.to_string()]].concat();
     };
+
     let (registration, week) = (&holder.status.registration, holder.shares.week.as_ref());
     let entry = registration.entry.as_ref().filter(|_| registration.stage != Stage::Ended);
     let stake = entry.map_or(0, |it| collateral.saturating_mul(u64::from(it.weight)));
@@ -466,6 +468,7 @@ fn holder_row(
         None if registration.stage == Stage::Founder && status.round.is_none() => String::new(),
         None => registration.title.clone(),
     };
+
     vec![
         name,
         address,

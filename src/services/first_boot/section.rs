@@ -290,6 +290,7 @@ impl UserSection {
     fn changes(self, accounts: &Accounts) -> Result<Vec<SystemChange>, String> {
         let UserSection { name, password, password_encrypted, passwordless_sudo, groups } = self;
         accounts.check_user_name(&name)?;
+
         let mut changes = Vec::new();
         if accounts.uid_of(&name).is_none() {
             // useradd fails if a group has the name already, such as `operator`. That person gets
@@ -303,6 +304,7 @@ impl UserSection {
         changes.push(SystemChange::command(&["mkhomedir_helper", &name]));
         let home = format!("/home/{name}");
         changes.push(SystemChange::command(&["install", "-d", "-o", &name, "-m", "700", &home]));
+
         // Whoever has only a key has no password that sudo could ask for.
         let is_asked = password.is_some() && !passwordless_sudo;
         if let Some(password) = password {
@@ -317,11 +319,13 @@ impl UserSection {
                 if password_encrypted { &["chpasswd", "--encrypted"] } else { &["chpasswd"] };
             changes.push(SystemChange::command_with_stdin(words, format!("{name}:{password}\n")));
         }
+
         // An empty file takes back what an earlier start has allowed.
         let text =
             if is_asked { String::new() } else { format!("{name} ALL=(ALL) NOPASSWD: ALL\n") };
         let path = format!("/etc/sudoers.d/first-boot-{name}").into();
         changes.push(SystemChange::File { path, text, mode: 0o440 });
+
         // The group `hypernode` gives access to the node's socket. Groups that exist only on
         // Raspberry Pi OS are skipped.
         let groups = groups.iter().map(String::as_str).chain(["sudo", "hypernode"]);
@@ -335,6 +339,7 @@ impl UserSection {
 impl SshSection {
     fn changes(self, accounts: &Accounts) -> Result<Vec<SystemChange>, String> {
         let mut changes = Vec::new();
+
         let keys = self.authorized_keys.join("\n").replace('\r', "") + "\n";
         if keys.contains("PRIVATE KEY") {
             return Err("authorized_keys: this is a private key, which should stay on your \
@@ -349,6 +354,7 @@ impl SshSection {
                         ~/.ssh/id_ed25519.pub on your computer, so nobody could log in"
                 .to_owned());
         }
+
         if has_key {
             let login_user =
                 accounts.login_user().ok_or("there is nobody to log in: add [user] name")?;
@@ -362,6 +368,7 @@ impl SshSection {
                 keys,
             ));
         }
+
         let choice = if self.password_authentication { "yes" } else { "no" };
         changes.push(SystemChange::file(
             SSHD_CONFIG_FILE,

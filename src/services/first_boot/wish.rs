@@ -89,11 +89,13 @@ impl Wish {
             }
             (None, Some(_)) => {}
         }
+
         self.name().map_err(|why| mistake(Some("name"), &why))?;
         self.contact().map_err(|why| mistake(Some("contact"), &why))?;
         if self.backup.is_some() && self.backup().is_none() {
             return Err(mistake(Some("backup"), "choose the backup file on the board's page"));
         }
+
         let peer = self.peer.as_deref().map(HostPort::typed).transpose();
         self.peer = peer.map_err(|why| mistake(Some("peer"), &why))?.map(|it| it.to_string());
         Ok(self)

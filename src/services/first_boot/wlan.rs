@@ -81,6 +81,7 @@ impl Wlan {
                 }
             };
         };
+
         if self.password_encrypted && self.key_mgmt == KeyManagement::Sae {
             return Err("password: WPA3 needs the password itself, not an encrypted one".to_owned());
         }
@@ -89,6 +90,7 @@ impl Wlan {
             let wrong = || "password: an encrypted one has 64 digits".to_owned();
             return is_right.then(|| format!("psk={password}")).ok_or_else(wrong);
         }
+
         if !(8..=63).contains(&password.len()) || password.contains(char::is_control) {
             return Err("password: that of a wifi has 8 to 63 characters".to_owned());
         }
@@ -96,6 +98,7 @@ impl Wlan {
             let password = hex::encode(password.as_bytes());
             return Ok(format!("key_mgmt=SAE\n  ieee80211w=2\n  sae_password={password}"));
         }
+
         // In the file of wpa_supplicant the quote would end the password, and the rest would be a
         // comment.
         if password.contains('"') && password.contains('#') {

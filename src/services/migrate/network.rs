@@ -128,6 +128,7 @@ fn successor_network_toml(old: &OldNetworkFile, values: &OldParameters) -> Table
     let has_ledger = old.source == OldSource::Ledger;
     // These are the defaults of release 0.1.0 for the main network and for a network of friends.
     let (voting_rounds, record_bytes) = if has_ledger { (168, 4_096) } else { (20, 65_536) };
+
     let constants = table([
         ("prefix", values.prefix.into()),
         ("clock", values.clock.clone().into()),
@@ -136,6 +137,7 @@ fn successor_network_toml(old: &OldNetworkFile, values: &OldParameters) -> Table
         ("test_kinds", values.test_kinds.clone().into()),
         ("forge_peers_min", values.forge_peers_min.into()),
     ]);
+
     let activity_rounds = values.activity_rounds.min(10_000);
     let parameters = table([
         ("messages_max", values.messages_max.into()),
@@ -145,6 +147,7 @@ fn successor_network_toml(old: &OldNetworkFile, values: &OldParameters) -> Table
         ("dial_count", values.dial_count.into()),
         ("record_bytes", record_bytes.into()),
     ]);
+
     let founders = old.founders.iter().map(|founder| {
         table([
             ("public_key", founder.public_key.clone().into()),
@@ -152,6 +155,7 @@ fn successor_network_toml(old: &OldNetworkFile, values: &OldParameters) -> Table
             ("endpoint", format!("{}:{}", founder.ip, founder.port).into()),
         ])
     });
+
     let mut file = table([
         ("name", old.name.clone().into()),
         ("origin", old.origin.into()),

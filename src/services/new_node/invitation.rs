@@ -85,10 +85,12 @@ async fn request_join(
             return Err(invitation_failure("other_history", message));
         }
     }
+
     let (id, verifier) = (invitation.network_id, Verifier::default());
     let key = invitation.one_time_key();
     let request = JoinRequest::sign(&key, invitation.voucher, applicant, name, &id, &verifier);
     client.send(&Message::Join(Box::new(request)));
+
     let mut recoveries = String::new();
     let (verdict, definition) = loop {
         let message = client.receive().await?;
@@ -99,6 +101,7 @@ async fn request_join(
             break (*verdict, definition.clone());
         }
     };
+
     let name_and_is_taken = interpret_verdict(verdict)?;
     Ok(JoinAnswer {
         name_and_is_taken,

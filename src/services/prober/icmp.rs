@@ -23,6 +23,7 @@ pub(super) async fn ping(address: SocketAddr, deadline: Instant) -> StepResult<D
     let mut request: [u8; ECHO_BYTES] = random::bytes().map_err(own_fault)?;
     let interval = resend_interval(deadline);
     let mut sent_at = Vec::new();
+
     loop {
         let sequence = u16::try_from(sent_at.len()).map_err(own_fault)?;
         request[..4].copy_from_slice(&[request_type, 0, 0, 0]);
@@ -32,6 +33,7 @@ pub(super) async fn ping(address: SocketAddr, deadline: Instant) -> StepResult<D
         request[2..4].copy_from_slice(&sum.to_be_bytes());
         sent_at.push(instant());
         socket.send(&request).await.map_err(socket_outcome)?;
+
         let reply = async {
             let mut packet = [0; 128];
             loop {
@@ -47,6 +49,7 @@ pub(super) async fn ping(address: SocketAddr, deadline: Instant) -> StepResult<D
                 }
             }
         };
+
         if let Some(result) = until(instant() + interval, reply).await {
             return result;
         }

@@ -37,18 +37,21 @@ impl WebCheck<'_> {
         let (first_url, now) = (url.clone(), SystemClock::start().now().wall);
         let (mut time, mut certificates) = (Duration::ZERO, Vec::new());
         let mut cookies = CookieJar::default();
+
         for _ in 0..=REDIRECTS_MAX {
             let (host, port) =
                 url.host_str().zip(url.port_or_known_default()).ok_or(bad_redirect)?;
             let (host, started) = (host.trim_matches(['[', ']']), instant());
             let found = resolve(host, port, self.scope, self.deadline).await?;
             time += started.elapsed();
+
             let mut headers =
                 if is_same_server(&first_url, &url) { secret_headers.to_vec() } else { Vec::new() };
             cookies.add_to(&url, &mut headers);
             let result = self.fetch(&url, found, &headers).await?;
             time += result.time;
             certificates.extend(result.certificates);
+
             let page = result.page;
             let location = match (self.accepts(page.status), page.body.refresh) {
                 (true, None) => {
@@ -58,10 +61,12 @@ impl WebCheck<'_> {
                 (true, refresh) => refresh,
                 (false, _) => page.location,
             };
+
             page.cookies.iter().for_each(|header| cookies.set(&url, header, now));
             let next = location.and_then(|location| url.join(&location).ok());
             url = next.filter(can_follow).ok_or(bad_redirect)?;
         }
+
         Err(Outcome::Down(Problem::TooManyRedirects))
     }
 

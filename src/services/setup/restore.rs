@@ -28,6 +28,7 @@ impl RestoreOrder {
     pub(crate) fn open(self) -> Result<(Value, Option<Wish>), ApiError> {
         let backup = Backup::decrypt(&self.file, &self.password).map_err(refuse)?;
         let network = Network::parse(&backup.network).map_err(|_| refuse(BackupError::Newer))?;
+
         let is_public = network.source == Source::Ledger;
         let summary = json!({
             "network": network.name,
@@ -38,6 +39,7 @@ impl RestoreOrder {
             "monitors": backup.monitors.len(),
             "has_cold_key": backup.cold_key.is_some(),
         });
+
         let mut wish = Wish { backup: Some(backup.to_json()), peer: self.peer, ..Wish::default() };
         match (self.way.as_deref(), &backup.cold_key) {
             (None, _) => return Ok((summary, None)),

@@ -121,6 +121,7 @@ impl<'a, R: Routes> Server<'a, R> {
     ) -> Result<FullResponse, ApiError> {
         let (head, body) = request.into_parts();
         self.port.check_sender(&head, client, own)?;
+
         let mut visitor = Visitor::new(&head, client, own);
         if R::GUARDS_NODE && !self.is_owner(&head).unwrap_or(false) {
             self.port.check_forwarded_client(&head)?;
@@ -128,6 +129,7 @@ impl<'a, R: Routes> Server<'a, R> {
             visitor.is_at_home &=
                 !(self.port.requires_token && client.to_canonical().is_loopback());
         }
+
         let is_get = [Method::GET, Method::HEAD].contains(&head.method);
         let file = match head.uri.path() {
             "/" => page::file(R::FRONT_PAGE),
@@ -137,6 +139,7 @@ impl<'a, R: Routes> Server<'a, R> {
         if let Some((media_type, text)) = file.filter(|_| is_get) {
             return Ok(exchange::response(StatusCode::OK, media_type, text.into()));
         }
+
         match (head.uri.path(), head.method == Method::POST) {
             ("/login", false) if is_get => {
                 Ok(json("hypernode.login/1", &self.login.state(visitor, self.clock.now().mono)?))

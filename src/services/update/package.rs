@@ -20,6 +20,7 @@ use crate::base::input::file::io_failure;
 pub(crate) fn download(package: &Package, from: &Source, dir: &Path) -> Result<PathBuf, Failure> {
     let failed = |error: io::Error| copy_failure(dir, &error);
     std::fs::create_dir_all(dir).map_err(failed)?;
+
     // Resolve symlinks, so that the real ancestors are checked.
     let dir = dir.canonicalize().map_err(failed)?;
     for dir in dir.ancestors() {
@@ -30,11 +31,13 @@ pub(crate) fn download(package: &Package, from: &Source, dir: &Path) -> Result<P
             ));
         }
     }
+
     let path = dir.join(&package.file);
     let is_there = || copy_and_hash(File::open(&path)?.take(package.size), &mut io::sink());
     if is_there().is_ok_and(|found| found == package.blake2b) {
         return Ok(path);
     }
+
     let source = from.open(&package.file, package.size)?;
     let mut draft = tempfile::NamedTempFile::new_in(&dir).map_err(failed)?;
     let found = copy_and_hash(source.take(package.size), draft.as_file_mut()).map_err(failed)?;
@@ -44,6 +47,7 @@ pub(crate) fn download(package: &Package, from: &Source, dir: &Path) -> Result<P
         return Err(Failure::new(Exit::Failed, "release_package", message)
             .action("do not install it; tell them, it may have been changed on its way"));
     }
+
     // apt reads the package as the user `_apt`.
     draft.as_file().set_permissions(Permissions::from_mode(0o644)).map_err(failed)?;
     draft.as_file().sync_all().map_err(failed)?;

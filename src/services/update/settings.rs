@@ -156,11 +156,13 @@ impl Settings {
         let written: RawSettings =
             toml::from_str(text).map_err(|error| toml_text::describe_parse_error(text, &error))?;
         let RawSettings { source, keys, names, channel, policy, window, trial, .. } = written;
+
         let trial = trial.map_or(Ok(TRIAL), |trial| duration::parse(&trial));
         let trial = trial.map_err(|why| format!("trial: {why}"))?;
         if trial < TRIAL_DURATION_MIN {
             return Err("trial: the node needs some time to start".to_owned());
         }
+
         if keys.is_empty() || keys.len() > PUBLISHER_KEYS_MAX {
             return Err(format!("keys: expected 1 to {PUBLISHER_KEYS_MAX} keys"));
         }
@@ -173,6 +175,7 @@ impl Settings {
         if names.is_some_and(|names| names.len() != keys.len() || !names.iter().all(is_name)) {
             return Err("names: expected one name for each key, and none empty".to_owned());
         }
+
         let parse = |key: &String| {
             PublicKey::from_base64(key.trim()).map_err(|_| {
                 format!("keys: {key:?} is no public key of minisign, such as RWQf6LRC…")
@@ -185,6 +188,7 @@ impl Settings {
         if let Some(twice) = (1..keys.len()).find(|at| (0..*at).any(|it| key(it) == key(*at))) {
             return Err(format!("keys: {} is listed twice", keys[twice]));
         }
+
         let channel = channel.unwrap_or_else(|| "stable".to_owned());
         let policy = policy.unwrap_or(Policy::Auto);
         Ok(Settings { source, keys: parsed, channel, policy, window, trial })

@@ -129,6 +129,7 @@ fn download(address: &str, most: u64) -> io::Result<File> {
             format!("there is no {APT_HELPER} here: copy the directory, and name it with --source");
         return Err(io::Error::other(message));
     }
+
     let directory = tempfile::tempdir()?;
     let path = directory.path().join("file");
     if rustix::process::geteuid().is_root() {
@@ -136,6 +137,7 @@ fn download(address: &str, most: u64) -> io::Result<File> {
         // and stays root.
         let _ = Command::new("chown").arg("_apt").arg(directory.path()).output();
     }
+
     let seconds = TIMEOUT_SECONDS + most / DOWNLOAD_BYTES_PER_SEC_MIN;
     let output = Command::new("timeout")
         .args([&seconds.to_string(), "prlimit", &format!("--fsize={most}"), APT_HELPER])
@@ -145,12 +147,14 @@ fn download(address: &str, most: u64) -> io::Result<File> {
         .env("LC_ALL", "C")
         .stdin(Stdio::null())
         .output()?;
+
     let file = open(&path);
     // apt does not say that a file has reached its limit, and calls it an error of the disk.
     let is_full = file.as_ref().is_ok_and(|file| file.metadata().is_ok_and(|it| it.len() >= most));
     if output.status.success() || is_full {
         return file;
     }
+
     if output.status.code() == Some(TIMEOUT_EXIT_CODE) {
         return Err(io::Error::other(format!("it did not come in {seconds} seconds")));
     }

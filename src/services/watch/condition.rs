@@ -194,15 +194,18 @@ impl PollFindings {
         let is_node_stopped = answer.as_ref().is_err_and(|it| it.exit() == Exit::Unreachable);
         let time = SystemClock::start().now().wall;
         let mut facts = PollFindings { is_node_stopped, time, ..PollFindings::default() };
+
         let news = update::news().into_iter();
         facts.conditions.extend(news.map(|text| {
             Condition::new(Event::Update, Some(text.clone()), word_for_phone(&text, SEE_PAGE))
         }));
+
         let documents = (api.fetch_json("/v1/status"), fetch_followed_members(api));
         if let Some(failure) = documents.0.as_ref().ok().and_then(storage_condition) {
             facts.conditions.push(failure);
             return facts;
         }
+
         if let (Ok(answer), (Ok(status), Some(members))) = (answer, documents) {
             facts.is_public = members.public;
             let StatusWithHolder { status, holder } = status;
@@ -237,6 +240,7 @@ impl PollFindings {
             };
             facts.conditions.push(Condition::new(Event::Trouble, Some(subject.to_owned()), text));
         }
+
         facts.add_hardware_conditions(config);
         facts
     }
@@ -340,6 +344,7 @@ impl PollFindings {
         let subject = condition.subject.as_ref();
         let is_listed = |list: &[String]| subject.is_some_and(|subject| list.contains(subject));
         let mut reasons = self.reasons.iter().filter(|(event, _)| *event == condition.event);
+
         // A notice must not be sent again just because the node has restarted.
         if condition.event == Event::Over {
             return !self.is_settled;
@@ -347,6 +352,7 @@ impl PollFindings {
         if condition.event == Event::SealLate {
             return self.is_starting_or_syncing || reasons.next().is_some();
         }
+
         // A warning about the network or the registration also vanishes while the node knows too
         // little, or when a standstill has taken its place.
         let kind = ReasonKind::of(subject.map_or("", String::as_str));
@@ -363,6 +369,7 @@ impl PollFindings {
         {
             return true;
         }
+
         if condition.event == Event::CutOff {
             return self.isolation != IsolationLevel::None;
         }
@@ -415,10 +422,12 @@ impl PollFindings {
             let contacts = Vec::from_iter(watch.contact);
             self.owners.push(OwnerDocument { own: true, contacts, ..OwnerDocument::default() });
         }
+
         self.has_watchers = !watch.watchers.is_empty();
         self.is_watched = watch.watchers.iter().any(|it| watch.there.contains(it));
         self.tested_at =
             watch.last_test.filter(|it| it.by != self.owners[0].member).map(|it| it.at);
+
         // If all strangers fall silent at once, the trouble is ours.
         let absent = watch.away.iter().chain(suspected.iter().filter(|_| !self.is_public));
         for AwayDocument { member, since, switched_off } in
@@ -435,6 +444,7 @@ impl PollFindings {
                 ..Condition::new(Event::MemberAway, Some(member.clone()), text)
             });
         }
+
         if self.isolation != IsolationLevel::None {
             let text = "Your board cannot reach the other boards. Its page says more.";
             self.conditions.push(Condition::new(Event::CutOff, None, text.to_owned()));
@@ -452,6 +462,7 @@ impl PollFindings {
         self.there.clone_from(&watch.there);
         let title = |member: &MemberDocument| title(member.name, &member.address);
         self.members = members.iter().map(title).collect();
+
         let others = || members.iter().filter(|it| it.address != members.own);
         let weight = |it: &MemberDocument| u64::from(it.votes) * u64::from(it.weight);
         let missing: u64 =
@@ -464,11 +475,13 @@ impl PollFindings {
         } else if has_others && status.status.as_ref().is_some_and(|it| it.peers.masternodes == 0) {
             self.isolation = IsolationLevel::Alone;
         }
+
         let Verdict { health, reasons } = &status.verdict;
         self.is_starting_or_syncing = matches!(health, Health::Starting | Health::Syncing);
         self.is_unwell = *health >= Health::Degraded;
         let unwell = reasons.iter().filter(|reason| reason.health > Health::Healthy);
         self.reasons = unwell.map(|reason| (event_of(reason), reason.code.clone())).collect();
+
         // Health shows a missing quorum at once. The owner is alerted only if a voter is away or a
         // seal is late, since the others may just be restarting.
         let open_seal = status.status.as_ref().and_then(|it| it.seal.open.as_ref());
@@ -482,6 +495,7 @@ impl PollFindings {
         let is_reachable = ports.any(|it| it.state == Some(PortState::Open));
         let told = told.filter(|it| !(is_reachable && it.code == "port_closed"));
         self.conditions.extend(told.map(|reason| health_condition(reason, self.is_public)));
+
         if let Some(NodeStatus { duties, disk, uptime_ms, ports, .. }) = status.status {
             let own = members.iter().find(|it| it.address == members.own);
             self.home_ips = own.map(|it| it.ips.clone()).unwrap_or_default();
@@ -500,6 +514,7 @@ impl PollFindings {
                     self.turns.iter().filter(|it| it.sealed).map(PastTurn::to_duty).collect();
             }
         }
+
         self.conditions.extend(open_decisions(members, self.is_public));
     }
 }
@@ -597,6 +612,7 @@ fn open_decisions(document: &MemberList, is_public: bool) -> Vec<Condition> {
     let own = document.iter().find(|member| member.address == document.own);
     let Some(own) = own.filter(|own| own.votes) else { return Vec::new() };
     let own = title(own.name, &own.address);
+
     let requests = document.requests.iter().filter(|request| !request.voted).map(|request| {
         let (name, by) = (request.name, &request.invited_by);
         let text = format!(
@@ -604,6 +620,7 @@ fn open_decisions(document: &MemberList, is_public: bool) -> Vec<Condition> {
         );
         (name.to_string(), text)
     });
+
     let wanted = |name: &String| document.requests.iter().any(|it| it.name.as_str() == name);
     let others = document.decisions.iter().filter(|decision| {
         let is_request =
@@ -619,6 +636,7 @@ fn open_decisions(document: &MemberList, is_public: bool) -> Vec<Condition> {
             && !is_request
             && !needs_nobody
     });
+
     let others = others.map(|decision| {
         let (kind, subject) = (&decision.kind, &decision.subject);
         let value = decision.value.map(|value| format!(" = {value}")).unwrap_or_default();
@@ -633,6 +651,7 @@ fn open_decisions(document: &MemberList, is_public: bool) -> Vec<Condition> {
         );
         (format!("{kind} {subject}{value}"), text)
     });
+
     let condition = |(subject, text)| Condition {
         is_certain: true,
         ..Condition::new(Event::DecisionOpen, Some(subject), text)

@@ -166,6 +166,7 @@ impl Memory {
         let mut messages = self.queue_alarms(now, facts);
         let doubted = self.said.iter().filter(|(_, it)| self.is_doubted(now, it, facts));
         self.doubted = doubted.map(|(key, _)| key.clone()).collect();
+
         let mut past = self.own_outages.review(now, facts, &self.owner);
         if facts.node_answered {
             // Turns that a trouble costs are no second trouble. But a holder who has had no alarm
@@ -185,6 +186,7 @@ impl Memory {
             );
             self.pass_on_test(facts);
         }
+
         for (message, is_told_by_watcher) in past {
             let except = if is_told_by_watcher { self.public_contacts() } else { Vec::new() };
             self.outbox.push(None, message.clone(), &except);
@@ -197,11 +199,13 @@ impl Memory {
         let (before, mut messages) = (std::mem::take(&mut self.lasting), Vec::new());
         // That alert names the repair, and one about the halt would tell the owner to wait.
         let is_left_behind = facts.conditions.iter().any(|it| it.code() == "restart_voided");
+
         for condition in &facts.conditions {
             let (event, subject) = (condition.event, condition.subject.as_deref());
             let key = format!("{event} {}", subject.unwrap_or_default());
             let begun = before.get(&key).copied().unwrap_or(now);
             self.lasting.insert(key.clone(), begun);
+
             let grace = if event == Event::CutOff {
                 CUT_OFF_GRACE_SECONDS
             } else if condition.is_unsteady() {
@@ -213,6 +217,7 @@ impl Memory {
                 coin::patience_seconds(event, condition.code(), facts.coin_round_seconds);
             let grace = grace.max(patience);
             let is_due = condition.is_certain || now >= begun + grace;
+
             let is_symptom = event == Event::SealLate && self.has_said(Event::SealLate)
                 || event == Event::CutOff && !facts.is_public && self.has_explained_isolation()
                 || condition.code() == "halted" && is_left_behind
@@ -224,6 +229,7 @@ impl Memory {
             {
                 continue;
             }
+
             let mut condition = condition.clone();
             if subject == Some("node") && facts.is_node_stopped && self.is_watched {
                 condition.except = self.public_contacts();
@@ -246,11 +252,13 @@ impl Memory {
             if self.lasting.contains_key(&key) || facts.may_still_apply(&condition) || is_hidden {
                 continue;
             }
+
             // If seals were late for several reasons, only the last one to end gives an all-clear.
             let mut similar = self.said.values().filter(|it| it.event == condition.event);
             let is_silent = facts.is_about_former_member(&condition)
                 || condition.is_unsteady()
                 || condition.event == Event::SealLate && similar.nth(1).is_some();
+
             let ended_at = before.get(&key).copied().unwrap_or(now);
             let to = Timestamp(facts.time.0.saturating_sub(1000 * (now - ended_at)));
             let from = condition.since.map_or(to, Timestamp::from_secs).min(to);
@@ -259,6 +267,7 @@ impl Memory {
             let outage = member.and_then(|member| facts.explain_absence(member, from));
             let outage =
                 member.zip(outage).map(|(member, it)| facts.correct_start(member, it, from));
+
             let awaits_cause =
                 member.is_some() && outage.is_none() && now < ended_at + CAUSE_WAIT_SECONDS;
             let may_return = condition.is_unsteady() && now < ended_at + UNSTEADY_MEMORY_SECONDS;
@@ -267,6 +276,7 @@ impl Memory {
                 self.ending.insert(key, ended_at);
                 continue;
             }
+
             let outage = outage.unwrap_or(PastOutage { kind: VerdictKind::Unknown, from, to });
             let (all_clear, report) =
                 closing_messages(&condition, outage, &self.owner).filter(|_| !is_silent).unzip();
@@ -414,6 +424,7 @@ fn closing_messages(
         | Event::Certificate
         | Event::Test => return None,
     };
+
     let report =
         format!("This lasted {}, and is over: {fact}.", wording.span(outage.from, outage.to));
     let message = |text| Message { event: Event::Over, member: None, at, text };

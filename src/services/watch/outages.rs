@@ -135,6 +135,7 @@ impl OwnOutages {
         if facts.line.is_none() {
             return Vec::new();
         }
+
         let is_notable = |it: &PastOutage| {
             it.kind == VerdictKind::PowerOff || it.to.since(it.from) >= ALARM_AFTER_MS
         };
@@ -144,9 +145,11 @@ impl OwnOutages {
             let old = outages.iter().filter(|it| is_old(&it.to)).map(|it| it.from);
             old.chain(owner.alarmed_at.filter(is_old)).collect()
         });
+
         let listed: Vec<Timestamp> =
             outages.iter().map(|it| it.from).chain(owner.alarmed_at).collect();
         outages.retain(|it| !settled.contains(&it.from));
+
         let has_open_alarm = owner.alarmed_at > owner.cleared_at
             && owner.alarmed_at.is_some_and(|at| !settled.contains(&at));
         let has_news = (has_open_alarm || !outages.is_empty()) && !facts.is_line_down();
@@ -160,6 +163,7 @@ impl OwnOutages {
         if !is_due {
             return Vec::new();
         }
+
         *settled = listed;
         let (wording, board) = (Wording::for_owner(owner), Board::Own(owner.title(&owner.member)));
         let message = |event, at: Timestamp, text| Message {
@@ -174,6 +178,7 @@ impl OwnOutages {
                 false,
             )];
         }
+
         // An all-clear has no daily limit.
         let event = if has_open_alarm { Event::MemberBack } else { Event::Outage };
         let report = |it: PastOutage| {

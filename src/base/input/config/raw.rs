@@ -115,6 +115,7 @@ impl Raw {
     pub fn read_text(&mut self, path: &Path, text: &str) {
         let line = |start: usize| toml_text::line_of(text, start);
         let (table, errors) = DeTable::parse_recoverable(text);
+
         let mut faults: BTreeMap<usize, Fault> = BTreeMap::new();
         for error in errors {
             let at = error.span().map_or(1, |span| line(span.start));
@@ -129,6 +130,7 @@ impl Raw {
             let source = Source::Line(path.to_owned(), at);
             faults.entry(at).or_insert_with(|| Fault::syntax(source, toml_text::BACKSLASH_ERROR));
         }
+
         for (name, value) in table.get_ref() {
             let at = line(name.span().start);
             let source = Source::Line(path.to_owned(), at);
@@ -144,6 +146,7 @@ impl Raw {
                 }
             }
         }
+
         self.faults.extend(faults.into_values());
     }
 }
