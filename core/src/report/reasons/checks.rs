@@ -1,4 +1,4 @@
-//! The checks of the rows in `reasons.rs`. Each returns the text of its reason, if the node has it.
+//! The checks of the table's rows. Each returns the text of its reason, if the node has it.
 
 use crate::contract::discovery::Mapping;
 use crate::contract::status::{DiskLimit, Fetching, JumpState, PortStatus, Standing, WrongName};

@@ -1,5 +1,5 @@
 //! What is known about a health reason from its code alone: how bad it is, whether the owner gets
-//! an alert, and how to explain it. The rows are in `reasons.rs`.
+//! an alert, and how to explain it. `reasons.rs` lists the files with the rows.
 
 use serde::Serialize;
 
@@ -102,7 +102,7 @@ impl Reason {
     /// A reason with the health that the table gives to its code.
     pub fn new(code: &str, text: impl Into<String>) -> Reason {
         let kind = ReasonKind::of(code);
-        debug_assert_eq!(kind.code, code, "each reason has a row in reasons.rs");
+        debug_assert_eq!(kind.code, code, "each reason has a row in the table of reasons.rs");
         Reason { code: code.to_owned(), health: kind.health, text: text.into() }
     }
 
@@ -156,7 +156,7 @@ impl ReasonKind {
     }
 }
 
-/// The words in which `reasons.rs` writes its rows.
+/// The words in which the rows are written.
 impl ReasonKind {
     pub(super) const fn when(mut self, meaning: &'static str) -> ReasonKind {
         self.meaning = meaning;

@@ -13,55 +13,46 @@ use crate::types::name::title;
 /// A clock that differs by more than this from those of the peers is worth a warning.
 const CLOCK_OFFSET_MS_MAX: u64 = 2_000;
 
-pub(super) const DISK: ReasonKind = warning("disk", "The disk of this board has little room left")
-    .when("less than 1 GiB is free beside the database")
-    .advice("Make room, or move to a larger card or disk.")
-    .event(Disk)
-    .alerts()
-    .local();
-
-pub(super) const TEMPERATURE: ReasonKind = warning("temperature", "This board is too hot")
-    .when("the machine has 80 °C or more")
-    .advice("It slows itself down. Give it a heat sink and free air.")
-    .alerts()
-    .local();
-
-pub(super) const POWER: ReasonKind = warning("power", "The power supply of this board is too weak")
-    .when("the voltage is too low, or has been since the machine started")
-    .advice("That can damage its card or disk. Use the power supply that was made for the board.")
-    .alerts()
-    .local();
-
-pub(super) const MEMORY: ReasonKind = warning("memory", "This board is short of memory")
-    .when("less than 64 MiB are available, as far as the node may see")
-    .advice("Stop what else runs on it, or switch it off and on again.")
-    .alerts()
-    .local();
-
-pub(super) const OPEN_FILES: ReasonKind =
+pub(super) const ROWS: &[ReasonKind] = &[
+    warning("disk", "The disk of this board has little room left")
+        .when("less than 1 GiB is free beside the database")
+        .advice("Make room, or move to a larger card or disk.")
+        .event(Disk)
+        .alerts()
+        .local(),
+    warning("temperature", "This board is too hot")
+        .when("the machine has 80 °C or more")
+        .advice("It slows itself down. Give it a heat sink and free air.")
+        .alerts()
+        .local(),
+    warning("power", "The power supply of this board is too weak")
+        .when("the voltage is too low, or has been since the machine started")
+        .advice("That can damage its card or disk. Use the power supply that was made for the board.")
+        .alerts()
+        .local(),
+    warning("memory", "This board is short of memory")
+        .when("less than 64 MiB are available, as far as the node may see")
+        .advice("Stop what else runs on it, or switch it off and on again.")
+        .alerts()
+        .local(),
     task("open_files", "This board may run out of connections")
         .when("the node may open fewer than 1,024 files")
         .advice("Its system needs a higher limit on open files.")
         .alerts()
-        .local();
-
-pub(super) const SYSTEM: ReasonKind = task("system", "The system of this board is getting old")
-    .when("the security updates of the operating system end within a year, or have ended")
-    .advice("To keep getting security updates, restore a backup on a new card or a newer system.")
-    .event(Update)
-    .alerts()
-    .local();
-
-pub(super) const UPDATES_STOPPED: ReasonKind =
+        .local(),
+    task("system", "The system of this board is getting old")
+        .when("the security updates of the operating system end within a year, or have ended")
+        .advice("To keep getting security updates, restore a backup on a new card or a newer system.")
+        .event(Update)
+        .alerts()
+        .local(),
     warning("updates_stopped", "This board gets no updates")
         .when("[the updater](../operate/updates.md) has failed, has not run for two days, or can get no further release")
         .advice("It keeps working, but gets no security fixes. Its page says why, under Updates.")
         .link("See updates", "#/settings/update")
         .event(Update)
         .alerts()
-        .local();
-
-pub(super) const RELEASE_EXPIRING: ReasonKind =
+        .local(),
     warning("release_expiring", "The release must be renewed")
         .when(
             "on a coin's reader, the publishers' newest release \
@@ -69,9 +60,7 @@ pub(super) const RELEASE_EXPIRING: ReasonKind =
         )
         .event(Update)
         .alerts()
-        .local();
-
-pub(super) const SYSTEM_UPDATES_STOPPED: ReasonKind =
+        .local(),
     warning("system_updates_stopped", "This board gets no security updates from Debian")
         .when("on a card, Debian's daily update has failed for three days, or has no newer lists")
         .advice(
@@ -80,116 +69,74 @@ pub(super) const SYSTEM_UPDATES_STOPPED: ReasonKind =
         )
         .event(Update)
         .alerts()
-        .local();
-
-pub(super) const CLOCK_DIFFERS: ReasonKind =
+        .local(),
     task("clock_differs", "The clock of this board differs from the others'")
         .when("no server has set the clock, and it is more than 2 s from those of the peers")
         .advice("No time server has set it. Check whether your router blocks them.")
         .check(clock_hint)
         .event(Clock)
         .alerts()
-        .local();
-
-pub(super) const UNWATCHED: ReasonKind =
+        .local(),
     task("unwatched", "Nobody would tell you if this board vanished")
         .when("the other members cannot send to your contact")
         .advice("The other boards cannot send to your contact. Choose another, such as ntfy.")
         .link("See alerts", "#/settings/alerts")
         .check(unwatched_hint)
         .alerts()
-        .local();
-
-pub(super) const SIGNATURE_REFUSED: ReasonKind =
+        .local(),
     task("signature_refused", "This board has stopped itself from signing twice")
         .when("the sign state has refused a signature since the node started")
         .advice("No harm was done. Make sure that no second board runs with the same key.")
         .check(refused_signature_hint)
         .alerts()
-        .local();
-
-pub(super) const EVIDENCE: ReasonKind = suggestion("evidence", "A board has signed twice")
-    .when("the node has proof that a friend, or its own key, has signed two conflicting things")
-    .check(evidence_hint)
-    .alerts()
-    .local();
-
-pub(super) const SEAL_CONFLICT: ReasonKind = suggestion(
-    "seal_conflict",
-    "The voters have contradicted themselves",
-)
-.when("the node has seen a second certificate for a seal, and has not halted")
-.advice(
-    "This board has kept its own history. If nobody has recovered the network, keys may be stolen.",
-)
-.check(seal_conflict_hint)
-.alerts()
-.for_maintainers()
-.local();
-
-pub(super) const BANNED: ReasonKind = suggestion("banned", "This board has shut another node out")
-    .when("a peer is banned. On a public network that is routine, and is left out")
-    .advice("That node has broken the rules. If it is a member's, it may need an update.")
-    .check(ban_hint)
-    .alerts_friends()
-    .unsteady()
-    .local();
-
-pub(super) const PERMISSIONS: ReasonKind =
+        .local(),
+    suggestion("evidence", "A board has signed twice")
+        .when("the node has proof that a friend, or its own key, has signed two conflicting things")
+        .check(evidence_hint)
+        .alerts()
+        .local(),
+    suggestion("seal_conflict", "The voters have contradicted themselves")
+        .when("the node has seen a second certificate for a seal, and has not halted")
+        .advice(
+            "This board has kept its own history. If nobody has recovered the network, keys may be stolen.",
+        )
+        .check(seal_conflict_hint)
+        .alerts()
+        .for_maintainers()
+        .local(),
+    suggestion("banned", "This board has shut another node out")
+        .when("a peer is banned. On a public network that is routine, and is left out")
+        .advice("That node has broken the rules. If it is a member's, it may need an update.")
+        .check(ban_hint)
+        .alerts_friends()
+        .unsteady()
+        .local(),
     warning("permissions", "Files of this board have wrong permissions")
         .when("others may read the key, or the node's files or directories are not its own to use")
         .advice(
             "It may not start again. Make a backup, and have whoever changed its files undo that.",
         )
         .alerts()
-        .local();
-
-pub(super) const KEY_DAMAGED: ReasonKind =
+        .local(),
     warning("key_damaged", "The key of this board is damaged")
         .when("the key file of the running node is missing, holds another key, or is beyond repair")
         .advice("The board still has its key. Download a backup, and then restart it on its page.")
         .event(Disk)
         .alerts()
-        .local();
-
-pub(super) const FILE_DAMAGED: ReasonKind = warning(
-    "file_damaged",
-    "The card or disk of this board may be wearing out",
-)
-.when(
-    "a [small file was damaged](../operate/storage.md#when-a-small-file-is-damaged), or the \
-             board has [repaired itself](../operate/damaged-card.md)",
-)
-.event(Disk)
-.alerts_at_once();
-
-pub(super) const CONFIGURATION_CUT: ReasonKind = warning("configuration_cut", "A part of this board's configuration is missing")
-        .when(
-            "a file of a node with `--rescue` has [vanished or lost its end](../operate/damaged-card.md#damage-or-edit)",
-        )
-        .advice("That may be damage, or an edit. Restart the board on its page, and choose.")
-        .link("Restart and choose", "#/settings/restart")
-        .event(Disk)
-        .alerts();
-
-pub(super) const PAYOUTS_STOPPED: ReasonKind = warning(
-    "payouts_stopped",
-    "The payouts have stopped",
-)
-.when("[unattended payouts](../use/payouts.md#pay-unattended) wait for a person, or no longer run")
-.alerts()
-.local();
-
-pub(super) const PAYOUTS_OVERDUE: ReasonKind = warning("payouts_overdue", "A payout is overdue")
-    .when("on a reader: by the announced plan, a payout should have been reported by now")
-    .alerts()
-    .local();
-
-pub(super) const PAYOUTS_WARNING: ReasonKind =
+        .local(),
+    warning("payouts_stopped", "The payouts have stopped")
+        .when("[unattended payouts](../use/payouts.md#pay-unattended) wait for a person, or no longer run")
+        .alerts()
+        .local(),
+    warning("payouts_overdue", "A payout is overdue")
+        .when("on a reader: by the announced plan, a payout should have been reported by now")
+        .alerts()
+        .local(),
     warning("payouts_warning", "The payouts need attention")
         .when("they go on, but their wallet will soon be short, or a payee needs a look")
         .alerts()
-        .local();
+        .local(),
+];
 
 /// A holder can do nothing about a stranger's offence.
 fn evidence_hint(Facts { status, .. }: &Facts) -> Option<String> {

@@ -1,0 +1,55 @@
+//! The rows about a coin's network: our own registration, the ledger and the list of members.
+
+use super::kind::{ReasonKind, suggestion, warning};
+
+pub(super) const ROWS: &[ReasonKind] = &[
+    warning("registration_refused", "The registration was refused")
+        .when("the ledger has [refused](../use/pow-ledger.md#if-it-is-refused) its registration")
+        .alerts_at_once(),
+    warning("registration_ended", "The registration has ended")
+        .when("the collateral was spent, or the node was unregistered, removed or voided")
+        .alerts_at_once(),
+    warning("registration_differs", "The rewards go to another address")
+        .when("the registered owner or reward address is not the one that you have given")
+        .alerts_at_once(),
+    warning("registry_full", "This board waits for a place")
+        .when("the node is registered, but [the network is full](../use/pow-ledger.md#if-the-network-is-full)")
+        .alerts(),
+    warning("not_heard", "This board earns nothing")
+        .when("two heartbeats in a row have not [counted](../use/pow-ledger.md#turns-and-shares)")
+        .alerts(),
+    suggestion("registration_moved", "This board has another IP than it has registered")
+        .when("the registered IP is no longer the node's. It earns all the same")
+        .alerts()
+        .for_maintainers(),
+    suggestion("row_refused", "A later transaction was refused")
+        .when("the node stays registered, but the ledger has refused a later transaction about it")
+        .alerts(),
+    warning("ledger_stale", "The coin's ledger is out of date")
+        .when(
+            "the node's ledger is unreadable or has stopped growing, or its readers' ledgers have",
+        )
+        .alerts(),
+    suggestion("ledger_large", "The coin's ledger takes much memory")
+        .when("the balances in the node's ledger take [more memory than planned](limits.md#a-pow-ledger)")
+        .advice("Make sure that this machine has memory to spare, or move the ledger to a larger one.")
+        .alerts()
+        .local(),
+    warning("registry_stuck", "The list of members is stuck")
+        .when(
+            "no majority of the [readers](../protocol/25-readers.md#readers) agrees, or six seals \
+             in a row have ignored a change in the ledger",
+        )
+        .alerts()
+        .about_network()
+        .after_rounds(1),
+    warning("registry_differs", "Others name different members")
+        .when("the readers or a seal contradict the registry that this node knows")
+        .alerts(),
+    warning("quorum_thin", "The network is near a standstill")
+        .when("some voters are silent, and [few more may fail](../use/pow-ledger.md#the-quorum)")
+        .alerts()
+        .about_network()
+        .after_rounds(6)
+        .for_maintainers(),
+];
