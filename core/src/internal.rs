@@ -42,7 +42,7 @@ pub mod network {
         begins_with_todays_rules, genesis_rules, later_parameters_at_genesis, with_todays_rules,
     };
     pub use crate::types::network::genesis_rules::GenesisRules;
-    pub use crate::types::network::trusted::key_comments;
+    pub use crate::types::network::trusted::{is_reader, key_comments};
 }
 
 pub mod registry {

@@ -4,6 +4,7 @@
 //! can tell when a payout is overdue, whatever the cause.
 
 use hypernode_core::contract::tables::Reader;
+use hypernode_core::internal;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Clock, Round, Slot, Timestamp};
 use hypernode_core::types::network::Network;
@@ -236,8 +237,7 @@ impl NextPayoutDocument {
 
 /// Whether this node is one of those that the maintainers pay from.
 pub(crate) fn is_reader(node: &Node) -> bool {
-    let own = node.public_key();
-    node.network().readers().iter().any(|it| it.key == own)
+    internal::network::is_reader(node.network(), &node.public_key())
 }
 
 #[cfg(test)]

@@ -24,6 +24,7 @@ use crate::types::clock::{Height, Monotonic, Now};
 use crate::types::message::Message;
 use crate::types::message::past::{OldBlock, PastAnswer, PastQuestion};
 use crate::types::network::Network;
+use crate::types::network::trusted::is_reader;
 use crate::types::seal::Seal;
 
 /// Owns pruning, the jump, the fetching of older blocks, and the index of records.
@@ -138,8 +139,9 @@ impl Storage {
         // After a jump all records are fetched, and a node that has evicted some has no room.
         let lacks_room = self.evicted_below.is_some();
         // A jump loses the members' figures, which a reader needs to pay them.
-        let is_reader = replica.network.readers().iter().any(|it| it.key == replica.key.public());
-        let avoids_jumps = self.pruner.retention().keep == Keep::All || lacks_room || is_reader;
+        let avoids_jumps = self.pruner.retention().keep == Keep::All
+            || lacks_room
+            || is_reader(&replica.network, &replica.key.public());
 
         let landing = self.jump.tick(ctx, replica.blocks.chain(), &mut replica.peers, avoids_jumps);
         let Some(landing) = landing

@@ -20,7 +20,7 @@ use crate::types::extension::trust::{TrustMessage, TrustSummary};
 use crate::types::host_port::HostPort;
 use crate::types::network::file::begins_with_todays_rules;
 use crate::types::network::trust_list::{SignedList, TrustList};
-use crate::types::network::{Network, Source};
+use crate::types::network::{Network, Source, trusted};
 
 /// Marks an input as an [`OperatorsList`], since the released `Input` cannot get a variant for it.
 /// Connections are numbered upwards, so none has this id. It goes no further than the routing.
@@ -179,7 +179,7 @@ impl Node {
         let ours = TrustSummary::of(network);
         let theirs = replica.member_peers().filter_map(|peer| peer.trust);
         let differing = theirs.filter(|it| it.number >= ours.number && *it != ours).count();
-        let is_reader = network.readers().iter().any(|it| it.key == key);
+        let is_reader = trusted::is_reader(network, &key);
         let is_maintainer = is_reader || network.founders.iter().any(|it| it.public_key == key);
         TrustFacts {
             number: ours.number,

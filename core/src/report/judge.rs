@@ -17,7 +17,7 @@
 //!
 //! A fact that is missing makes a [`Reason`], and the worst reason is the health. A reason that is
 //! only a hint, such as "this node is an observer", leaves the node healthy. Each check sees all
-//! the [`Facts`], so no reason is reworded afterwards. A new one usually goes into `reasons.rs`.
+//! the [`Facts`], so no reason is reworded afterwards. `reasons.rs` says how to add one.
 
 use super::facts::Facts;
 use super::health::{Health, Reason, Verdict};
@@ -46,7 +46,7 @@ pub fn judge(facts: &Facts) -> Verdict {
     reasons.extend(connections::check_isolation(facts).map(|it| excuse_at_start(it, status)));
     reasons.extend(disk_space::check(&facts.space, status.ledger.is_some()));
     reasons.extend_from_slice(&board.problems);
-    if !is_reader(facts) {
+    if !facts.trust.is_reader {
         // Only the maintainers can renew a release, and they run the readers.
         reasons.retain(|it| it.code != "release_expiring");
     }
@@ -54,11 +54,6 @@ pub fn judge(facts: &Facts) -> Verdict {
         reasons.retain(|it| !it.kind().follows_from_restore);
     }
     Verdict::new(reasons)
-}
-
-fn is_reader(facts: &Facts) -> bool {
-    let mut readers = facts.holder.iter().flat_map(|it| &it.registry.readers);
-    readers.any(|it| it.key == facts.status.public_key)
 }
 
 /// Checks that the node is a member, signs, has peers, and sees rounds sealed.

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use hypernode_core::internal::network::is_reader;
 use hypernode_core::internal::trust::ListMark;
 use hypernode_core::retention::policy::Keep;
 use hypernode_core::types::clock::DAY_MS;
@@ -155,9 +156,10 @@ pub(super) fn role(layers: &Layers) -> Role {
     let way_back = WayBack::read(&data_dir, &network).unwrap_or_default();
     let network = way_back.network_in_force(network);
 
-    let is_reader = |key| network.readers().iter().any(|it| it.key == key);
     let has_rare_chain = match (layers.settings(), key_file(layers).key()) {
-        (Ok(it), Some(key)) => it.ledger.is_some() || it.keep == Keep::All || is_reader(key),
+        (Ok(it), Some(key)) => {
+            it.ledger.is_some() || it.keep == Keep::All || is_reader(&network, &key)
+        }
         _ => true,
     };
     let now = SystemClock::start().now().wall;

@@ -1,7 +1,7 @@
 //! What a board without a ledger is told before its registration counts.
 
 use super::*;
-use crate::contract::registry_status::{ReaderState, ReaderStatus, RegistrySource};
+use crate::contract::registry_status::RegistrySource;
 use crate::fixture;
 use crate::report::facts::Facts as NodeFacts;
 use crate::report::health::Reason;
@@ -112,19 +112,7 @@ fn only_a_reader_is_told_that_the_release_expires() {
         |facts: &NodeFacts| judge(facts).reasons.iter().any(|it| it.code == "release_expiring");
     assert!(!is_told(&facts));
 
-    let mut holder = answers(4, None);
-    facts.holder = Some(holder.clone());
-    assert!(!is_told(&facts));
-
-    holder.registry.readers.push(ReaderStatus {
-        key: facts.status.public_key,
-        host: String::new(),
-        state: ReaderState::Agrees,
-        round: None,
-        height: None,
-        block: None,
-    });
-    facts.holder = Some(holder);
+    facts.trust.is_reader = true;
     assert!(is_told(&facts));
 }
 

@@ -136,6 +136,12 @@ impl Network {
     }
 }
 
+/// Whether the network names this key as a reader. Readers that a node is configured to ask in
+/// their place do not count.
+pub fn is_reader(network: &Network, key: &PublicKey) -> bool {
+    network.readers.iter().any(|reader| reader.key == *key)
+}
+
 /// Refuses too many keys, and a key that would count twice. The error has that key's position.
 fn check_list(keys: &[PublicKey], max: usize) -> Result<(), (Option<usize>, String)> {
     if keys.len() > max {

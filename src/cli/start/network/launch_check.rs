@@ -2,7 +2,7 @@
 //! tells. What the ledger tells is in `ledger_check.rs`.
 
 use hypernode_core::internal::Coin;
-use hypernode_core::internal::network::{begins_with_todays_rules, genesis_rules};
+use hypernode_core::internal::network::{begins_with_todays_rules, genesis_rules, is_reader};
 use hypernode_core::internal::report::trust::OLDER_FORM_FLAWS;
 use hypernode_core::types::endpoint::is_public;
 use hypernode_core::types::host_port::HostPort;
@@ -285,7 +285,7 @@ fn check_restart_keys(network: &Network) -> Vec<Risk> {
     let mut risks = Vec::from_iter(too_few.map(|(code, why)| Risk::new(code, label, why, action)));
     for key in network.restart_keys() {
         if network.founders.iter().any(|founder| founder.public_key == *key)
-            || network.readers().iter().any(|reader| reader.key == *key)
+            || is_reader(network, key)
         {
             let message =
                 format!("{key} is a node's key, so it is lost or stolen with that server");

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::Path;
 
-use hypernode_core::internal::network::{begins_with_todays_rules, key_comments};
+use hypernode_core::internal::network::{begins_with_todays_rules, is_reader, key_comments};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::{
@@ -128,9 +128,7 @@ fn ignored_keys(network: &Network, text: &str) -> impl Iterator<Item = Finding> 
         word.to_ascii_lowercase().parse::<PublicKey>().is_ok_and(|key| {
             let is_id = key.0 == network.id().0
                 || network.checkpoints.iter().any(|it| it.checkpoint.id().0 == key.0);
-            !is_id
-                && !network.restart_keys().contains(&key)
-                && network.readers().iter().all(|reader| reader.key != key)
+            !is_id && !network.restart_keys().contains(&key) && !is_reader(network, &key)
         })
     };
     let is_suspect = move |(_, line): &(usize, &str)| {
