@@ -251,7 +251,8 @@ impl ChainBuilder {
         before: &Checkpoint,
         electorate: &Electorate,
         checkpoint: Checkpoint,
-        (registry, voters): (&[Registered], &[Voter]),
+        registry: &[Registered],
+        voters: &[Voter],
     ) -> Seal {
         let certificate = self.certificate(checkpoint, electorate, electorate.voters().len());
         let registry = (checkpoint.registry != before.registry).then(|| registry.to_vec());

@@ -123,7 +123,7 @@ impl PeriodDocument {
         let has_both_ends = leavers::is_sealed_with(db, to, last)
             && (asked_from <= network.first_round
                 || leavers::is_sealed_with(db, asked_from.previous(), from.previous()));
-        let exact = departures.read_period(db, network, (from, last), &before);
+        let exact = departures.read_period(db, network, from, last, &before);
         let by_days = exact.is_none() || !has_both_ends || pruned::is_round_below(db, from);
         let period =
             exact.or_else(|| leavers::of_pruned_period(db, network, (from, last), &before))?;

@@ -504,9 +504,10 @@ impl Records {
 }
 
 fn sign_record(replica: &Replica, round: Round, body: Body, mark: Option<Hash>) -> Tx {
+    let Replica { key, network, verifier, .. } = replica;
     match mark {
-        Some(mark) => Tx::sign_with_nonce_mark(round, body, &mark, replica.identity()),
-        None => Tx::sign(round, body, &replica.key, &replica.network, &replica.verifier),
+        Some(mark) => Tx::sign_with_nonce_mark(round, body, &mark, key, network, verifier),
+        None => Tx::sign(round, body, key, network, verifier),
     }
 }
 

@@ -81,7 +81,7 @@ pub fn of_period(
     (from, to): (Round, Round),
     before: &Figures,
 ) -> Option<Period> {
-    Departures::default().read_period(db, network, (from, to), before)
+    Departures::default().read_period(db, network, from, to, before)
 }
 
 impl Departures {
@@ -90,7 +90,8 @@ impl Departures {
         &mut self,
         db: &dyn Reader,
         network: &Network,
-        (from, to): (Round, Round),
+        from: Round,
+        to: Round,
         before: &Figures,
     ) -> Option<Period> {
         let seals = StoredSeals::new(db, network);

@@ -112,7 +112,9 @@ impl Tx {
         round: Round,
         body: Body,
         mark: &Hash,
-        (key, network, verifier): (&SecretKey, &Network, &Verifier),
+        key: &SecretKey,
+        network: &Network,
+        verifier: &Verifier,
     ) -> Tx {
         let sender = key.public();
         let bytes = codec::encode(&(round, sender, &body));

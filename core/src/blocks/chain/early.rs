@@ -32,9 +32,11 @@ impl Chain {
         if self.awaits_seal() {
             return;
         }
-        if let Some(early) =
-            self.early.take_if(|early| has_slot_begun(&self.network, early.earliest_slot, now))
-        {
+        let has_come = |early: &mut FutureSlotBlocks| {
+            let (round, slot) = early.earliest_slot;
+            has_slot_begun(&self.network, round, slot, now)
+        };
+        if let Some(early) = self.early.take_if(has_come) {
             self.load_tree(early.lowest_height.max(self.seals.adopted().height.next()), db);
             self.forget_future_blocks(now);
             self.store.trim(self.best.tip(), &self.seals);
@@ -50,7 +52,7 @@ impl Chain {
         if self.awaits_seal() || self.has_work() {
             return;
         }
-        if self.tip().at.is_none_or(|at| has_slot_begun(&self.network, at, now)) {
+        if !self.is_early(self.tip(), now) {
             return;
         }
         let Some(parent) = self.last_block_not_in_future(now, db) else { return };
@@ -67,8 +69,7 @@ impl Chain {
     /// best chain, which `advance` would follow until `leave_early` takes it back. If the tip
     /// itself is early, the clock may be wrong, and they stay.
     pub fn skip_early(&mut self, now: Timestamp, db: &dyn Reader) {
-        let is_early = |at| !has_slot_begun(&self.network, at, now);
-        if self.awaits_seal() || self.tip().at.is_some_and(is_early) {
+        if self.awaits_seal() || self.is_early(self.tip(), now) {
             return;
         }
         // An early block may be lower than all that are in memory.
@@ -83,10 +84,11 @@ impl Chain {
 
     /// Remembers where to find a block, if it is early. Returns whether it is.
     fn note_if_future_slot(&mut self, height: Height, header: &Header, now: Timestamp) -> bool {
-        let at = (header.round, header.slot);
-        if has_slot_begun(&self.network, at, now) {
+        if has_slot_begun(&self.network, header.round, header.slot, now) {
             return false;
         }
+
+        let at = (header.round, header.slot);
         let known =
             self.early.unwrap_or(FutureSlotBlocks { lowest_height: height, earliest_slot: at });
         self.early = Some(FutureSlotBlocks {
@@ -112,7 +114,7 @@ impl Chain {
     /// is too early, too.
     fn last_block_not_in_future(&self, now: Timestamp, db: &dyn Reader) -> Option<ChainTip> {
         let mut tip = *self.tip();
-        while tip.at.is_some_and(|at| !has_slot_begun(&self.network, at, now)) {
+        while self.is_early(&tip, now) {
             if tip.point == self.seals.adopted().point() {
                 return None;
             }
@@ -120,10 +122,15 @@ impl Chain {
         }
         Some(tip)
     }
+
+    fn is_early(&self, block: &ChainTip, now: Timestamp) -> bool {
+        let Some((round, slot)) = block.at else { return false };
+        !has_slot_begun(&self.network, round, slot, now)
+    }
 }
 
 /// Whether a slot has begun, or begins within a slot.
-fn has_slot_begun(network: &Network, (round, slot): (Round, Slot), now: Timestamp) -> bool {
+fn has_slot_begun(network: &Network, round: Round, slot: Slot, now: Timestamp) -> bool {
     let clock = &network.clock;
     clock.start_of(round, slot) <= now.plus(CLOCK_SKEW_MS_MAX + clock.slot_ms)
 }

@@ -79,7 +79,7 @@ impl SealChain {
             checkpoint.voters = voters_digest(voters);
         }
         let next = next.unwrap_or_default();
-        let seal = builder.seal(&self.last, &self.electorate, checkpoint, (&[], &next));
+        let seal = builder.seal(&self.last, &self.electorate, checkpoint, &[], &next);
         if seal.voters.is_some() {
             self.electorate = Electorate::new(&next);
         }
@@ -250,7 +250,7 @@ fn seal_with_round_or_height_of_the_seal_before_is_refused() {
         Checkpoint { round: last.round, ..line.next("b") },
         Checkpoint { height: last.height, ..line.next("b") },
     ] {
-        let seal = test.builder.seal(&last, &electorate, same, (&[], &[]));
+        let seal = test.builder.seal(&last, &electorate, same, &[], &[]);
         assert_eq!(test.add(&seal), AddSealResult::Refused(SealError::Order));
     }
 }

@@ -51,7 +51,7 @@ fn seal_after(reader: &Reader, before: &Checkpoint) -> Seal {
     let next =
         Checkpoint { registry, voters, signers: voters, ..fixture::checkpoint(index + 1, 2) };
     let electorate = reader.node.replica.blocks.certificates().electorate();
-    reader.builder.seal(before, electorate, next, (&[], &[]))
+    reader.builder.seal(before, electorate, next, &[], &[])
 }
 
 fn with_strangers(registered: u16, count: usize) -> (Reader, Vec<PeerId>) {

@@ -1,8 +1,10 @@
-//! How much is read to find the leavers. The simulator checks what they are paid.
+//! How much is read to find the leavers, and rare cases. The simulator checks what they are paid.
 
 use super::*;
 use crate::contract::tables::Overlay;
 use crate::fixture::{self, Disk};
+use crate::types::hash::Hash;
+use crate::types::pow::PowAddress;
 use crate::types::seal::{Quorum, Seal};
 
 const MEMBERS: u8 = 100;
@@ -33,7 +35,7 @@ fn disk(missing: &[u8]) -> Disk {
 fn read(departures: &mut Departures, disk: &Disk, from: u64, to: u64) -> (Vec<u64>, u64) {
     let (db, network) = (Overlay::new(disk), fixture::network(1, &[]));
     let before = tables::figures_from(disk, Round(from - 1)).unwrap().1;
-    let period = departures.read_period(&db, &network, (Round(from), Round(to)), &before).unwrap();
+    let period = departures.read_period(&db, &network, Round(from), Round(to), &before).unwrap();
     (period.leavers.iter().map(|it| it.figures.shares).collect(), db.take_reads().rows)
 }
 
@@ -59,4 +61,54 @@ fn leavers_of_a_seal_that_was_replaced_are_forgotten() {
     let mut departures = Departures::default();
     assert_eq!(read(&mut departures, &disk(&[0, 0, 2]), 2, 3).0.len(), 2);
     assert_eq!(read(&mut departures, &disk(&[0, 0, 1]), 2, 3).0.len(), 1);
+}
+
+/// A network that begins two rounds late. After so many quick seals, its first round seal gives the
+/// founder one share, and replaces the founder's entry by a registration with a reward address.
+fn disk_with_replaced_founder(network: &Network, quick_seals: u64) -> (Disk, Round) {
+    let round = network.first_round.next().next();
+    let seal_of = |checkpoint, registry| Seal {
+        certificate: Quorum::new(Checkpoint { round, ..checkpoint }, 0, &[]),
+        registry,
+        voters: None,
+    };
+    let empty = Disk::default();
+    let mut db = Overlay::new(&empty);
+    for index in 1..=quick_seals {
+        let quick = Checkpoint { state: Hash([0; 32]), ..fixture::checkpoint(index, 1) };
+        let stored = StoredSeal { seal: seal_of(quick, None), registry_at: 0, voters_at: 0 };
+        db.put(Table::Seals, tables::index_key(index), &stored);
+    }
+
+    let index = quick_seals + 1;
+    let founder = genesis_state(network).registry[0];
+    let registration = Registered { reward: PowAddress([7; 28]), ..founder };
+    let seal = seal_of(fixture::checkpoint(index, 1), Some(vec![registration]));
+    let stored = StoredSeal { seal, registry_at: index, voters_at: 0 };
+    db.put(Table::Seals, tables::index_key(index), &stored);
+
+    let counters = MemberFigures { shares: 1, ..MemberFigures::new(founder.address, round) };
+    let figures = Figures { rounds: 1, members: vec![counters] };
+    db.put(Table::Figures, tables::index_key(round.0), &figures);
+
+    let mut disk = Disk::default();
+    disk.write(db.into_batch());
+    (disk, round)
+}
+
+#[test]
+fn founder_that_the_first_round_seal_replaces_keeps_its_share_after_quick_seals_too() {
+    let network = fixture::network(1, &[]);
+    let founder = genesis_state(&network).registry[0];
+
+    for quick_seals in [0, 1, 3] {
+        let (disk, round) = disk_with_replaced_founder(&network, quick_seals);
+        let rounds = (network.first_round, round);
+        let period = of_period(&disk, &network, rounds, &Figures::default()).unwrap();
+
+        let left = Vec::from_iter(period.leavers.iter().map(|it| (it.entry, it.figures.shares)));
+        assert_eq!(left, [(founder, 1)], "after {quick_seals} quick seals");
+        let shares_of_registration = period.figures.members[0].shares;
+        assert_eq!(shares_of_registration, 0, "after {quick_seals} quick seals");
+    }
 }

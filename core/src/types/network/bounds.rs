@@ -6,11 +6,17 @@ use super::Parameters;
 /// on the main network.
 const VOTING_ROUNDS_MAX: u32 = 10_000;
 
-/// The result of a check: if a value is out of its bounds, its key and the reason.
-pub(crate) type BoundsResult = Result<(), (&'static str, String)>;
+/// A value that is out of its bounds.
+#[derive(Debug)]
+pub(crate) struct OutOfBounds {
+    pub key: &'static str,
+    pub why: String,
+}
+
+pub(crate) type BoundsResult = Result<(), OutOfBounds>;
 
 pub(crate) fn out_of_bounds_error(key: &'static str, why: impl Into<String>) -> BoundsResult {
-    Err((key, why.into()))
+    Err(OutOfBounds { key, why: why.into() })
 }
 
 /// Checks the parameters that a network begins with, or that a listed checkpoint brings.

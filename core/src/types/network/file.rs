@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use toml::Value;
 use toml::value::{Date, Datetime, Offset};
 
-use super::bounds::{BoundsResult, check_parameters, out_of_bounds_error};
+use super::bounds::{BoundsResult, OutOfBounds, check_parameters, out_of_bounds_error};
 use super::genesis_rules::GenesisRules;
 use super::listed::{self, LISTED_CHECKPOINTS_MAX, Listed};
 use super::trust_list::ListMark;
@@ -140,7 +140,7 @@ impl Network {
     pub fn parse(text: &str) -> Result<Network, NetworkError> {
         let file: NetworkFile = toml::from_str(text).map_err(|error| syntax_error(text, &error))?;
         let profile =
-            Profile::from_file_text(text).map_err(|why| value_error(None, ("Rules 2 for", why)))?;
+            Profile::from_file_text(text).map_err(|why| value_error("Rules 2 for", why))?;
         let mut network = validate(file)?;
         // The comments count in both forms, since scripts append them to a new file.
         network.profile = network.profile.or(profile);
@@ -332,12 +332,13 @@ fn to_file(network: &Network) -> NetworkFile {
 
 /// Checks every value of a file against its bounds, and builds the network.
 fn validate(file: NetworkFile) -> Result<Network, NetworkError> {
-    check_definition_bounds(&file).map_err(|bound| value_error(None, bound))?;
-    check_form(&file).map_err(|bound| value_error(None, bound))?;
+    check_definition_bounds(&file).map_err(|bound| bounds_error(None, bound))?;
+    check_form(&file).map_err(|bound| bounds_error(None, bound))?;
     let quota_max = file.rules.map_or(RECORD_QUOTA_CEILING, |_| RULES_2_RECORD_BYTES_MAX);
-    check_parameters(&file.parameters, quota_max).map_err(|bound| value_error(None, bound))?;
-    check_constants(&file.constants, &file.parameters).map_err(|bound| value_error(None, bound))?;
-    check_ledger(&file).map_err(|bound| value_error(None, bound))?;
+    check_parameters(&file.parameters, quota_max).map_err(|bound| bounds_error(None, bound))?;
+    check_constants(&file.constants, &file.parameters)
+        .map_err(|bound| bounds_error(None, bound))?;
+    check_ledger(&file).map_err(|bound| bounds_error(None, bound))?;
     check_founders(&file.founders)?;
     check_listed_checkpoints(&file)?;
     if file.peers.len() > PEERS_MAX {
@@ -352,9 +353,9 @@ fn validate(file: NetworkFile) -> Result<Network, NetworkError> {
         seal_slots: file.seal_slots,
     };
     if let Some(rules) = file.rules {
-        rules.check(&clock, file.source).map_err(|bound| value_error(None, bound))?;
+        rules.check(&clock, file.source).map_err(|bound| bounds_error(None, bound))?;
     }
-    let coin = parse_coin(&file).map_err(|why| value_error(None, ("coin", why.to_owned())))?;
+    let coin = parse_coin(&file).map_err(|why| value_error("coin", why.to_owned()))?;
     let profile = file.kind.as_deref().map(Profile::from_name).transpose();
 
     let mut network = Network {
@@ -372,7 +373,7 @@ fn validate(file: NetworkFile) -> Result<Network, NetworkError> {
         peers: file.peers,
         checkpoints: file.checkpoint.into_iter().map(Listed::from).collect(),
         parameters_known: SWITCH_HEIGHT_PARAMETER_ID + 1,
-        profile: profile.map_err(|why| value_error(None, ("kind", why)))?,
+        profile: profile.map_err(|why| value_error("kind", why))?,
         genesis_rules: file.rules,
         readers: Vec::new(),
         restart_keys: Vec::new(),
@@ -406,8 +407,13 @@ fn syntax_error(text: &str, error: &toml::de::Error) -> NetworkError {
     NetworkError::Syntax { line, why: error.message().trim_end().to_owned() }
 }
 
-fn value_error(item: Option<usize>, (key, why): (&'static str, String)) -> NetworkError {
-    NetworkError::Value { key, item, why }
+fn value_error(key: &'static str, why: String) -> NetworkError {
+    NetworkError::Value { key, item: None, why }
+}
+
+/// `item` is the position in its list of the table that has the value.
+fn bounds_error(item: Option<usize>, bound: OutOfBounds) -> NetworkError {
+    NetworkError::Value { key: bound.key, item, why: bound.why }
 }
 
 /// Whether a network can have this name.
@@ -484,7 +490,7 @@ fn check_founders(founders: &[Founder]) -> Result<(), NetworkError> {
         } else {
             Ok(())
         };
-        bound.map_err(|bound| value_error(Some(item), bound))?;
+        bound.map_err(|bound| bounds_error(Some(item), bound))?;
     }
     Ok(())
 }
@@ -492,7 +498,7 @@ fn check_founders(founders: &[Founder]) -> Result<(), NetworkError> {
 fn check_listed_checkpoints(file: &NetworkFile) -> Result<(), NetworkError> {
     if file.checkpoint.len() > LISTED_CHECKPOINTS_MAX {
         let why = format!("at most {LISTED_CHECKPOINTS_MAX} are possible");
-        return Err(value_error(None, ("checkpoint", why)));
+        return Err(value_error("checkpoint", why));
     }
     let mut before = None;
     for (item, entry) in file.checkpoint.iter().enumerate() {
@@ -501,7 +507,7 @@ fn check_listed_checkpoints(file: &NetworkFile) -> Result<(), NetworkError> {
             Some(parameters) => check_constants(&file.constants, parameters),
             None => Ok(()),
         });
-        bound.map_err(|bound| value_error(Some(item), bound))?;
+        bound.map_err(|bound| bounds_error(Some(item), bound))?;
         before = Some(entry);
     }
     Ok(())
@@ -640,7 +646,7 @@ impl DefinedSource {
         let DefinedSource::WithRules { later_parameters, .. } = self else { return Ok(None) };
         let rules = GenesisRules::from_settings(later_parameters);
         if rules.defined_values() != *later_parameters {
-            return Err(value_error(None, ("rules", "they need a newer version".to_owned())));
+            return Err(value_error("rules", "they need a newer version".to_owned()));
         }
         Ok(Some(rules))
     }

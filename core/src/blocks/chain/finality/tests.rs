@@ -245,12 +245,8 @@ fn seal_of_another_state_or_of_an_invalid_block_is_a_breach() {
     let ours = state.checkpoint(4, point.height, point.hash);
     state.beacon = Hash([9; 32]);
     let theirs = state.checkpoint(4, point.height, point.hash);
-    let seal = one.builder.seal(
-        one.certificates.last(),
-        one.certificates.electorate(),
-        theirs,
-        (&[], &[]),
-    );
+    let seal =
+        one.builder.seal(one.certificates.last(), one.certificates.electorate(), theirs, &[], &[]);
     assert_eq!(one.certify(&seal), AddSealResult::Added);
     assert_eq!(one.chain.breach(), Some(&Breach::State { index: 4, ours: ours.state }));
     assert_eq!((one.chain.sealed().seal.index, one.chain.has_work()), (3, false));
@@ -287,7 +283,7 @@ fn seal_of_another_state_or_of_an_invalid_block_is_a_breach() {
         ..*other.certificates.last()
     };
     let electorate = other.certificates.electorate().clone();
-    let seal = other.builder.seal(other.certificates.last(), &electorate, checkpoint, (&[], &[]));
+    let seal = other.builder.seal(other.certificates.last(), &electorate, checkpoint, &[], &[]);
     assert_eq!(other.certify(&seal), AddSealResult::Added);
     let why = Refusal::DuplicateKey;
     assert_eq!(other.chain.breach(), Some(&Breach::Refused { index, why }));

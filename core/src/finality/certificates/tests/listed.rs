@@ -92,7 +92,7 @@ fn seal_that_contradicts_a_listed_checkpoint_is_found_before_and_after_it_is_sto
     let wide = Checkpoint { round: listed.round, height: listed.height, ..line.next("b") };
     let wide = Checkpoint { index: 2, ..wide };
     let last = *test.certificates.last();
-    let seal = test.builder.seal(&last, test.certificates.electorate(), wide, (&[], &[]));
+    let seal = test.builder.seal(&last, test.certificates.electorate(), wide, &[], &[]);
     let AddSealResult::Conflict(conflict) = test.add(&seal) else { panic!("a conflict") };
     assert_eq!((conflict.ruling, conflict.held), (Ruling::Listed, listed));
     // Afterwards: a node holds a seal of the old voters, and restarts with the new file.

@@ -78,7 +78,7 @@ fn two_on_one_chain() -> (SingleNode, SingleNode) {
 /// Makes a seal that all voters have signed, for any checkpoint, valid or not.
 fn sealed(single_node: &SingleNode, checkpoint: Checkpoint) -> Seal {
     let electorate = single_node.certificates.electorate();
-    single_node.builder.seal(single_node.certificates.last(), electorate, checkpoint, (&[], &[]))
+    single_node.builder.seal(single_node.certificates.last(), electorate, checkpoint, &[], &[])
 }
 
 /// The test network, with this checkpoint listed in its network file.

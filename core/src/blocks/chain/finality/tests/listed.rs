@@ -70,7 +70,7 @@ impl Past {
         change(&mut checkpoint);
         let (before, electorate) = (to.certificates.last(), to.certificates.electorate());
         let state = &self.single_node.chain.sealed().state;
-        to.builder.seal(before, electorate, checkpoint, (&state.registry, &state.voters))
+        to.builder.seal(before, electorate, checkpoint, &state.registry, &state.voters)
     }
 
     /// Gives the newcomer the true seals, and checks that it comes to the listed checkpoint and
