@@ -67,7 +67,7 @@ use crate::types::message::{Message, VOTES_MAX};
 use crate::types::network::Network;
 use crate::types::point::Point;
 use crate::types::seal::{Proposal, Quorum, Vote};
-use crate::types::sign::{ProtectionState, SignState};
+use crate::types::sign::{ProtectionState, SignState, VoteRecord};
 
 pub use verification_queue::VERIFICATION_QUEUE_BYTES;
 
@@ -307,48 +307,16 @@ impl Consensus {
         let mut outcomes = Vec::new();
         self.open_or_close_instance(ctx, inputs, signed);
         self.timing.gathering.note_writers(inputs.waiting_writers);
+        self.verify_queued_items(ctx, inputs, &mut outcomes);
         let Some(open) = &mut self.open else {
             self.due = Monotonic(u64::MAX);
             return outcomes;
         };
 
-        let (most, now) = (ctx.budget.left_for(SignatureConsumer::Votes), ctx.now.mono);
-        let mut left = most;
-        if self.verification_queue.len() > 1 {
-            let is_useful = |vote: &Vote| open.is_vote_useful(now, vote);
-            self.verification_queue.check_votes_ahead(
-                most,
-                is_useful,
-                &self.network,
-                &self.verifier,
-            );
-        }
-
-        loop {
-            let is_vote_useful = |vote: &Vote| open.is_vote_useful(now, vote);
-            let queue = &mut self.verification_queue;
-            let next = queue.verify_next(
-                &mut left,
-                is_vote_useful,
-                &open.electorate,
-                &self.network,
-                &self.verifier,
-            );
-            let Some(checked) = next else { break };
-
-            if checked.signatures == SignatureCheck::Forged {
-                self.verification_queue.remove_peer(checked.from);
-            }
-            if let Some(signer) = checked.valid_signer() {
-                self.timing.record_vote(&signer);
-                self.mute_voters.record_vote(&signer);
-            }
-            open.handle_checked(ctx, inputs, checked, &mut outcomes);
-        }
-        ctx.budget.spend(most - left);
-
         open.advance(ctx, inputs, &mut self.timing, &mut outcomes);
-        outcomes.extend(open.needs_own_block(inputs).then_some(ConsensusOutcome::NeedsBlock));
+        if open.needs_own_block(inputs) {
+            outcomes.push(ConsensusOutcome::NeedsBlock);
+        }
 
         if inputs.may_sign && !ctx.out.writes_sign_state() {
             open.sign_and_send_next_vote(
@@ -365,14 +333,49 @@ impl Consensus {
         open.resend_if_stalled(ctx, inputs);
         if self.verification_queue.is_empty() {
             open.poll_votes(ctx, inputs);
+            self.due = open.due(ctx.now, inputs, &self.timing);
+        } else {
+            self.due = ctx.now.mono;
+        }
+        outcomes
+    }
+
+    /// Verifies as many queued votes, proposals and quorums as this event may, and gives them to the
+    /// open instance.
+    fn verify_queued_items(
+        &mut self,
+        ctx: &mut EventContext,
+        inputs: &VoterInputs,
+        outcomes: &mut Vec<ConsensusOutcome>,
+    ) {
+        let Some(open) = &mut self.open else { return };
+        let queue = &mut self.verification_queue;
+        let now = ctx.now.mono;
+        let allowed = ctx.budget.left_for(SignatureConsumer::Votes);
+
+        if queue.len() > 1 {
+            let is_useful = |vote: &Vote| open.is_vote_useful(now, vote);
+            queue.check_votes_ahead(allowed, is_useful, &self.network, &self.verifier);
         }
 
-        self.due = if self.verification_queue.is_empty() {
-            open.due(ctx.now, inputs, &self.timing)
-        } else {
-            ctx.now.mono
-        };
-        outcomes
+        let mut left = allowed;
+        while let Some(checked) = queue.verify_next(
+            &mut left,
+            |vote| open.is_vote_useful(now, vote),
+            &open.electorate,
+            &self.network,
+            &self.verifier,
+        ) {
+            if checked.signatures == SignatureCheck::Forged {
+                queue.remove_peer(checked.from);
+            }
+            if let Some(signer) = checked.valid_signer() {
+                self.timing.record_vote(&signer);
+                self.mute_voters.record_vote(&signer);
+            }
+            open.handle_checked(ctx, inputs, checked, outcomes);
+        }
+        ctx.budget.spend(allowed - left);
     }
 
     /// Why we did not accept the registry that was proposed last in the open instance, or `None` if
@@ -427,7 +430,7 @@ impl Consensus {
         signed: &SignState,
     ) {
         let index = inputs.chain.seals().adopted().index + 1;
-        let ready = !inputs.chain.awaits_seal();
+        let is_ready = !inputs.chain.awaits_seal();
 
         // Two changes of the sign state open the same instance anew. It may have become proven or
         // unproven, and with it we may vote or only look on. Or peers have shown us votes of ours
@@ -437,40 +440,56 @@ impl Consensus {
         let is_current = |open: &OpenInstance| {
             open.index == index && open.may_vote == may_vote && open.signed == signed.vote
         };
-        if ready && self.open.as_ref().is_some_and(is_current) {
+        if is_ready && self.open.as_ref().is_some_and(is_current) {
             return;
         }
 
         self.verification_queue.clear();
-        if let Some(closed) = &self.open {
+        if let Some(closed) = self.open.take() {
             closed.record_timing(ctx.now.mono, &mut self.timing);
         }
+        if is_ready {
+            self.open_instance(ctx, inputs, signed.vote, may_vote);
+        }
 
-        self.open = ready.then(|| {
-            let electorate = inputs.certificates.electorate().clone();
-            let own = may_vote.then(|| self.key.public());
-            let polls = electorate.voters().len() >= self.voters_for_batches_min
-                && !inputs.chain.seals().uses_quick_seals();
-            let mut open =
-                OpenInstance::new(inputs.chain, electorate, own, signed.vote, ctx.now, &ctx.db);
-            if polls {
-                open.begin_polling(ctx.now.mono);
-            }
-            let base_ms = timeout_ms(self.network.clock.slot_ms, 0);
-            open.earliest_start =
-                self.timing.begin_instance(ctx.now.mono, base_ms, inputs, &ctx.db);
-            open
-        });
-
-        let next = inputs.chain.certified_index() + 1;
-        let kept = if inputs.chain.seals().uses_quick_seals() {
-            next + u64::from(ready)..next + 2
-        } else {
-            0..0
-        };
-        if std::mem::replace(&mut self.next_instance_indices, kept.clone()) != kept {
+        let buffered = self.indices_to_buffer(inputs.chain);
+        if buffered != self.next_instance_indices {
+            self.next_instance_indices = buffered;
             self.replay_buffered_messages(ctx.now.mono);
         }
+    }
+
+    /// Opens the instance after the adopted seal. `last_vote` is the one in the sign state.
+    fn open_instance(
+        &mut self,
+        ctx: &EventContext,
+        inputs: &VoterInputs,
+        last_vote: Option<VoteRecord>,
+        may_vote: bool,
+    ) {
+        let electorate = inputs.certificates.electorate().clone();
+        let has_many_voters = electorate.voters().len() >= self.voters_for_batches_min;
+        let own = may_vote.then(|| self.key.public());
+        let mut open =
+            OpenInstance::new(inputs.chain, electorate, own, last_vote, ctx.now, &ctx.db);
+        if has_many_voters && !inputs.chain.seals().uses_quick_seals() {
+            open.begin_polling(ctx.now.mono);
+        }
+
+        let base_ms = timeout_ms(self.network.clock.slot_ms, 0);
+        open.earliest_start = self.timing.begin_instance(ctx.now.mono, base_ms, inputs, &ctx.db);
+        self.open = Some(open);
+    }
+
+    /// The instances whose messages we keep until they open: with quick seals the two after the
+    /// certified seal, apart from the one that is open.
+    fn indices_to_buffer(&self, chain: &Chain) -> Range<u64> {
+        if !chain.seals().uses_quick_seals() {
+            return 0..0;
+        }
+        let next = chain.certified_index() + 1;
+        let first = if self.open.is_some() { next + 1 } else { next };
+        first..next + 2
     }
 
     /// Handles the messages that were buffered for later instances as if they had just arrived.

@@ -278,13 +278,13 @@ impl OpenInstance {
         }
 
         let was_held = self.instance.holds(&indexed);
-        let known = self.checkpoints.len();
+        let checkpoints_before = self.checkpoints.len();
         self.remember_checkpoint(proposal.checkpoint);
-        let quorum = proposal.prepared.as_ref();
-        let prepared = quorum.map(|quorum| {
+        let mut prepared = None;
+        if let Some(quorum) = &proposal.prepared {
             self.update_prepare_quorum(quorum);
-            Rc::new(Agreement::of(quorum))
-        });
+            prepared = Some(Rc::new(Agreement::of(quorum)));
+        }
 
         let verdict =
             self.verdict_on(ctx, inputs, &proposal.checkpoint, indexed.view, prepared.is_some());
@@ -294,32 +294,49 @@ impl OpenInstance {
             // others of this view, or one of the same proposer for a later view. A Byzantine voter
             // can sign such proposals without end. So we do not pass them on, and forget their
             // checkpoints again, before any other has to make room for them.
-            self.checkpoints.truncate(known);
+            self.checkpoints.truncate(checkpoints_before);
             return;
         }
 
-        let before = self.proposals.get(&indexed.view);
-        // The proposer does not sign the prepare quorum in its proposal, so a peer that passes it
-        // on can remove the quorum. If we get the whole proposal later, it takes the place of the
-        // other.
-        let is_fuller = before.is_some_and(|before| {
-            let same = before.checkpoint == proposal.checkpoint;
-            same && before.prepared.is_none() && proposal.prepared.is_some()
-        });
-        if before.is_none() || is_fuller {
-            self.proposals.insert(indexed.view, proposal.clone());
-            if self.proposals.len() > STORED_PROPOSALS_MAX {
-                self.proposals.pop_last();
-            }
+        let adds_quorum = self.adds_quorum_to_stored(&proposal);
+        if adds_quorum || !self.proposals.contains_key(&indexed.view) {
+            self.store_proposal(proposal.clone());
         }
+        if adds_quorum || !was_held {
+            self.pass_on_proposal(ctx, inputs, from, proposal);
+        }
+    }
 
-        if !was_held || is_fuller {
-            let peers = match self.proposers_forge {
-                true => self.members_out_of_reach(inputs, Some((from, proposal.vote.voter))),
-                false => connected_members(inputs, Some(from)),
-            };
-            ctx.out.broadcast(peers, Message::Proposal(Box::new(proposal)));
+    /// Whether we have stored this proposal, but without the prepare quorum that it has now. The
+    /// proposer does not sign the quorum, so a peer that passes the proposal on can remove it.
+    fn adds_quorum_to_stored(&self, proposal: &Proposal) -> bool {
+        let Some(stored) = self.proposals.get(&proposal.vote.view) else { return false };
+        stored.checkpoint == proposal.checkpoint
+            && stored.prepared.is_none()
+            && proposal.prepared.is_some()
+    }
+
+    /// Stores the proposal of a view. If there are too many, that of the highest view is evicted.
+    fn store_proposal(&mut self, proposal: Proposal) {
+        self.proposals.insert(proposal.vote.view, proposal);
+        if self.proposals.len() > STORED_PROPOSALS_MAX {
+            self.proposals.pop_last();
         }
+    }
+
+    fn pass_on_proposal(
+        &self,
+        ctx: &mut EventContext,
+        inputs: &VoterInputs,
+        from: PeerId,
+        proposal: Proposal,
+    ) {
+        let peers = if self.proposers_forge {
+            self.members_out_of_reach(inputs, Some((from, proposal.vote.voter)))
+        } else {
+            connected_members(inputs, Some(from))
+        };
+        ctx.out.broadcast(peers, Message::Proposal(Box::new(proposal)));
     }
 
     /// The members to which we pass on what others have signed, without the peer that has `sent` it

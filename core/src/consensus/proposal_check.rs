@@ -164,9 +164,8 @@ impl ProposalCheck {
         cache_key: &VerdictCacheKey,
         inputs: ProposalCheckInputs,
     ) -> Option<SealCandidate> {
-        let ProposalCheckInputs { chain, db, .. } = inputs;
-        if let Some((held, candidate)) = &self.candidate {
-            if held == cache_key && !self.is_computing_state {
+        if let Some((cached_for, candidate)) = &self.candidate {
+            if cached_for == cache_key && !self.is_computing_state {
                 return *candidate;
             }
         }
@@ -174,16 +173,10 @@ impl ProposalCheck {
         self.is_computing_state = false;
         let found = if cache_key.is_late_view {
             self.late_view_candidate(cache_key, inputs)
+        } else if let Some((round, point)) = last_block_to_seal(cache_key, inputs) {
+            self.round_seal_candidate(round, point, inputs)
         } else {
-            // Skip a sealed round: finding its last block walks through the whole current round.
-            let open =
-                cache_key.last_finished_round.filter(|it| !chain.seals().adopted().closes(*it));
-            let last = open.and_then(|it| chain.last_before(it.next(), db));
-            let last = last.and_then(|it| Some((it.at?.0, it.point)));
-            match last.filter(|(round, _)| !chain.seals().adopted().closes(*round)) {
-                Some((round, point)) => self.round_seal_candidate(round, point, inputs),
-                None => quick::early_view_candidate(cache_key, inputs),
-            }
+            quick::early_view_candidate(cache_key, inputs)
         };
 
         self.candidate = Some((*cache_key, found));
@@ -340,6 +333,29 @@ impl ProposalCheck {
         }
         if is_ours { Verdict::Acceptable } else { Verdict::Sound }
     }
+}
+
+/// The last block of our best chain in the finished rounds, with its round. `None` if that round is
+/// sealed.
+fn last_block_to_seal(
+    cache_key: &VerdictCacheKey,
+    inputs: ProposalCheckInputs,
+) -> Option<(Round, Point)> {
+    let ProposalCheckInputs { chain, db, .. } = inputs;
+    let adopted = chain.seals().adopted();
+
+    // Skip a sealed round: finding its last block walks through the whole current round.
+    let finished = cache_key.last_finished_round?;
+    if adopted.closes(finished) {
+        return None;
+    }
+
+    let last = chain.last_before(finished.next(), db)?;
+    let (round, _) = last.at?;
+    if adopted.closes(round) {
+        return None;
+    }
+    Some((round, last.point))
 }
 
 /// The last round whose forging slots are all over.

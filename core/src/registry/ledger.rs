@@ -237,7 +237,7 @@ impl LedgerFollower {
 
             self.revision += 1;
             let (undo, applied) = self.registry.apply(block);
-            self.history.record(block, (&applied, &undo.changes), &self.registry, &self.network);
+            self.history.record(block, &applied, &undo.changes, &self.registry, &self.network);
             let (block, mined_at) = (block.block_ref(), block.mined_at);
             self.journal.push_back(JournalEntry { block, mined_at, undo });
             if self.journal.len() > UNDO_JOURNAL_BLOCKS_MAX {

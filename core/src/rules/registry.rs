@@ -365,21 +365,25 @@ impl Registry {
     fn unregister(&mut self, order: &Order) -> Result<Change, Verdict> {
         let removal = Removal::read_by_rule(order, self.ip_rule)?;
         let sender = self.address_forms.read(&order.sender);
-        let fits = |entry: &&Registered| match self.ip_rule {
+
+        // The controller may remove the node that it names. Anybody else may remove only their own.
+        let is_by_controller = sender == Some(self.scope.controller);
+        let found = if is_by_controller {
+            let named = Address::parse(removal.address, self.scope.terms.prefix).ok();
+            named.and_then(|node| self.entry_of(&node))
+        } else {
+            sender.and_then(|owner| self.entry_owned_by(&owner))
+        };
+        let entry = *found.ok_or(Verdict::NotRegistered)?;
+
+        let names_entry = match self.ip_rule {
             IpRule::Unique => removal.fits(&entry.endpoint(), &entry.address),
             IpRule::Hint => removal.address == entry.address.to_string(),
         };
-        let entry = if sender == Some(self.scope.controller) {
-            let prefix = self.scope.terms.prefix;
-            let address = Address::parse(removal.address, prefix).ok();
-            let owner = address.and_then(|address| self.owners.get(&address));
-            let entry = owner.and_then(|owner| self.by_owner.get(owner)).filter(fits);
-            entry.ok_or(Verdict::NotRegistered)?
-        } else {
-            let entry = sender.and_then(|sender| self.by_owner.get(&sender));
-            Some(entry.ok_or(Verdict::NotRegistered)?).filter(fits).ok_or(Verdict::Mismatch)?
-        };
-        let entry = *entry;
+        if !names_entry {
+            return Err(if is_by_controller { Verdict::NotRegistered } else { Verdict::Mismatch });
+        }
+
         self.remove(&entry);
         Ok(Change::Removed(entry))
     }

@@ -86,6 +86,14 @@ pub struct IdentifiedTx {
     pub tx: Tx,
 }
 
+/// The messages for a new block.
+#[derive(Default)]
+struct Selection {
+    chosen: Vec<IdentifiedTx>,
+    /// The candidates that are invalid in this block, with the reason.
+    left_out: Vec<(TxId, Refusal)>,
+}
+
 impl Parent {
     /// The anchor of a round on the chain that ends with this block: the seal named by the last
     /// block before the round (§6). When a block within the round names a newer seal, that counts
@@ -458,50 +466,13 @@ impl Rules<'_> {
     ) -> Result<(Block, Vec<(TxId, Refusal)>), Refusal> {
         let (round, slot) = self.network.clock.at(now).ok_or(Refusal::Slot)?;
         let parameters = self.anchor(&state.anchor_of(round))?.state.parameters;
-        let messages_max = parameters.messages_max as usize;
-        let newest = self.plans.newest_anchor_up_to(parent.point.height).map(|anchor| anchor.seal);
-        let seal = newest.filter(|seal| seal.index > parent.seal.index).unwrap_or(parent.seal);
-        let block = BlockContext { round, seal };
-
+        let seal = self.seal_to_name(parent);
         let reveal =
             if is_marked { Header::MARK } else { self.secret_to_reveal(round, state, key)? };
 
-        // An encoded list begins with its length, which takes up to 5 bytes.
-        let mut bytes_left = BODY_BYTES_MAX - 5;
-        let mut left_out = Vec::new();
-        let mut keys = BTreeSet::new();
-        let mut written = state.record_usage_in(round);
-        let mut chosen: Vec<IdentifiedTx> = Vec::new();
-
-        for candidate in candidates {
-            if chosen.len() == messages_max {
-                break;
-            }
-            let key = candidate.tx.key();
-            let verdict = if state.holds(&key) || keys.contains(&key) {
-                Err(Refusal::DuplicateKey)
-            } else {
-                self.check_message(&candidate.tx, &block, state)
-            };
-
-            let bytes = codec::encode(&candidate.tx).len();
-            match verdict {
-                Ok(()) if bytes <= bytes_left => {
-                    // A record that is out of order or over its quota stays in the mempool.
-                    let share = self.record_quota_bytes(&candidate.tx, state)?;
-                    if written.check(&candidate.tx, share).is_err() {
-                        continue;
-                    }
-                    written.add(&candidate.tx);
-                    keys.insert(key);
-                    bytes_left -= bytes;
-                    chosen.push(candidate);
-                }
-                Ok(()) => {}
-                Err(why) => left_out.push((candidate.id, why)),
-            }
-        }
-
+        let block = BlockContext { round, seal };
+        let Selection { mut chosen, left_out } =
+            self.select_messages(candidates, &block, state, parameters.messages_max as usize)?;
         chosen.compact_sort_by_key(|candidate| candidate.id);
         let ids: Vec<TxId> = chosen.iter().map(|candidate| candidate.id).collect();
         let messages: Vec<Tx> = chosen.into_iter().map(|candidate| candidate.tx).collect();
@@ -520,6 +491,63 @@ impl Rules<'_> {
         };
         let header = header.sign(key, self.network, self.verifier);
         Ok((Block { header, messages }, left_out))
+    }
+
+    /// The seal that a new block names: the newest that we know of a block up to its parent, but
+    /// none older than the parent names.
+    fn seal_to_name(&self, parent: &Parent) -> SealRef {
+        match self.plans.newest_anchor_up_to(parent.point.height) {
+            Some(newest) if newest.seal.index > parent.seal.index => newest.seal,
+            _ => parent.seal,
+        }
+    }
+
+    /// Takes valid candidates in the order in which they come, until the block is full.
+    fn select_messages(
+        &self,
+        candidates: impl Iterator<Item = IdentifiedTx>,
+        block: &BlockContext,
+        state: &ChainState,
+        messages_max: usize,
+    ) -> Result<Selection, Refusal> {
+        let mut selection = Selection::default();
+        let mut chosen_keys = BTreeSet::new();
+        let mut written = state.record_usage_in(block.round);
+        // An encoded list begins with its length, which takes up to 5 bytes.
+        let mut bytes_left = BODY_BYTES_MAX - 5;
+
+        for candidate in candidates {
+            if selection.chosen.len() == messages_max {
+                break;
+            }
+
+            let key = candidate.tx.key();
+            if state.holds(&key) || chosen_keys.contains(&key) {
+                selection.left_out.push((candidate.id, Refusal::DuplicateKey));
+                continue;
+            }
+            if let Err(why) = self.check_message(&candidate.tx, block, state) {
+                selection.left_out.push((candidate.id, why));
+                continue;
+            }
+
+            // A message that does not fit stays in the mempool. So does a record that is out of
+            // order or over its quota.
+            let bytes = codec::encode(&candidate.tx).len();
+            if bytes > bytes_left {
+                continue;
+            }
+            let quota = self.record_quota_bytes(&candidate.tx, state)?;
+            if written.check(&candidate.tx, quota).is_err() {
+                continue;
+            }
+
+            written.add(&candidate.tx);
+            chosen_keys.insert(key);
+            bytes_left -= bytes;
+            selection.chosen.push(candidate);
+        }
+        Ok(selection)
     }
 
     /// The secret that a block of this key must reveal, if one is due. Refused when the commitment

@@ -143,32 +143,46 @@ fn may_forge(
         return Err(MissReason::Clock(distrust));
     }
 
-    let best = inputs.chain.tip();
-    let is_tip_proposed = inputs.chain.is_proposers_block(&best.point, db);
-    if best.at.is_some_and(|last| last > at || last == at && !is_tip_proposed) {
+    if is_slot_taken(inputs, at, db) {
         return Err(MissReason::SlotTaken);
     }
 
-    let clock = &inputs.network.clock;
     // We wait for the bodies of a better chain in the first half of the slot only. A seal that is
     // not adopted yet holds us up in both halves.
-    let patient =
-        now.wall < clock.start_of(at.0, at.1).plus(clock.slot_ms * SYNC_WAIT_SLOT_PERCENT / 100);
-    if inputs.chain.is_behind()
-        || inputs.chain.is_full()
-        || (patient && inputs.chain.expects_bodies(now.mono))
-    {
+    let chain = inputs.chain;
+    let clock = &inputs.network.clock;
+    let (round, slot) = at;
+    let wait_ms = clock.slot_ms * SYNC_WAIT_SLOT_PERCENT / 100;
+    let is_first_half = now.wall < clock.start_of(round, slot).plus(wait_ms);
+    if chain.is_behind() || chain.is_full() || (is_first_half && chain.expects_bodies(now.mono)) {
         return Err(MissReason::Behind);
     }
 
-    let (connected, sharing) = inputs.peers.count_sharing_tip(&best.point);
-    // A node that has nobody to dial is the only one on the network, and forges alone.
-    let targets = inputs.peers.dial_list_len();
-    let least = inputs.network.constants.forge_peers_min.min(targets);
+    check_peers(inputs, at, is_first_half, db)
+}
+
+/// Whether our chain has a juror's block of this slot already, or any block of a later one.
+fn is_slot_taken(inputs: &ForgeInputs, at: (Round, Slot), db: &dyn Reader) -> bool {
+    let tip = inputs.chain.tip();
+    let is_tip_proposed = inputs.chain.is_proposers_block(&tip.point, db);
+    let Some(tip_at) = tip.at else { return false };
+    tip_at > at || (tip_at == at && !is_tip_proposed)
+}
+
+/// Whether enough members are connected and have our tip, so that our block will be no fork.
+fn check_peers(
+    inputs: &ForgeInputs,
+    at: (Round, Slot),
+    is_first_half: bool,
+    db: &dyn Reader,
+) -> Result<(), MissReason> {
+    let (connected, sharing) = inputs.peers.count_sharing_tip(&inputs.chain.tip().point);
+    let dial_targets = inputs.peers.dial_list_len();
+
     // A node that has just started and is not connected yet knows only the chain that it had when
     // it stopped. Others have gone on since, so its block would be a fork.
-    let alone = connected == 0 && !inputs.has_run_for_a_slot && targets > 0;
-    if alone {
+    let is_still_connecting = connected == 0 && !inputs.has_run_for_a_slot && dial_targets > 0;
+    if is_still_connecting {
         return Err(MissReason::Peers);
     }
 
@@ -180,14 +194,18 @@ fn may_forge(
     {
         return Ok(());
     }
-    if connected < least {
+
+    // A node that has nobody to dial is the only one on the network, and forges alone.
+    let needed = inputs.network.constants.forge_peers_min.min(dial_targets);
+    if connected < needed {
         return Err(MissReason::Peers);
     }
 
     // With half of the others on our tip we are a majority, since we are on it, too. In the second
     // half of the slot we forge all the same: tips can differ for good, and then only a new block
     // brings the nodes together. The voters that wait for our block announce their tips too late.
-    if patient && !is_awaited(inputs, at, db) && (sharing < least || sharing * 2 < connected) {
+    let is_tip_shared = sharing >= needed && sharing * 2 >= connected;
+    if is_first_half && !is_awaited(inputs, at, db) && !is_tip_shared {
         return Err(MissReason::TipsDiffer);
     }
     Ok(())

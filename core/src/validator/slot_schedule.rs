@@ -42,7 +42,7 @@ use crate::contract::status::{Duties, Duty, NextDuty};
 use crate::contract::tables::{self, DutyRecord, Reader, Table};
 use crate::rules::written::record_number;
 use crate::types::address::Address;
-use crate::types::clock::{Now, Round, Slot, Timestamp};
+use crate::types::clock::{Clock, Now, Round, Slot, Timestamp};
 use crate::types::hash::hash;
 use crate::types::network::Network;
 use crate::types::point::Point;
@@ -87,6 +87,19 @@ pub(crate) struct SlotSchedule {
     refused_signature_count: u64,
     /// The wall time at which `tick` next has work.
     due: Timestamp,
+}
+
+/// The present slot, when we are its juror.
+struct OwnSlot {
+    round: Round,
+    slot: Slot,
+    /// Whether a record waits for a juror.
+    has_record: bool,
+    /// The least time between two blocks, if the network has a pace and a record waits.
+    pace_ms: Option<u64>,
+    /// We forge from this time on, and before `until`.
+    from: Timestamp,
+    until: Timestamp,
 }
 
 impl SlotSchedule {
@@ -180,21 +193,23 @@ impl SlotSchedule {
         signed: &SignState,
     ) -> Option<ForgedBlock> {
         let clock = &inputs.network.clock;
-        let at = clock.at(ctx.now.wall);
+        let now = ctx.now.wall;
         let records_due_at = self.record_wait.update(ctx.now, inputs);
-        let has_record = records_due_at.is_some_and(|at| at <= ctx.now.wall);
-        self.block_demand.update(ctx.now.wall, inputs, has_record);
+        let has_record = records_due_at.is_some_and(|due_at| due_at <= now);
+        self.block_demand.update(now, inputs, has_record);
 
-        debug_assert!(self.pending_own_slot.is_some() || self.last_failure.is_none());
-        if let Some((round, slot)) = self.pending_own_slot.filter(|open| Some(*open) != at) {
-            self.record_outcome(ctx, round, slot, DutyRecord::Missed(self.miss_reason()));
-        }
+        let present = clock.at(now);
+        self.close_passed_slot(ctx, present);
+        let Some((round, slot)) = present else {
+            self.due = clock.origin;
+            return None;
+        };
 
-        self.due = at.map_or(clock.origin, |(round, slot)| clock.end_of(round, slot));
-        let (round, slot) = at?;
+        self.due = clock.end_of(round, slot);
         if is_round_idle(inputs, round, &ctx.db) {
-            let end = clock.start_of(round.next(), Slot(0));
-            self.due = self.due.max(end.min(ctx.now.wall.plus(IDLE_SLEEP_MS_MAX)));
+            let round_end = clock.start_of(round.next(), Slot(0));
+            let wake_at = round_end.min(now.plus(IDLE_SLEEP_MS_MAX));
+            self.due = self.due.max(wake_at);
             self.block_demand.sleep(clock.start_of(round, slot)..self.due);
         }
 
@@ -202,72 +217,70 @@ impl SlotSchedule {
             self.record_skipped_slots(ctx, inputs, (round, slot));
         }
 
-        let plan = inputs.chain.plan(round);
-        if plan.juror(slot) != Some(&self.own_address) || round < inputs.network.first_round {
+        let is_juror = inputs.chain.plan(round).juror(slot) == Some(&self.own_address);
+        if !is_juror || round < inputs.network.first_round {
             // The slot may have been ours a moment ago. A late block of the round before can name
             // another seal, and then this round has other jurors. Such a slot does not count as
             // missed.
-            (self.pending_own_slot, self.last_failure) = (None, None);
+            self.forget_pending_slot();
             return None;
         }
 
-        self.due = records_due_at.filter(|_| !has_record).map_or(self.due, |it| it.min(self.due));
-        self.tick_own_slot(ctx, inputs, signed, (round, slot), has_record)
+        if let Some(due_at) = records_due_at {
+            if due_at > now {
+                self.due = self.due.min(due_at);
+            }
+        }
+        self.tick_own_slot(ctx, inputs, signed, &OwnSlot::new(inputs, round, slot, has_record))
     }
 
-    /// The part of `tick` for a slot of ours. `has_record` says whether a record waits for a juror.
+    /// Records our pending slot as missed, unless it is still the present one.
+    fn close_passed_slot(&mut self, ctx: &mut EventContext, present: Option<(Round, Slot)>) {
+        debug_assert!(self.pending_own_slot.is_some() || self.last_failure.is_none());
+        let Some((round, slot)) = self.pending_own_slot else { return };
+        if present != Some((round, slot)) {
+            self.record_outcome(ctx, round, slot, DutyRecord::Missed(self.miss_reason()));
+        }
+    }
+
+    fn forget_pending_slot(&mut self) {
+        self.pending_own_slot = None;
+        self.last_failure = None;
+    }
+
+    /// The part of `tick` for a slot of ours.
     fn tick_own_slot(
         &mut self,
         ctx: &mut EventContext,
         inputs: &ForgeInputs,
         signed: &SignState,
-        (round, slot): (Round, Slot),
-        has_record: bool,
+        own: &OwnSlot,
     ) -> Option<ForgedBlock> {
-        let clock = &inputs.network.clock;
-        let start = clock.start_of(round, slot);
-        let pace_ms =
-            inputs.chain.anchor_of(round).state.min_block_interval_ms().filter(|_| has_record);
-        let (from, until) = pace_ms
-            .map_or((FORGE_FROM_SLOT_PERCENT, FORGE_UNTIL_SLOT_PERCENT), |_| {
-                PACED_FORGE_WINDOW_PERCENT
-            });
-        let [from, until] = [from, until].map(|it| start.plus(clock.slot_ms * it / 100));
-
-        if let Some(pace_ms) =
-            pace_ms.filter(|_| self.may_forge_again_in_slot(inputs.chain, (round, slot)))
-        {
-            return self.forge_again_in_slot(ctx, inputs, signed, pace_ms, until);
+        let OwnSlot { round, slot, until, .. } = *own;
+        if let Some(pace_ms) = own.pace_ms {
+            if self.may_forge_again_in_slot(inputs.chain, (round, slot)) {
+                return self.forge_again_in_slot(ctx, inputs, signed, pace_ms, until);
+            }
         }
 
-        // Between beats a slot is a duty only if a block is needed while there is time to forge it.
-        // A seal slot is for records.
-        let is_in_time = ctx.now.wall < until || self.pending_own_slot.is_some();
-        let is_duty = match clock.is_forging(slot) {
-            true => {
-                inputs.chain.beats(round).has(round)
-                    || is_in_time && (has_record || is_block_needed(inputs, round, &ctx.db))
-            }
-            false => is_in_time && pace_ms.is_some(),
-        };
         // In a standstill nobody may forge, so nobody misses a turn.
-        if !is_duty || inputs.chain.is_full() {
-            (self.pending_own_slot, self.last_failure) = (None, None);
+        if !self.is_duty(ctx, inputs, own) || inputs.chain.is_full() {
+            self.forget_pending_slot();
             return None;
         }
 
         // We ask about this very slot. If our clock was ahead for a while, later ones may be over
         // already, which says nothing about this one.
-        if self.pending_own_slot != Some((round, slot)) && is_outcome_final(ctx, round, slot, until)
-        {
+        let is_pending = self.pending_own_slot == Some((round, slot));
+        if !is_pending && is_outcome_final(ctx, round, slot, until) {
             return None;
         }
         self.pending_own_slot = Some((round, slot));
 
-        let from = match inputs.chain.proposers_forge_in(round) && !has_record {
-            true => time_beside_proposers(inputs, (round, slot), from, &ctx.db),
-            false => from,
-        };
+        let mut from = own.from;
+        if inputs.chain.proposers_forge_in(round) && !own.has_record {
+            from = time_beside_proposers(inputs, (round, slot), from, &ctx.db);
+        }
         if ctx.now.wall < from {
             self.due = self.due.min(from);
             return None;
@@ -280,17 +293,45 @@ impl SlotSchedule {
         match forge(ctx, inputs, signed, round, slot) {
             Ok(forged) => Some(forged),
             Err(why) => {
-                self.last_failure = Some(why);
-                // Try again soon even if nothing else happens. Some reasons pass with time alone,
-                // such as a header whose body never comes.
-                let again = (clock.slot_ms * FORGE_RETRY_SLOT_PERCENT / 100).max(1);
-                self.due = ctx.now.wall.plus(again).min(until);
-                if why == MissReason::AlreadySigned {
-                    self.refused_signature_count += 1;
-                    self.record_outcome(ctx, round, slot, DutyRecord::Missed(why));
-                }
+                self.on_failed_attempt(ctx, &inputs.network.clock, own, why);
                 None
             }
+        }
+    }
+
+    /// Whether we owe the network a block in this slot of ours.
+    fn is_duty(&self, ctx: &EventContext, inputs: &ForgeInputs, own: &OwnSlot) -> bool {
+        let is_in_time = ctx.now.wall < own.until || self.pending_own_slot.is_some();
+        if !inputs.network.clock.is_forging(own.slot) {
+            // A seal slot is for records.
+            return is_in_time && own.pace_ms.is_some();
+        }
+        if inputs.chain.beats(own.round).has(own.round) {
+            return true;
+        }
+
+        // Between beats a slot is a duty only if a block is needed while there is time to forge it.
+        is_in_time && (own.has_record || is_block_needed(inputs, own.round, &ctx.db))
+    }
+
+    /// Notes why we could not forge, and when to try again.
+    fn on_failed_attempt(
+        &mut self,
+        ctx: &mut EventContext,
+        clock: &Clock,
+        own: &OwnSlot,
+        why: MissReason,
+    ) {
+        self.last_failure = Some(why);
+
+        // Try again soon even if nothing else happens. Some reasons pass with time alone, such as a
+        // header whose body never comes.
+        let pause_ms = (clock.slot_ms * FORGE_RETRY_SLOT_PERCENT / 100).max(1);
+        self.due = ctx.now.wall.plus(pause_ms).min(own.until);
+
+        if why == MissReason::AlreadySigned {
+            self.refused_signature_count += 1;
+            self.record_outcome(ctx, own.round, own.slot, DutyRecord::Missed(why));
         }
     }
 
@@ -367,8 +408,7 @@ impl SlotSchedule {
         slot: Slot,
         record: DutyRecord,
     ) {
-        self.pending_own_slot = None;
-        self.last_failure = None;
+        self.forget_pending_slot();
         if let DutyRecord::Missed(why) = record {
             ctx.out.note(Note::SlotMissed { round, slot, why });
         }
@@ -416,28 +456,54 @@ impl SlotSchedule {
         pace_ms: u64,
         until: Timestamp,
     ) -> Option<ForgedBlock> {
-        let (now, (_, since)) = (ctx.now.wall, self.last_forged_block.as_mut()?);
+        let now = ctx.now.wall;
+        let (_, pause_start) = self.last_forged_block.as_mut()?;
         if now >= until || inputs.distrust.is_some() {
             return None;
         }
 
-        let from = since.plus(pace_ms);
-        if now < from || inputs.signing_blocked.is_some() {
-            self.due = self.due.min(if now < from { from } else { now.plus(pace_ms) });
+        let pause_end = pause_start.plus(pace_ms);
+        if now < pause_end {
+            self.due = self.due.min(pause_end);
+            return None;
+        }
+        if inputs.signing_blocked.is_some() {
+            self.due = self.due.min(now.plus(pace_ms));
             return None;
         }
 
-        let built = build_block(now, inputs, inputs.chain.tip().at?.0, true).ok();
-        let Some((block, rejected_txs)) =
-            built.filter(|(block, _)| block.messages.iter().any(|it| record_number(it).is_some()))
-        else {
-            // No waiting record fits: its writer's share is used up, or the record before it is
-            // missing.
-            *since = now.plus(inputs.network.clock.slot_ms * FORGE_RETRY_SLOT_PERCENT / 100);
-            self.due = self.due.min(since.plus(pace_ms));
-            return None;
+        let (round, _) = inputs.chain.tip().at?;
+        if let Ok((block, rejected_txs)) = build_block(now, inputs, round, true) {
+            let holds_record = block.messages.iter().any(|it| record_number(it).is_some());
+            if holds_record {
+                let point = block.header.point();
+                return Some(ForgedBlock { block, point, signed: *signed, rejected_txs });
+            }
+        }
+
+        // No waiting record fits: its writer's share is used up, or the record before it is missing.
+        *pause_start = now.plus(inputs.network.clock.slot_ms * FORGE_RETRY_SLOT_PERCENT / 100);
+        self.due = self.due.min(pause_start.plus(pace_ms));
+        None
+    }
+}
+
+impl OwnSlot {
+    fn new(inputs: &ForgeInputs, round: Round, slot: Slot, has_record: bool) -> OwnSlot {
+        let mut pace_ms = None;
+        if has_record {
+            pace_ms = inputs.chain.anchor_of(round).state.min_block_interval_ms();
+        }
+        let (from_percent, until_percent) = match pace_ms {
+            Some(_) => PACED_FORGE_WINDOW_PERCENT,
+            None => (FORGE_FROM_SLOT_PERCENT, FORGE_UNTIL_SLOT_PERCENT),
         };
-        Some(ForgedBlock { point: block.header.point(), block, signed: *signed, rejected_txs })
+
+        let clock = &inputs.network.clock;
+        let start = clock.start_of(round, slot);
+        let from = start.plus(clock.slot_ms * from_percent / 100);
+        let until = start.plus(clock.slot_ms * until_percent / 100);
+        OwnSlot { round, slot, has_record, pace_ms, from, until }
     }
 }
 

@@ -90,34 +90,55 @@ impl Chain {
                 return None;
             };
             change.undone.push(undone);
-        } else if let Some(point) = reorg.to_apply.pop() {
+            return Some(reorg);
+        }
+
+        if let Some(point) = reorg.to_apply.pop() {
             reorg.fork = point;
-            let check = self.body_check(point, || db.body(&point));
-            let block = (self.store.tip_at(&point, db), self.store.header_at(&point, db), check);
-            let (Some(tip), Some(header), Some(check)) = block else {
-                self.reject_branch(point, None, db, change);
-                return Some(reorg);
-            };
-
-            // A block that a certified seal proves by its hash is not validated again (§12).
-            let proven = self.entry(&point.hash).is_some_and(|entry| entry.proven);
-            let verdict = match proven {
-                true if self.names_other_seal(&header.header, db) => Err(Refusal::Seal),
-                true => Ok(true),
-                false => check.advance(self.rules(), &header.header, self.best.state(), budget),
-            };
-
-            match verdict {
-                Ok(false) => return None,
-                Ok(true) => {
-                    let body = check.body.clone();
-                    let moved = self.best.apply_block(tip, &header.header, body, &self.seals, db);
-                    change.applied.push(moved);
-                }
-                Err(why) => self.reject_branch(point, Some(why), db, change),
+            if !self.apply_or_reject(point, db, budget, change) {
+                return None;
             }
         }
         Some(reorg)
+    }
+
+    /// Makes a child of our tip the new tip, or drops its branch if it is invalid or unreadable.
+    /// False if it has more signatures than this event may verify.
+    fn apply_or_reject(
+        &mut self,
+        point: Point,
+        db: &mut Overlay,
+        budget: &mut SignatureBudget,
+        change: &mut Change,
+    ) -> bool {
+        let check = self.body_check(point, || db.body(&point));
+        let tip = self.store.tip_at(&point, db);
+        let signed = self.store.header_at(&point, db);
+        let (Some(check), Some(tip), Some(signed)) = (check, tip, signed) else {
+            self.reject_branch(point, None, db, change);
+            return true;
+        };
+        let header = &signed.header;
+
+        // A block that a certified seal proves by its hash is not validated again (§12).
+        let is_proven = self.entry(&point.hash).is_some_and(|entry| entry.proven);
+        let is_checked = if !is_proven {
+            check.advance(self.rules(), header, self.best.state(), budget)
+        } else if self.names_other_seal(header, db) {
+            Err(Refusal::Seal)
+        } else {
+            Ok(true)
+        };
+
+        match is_checked {
+            Ok(false) => return false,
+            Ok(true) => {
+                let moved = self.best.apply_block(tip, header, check.body.clone(), &self.seals, db);
+                change.applied.push(moved);
+            }
+            Err(why) => self.reject_branch(point, Some(why), db, change),
+        }
+        true
     }
 
     /// Whether a block names another seal than we have adopted for that index. A restart on another

@@ -34,12 +34,11 @@ use super::best::ForkPath;
 use super::conflicts::SealConflicts;
 use super::store::BlockStore;
 use super::{Chain, Change};
-use crate::contract::tables::{self, Overlay, Reader, RowKind, StoredHeader, Table};
+use crate::contract::tables::{self, Overlay, Reader, RowKind, StoredHeader, StoredSeal, Table};
 use crate::rules::refusal::Refusal;
-use crate::rules::sealed::Anchor;
+use crate::rules::sealed::{Anchor, SealedState};
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Height, Monotonic};
-use crate::types::compact::CollectTree;
 use crate::types::hash::{BlockHash, Hash};
 use crate::types::header::SignedHeader;
 use crate::types::network::{Listed, Source};
@@ -387,49 +386,70 @@ impl Chain {
     /// more events to compute, cannot be computed, or is not the one that was signed.
     pub(super) fn adopt_next_seal(&mut self, db: &mut Overlay, change: &mut Change) -> bool {
         let Some(seal) = self.seals.next_to_adopt().copied() else { return false };
-        // The best chain has gone back to the block of every certified seal, so this one is on it.
-        let is_followed = self.is_main(&seal.point(), db) && !self.has_forbidden_child(&seal, db);
-        let stored = tables::seal(db, seal.index).filter(|_| is_followed);
-        let Some(stored) = stored else {
+        let Some(stored) = self.read_followed_seal(&seal, db) else {
             self.finality.has_adoption_failed = true;
             return false;
         };
-
-        let (before, from) = (self.sealed().clone(), self.seals.adopted().height);
         if seal.is_quick() {
             return self.adopt_quick_seal(&seal, db);
         }
 
-        // A seal brings its registry if that is new. On a ledger network we take it as it is, and
-        // elsewhere it must follow from the blocks.
-        let renewed = stored.seal.registry.as_deref();
-        let renewed = renewed.filter(|_| self.network.source == Source::Ledger);
-        let reached = self.state_progress();
-        let Some(mut state) = self.state_with(&seal.point(), renewed, db) else {
+        let progress_before = self.state_progress();
+        let Some(state) = self.compute_state_of(&seal, &stored, db) else {
             // Either there are more blocks than one event may read, or one cannot be read.
-            let further = self.state_progress() != reached;
-            self.finality.has_adoption_failed = !further;
+            self.finality.has_adoption_failed = self.state_progress() == progress_before;
             return false;
         };
 
-        let listed = self.network.listed(seal.index);
-        if let Some(Listed { voters: Some(voters), parameters, .. }) = listed {
-            state.bring((voters, *parameters), &before.state, &self.network);
-        }
         let ours = state.checkpoint(seal.index, seal.height, seal.block);
         if ours != seal {
             self.finality.record_breach(Breach::State { index: seal.index, ours: ours.state });
             return false;
         }
 
-        if state.has_rules_2() && !before.state.has_rules_2() {
+        let is_switch = state.has_rules_2() && !self.sealed().state.has_rules_2();
+        if is_switch {
             db.put(Table::OwnRecords, RowKind::Switch.key(&[]), &seal.index);
         }
+
+        let height_before = self.seals.adopted().height;
         self.keep_draws(&seal, db);
         self.set_sealed(Anchor::new(seal, state), db);
-        self.delete_conflicting_blocks(from, db);
+        self.delete_conflicting_blocks(height_before, db);
         change.sealed.push(seal);
         true
+    }
+
+    /// Reads a certified seal, if the best chain agrees with it. It should, because it has gone
+    /// back to the block of every certified seal.
+    fn read_followed_seal(&self, seal: &Checkpoint, db: &dyn Reader) -> Option<StoredSeal> {
+        if !self.is_main(&seal.point(), db) || self.has_forbidden_child(seal, db) {
+            return None;
+        }
+        tables::seal(db, seal.index)
+    }
+
+    /// The state that follows from our blocks for the next round seal. `None` while that takes more
+    /// events, or if a block cannot be read.
+    fn compute_state_of(
+        &self,
+        seal: &Checkpoint,
+        stored: &StoredSeal,
+        db: &dyn Reader,
+    ) -> Option<SealedState> {
+        // A seal brings its registry if that is new. On a ledger network we take it as it is, and
+        // elsewhere it must follow from the blocks.
+        let new_registry = match self.network.source {
+            Source::Ledger => stored.seal.registry.as_deref(),
+            Source::Members => None,
+        };
+        let mut state = self.state_with(&seal.point(), new_registry, db)?;
+
+        let listed = self.network.listed(seal.index);
+        if let Some(Listed { voters: Some(voters), parameters, .. }) = listed {
+            state.bring((voters, *parameters), &self.sealed().state, &self.network);
+        }
+        Some(state)
     }
 
     /// Adopts a quick seal. No state is stored for it, so it is adopted again after a restart.
@@ -495,10 +515,15 @@ impl Chain {
 
     fn delete_conflicting_blocks_between(&mut self, from: Height, up_to: Height, db: &mut Overlay) {
         let seal = *self.seals.adopted();
+        let mut survivors = BlocksSurvivingSeal {
+            height: from,
+            at_previous_height: BTreeSet::new(),
+            at_height: BTreeSet::new(),
+        };
         // A round seal can be of the block of the quick seal before it.
-        let at_height = (from == seal.height).then_some(seal.block).into_iter().collect_tree();
-        let mut survivors =
-            BlocksSurvivingSeal { height: from, at_previous_height: BTreeSet::new(), at_height };
+        if from == seal.height {
+            survivors.at_height.insert(seal.block);
+        }
 
         let mut key = tables::height_key(from.next());
         while let Some((found, value)) = db.next(Table::Headers, &key) {
@@ -508,16 +533,11 @@ impl Chain {
             }
 
             survivors.advance_to(point.height);
-            let stays = match point.height <= seal.height {
-                true => self.main_at(point.height, db) == Some(point),
-                false => tables::parse(&value).is_some_and(|stored: StoredHeader| {
-                    let header = &stored.header.header;
-                    let is_closed = header.previous == seal.block
-                        && self.seals.is_forbidden_child(&seal, header);
-                    survivors.at_previous_height.contains(&header.previous) && !is_closed
-                }),
+            let stays = if point.height <= seal.height {
+                self.main_at(point.height, db) == Some(point)
+            } else {
+                self.stays_above_seal(&value, &survivors)
             };
-
             if stays {
                 survivors.at_height.insert(point.hash);
             } else {
@@ -528,10 +548,23 @@ impl Chain {
             key.push(0);
         }
 
-        if self.reorg_target.is_some_and(|target| !self.knows(&target, db)) {
+        let is_target_deleted = self.reorg_target.is_some_and(|target| !self.knows(&target, db));
+        if is_target_deleted {
             self.reorg_target = None;
             self.choose_reorg_target(db);
         }
+    }
+
+    /// Whether a block above the adopted seal descends from its block, and the seal allows that.
+    /// `row` is the block's row in the table of headers.
+    fn stays_above_seal(&self, row: &[u8], survivors: &BlocksSurvivingSeal) -> bool {
+        let Some(stored) = tables::parse::<StoredHeader>(row) else { return false };
+        let header = &stored.header.header;
+        let seal = self.seals.adopted();
+        if header.previous == seal.block && self.seals.is_forbidden_child(seal, header) {
+            return false;
+        }
+        survivors.at_previous_height.contains(&header.previous)
     }
 }
 

@@ -65,18 +65,34 @@ impl Placement<'_> {
         if is_parent_proposed && !is_parent_final {
             return Some(HeaderVerdict::Orphan);
         }
-        if !chain.seals.is_by_proposers(&parent.as_parent().anchor_of(header.round)) {
+
+        let anchor = parent.as_parent().anchor_of(header.round);
+        if !chain.seals.is_by_proposers(&anchor) {
             return self.check_same_slot_block();
         }
-        if Some(header.timestamp) < chain.store.timestamp_of(&parent.point, db) {
+
+        // The rest holds where proposers forge (§24).
+        let parent_time = chain.store.timestamp_of(&parent.point, db);
+        if parent_time.is_some_and(|time| header.timestamp < time) {
             return Some(HeaderVerdict::Refused(Refusal::Timestamp));
         }
-        if header.is_further() {
-            let is_named = chain.wanted() == Some(*point) || chain.seals.is_certified(point, db);
-            return (!is_parent_final || !is_named).then_some(HeaderVerdict::Orphan);
+
+        let is_proposed = header.is_further();
+        if is_proposed {
+            let is_named_by_voters =
+                chain.wanted() == Some(*point) || chain.seals.is_certified(point, db);
+            if is_parent_final && is_named_by_voters {
+                return None;
+            }
+            return Some(HeaderVerdict::Orphan);
         }
-        let is_slot_taken = parent.at == Some((header.round, header.slot)) && !is_parent_proposed;
-        is_slot_taken.then_some(HeaderVerdict::Refused(Refusal::Slot))
+
+        // A juror's block may share its slot only with a proposer's.
+        let shares_slot = parent.at == Some((header.round, header.slot));
+        if shares_slot && !is_parent_proposed {
+            return Some(HeaderVerdict::Refused(Refusal::Slot));
+        }
+        None
     }
 
     /// Checks a further block, one in the same slot as its parent. `None` means no objection.

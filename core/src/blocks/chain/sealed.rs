@@ -61,30 +61,44 @@ impl CachedStateBuilder {
         db: &dyn Reader,
     ) -> Option<()> {
         if !self.builder.is_in_round(header.round) {
-            let (round, parent) = (header.round, chain.store.parent_of(header, db)?.as_parent());
-            let anchors =
-                [chain.store.tip_at(&point, db)?.anchor, parent.anchor_of(round.previous())];
-            let plan = chain.seals.plans().at(&anchors[0], round)?;
-            let plan_before = chain.seals.plans().at(&anchors[1], round.previous())?;
-            let [present, before] = anchors.map(|anchor| chain.seals.beats_at(&anchor));
-
-            // After a restart `parent.seal` is its checkpoint, and not the seal in the header.
-            let named = match parent.at {
-                Some(_) => chain.store.header_at(&parent.point, db)?.header.seal,
-                None => parent.seal,
-            };
-
-            self.builder.begin_round_with_beats(
-                BlockBeats { round, present, before },
-                EarlierSeals { named, anchor: parent.anchor },
-                &chain.network,
-                &plan,
-                plan_before,
-            );
+            self.begin_round(chain, point, header, db)?;
         }
 
         self.builder.apply(&chain.network, &point.hash, header, messages);
         self.last_applied = point;
+        Some(())
+    }
+
+    /// Gives the builder the plans and beats of the round that this block begins, and those of the
+    /// round before.
+    fn begin_round(
+        &mut self,
+        chain: &Chain,
+        point: Point,
+        header: &Header,
+        db: &dyn Reader,
+    ) -> Option<()> {
+        let round = header.round;
+        let parent = chain.store.parent_of(header, db)?.as_parent();
+        let anchor = chain.store.tip_at(&point, db)?.anchor;
+        let anchor_before = parent.anchor_of(round.previous());
+
+        let plan = chain.seals.plans().at(&anchor, round)?;
+        let plan_before = chain.seals.plans().at(&anchor_before, round.previous())?;
+        let beats = BlockBeats {
+            round,
+            present: chain.seals.beats_at(&anchor),
+            before: chain.seals.beats_at(&anchor_before),
+        };
+
+        // After a restart `parent.seal` is its checkpoint, and not the seal in the header.
+        let named = match parent.at {
+            Some(_) => chain.store.header_at(&parent.point, db)?.header.seal,
+            None => parent.seal,
+        };
+        let earlier = EarlierSeals { named, anchor: parent.anchor };
+
+        self.builder.begin_round_with_beats(beats, earlier, &chain.network, &plan, plan_before);
         Some(())
     }
 }

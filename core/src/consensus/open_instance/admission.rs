@@ -57,27 +57,29 @@ impl OpenInstance {
         network: &Network,
     ) -> bool {
         let vote = &proposal.vote;
-        let in_time =
-            vote.index == self.index && self.instance.view().is_none_or(|now| vote.view >= now);
-        let whole = vote.step == Step::Propose
-            && proposal.checkpoint.index == self.index
-            && vote.value == Some(proposal.checkpoint.id())
-            && proposal.prepared.as_ref().is_none_or(|quorum| {
-                quorum.checkpoint == proposal.checkpoint && quorum.view < vote.view
-            });
-
-        let room = self.proposals.len() < STORED_PROPOSALS_MAX
-            || self.proposals.keys().last() > Some(&vote.view);
-        let Some(indexed) = IndexedVote::of(vote, &self.electorate) else { return false };
-        let room = room && !self.instance.is_full(&indexed);
-
-        in_time && whole && room && self.is_new_proposal(proposal) && {
-            if Some(vote.view) > self.instance.view() {
-                self.may_admit_future_vote(now, &indexed)
-            } else {
-                self.proposer(network, vote.view) == Some(indexed.voter)
-            }
+        let present_view = self.instance.view();
+        let is_past = present_view.is_some_and(|present| vote.view < present);
+        if vote.index != self.index || is_past || !is_consistent(proposal) {
+            return false;
         }
+
+        let Some(indexed) = IndexedVote::of(vote, &self.electorate) else { return false };
+        if !self.has_room_for_proposal(&indexed) || !self.is_new_proposal(proposal) {
+            return false;
+        }
+
+        if Some(vote.view) > present_view {
+            self.may_admit_future_vote(now, &indexed)
+        } else {
+            self.proposer(network, vote.view) == Some(indexed.voter)
+        }
+    }
+
+    /// Whether we could keep this proposal, if need be in the place of one for a later view.
+    fn has_room_for_proposal(&self, vote: &IndexedVote) -> bool {
+        let has_free_place = self.proposals.len() < STORED_PROPOSALS_MAX;
+        let holds_later_view = self.proposals.keys().last() > Some(&vote.view);
+        (has_free_place || holds_later_view) && !self.instance.is_full(vote)
     }
 
     /// Whether we do not hold this proposal yet, or only without its prepare quorum or with an
@@ -100,5 +102,22 @@ impl OpenInstance {
     /// Whether the rate limit would admit this unverified vote of a future view.
     fn may_admit_future_vote(&self, now: Monotonic, vote: &IndexedVote) -> bool {
         self.rate_limit.may_admit(vote.voter, vote.view, now)
+    }
+}
+
+/// Whether the vote of a proposal is for its checkpoint, and so is its prepare quorum, which must be
+/// of an earlier view.
+fn is_consistent(proposal: &Proposal) -> bool {
+    let Proposal { vote, checkpoint, prepared } = proposal;
+    let proposes_checkpoint = vote.step == Step::Propose
+        && vote.index == checkpoint.index
+        && vote.value == Some(checkpoint.id());
+    if !proposes_checkpoint {
+        return false;
+    }
+
+    match prepared {
+        Some(quorum) => quorum.checkpoint == *checkpoint && quorum.view < vote.view,
+        None => true,
     }
 }

@@ -1,14 +1,19 @@
 //! Signs our votes, writes them to disk and sends them, and passes on those of others.
 
+use std::rc::Rc;
+
 use super::{ConsensusOutcome, OpenInstance, VoterInputs};
 use crate::consensus::instance::Input;
 use crate::consensus::outgoing_votes::UnsignedVote;
 use crate::consensus::proposals::Verdict;
 use crate::consensus::voter_votes::IndexedVote;
+use crate::consensus::votes::Agreement;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Note;
 use crate::contract::tables::{self, Reader, Table};
+use crate::types::checkpoint::Checkpoint;
+use crate::types::hash::Hash;
 use crate::types::key::{SecretKey, Verifier};
 use crate::types::message::Message;
 use crate::types::seal::{Proposal, Quorum, Step, Vote};
@@ -27,7 +32,9 @@ impl OpenInstance {
         signed: &mut SignState,
         outcomes: &mut Vec<ConsensusOutcome>,
     ) {
-        let Some(UnsignedVote { record, prepared }) = self.outgoing.pop_unsigned() else { return };
+        let Some(UnsignedVote { mut record, prepared }) = self.outgoing.pop_unsigned() else {
+            return;
+        };
         // The view has moved on while this vote waited to be signed, so it is useless now.
         if self.instance.view().is_some_and(|now| record.view < now) {
             return;
@@ -37,68 +44,121 @@ impl OpenInstance {
         // that we would refuse now becomes a prepare for nothing: without any vote of ours the
         // others might wait for ever. Only the vote that was signed last before a restart is sent
         // again as it was.
-        let stays = signed.vote == Some(record) || self.would_still_cast(&record);
-        let record = if stays { record } else { VoteRecord { value: None, ..record } };
+        let is_repeated = signed.vote == Some(record);
+        if !is_repeated && !self.would_still_cast(&record) {
+            record.value = None;
+        }
 
-        let quorum = prepared.as_ref().and_then(|prepared| self.quorum_of(prepared));
-        if prepared.is_some() && quorum.is_none() {
+        let mut quorum = None;
+        if let Some(prepared) = &prepared {
             // A lock must never be written without the prepare quorum on which it rests.
-            return;
-        }
-        if let Some(quorum) = &quorum {
-            self.update_prepare_quorum(quorum);
+            let Some(whole) = self.quorum_of(prepared) else { return };
+            self.update_prepare_quorum(&whole);
+            quorum = Some(whole);
         }
 
-        let needs_guard =
-            record.step != Step::Propose || !inputs.chain.allows_double_proposals(&ctx.db);
+        let is_proposal = record.step == Step::Propose;
+        let needs_guard = !is_proposal || !inputs.chain.allows_double_proposals(&ctx.db);
         if needs_guard {
-            if self.store_grounds(ctx, &record, quorum.as_ref()) {
-                return self.outgoing.put_back(UnsignedVote { record, prepared });
+            let must_wait = self.store_grounds(ctx, &record, quorum.as_ref());
+            if must_wait {
+                self.outgoing.put_back(UnsignedVote { record, prepared });
+                return;
             }
-            let asked = SignRecord::Vote(record);
-            let Ok(state) = signed.admit(asked) else {
-                return ctx.out.note(Note::SignatureRefused { asked });
-            };
-            (*signed, self.signed) = (state, state.vote);
-            ctx.out.guard(asked);
+            if !self.write_to_sign_state(ctx, record, signed) {
+                return;
+            }
         }
 
         let position = (record.index, record.view, record.step);
         let vote = Vote::sign(position, record.value, key, inputs.chain.network(), verifier);
-        let indexed = IndexedVote::of(&vote, &self.electorate);
-        let peers = connected_members(inputs, None);
-
-        if record.step == Step::Propose {
-            // After a restart our candidate has to be computed again. When it is another one now,
-            // the proposal is lost.
-            let ours = self.candidate(ctx, inputs);
-            let both = ours.iter().flat_map(|ours| [Some(ours.present), ours.with_new_registry]);
-            both.flatten().for_each(|checkpoint| self.remember_checkpoint(checkpoint));
-            let checkpoint = record.value.and_then(|value| self.checkpoint(&value));
-            let Some(checkpoint) = checkpoint else { return };
-
+        if !is_proposal {
+            self.send_own_vote(ctx, inputs, vote, outcomes);
+        } else if let Some(checkpoint) = self.checkpoint_to_propose(ctx, inputs, record.value) {
             let proposal = Proposal { vote, checkpoint, prepared: quorum };
-            self.outgoing.record_proposal(proposal.clone());
-            self.proposals.insert(record.view, proposal.clone());
-            let has_quorum = proposal.prepared.is_some();
-            let verdict = self.verdict_on(ctx, inputs, &checkpoint, record.view, has_quorum);
+            self.send_own_proposal(ctx, inputs, proposal, prepared, outcomes);
+        }
+    }
 
-            self.send_proposers_block(ctx, inputs, checkpoint.point(), peers.clone());
-            ctx.out.broadcast(peers, Message::Proposal(Box::new(proposal)));
-            let Some(indexed) = indexed else { return };
-            let input = Input::Proposal { vote: indexed, prepared, verdict };
-            self.feed_input(ctx.now, input, outcomes);
-        } else {
-            self.outgoing.record_vote(vote);
-            self.gossip.schedule_vote_requests(
-                ctx.now.mono,
-                self.base_timeout_ms(),
-                peers.len() + 1 < self.electorate.voters().len() && self.polling.is_none(),
-            );
-            ctx.out.broadcast(peers, Message::Vote(vote));
-            if let Some(indexed) = indexed {
-                self.feed_input(ctx.now, Input::Vote(indexed), outcomes);
+    /// Has a vote written to the sign state before it leaves. False if the sign state refuses it.
+    fn write_to_sign_state(
+        &mut self,
+        ctx: &mut EventContext,
+        record: VoteRecord,
+        signed: &mut SignState,
+    ) -> bool {
+        let asked = SignRecord::Vote(record);
+        let Ok(state) = signed.admit(asked) else {
+            ctx.out.note(Note::SignatureRefused { asked });
+            return false;
+        };
+
+        *signed = state;
+        self.signed = state.vote;
+        ctx.out.guard(asked);
+        true
+    }
+
+    /// Sends our prepare or commit to all connected members, and counts it.
+    fn send_own_vote(
+        &mut self,
+        ctx: &mut EventContext,
+        inputs: &VoterInputs,
+        vote: Vote,
+        outcomes: &mut Vec<ConsensusOutcome>,
+    ) {
+        let peers = connected_members(inputs, None);
+        let misses_voters = peers.len() + 1 < self.electorate.voters().len();
+        self.outgoing.record_vote(vote);
+        self.gossip.schedule_vote_requests(
+            ctx.now.mono,
+            self.base_timeout_ms(),
+            misses_voters && self.polling.is_none(),
+        );
+        ctx.out.broadcast(peers, Message::Vote(vote));
+
+        if let Some(indexed) = IndexedVote::of(&vote, &self.electorate) {
+            self.feed_input(ctx.now, Input::Vote(indexed), outcomes);
+        }
+    }
+
+    /// The checkpoint of the value that we propose. After a restart our candidate has to be computed
+    /// again. When it is another one now, the proposal is lost.
+    fn checkpoint_to_propose(
+        &mut self,
+        ctx: &mut EventContext,
+        inputs: &VoterInputs,
+        value: Option<Hash>,
+    ) -> Option<Checkpoint> {
+        if let Some(candidate) = self.candidate(ctx, inputs) {
+            self.remember_checkpoint(candidate.present);
+            if let Some(checkpoint) = candidate.with_new_registry {
+                self.remember_checkpoint(checkpoint);
             }
+        }
+        self.checkpoint(&value?)
+    }
+
+    /// Sends our proposal to all connected members, and judges it like that of anybody else.
+    fn send_own_proposal(
+        &mut self,
+        ctx: &mut EventContext,
+        inputs: &VoterInputs,
+        proposal: Proposal,
+        prepared: Option<Rc<Agreement>>,
+        outcomes: &mut Vec<ConsensusOutcome>,
+    ) {
+        let Proposal { vote, checkpoint, .. } = proposal;
+        self.outgoing.record_proposal(proposal.clone());
+        self.proposals.insert(vote.view, proposal.clone());
+        let verdict = self.verdict_on(ctx, inputs, &checkpoint, vote.view, prepared.is_some());
+
+        let peers = connected_members(inputs, None);
+        self.send_proposers_block(ctx, inputs, checkpoint.point(), peers.clone());
+        ctx.out.broadcast(peers, Message::Proposal(Box::new(proposal)));
+
+        if let Some(vote) = IndexedVote::of(&vote, &self.electorate) {
+            self.feed_input(ctx.now, Input::Proposal { vote, prepared, verdict }, outcomes);
         }
     }
 

@@ -65,24 +65,37 @@ impl ProposalCheck {
             return Verdict::Unknown;
         }
 
-        let is_vouched = seal.vouched_time().is_some() && !cache_key.is_late_view;
-        let time = Some(forged).filter(|it| is_vouched && is_within(slot_ms, *it, now));
+        let is_time_asked = seal.vouched_time().is_some() && !cache_key.is_late_view;
+        let vouches = is_time_asked && is_within(slot_ms, forged, now);
+        let time = if vouches { Some(forged) } else { None };
         let is_right = chain.quick_seal_checkpoint(&point, time, db) == Some(*seal);
-        let is_ours = is_right
-            && match chain.is_proposers_block(&point, db) {
-                true => {
-                    may_prepare_proposers_block(&point, proposer, cache_key, inputs)
-                        && self.is_valid_step(point, chain, db)
-                }
-                false if cache_key.is_late_view => self.is_valid_step(point, chain, db),
-                false => chain.seals().uses_quick_seals() && chain.is_main(&point, db),
-            };
 
-        match is_ours {
-            true => Verdict::Acceptable,
+        if is_right && self.would_seal_block(point, proposer, cache_key, inputs) {
+            Verdict::Acceptable
+        } else if chain.has_work() {
             // The block may be about to join our chain.
-            false if chain.has_work() => Verdict::Unknown,
-            false => Verdict::Sound,
+            Verdict::Unknown
+        } else {
+            Verdict::Sound
+        }
+    }
+
+    /// Whether we would give this block a quick seal in the present view.
+    fn would_seal_block(
+        &mut self,
+        point: Point,
+        proposer: Option<PublicKey>,
+        cache_key: &VerdictCacheKey,
+        inputs: ProposalCheckInputs,
+    ) -> bool {
+        let ProposalCheckInputs { chain, db, .. } = inputs;
+        if chain.is_proposers_block(&point, db) {
+            may_prepare_proposers_block(&point, proposer, cache_key, inputs)
+                && self.is_valid_step(point, chain, db)
+        } else if cache_key.is_late_view {
+            self.is_valid_step(point, chain, db)
+        } else {
+            chain.seals().uses_quick_seals() && chain.is_main(&point, db)
         }
     }
 

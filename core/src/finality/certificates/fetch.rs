@@ -44,20 +44,27 @@ pub(crate) struct SealFetcher {
     page: Option<SealPage>,
     peer_lottery: Lottery,
     backoff: Backoff,
-    /// Members whom we need not ask for the certificate of a listed checkpoint: we have asked them,
-    /// or lacked none when they came.
-    asked_for_missing_certificate: BTreeSet<PeerId>,
+    /// Members whom we need not ask for an older seal: we have asked them, or wanted none when they
+    /// came.
+    already_asked: BTreeSet<(PeerId, OlderSeal)>,
     /// The index of a restart that we follow although it is void. Others may have a certificate for
     /// it, which we would never meet, since we ask only for the seals after ours.
     contested_index: Option<u64>,
-    /// Members whom we have asked for that certificate.
-    asked_for_contested_seal: BTreeSet<PeerId>,
     /// How many seals that we already hold are requested again from each peer. The default is 1.
     seal_overlap_by_peer: BTreeMap<PeerId, u64>,
     /// Who sent our last seal. If that is discarded, others are asked first.
     last_seal_sender: Option<PeerId>,
     /// When `tick` has something to do next.
     due: Monotonic,
+}
+
+/// A seal at an index that we hold already. Each member is asked only once for its certificate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum OlderSeal {
+    /// A listed checkpoint that we have taken without a certificate.
+    Uncertified,
+    /// The seal of others at the index of a void restart that we follow.
+    Contested,
 }
 
 /// A request for seals that the peer has not answered yet.
@@ -91,6 +98,15 @@ struct SealPage {
     response_time_ms: u64,
 }
 
+/// Where a page stands after the work on one of its seals.
+enum PageProgress {
+    SealDone,
+    /// The seal has more signatures than this event may verify.
+    OutOfBudget,
+    /// The page is finished, or the rest of it is dropped.
+    Ended(Checked),
+}
+
 /// What `verify_page` has found out about a page.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Checked {
@@ -107,9 +123,8 @@ impl SealFetcher {
             page: None,
             peer_lottery: Lottery::new(answer_ms(slot_ms)),
             backoff: Backoff::default(),
-            asked_for_missing_certificate: BTreeSet::new(),
+            already_asked: BTreeSet::new(),
             contested_index: None,
-            asked_for_contested_seal: BTreeSet::new(),
             seal_overlap_by_peer: BTreeMap::new(),
             last_seal_sender: None,
             due: Monotonic(0),
@@ -140,6 +155,17 @@ impl SealFetcher {
         });
     }
 
+    fn give_up_late_request(&mut self, peers: &mut Peers, now: Monotonic) {
+        let is_late = |request: &mut SealRequest| now.since(request.sent) >= self.answer_timeout_ms;
+        if let Some(late) = self.request.take_if(is_late) {
+            self.penalize_and_back_off(peers, late.peer, now);
+        }
+    }
+
+    fn ask_everybody_again(&mut self, wanted: OlderSeal) {
+        self.already_asked.retain(|(_, asked_for)| *asked_for != wanted);
+    }
+
     /// Counts a failure against a peer, and stops asking it for a while.
     fn penalize_and_back_off(&mut self, peers: &mut Peers, peer: PeerId, now: Monotonic) {
         peers.failed(peer);
@@ -157,7 +183,7 @@ impl Certificates {
     /// Names the index of a voided restart that we follow, so that we look for a seal against it.
     pub(crate) fn set_contested_index(&mut self, index: Option<u64>) {
         if std::mem::replace(&mut self.fetch.contested_index, index) != index {
-            self.fetch.asked_for_contested_seal.clear();
+            self.fetch.ask_everybody_again(OlderSeal::Contested);
             self.fetch.wake();
         }
     }
@@ -165,8 +191,7 @@ impl Certificates {
     /// Forgets a disconnected peer. Returns whether it owed us an answer.
     pub(crate) fn on_disconnected(&mut self, peer: PeerId) -> bool {
         self.fetch.backoff.remove(peer);
-        self.fetch.asked_for_missing_certificate.remove(&peer);
-        self.fetch.asked_for_contested_seal.remove(&peer);
+        self.fetch.already_asked.retain(|(asked, _)| *asked != peer);
         self.fetch.seal_overlap_by_peer.remove(&peer);
         self.fetch.wake();
         self.fetch.request.take_if(|request| request.peer == peer).is_some()
@@ -189,30 +214,42 @@ impl Certificates {
             return;
         }
 
-        let answer_ms = self.fetch.answer_timeout_ms;
         self.fetch.due = now.plus(60_000);
         self.fetch.backoff.expire(now, self.last.index);
-        if let Some(late) = self.fetch.request.take_if(|it| now.since(it.sent) >= answer_ms) {
-            self.fetch.penalize_and_back_off(peers, late.peer, now);
+        self.fetch.give_up_late_request(peers, now);
+
+        if self.fetch.request.is_none() {
+            self.ask_or_take_listed(ctx, peers);
         }
 
-        let brings = self.next_listed_checkpoint().is_some_and(|listed| listed.voters.is_some());
-        let asked = self.fetch.request.is_some()
-            || !brings
-                && (self.ask_for_contested_seal(ctx, peers)
-                    || self.ask_for_newer_seals(ctx, peers));
-        if !asked && self.next_listed_checkpoint().is_some() {
-            // No peer can supply a certificate. A checkpoint that replaces the voters has none.
+        if let Some(request) = &self.fetch.request {
+            let deadline = request.sent.plus(self.fetch.answer_timeout_ms);
+            self.fetch.due = self.fetch.due.min(deadline);
+        }
+        if let Some(retry_at) = self.fetch.backoff.next_expiry() {
+            self.fetch.due = self.fetch.due.min(retry_at);
+        }
+    }
+
+    /// Sends the most urgent request. If no peer can supply the next seal and it is listed, takes it
+    /// without a certificate.
+    fn ask_or_take_listed(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
+        // A checkpoint that replaces the voters has no certificate that we could ask for.
+        let replaces_voters =
+            self.next_listed_checkpoint().is_some_and(|listed| listed.voters.is_some());
+        if !replaces_voters {
+            let has_asked =
+                self.ask_for_contested_seal(ctx, peers) || self.ask_for_newer_seals(ctx, peers);
+            if has_asked {
+                return;
+            }
+        }
+
+        if self.next_listed_checkpoint().is_some() {
             self.store_listed_checkpoint(&mut ctx.db);
-            self.fetch.asked_for_missing_certificate.clear();
-        } else if !asked {
+            self.fetch.ask_everybody_again(OlderSeal::Uncertified);
+        } else {
             self.ask_for_missing_certificate(ctx, peers);
-        }
-
-        let deadline = self.fetch.request.as_ref().map(|request| request.sent.plus(answer_ms));
-        let retries = self.fetch.backoff.next_expiry();
-        if let Some(next) = retries.into_iter().chain(deadline).min() {
-            self.fetch.due = self.fetch.due.min(next);
         }
     }
 
@@ -255,12 +292,12 @@ impl Certificates {
             seal.index >= index
                 && self.stored_checkpoint(seal.index, &ctx.db).is_none_or(|it| it.seal() != seal)
         };
-        let mut unasked =
-            peers.masternodes().filter(|it| !self.fetch.asked_for_contested_seal.contains(&it.id));
+        let is_asked = |peer| self.fetch.already_asked.contains(&(peer, OlderSeal::Contested));
+        let mut unasked = peers.masternodes().filter(|it| !is_asked(it.id));
         let Some(peer) = unasked.find(|it| it.tip.is_some_and(|tip| is_other(tip.seal))) else {
             return false;
         };
-        self.fetch.asked_for_contested_seal.insert(peer.id);
+        self.fetch.already_asked.insert((peer.id, OlderSeal::Contested));
         self.fetch.send_request(ctx, peer.id, index - 1, None);
         true
     }
@@ -270,7 +307,7 @@ impl Certificates {
     fn ask_for_missing_certificate(&mut self, ctx: &mut EventContext, peers: &Peers) {
         for peer in peers.ready().filter(|peer| peer.masternode) {
             let is_up_to_date = peer.tip.is_some_and(|tip| tip.seal.index >= self.last.index);
-            if is_up_to_date && self.fetch.asked_for_missing_certificate.insert(peer.id) {
+            if is_up_to_date && self.fetch.already_asked.insert((peer.id, OlderSeal::Uncertified)) {
                 if let Some(index) = self.newest_uncertified_index(&ctx.db) {
                     return self.fetch.send_request(ctx, peer.id, index - 1, None);
                 }
@@ -373,83 +410,125 @@ impl Certificates {
     /// Checks as much of the last answer as one event may.
     pub(crate) fn verify_page(&mut self, ctx: &mut EventContext, peers: &mut Peers) -> Checked {
         let mut checked = Checked::default();
-        let most = ctx.budget.left_for(SignatureConsumer::Certificates);
-        let mut signatures = most;
-        self.check_signatures_ahead(most);
+        let allowed = ctx.budget.left_for(SignatureConsumer::Certificates);
+        let mut left = allowed;
+        self.check_signatures_ahead(allowed);
+
         for _ in 0..SEALS_PER_EVENT_MAX {
             let Some(mut page) = self.fetch.page.take() else { break };
-            let Some(seal) = page.unverified.pop_front() else {
-                self.end_page(ctx, peers, &page);
-                break;
-            };
-
-            let class = match self.classify(&seal, &ctx.db) {
-                Ok(class) => class,
-                Err(why) => {
-                    // An honest peer may have another history, or may not know which lists have
-                    // changed at the seal to which it has jumped.
-                    let is_forged = matches!(why, SealError::Quorum(_));
-                    checked.blamed = self.on_invalid_seal(ctx, peers, &page).filter(|_| is_forged);
-                    break;
-                }
-            };
-
-            let electorate = match &class {
-                SealRelation::Next => self.electorate.clone(),
-                SealRelation::Conflict(_, electorate) | SealRelation::Uncertified(electorate) => {
-                    electorate.clone()
-                }
-                SealRelation::Known => {
-                    page.has_common_seal = true;
-                    self.fetch.page = Some(page);
-                    continue;
-                }
-                SealRelation::Gap => {
-                    self.fetch.penalize_and_back_off(peers, page.from, ctx.now.mono);
-                    break;
-                }
-            };
-
-            let quorum = &seal.certificate;
-            let (done, left) = (&mut page.verified_signatures, &mut signatures);
-            let (network, verifier) = (&self.network, &self.verifier);
-            let step = Step::Commit;
-            match electorate.verify_within_budget(quorum, step, done, left, network, verifier) {
-                Ok(true) => page.verified_signatures = 0,
-                Ok(false) => {
-                    page.unverified.push_front(seal);
+            match self.verify_next_seal(ctx, peers, &mut page, &mut left) {
+                PageProgress::SealDone => self.fetch.page = Some(page),
+                PageProgress::OutOfBudget => {
                     self.fetch.page = Some(page);
                     break;
                 }
-                Err(_) => {
-                    checked.blamed = self.on_invalid_seal(ctx, peers, &page);
+                PageProgress::Ended(found) => {
+                    checked = found;
                     break;
                 }
-            }
-
-            match self.accept_verified(&mut ctx.db, class, seal) {
-                AddSealResult::Added => {
-                    self.fetch.last_seal_sender = Some(page.from);
-                    (page.has_new_seal, page.has_common_seal) = (true, true);
-                    self.fetch.page = Some(page);
-                }
-                AddSealResult::Conflict(conflict) => {
-                    checked.conflict = Some(conflict);
-                    self.fetch.penalize_and_back_off(peers, page.from, ctx.now.mono);
-                    break;
-                }
-                // It was the certificate that we lacked. The rest of the page was not needed, but
-                // we may lack an older one.
-                AddSealResult::Known => {
-                    self.fetch.asked_for_missing_certificate.clear();
-                    self.fetch.wake();
-                }
-                AddSealResult::Gap | AddSealResult::Refused(_) => {}
             }
         }
 
-        ctx.budget.spend(most - signatures);
+        ctx.budget.spend(allowed - left);
         checked
+    }
+
+    /// Checks the first unverified seal of a page, and stores it if it is new. `left` is how many
+    /// signatures this event may still verify.
+    fn verify_next_seal(
+        &mut self,
+        ctx: &mut EventContext,
+        peers: &mut Peers,
+        page: &mut SealPage,
+        left: &mut usize,
+    ) -> PageProgress {
+        let Some(seal) = page.unverified.pop_front() else {
+            self.end_page(ctx, peers, page);
+            return PageProgress::Ended(Checked::default());
+        };
+
+        let relation = match self.classify(&seal, &ctx.db) {
+            Ok(relation) => relation,
+            Err(why) => {
+                // An honest peer may have another history, or may not know which lists have changed
+                // at the seal to which it has jumped.
+                let is_forged = matches!(why, SealError::Quorum(_));
+                let suspect = self.on_invalid_seal(ctx, peers, page);
+                let blamed = if is_forged { suspect } else { None };
+                return PageProgress::Ended(Checked { blamed, conflict: None });
+            }
+        };
+
+        let electorate = match &relation {
+            SealRelation::Next => &self.electorate,
+            SealRelation::Conflict(_, electorate) | SealRelation::Uncertified(electorate) => {
+                electorate
+            }
+            SealRelation::Known => {
+                page.has_common_seal = true;
+                return PageProgress::SealDone;
+            }
+            SealRelation::Gap => {
+                self.fetch.penalize_and_back_off(peers, page.from, ctx.now.mono);
+                return PageProgress::Ended(Checked::default());
+            }
+        };
+
+        let is_verified = electorate.verify_within_budget(
+            &seal.certificate,
+            Step::Commit,
+            &mut page.verified_signatures,
+            left,
+            &self.network,
+            &self.verifier,
+        );
+        match is_verified {
+            Ok(true) => {
+                page.verified_signatures = 0;
+                self.accept_from_page(ctx, peers, page, relation, seal)
+            }
+            Ok(false) => {
+                page.unverified.push_front(seal);
+                PageProgress::OutOfBudget
+            }
+            Err(_) => {
+                let blamed = self.on_invalid_seal(ctx, peers, page);
+                PageProgress::Ended(Checked { blamed, conflict: None })
+            }
+        }
+    }
+
+    /// Takes a seal of a page whose signatures are verified. Only a new seal lets the page go on.
+    fn accept_from_page(
+        &mut self,
+        ctx: &mut EventContext,
+        peers: &mut Peers,
+        page: &mut SealPage,
+        relation: SealRelation,
+        seal: Seal,
+    ) -> PageProgress {
+        match self.accept_verified(&mut ctx.db, relation, seal) {
+            AddSealResult::Added => {
+                self.fetch.last_seal_sender = Some(page.from);
+                page.has_new_seal = true;
+                page.has_common_seal = true;
+                PageProgress::SealDone
+            }
+            AddSealResult::Conflict(conflict) => {
+                self.fetch.penalize_and_back_off(peers, page.from, ctx.now.mono);
+                PageProgress::Ended(Checked { blamed: None, conflict: Some(conflict) })
+            }
+            // It was the certificate that we lacked. The rest of the page was not needed, but we may
+            // lack an older one.
+            AddSealResult::Known => {
+                self.fetch.ask_everybody_again(OlderSeal::Uncertified);
+                self.fetch.wake();
+                PageProgress::Ended(Checked::default())
+            }
+            AddSealResult::Gap | AddSealResult::Refused(_) => {
+                PageProgress::Ended(Checked::default())
+            }
+        }
     }
 
     /// All seals of a page are checked: the peer is rated by its answer.

@@ -85,17 +85,15 @@ impl History {
     pub(super) fn record(
         &mut self,
         block: &PowBlock,
-        (applied, changes): (&Applied, &[Change]),
+        applied: &Applied,
+        changes: &[Change],
         registry: &Registry,
         network: &Network,
     ) {
         let height = block.height;
-        let shortfall = |owner: &PowAddress, weight: u8| {
-            i128::from(weight) * i128::from(network.collateral()) * COIN - registry.balance(owner)
-        };
-
         for entry in &applied.dropped {
-            let (ended, missing) = (Some(Box::new(*entry)), shortfall(&entry.owner, entry.weight));
+            let ended = Some(Box::new(*entry));
+            let missing = missing_collateral(&entry.owner, entry.weight, registry, network);
             self.push(LedgerEvent { height, order: None, verdict: None, ended, missing }, network);
         }
 
@@ -105,20 +103,17 @@ impl History {
         let mut verdicts = applied.verdicts.iter().copied();
         let orders = block.rows.iter().filter_map(|row| row.order.as_deref());
         for order in orders.filter(|order| order.height >= 0) {
-            let verdict = verdicts.next();
-            let ended = match verdict.filter(|it| *it == Verdict::Ok).and_then(|_| changes.next()) {
-                Some(Change::Removed(entry)) => Some(Box::new(*entry)),
-                Some(Change::Added(_)) | None => None,
-            };
-
-            let poor = verdict.filter(|it| *it == Verdict::NoCollateral);
-            let poor = poor.and_then(|_| network.address_forms().read(&order.sender));
-            let missing = poor.map_or(0, |owner| shortfall(&owner, 1));
-
-            let [sender, data] =
-                [&order.sender, &order.data].map(|it| shorten(it, ROW_TEXT_BYTES_MAX));
-            let order = Some(Order { sender, data, ..*order });
-            self.push(LedgerEvent { height, order, verdict, ended, missing }, network);
+            let mut event = LedgerEvent::of_row(height, order, verdicts.next());
+            if event.verdict == Some(Verdict::Ok) {
+                if let Some(Change::Removed(entry)) = changes.next() {
+                    event.ended = Some(Box::new(*entry));
+                }
+            } else if event.verdict == Some(Verdict::NoCollateral) {
+                if let Some(owner) = network.address_forms().read(&order.sender) {
+                    event.missing = missing_collateral(&owner, 1, registry, network);
+                }
+            }
+            self.push(event, network);
         }
     }
 
@@ -170,6 +165,14 @@ impl History {
 }
 
 impl LedgerEvent {
+    /// The event of a row that has ended no registration, and lacks no collateral.
+    fn of_row(height: u64, order: &Order, verdict: Option<Verdict>) -> LedgerEvent {
+        let sender = shorten(&order.sender, ROW_TEXT_BYTES_MAX);
+        let data = shorten(&order.data, ROW_TEXT_BYTES_MAX);
+        let order = Some(Order { sender, data, ..*order });
+        LedgerEvent { height, order, verdict, ended: None, missing: 0 }
+    }
+
     fn subjects(&self, network: &Network) -> impl Iterator<Item = Subject> + use<> {
         let sender = self.order.as_ref().and_then(|it| AddressForms::All.read(&it.sender));
         // The data may be malformed, so any word of it may be the node's address.
@@ -184,4 +187,14 @@ impl LedgerEvent {
     fn bytes(&self) -> usize {
         EVENT_BYTES + self.order.as_ref().map_or(0, |it| it.sender.len() + it.data.len())
     }
+}
+
+/// How many units an owner lacks for a registration of this weight.
+fn missing_collateral(
+    owner: &PowAddress,
+    weight: u8,
+    registry: &Registry,
+    network: &Network,
+) -> i128 {
+    i128::from(weight) * i128::from(network.collateral()) * COIN - registry.balance(owner)
 }

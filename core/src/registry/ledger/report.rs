@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::LedgerFollower;
-use super::history::{LedgerEvent, Subject};
+use super::history::Subject;
 use crate::contract::ledger_news::LedgerFault;
 use crate::registry::growth::Growth;
 use crate::rules::registration::{IpRule, Removal, Verdict};
@@ -155,23 +155,41 @@ impl LedgerFollower {
     /// The owner's newest row if it was refused. Failing that, a row of anybody else that names an
     /// unregistered node, since owners send from the wrong address.
     fn refusal_of(&self, node: &Address, owner: Option<PowAddress>) -> Option<RefusedRow> {
-        let entry = self.registry.entry_of(node);
-        let ended = self.history.newest(Subject::Ended(*node)).map(|(number, _)| number);
-        let newest_refused = |subject| -> Option<(&LedgerEvent, &Order)> {
-            let (number, event) = self.history.newest(subject)?;
-            let order = event.order.as_ref().filter(|_| event.verdict != Some(Verdict::Ok))?;
-            let still_matters = match entry {
-                Some(entry) => event.height >= entry.since,
-                None => order.kind == OrderKind::Register && Some(number) > ended,
-            };
-            // A row from before the network began may be that of a Python node.
-            let is_ours = event.verdict.is_some() || order.data.contains(&node.to_string());
-            (still_matters && is_ours).then_some((event, order))
-        };
+        if let Some(owner) = owner {
+            if let Some(refused) = self.newest_refusal(Subject::SentBy(owner), node) {
+                return Some(refused);
+            }
+        }
 
-        let (event, order) = owner
-            .and_then(|owner| newest_refused(Subject::SentBy(owner)))
-            .or_else(|| newest_refused(Subject::Named(*node)).filter(|_| entry.is_none()))?;
+        if self.registry.entry_of(node).is_some() {
+            return None;
+        }
+        self.newest_refusal(Subject::Named(*node), node)
+    }
+
+    /// The newest row about a subject, if it was refused and has come since the registration of
+    /// `node` last began or ended.
+    fn newest_refusal(&self, subject: Subject, node: &Address) -> Option<RefusedRow> {
+        let (number, event) = self.history.newest(subject)?;
+        let order = event.order.as_ref()?;
+        if event.verdict == Some(Verdict::Ok) {
+            return None;
+        }
+
+        let still_matters = match self.registry.entry_of(node) {
+            Some(entry) => event.height >= entry.since,
+            None => {
+                let ending = self.history.newest(Subject::Ended(*node));
+                let is_after_ending = ending.is_none_or(|(ended, _)| number > ended);
+                order.kind == OrderKind::Register && is_after_ending
+            }
+        };
+        // A row from before the network began may be that of a Python node.
+        let is_ours = event.verdict.is_some() || order.data.contains(&node.to_string());
+        if !still_matters || !is_ours {
+            return None;
+        }
+
         Some(RefusedRow {
             height: event.height,
             kind: order.kind,
