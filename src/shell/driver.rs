@@ -75,7 +75,7 @@ const PENDING_REPLIES_MAX: usize = 256;
 const INPUTS_PER_YIELD_MAX: u32 = 16;
 /// The reason to stop after which the node starts again.
 const RESTART: &str = "the owner has asked for a restart";
-/// The other such reason.
+/// The reason to stop after which the node starts again, to check its database.
 const REPAIR: &str = "the database is damaged, so the next start checks it";
 
 /// What a node is started with.
@@ -125,6 +125,7 @@ pub(crate) fn run_node(launch: Launch, reload: Reload) -> Result<AfterStop, RunE
         None => Tie::None,
     };
     let mut signals = ControlSignals::new().map_err(RunError::System)?;
+
     let executor = Rc::new(LocalExecutor::new());
     let (sender, control) = smol::channel::bounded(1);
     let _listening = executor.spawn(async move {
@@ -140,6 +141,7 @@ pub(crate) fn run_node(launch: Launch, reload: Reload) -> Result<AfterStop, RunE
             }
         }
     });
+
     // As a task, the driver takes turns with the connections inside the executor. As the main
     // future, it would make a system call for each turn.
     let driver = executor.spawn(drive_node(launch, reload, Rc::clone(&executor), control));
@@ -160,17 +162,21 @@ pub(crate) async fn drive_node(
         "even a flood from peers cannot make it use more than {} MiB of memory{unless}",
         launch.bounds.bytes() >> 20
     );
+
     launch.settings.http_port().map_or(Ok(()), |port| driver.open_http_port(port))?;
     driver.service_manager.ready();
     driver.apps.start(&executor, &driver.api.service.handle, launch.store, launch.fallback_worker);
+
     let service = Rc::clone(&driver.api.service);
     service.change.files.replace(launch.change_files);
     service.change.offers_repair.set(launch.offers_repair);
     let own_monitors = driver.apps.own_monitors_reader();
     let changing = executor.spawn(async move { node_change::work(&service, own_monitors).await });
+
     let why = driver.run_until_stopped().await;
     changing.cancel().await;
     driver.api.service.change.files.take();
+
     match &why {
         Ok(what) => log::info!("stopping: {what}"),
         Err(RunError::Stopped(StopReason::KeyElsewhere)) => {
@@ -178,6 +184,7 @@ pub(crate) async fn drive_node(
         }
         Err(error) => log::error!("stopping: {error}"),
     }
+
     let after =
         if matches!(why, Ok(RESTART | REPAIR)) { AfterStop::Restart } else { AfterStop::Exit };
     if after == AfterStop::Exit {
@@ -233,22 +240,27 @@ fn open_files(
     let (settings, network) = (&launch.settings, &launch.settings.network);
     let key = key_file::read_key(&settings.key).map_err(RunError::Key)?;
     mount::check(&settings.sign_dir, &settings.data_dir).map_err(RunError::Unmounted)?;
+
     service_manager.starting("opening the database");
     let mut store = Store::open(&settings.data_dir, network.id(), launch.bounds.map_bytes)
         .map_err(RunError::Store)?;
     let guard = SignStateFile::open(&settings.sign_dir, network.id(), key.public())
         .map_err(RunError::SignStateFile)?;
+
     let way_back = WayBack::read(&settings.data_dir, network).map_err(RunError::System)?;
     way_back.restore_contact(&settings.data_dir);
+
     let mut entry_points = settings.peers.clone();
     // A database that is up to date has its own addresses of the members.
     if lost_history::may_lack_members(&store, &guard.state()) {
         entry_points
             .extend(way_back.hosts.iter().filter(|it| !settings.peers.contains(it)).cloned());
     }
+
     lost_history::mirror_into_new_database(&mut store, key.public(), &guard.state())?;
     CarriedEvidence::deliver(&settings.data_dir, &mut store).map_err(RunError::Store)?;
     mount::remember(&settings.sign_dir, &settings.data_dir);
+
     let parts = Parts {
         network: Rc::clone(network),
         key,
@@ -276,11 +288,13 @@ impl Driver {
         let (settings, network) = (&launch.settings, &launch.settings.network);
         let (parts, way_back) = open_files(launch, &service_manager)?;
         let signed = parts.guard.state();
+
         let listener = listen(settings.listen)?;
         let socket = api::bind(&settings.api_socket).map_err(RunError::Socket)?;
         let clock = Rc::new(SystemClock::start());
         let own @ (_, _, public_key) = (settings.listen, network.id(), parts.key.public());
         let discoverer = Discoverer::start_with(executor, &tasks, discovery_options(settings), own);
+
         service_manager.starting("reading the chain");
         let opened = Engine::open_with(parts, clock.now(), random_seed(), launch.recorder.take());
         let engine = Rc::new(RefCell::new(opened.map_err(RunError::Engine)?));
@@ -291,8 +305,10 @@ impl Driver {
             &engine.borrow(),
         )?;
         way_back.inputs().for_each(|input| engine.borrow_mut().tell(input));
+
         let mut tcp = Tcp::new(executor, network.id(), &launch.bounds);
         tcp.listen_with(&tasks, listener).map_err(RunError::System)?;
+
         let (sender, submissions) = smol::channel::bounded(QUEUED_SUBMISSIONS_MAX);
         let view = ApiContext {
             engine: Rc::clone(&engine),
@@ -306,6 +322,7 @@ impl Driver {
         service.machine.replace(Some(MachineHealth::new(settings, public_key)));
         service.change.doubt.replace(launch.rescue.as_mut().and_then(|it| it.doubt.take()));
         let api = Api::start_with(executor, socket, &settings.api_socket, Rc::new(service));
+
         log_start(settings, &public_key);
         Ok(Driver {
             clock,
@@ -371,6 +388,7 @@ impl Driver {
                     self.handle_input(input);
                 }
             }
+
             if let Some(reason) = self.stop_reason {
                 return Err(RunError::Stopped(reason));
             }
@@ -380,6 +398,7 @@ impl Driver {
             if self.safeguards.turn(self.clock.now().mono, &self.engine.borrow()) {
                 return Ok(REPAIR);
             }
+
             self.finish_turn()?;
             self.inputs_since_yield += 1;
             if self.inputs_since_yield >= INPUTS_PER_YIELD_MAX {
@@ -415,6 +434,8 @@ impl Driver {
         let others = [self.service_manager.next_watchdog_ping(), self.safeguards.next_wake()];
         let wake_at = others.into_iter().flatten().fold(wake_at, Ord::min);
         let wait = Duration::from_millis(wake_at.since(now));
+
+        // Network input may go first if no wake-up is due, or if the last input was one.
         let may_be_next = self.last_input_was_timer || !wait.is_zero();
         let is_asked = !self.control.is_empty()
             || !self.submissions.is_empty()
@@ -425,10 +446,12 @@ impl Driver {
                 return LoopEvent::Input(input);
             }
         }
+
         // The ledger comes last below, so a node that is never idle would never read it.
         if self.ledger_poller.as_ref().is_some_and(Watch::is_overdue) {
             return LoopEvent::Ledger;
         }
+
         let control = async {
             let nobody = Control::Stop("nobody is left to ask for it");
             LoopEvent::Asked(self.control.recv().await.unwrap_or(nobody))
@@ -454,6 +477,8 @@ impl Driver {
         let event = async { LoopEvent::Input(self.tcp.next_input().await) };
         let discovery =
             async { LoopEvent::Input(Event::Discovery(self.discoverer.next().await).into()) };
+
+        // Of several that are ready, `or` takes the first.
         let asked = control.or(submitted).or(app_frame).or(discovery);
         match self.last_input_was_timer {
             true => asked.or(event).or(wake).or(ledger).await,
@@ -461,8 +486,9 @@ impl Driver {
         }
     }
 
-    /// Lets the API run for as long as that brings more submissions. It takes in one connection at
-    /// each turn, so each writer would otherwise get a flush of its own. This waits for no client.
+    /// Lets the API run for as long as that brings more submissions. The API accepts one connection
+    /// at each turn, so each writer would otherwise get a disk flush of its own. This never waits
+    /// for a client.
     async fn gather_submissions(&self) {
         while !self.submissions.is_full() {
             let before = self.submissions.len();
@@ -479,11 +505,13 @@ impl Driver {
     fn submit(&mut self, first: Submission) {
         let waiting = std::iter::from_fn(|| self.submissions.try_recv().ok());
         let all: Vec<_> = std::iter::once(first).chain(waiting).collect();
+
         // Returning drops the reply channels, which clients see as a storage failure.
         if self.engine.borrow().node().is_err() || self.pending_replies.len() >= PENDING_REPLIES_MAX
         {
             return;
         }
+
         let mut requests = Vec::new();
         for Submission { request, answer } in all {
             self.last_request_id += 1;
@@ -509,10 +537,12 @@ impl Driver {
         if self.concerns_tasks(&input) {
             self.api.service.handle.request_tick();
         }
+
         let extension = match &input {
             Input::Received { peer, message, .. } => Some((*peer, Rc::clone(message))),
             _ => None,
         };
+
         let (now, sealed_before) = (self.clock.now(), self.sealed_height());
         let outcome = self.engine.borrow_mut().step(now, input, requests);
         if self.sealed_height() != sealed_before {
@@ -520,6 +550,7 @@ impl Driver {
             self.yield_before_next_input();
             self.api.service.handle.request_tick();
         }
+
         // The core goes first, since it closes the connection of a peer that sends too much.
         if let (Some((peer, frame)), Ok(node)) = (extension, self.engine.borrow().node()) {
             self.apps.on_frame(node, now, peer, &frame);
@@ -527,6 +558,7 @@ impl Driver {
             handle.absence_causes.borrow_mut().on_frame(node, now.wall, peer, &frame);
             handle.settings.watched.borrow_mut().on_frame(node, peer, &frame);
         }
+
         let StepOutcome { outward, is_lost, stop } = outcome;
         self.stop_reason = self.stop_reason.or(stop);
         for output in outward {
@@ -546,6 +578,7 @@ impl Driver {
                 other => other.into_effect().into_iter().for_each(|it| self.perform(it)),
             }
         }
+
         if let (Some(peer), Ok(node)) = (from, self.engine.borrow().node()) {
             self.tcp.set_masternode(peer, node.is_masternode_peer(peer));
         }
@@ -631,21 +664,25 @@ impl Driver {
     async fn stop(mut self) {
         self.safeguards.bring_up_to_date(self.clock.now().mono, &self.engine.borrow());
         self.handle_input(Input::Stopping);
+
         let Driver { clock, engine, mut tcp, api, apps, ledger_poller, .. } = self;
         if let (Some(watch), Ok(node)) = (&ledger_poller, engine.borrow().node()) {
             watch.keep_summary(node.ledger());
         }
+
         if api.service.change.is_starting_over.get() {
             tcp.send_extension(&tcp.peers(), &start_over_frame());
         }
         apps.stop(clock.now()).await;
         api.stop().await;
+
         let farewell = engine.borrow().node().ok().and_then(|node| node.farewell(clock.now()));
         if let Some(farewell) = farewell {
             tcp.send(&tcp.peers(), &farewell);
         }
         tcp.send(&tcp.peers(), &Message::Bye(ByeReason::Stopping));
         tcp.finish().await;
+
         if let Some(engine) = Rc::into_inner(engine) {
             if let Err(error) = engine.into_inner().close() {
                 log::warn!("not closed in order: {error}");

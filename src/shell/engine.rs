@@ -177,6 +177,7 @@ impl Engine {
     ) -> Result<Engine, EngineError> {
         let verifier = Verifier::remembering(parts.limits.verified);
         let node = open_node(&parts, &verifier, now, seed, &mut recorder)?;
+
         let (last_record, mut inputs) =
             (LastRecordFile::beside(parts.guard.path()), InputQueue::default());
         inputs.start_over(last_record.number());
@@ -219,10 +220,12 @@ impl Engine {
         let Some(news) = self.next_queued_input() else {
             return self.step_core(now, input, requests);
         };
+
         let mut first = self.step_core(now, news, Vec::new());
         if first.is_lost || first.stop.is_some() {
             return first;
         }
+
         let second = self.step(now, input, requests);
         first.outward.extend(second.outward);
         if second.is_lost {
@@ -263,6 +266,7 @@ impl Engine {
         if settings.keep != self.disk_monitor.keep {
             self.set_keep(settings.keep);
         }
+
         let [contact, _] = settings.contacts_by_reach();
         if contact != self.parts.contact {
             self.parts.contact = contact;
@@ -272,6 +276,7 @@ impl Engine {
             self.parts.public.clone_from(&settings.public);
             self.tell(Input::PublicHost(settings.public.clone()));
         }
+
         if !settings.readers.is_empty() {
             self.inputs.set(Input::Readers(settings.readers.clone()));
         }
@@ -312,14 +317,17 @@ impl Engine {
             self.reopen_if_due(now);
             return StepOutcome::core_failed();
         };
+
         let round_ms = self.parts.network.clock.round_ms();
         let told = self.disk_monitor.measure_if_due(now, &mut self.parts.store, node, round_ms);
+
         let mut recorder = self.recorder.as_mut().filter(|it| it.stop_reason().is_none());
         if let Some(recorder) = &mut recorder {
             told.into_iter().for_each(|it| recorder.record_retention(it));
             recorder.record_input(now, &input, &requests);
             self.verifier.take_key_results(true);
         }
+
         let network_before = Rc::clone(node.network());
         let reader = self.parts.store.reader();
         let effects = match recorder {
@@ -334,14 +342,17 @@ impl Engine {
                 effects
             }
         };
+
         log_network_change(&network_before, node.network());
         self.trace.record_sealed_height(now.wall, node.sealed_height());
+
         // When a read failed, the core saw nothing there and decided by that: these effects must
         // not happen.
         if let Err(error) = reader.finish().inspect_err(|it| self.note_damage(it)) {
             self.fail(now, &error, error.action());
             return StepOutcome::core_failed();
         }
+
         let outcome = self.perform_outputs(now, effects);
         if let Ok(node) = self.supervisor.node() {
             self.tally.count(node, now.wall);
@@ -473,6 +484,7 @@ impl Engine {
                 return (verdict, None);
             }
         };
+
         let mut facts = self.gather_facts(node, now);
         facts.status = self.complete_status(facts.status, now);
         facts.board = BoardFacts {
@@ -600,6 +612,7 @@ impl Engine {
         if let Note::SignatureRefused { .. } = note {
             self.refused_signature_count += 1;
         }
+
         if let &(Note::BlockStored { point, round, slot, messages, .. }
         | Note::Forged { point, round, slot, messages }) = note
         {
@@ -615,6 +628,7 @@ impl Engine {
             let block = RecentBlock { point, round, slot, forger, forger_name, messages };
             self.recent.push_back(block);
         }
+
         let state = self.supervisor.node().ok().map(Node::sealed_state);
         let names = Names { network: &self.parts.network, state };
         logging::note(note, names, &mut self.log_throttle, now);
@@ -714,6 +728,7 @@ fn open_node(
     recorder: &mut Option<Recorder>,
 ) -> Result<Node, EngineError> {
     let seen = parts.store.mirrored_sign_state().map_err(EngineError::Store)?.unwrap_or_default();
+
     let setup = Setup {
         network: Rc::clone(&parts.network),
         key: parts.key.clone(),
@@ -729,10 +744,12 @@ fn open_node(
         contact: parts.contact.clone(),
         is_metered: parts.is_metered,
     };
+
     if let Some(recorder) = recorder.as_mut().filter(|it| it.stop_reason().is_none()) {
         let bytes = parts.store.usage().map_or(0, |it| it.used_bytes);
         recorder.record_open(now, &setup, &parts.store.reader(), bytes);
     }
+
     let reader = parts.store.reader();
     let node = Node::open(setup, now, &reader);
     // A failed read looks like a damaged database to the core.

@@ -65,6 +65,7 @@ pub(super) fn wait_if_all_is_lost(
     let has_chain = matches!(engine.read(tables::last_seal), Ok(Ok(Some(_))));
     let before = PendingRestore::read(data_dir).unwrap_or_default();
     let mut pending = before.clone();
+
     if is_all_lost(signed.protection, signed.vote.is_some() || has_chain, way_back.has_had_chain())
     {
         log::warn!(
@@ -72,9 +73,12 @@ pub(super) fn wait_if_all_is_lost(
         );
         pending.wait.get_or_insert(RestoredKey::new(0, None));
     }
+
+    // The operator's `sign-state wait` ends the saved wait only if the chain is still there.
     pending.has_kept_chain &= has_chain;
     if pending.has_kept_chain && signed.protection == ProtectionState::Waiting {
         (pending.wait, pending.has_kept_chain) = (None, false);
     }
+
     if pending == before { Ok(()) } else { pending.write(data_dir).map_err(RunError::System) }
 }

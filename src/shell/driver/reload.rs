@@ -47,10 +47,12 @@ impl Driver {
         for key in later {
             log::warn!("{key} has changed: it counts from the next start");
         }
+
         if network == *self.engine.borrow().network_file() {
             log::info!("reloaded: the network is as it was, the log is {log}");
             return;
         }
+
         // Let the old core shut down cleanly before a new one replaces it.
         self.handle_input(Input::Stopping);
         let renewed = self.engine.borrow_mut().replace_network(Rc::new(network), now);

@@ -45,11 +45,13 @@ impl HealthReporter {
             return;
         }
         self.last_logged = current;
+
         let level = match self.log_throttle.count(health.name(), now) {
             None => Level::Debug,
             Some(_) if health >= Health::Degraded => Level::Warn,
             Some(_) => Level::Info,
         };
+
         let reasons: Vec<&str> =
             verdict.reasons.iter().map(|reason| reason.text.as_str()).collect();
         let separator = match health {
@@ -85,6 +87,7 @@ fn summary(status: &NodeStatus) -> String {
 
 fn report_lines(status: &NodeStatus) -> Vec<String> {
     let mut lines = vec![summary(status)];
+
     let at = match (status.round, status.slot) {
         (Some(round), Some(slot)) => format!("round {round} slot {slot}"),
         (_, _) => "before the first round".to_owned(),
@@ -95,12 +98,14 @@ fn report_lines(status: &NodeStatus) -> Vec<String> {
         status.tip.round.map_or("none".to_owned(), |round| round.to_string()),
         status.seal.final_height()
     ));
+
     let clock = match status.clock.distrust {
         Some(why) => format!("clock not trusted: {why}"),
         None => "clock trusted".to_owned(),
     };
     let signing = if status.sign_state.proven { "signs" } else { "signs nothing yet" };
     lines.push(format!("{clock}; {signing}; {} signatures refused", status.refused_signature));
+
     lines.push(format!(
         "{} forged, {} missed; {} peers dialled, {} accepted; {} messages of {} bytes wait; {} chains",
         status.duties.forged,

@@ -88,6 +88,7 @@ impl DiskMonitor {
         if now.mono < self.next_measurement {
             return None;
         }
+
         // Ignore the error: the next read or write reports a failing disk.
         self.usage = store.usage().ok();
         self.reserve = self.usage.map_or(self.reserve, |it| it.reserve_state(self.reserve));
@@ -99,11 +100,13 @@ impl DiskMonitor {
         let is_short = retention.room >= Room::Short;
         let interval_ms = if is_short { SHORT_MEASURE_INTERVAL_MS } else { MEASURE_INTERVAL_MS };
         self.next_measurement = period_end(now.mono, interval_ms);
+
         store.allow_pruning_headroom(retention.keep_ms().is_some());
         store.set_short_of_space(self.reserve >= DiskReserve::HalfUsed);
         store.set_second_journal_copy(node.has_quorum_alone());
         let is_paused = store.has_other_reader();
         node.set_retention(retention, is_paused);
+
         let Some(usage) =
             self.usage.filter(|_| self.database_growth.is_sample_due(now.mono, round_ms))
         else {
@@ -126,11 +129,13 @@ impl DiskMonitor {
         let (room_bytes, limit) = usage.available_bytes();
         let [own, growth] = [&self.database_growth, &self.total_growth]
             .map(|it| it.bytes_per_day(round_ms, retention.pass_ms(round_ms)));
+
         let hours = |room: u64, growth: Option<u64>| room.saturating_mul(24).checked_div(growth?);
         let hours =
             [hours(usage.available_map_bytes(), own), hours(usage.available_disk_bytes(), growth)];
         let hours = hours.into_iter().flatten().min();
         let hours = hours.filter(|hours| hours / 24 <= FORECAST_DAYS_MAX);
+
         Some(DiskStatus {
             used_bytes: usage.used_bytes + usage.program_data_bytes,
             file_bytes: usage.file_bytes + usage.program_data_bytes,

@@ -71,6 +71,7 @@ impl GrowthEstimator {
         {
             return None;
         }
+
         let aged = |from: u64, to: u64| {
             self.samples.iter().filter(move |it| (from..=to).contains(&last.at.since(it.at)))
         };
@@ -85,6 +86,7 @@ impl GrowthEstimator {
                 (lowest(span)?, lowest(0)?, span)
             }
         };
+
         let grown = u128::from(after.saturating_sub(before)) * u128::from(DAY_MS);
         u64::try_from(grown.checked_div(u128::from(span))?).ok()
     }

@@ -91,6 +91,7 @@ fn digest(output: &Output) -> Option<EffectDigest> {
         hasher.update(&(bytes.len() as u64).to_be_bytes());
         hasher.update(bytes);
     };
+
     let effect = match output {
         Output::Effect(effect) => effect,
         Output::Send { peers, message } => {
@@ -107,6 +108,7 @@ fn digest(output: &Output) -> Option<EffectDigest> {
             return Some(EffectDigest("relay".to_owned(), hasher.finish().leading_u64()));
         }
     };
+
     let (name, rest) = match effect {
         Effect::Note(_) => return None,
         Effect::Persist(batch) => {
@@ -127,6 +129,7 @@ fn digest(output: &Output) -> Option<EffectDigest> {
         Effect::Reply { id, answer } => ("reply".to_owned(), json(&(id, answer))),
         Effect::Stop(reason) => ("stop".to_owned(), json(reason)),
     };
+
     add(rest.as_bytes());
     Some(EffectDigest(name, hasher.finish().leading_u64()))
 }

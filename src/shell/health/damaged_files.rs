@@ -79,7 +79,9 @@ impl DamagedFiles {
             let _ = (LoginFile::in_dir(data_dir).read(), TokenFile::in_dir(data_dir).list());
             let _ = (SettingsFile::in_dir(data_dir).read(), LastBackup::read(data_dir));
         }
+
         self.seen.retain(|(_, until)| now.mono < *until);
+
         let (mut losses, mut is_any_damaged) = (Vec::new(), false);
         let files = FILES.iter().map(|it| (data_dir, it)).chain([(updater_dir, &UPDATER_FILE)]);
         for (dir, (name, loss)) in files {
@@ -88,11 +90,14 @@ impl DamagedFiles {
             let awaits_owner = MADE_BY_OWNER.contains(name) && remains.exists() && !path.exists();
             let is_reported = *name == WATCHER_FILE && now.mono < self.watcher_warning_end;
             let is_lost = self.is_recent(remains, now) || awaits_owner || is_reported;
+
             losses.extend(Some(*loss).filter(|it| is_lost && *it != NOTHING_LOST));
             is_any_damaged |= self.is_recent(Damage::Repaired.remains_of(&path), now) || is_lost;
         }
+
         let repairs = Repair::ALL.into_iter().filter(|it| self.is_recent(it.path(data_dir), now));
         losses.extend(repairs.map(Repair::describe));
+
         (is_any_damaged || !losses.is_empty()).then(|| {
             let result =
                 if losses.is_empty() { NOTHING_LOST.to_owned() } else { losses.join(". ") };

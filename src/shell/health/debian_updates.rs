@@ -19,11 +19,13 @@ pub(super) fn find_problem(apt_dir: &Path, now: Timestamp, uptime_ms: u64) -> Op
         let seconds = path.metadata().ok()?.mtime().try_into().ok()?;
         Some(now.since(Timestamp::from_secs(seconds)))
     };
+
     let lists = std::fs::read_dir(apt_dir.join("lists")).into_iter().flatten().flatten();
     let is_security = |name: &str| name.contains("security") && name.ends_with("Release");
     let lists = lists.filter(|it| is_security(&it.file_name().to_string_lossy()));
     let list_ms = lists.filter_map(|it| age_ms(&it.path())).min();
     let installed_ms = age_ms(&apt_dir.join("periodic/upgrade-stamp"));
+
     let why = if uptime_ms < INSTALLED_MS_MAX {
         return None;
     } else if list_ms.is_none_or(|it| it > LIST_MS_MAX) {
@@ -33,6 +35,7 @@ pub(super) fn find_problem(apt_dir: &Path, now: Timestamp, uptime_ms: u64) -> Op
     } else {
         return None;
     };
+
     let text = format!("{why}; `journalctl -u 'apt-daily*'` says more");
     Some(Reason::new("system_updates_stopped", text))
 }

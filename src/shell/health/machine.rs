@@ -119,6 +119,7 @@ fn find_system_problems(updater_dir: &Path, now: Timestamp) -> Vec<Reason> {
     let system = OsSupport::of_machine()
         .filter(|it| it.ends_soon(now))
         .map(|it| Reason::new("system", it.sentence()));
+
     let uptime_ms = u64::try_from(sysinfo().uptime).unwrap_or_default() * 1000;
     let status = UpdateStatus::read(updater_dir)
         .unwrap_or_else(|_| UpdateStatus::of_damaged_file(updater_dir));
@@ -130,9 +131,11 @@ fn find_system_problems(updater_dir: &Path, now: Timestamp) -> Vec<Reason> {
         Reason::new("updates_stopped", format!("{why}; `hypernode update status` says more"))
     });
     let expiry = find_expiry(&status, now);
+
     let payouts = payouts::find_problem(&payouts::TimerFiles::installed(), now, uptime_ms);
     let debian = runs_card_image()
         .then(|| debian_updates::find_problem(Path::new(debian_updates::APT_DIR), now, uptime_ms));
+
     [files, system, updates, expiry, debian.flatten(), payouts].into_iter().flatten().collect()
 }
 

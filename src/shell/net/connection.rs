@@ -120,6 +120,7 @@ impl Connection {
         let (waiting, rate_limit) = (Rc::new(waiting), Rc::new(rate_limit));
         let owed = Owed::default();
         let Channel { sealer, opener, hash: _ } = channel;
+
         let reader = {
             let (stream, inbox, owed) = (Rc::clone(&stream), Rc::clone(&inbox), owed.clone());
             let rate_limit = Rc::clone(&rate_limit);
@@ -129,6 +130,7 @@ impl Connection {
                 inbox.report_disconnect(fault).await;
             })
         };
+
         let writer = {
             let (stream, waiting) = (Rc::clone(&stream), Rc::clone(&waiting));
             executor.spawn(async move {
@@ -137,6 +139,7 @@ impl Connection {
                 }
             })
         };
+
         Connection {
             send_queue: sender,
             queued_bytes: waiting,
@@ -230,6 +233,7 @@ async fn read_loop<T>(
         }
         decoder.push(&plain);
         drop((bytes, plain));
+
         let mut messages = 0;
         loop {
             match decoder.take_frame() {
@@ -254,6 +258,7 @@ async fn read_loop<T>(
                 }
             }
         }
+
         decoder.drop_consumed();
         rate_limit.pay(opener.records() - before, messages).await;
         bytes = stream.receive(READ_BUFFER_BYTES).await.unwrap_or_default();
@@ -285,6 +290,7 @@ async fn write_loop(
                     next = frames.try_recv().ok().map(|frame| (frame, 0));
                 }
             }
+
             // Encryption fails only when the nonce is exhausted, after 2^64 records.
             sealer.seal(&plain, &mut bytes).map_err(|_| Fault::None)?;
             // Free the plaintext now, so that a slow peer does not make us hold the data twice.

@@ -80,6 +80,7 @@ impl Discoverer {
     ) -> Discoverer {
         let (sender, results) = smol::channel::bounded(QUEUED_RESULTS_MAX);
         let (mut tasks, permanent_port_mapping) = (Vec::new(), Rc::new(Cell::new(None)));
+
         for family in listen.listening_families().filter(|_| !listen.ip.is_loopback()) {
             let (uplinks, neighbours) = (sender.clone(), sender.clone());
             let kept = Rc::clone(&permanent_port_mapping);
@@ -89,6 +90,7 @@ impl Discoverer {
                 watch_address_and_mapping(listen, family, mapper, &kept, uplinks.clone()).await;
                 "nobody takes its results".to_owned()
             }));
+
             let job = if family == Family::V4 { Job::NeighboursV4 } else { Job::NeighboursV6 };
             let both = async move || {
                 let heard = neighbours::listen(listen, family, network_id, &neighbours);
@@ -96,6 +98,7 @@ impl Discoverer {
             };
             tasks.extend(options.local_discovery.then(|| supervisor.spawn(executor, job, both)));
         }
+
         let resolver = Resolver::new(Rc::clone(executor), sender);
         Discoverer { resolver, results, permanent_port_mapping, _tasks: tasks }
     }
@@ -147,6 +150,7 @@ async fn watch_address_and_mapping(
         if family == Family::V4 {
             permanent.set(mapper.as_ref().and_then(PortMapper::permanent_mapping));
         }
+
         match uplink {
             _ if uplink == reported => {}
             Some(Uplink { local, mapping }) => {
@@ -155,9 +159,11 @@ async fn watch_address_and_mapping(
             None => log::info!("this machine has no {family} route any more"),
         }
         reported = uplink;
+
         if results.send(Discovery::Uplink(family, uplink)).await.is_err() {
             return;
         }
+
         // Without a router the old lease stays overdue, and must not wake us again and again.
         let has_router = uplink.is_some_and(|it| it.mapping != Mapping::NotAsked);
         let due = mapper.as_ref().and_then(PortMapper::next_renewal).filter(|_| has_router);

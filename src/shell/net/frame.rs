@@ -132,6 +132,7 @@ impl FrameDecoder {
         loop {
             debug_assert!(self.bytes_to_skip == 0 || self.current_kind_and_length.is_none());
             let rest = &self.buffer[self.consumed_bytes..];
+
             if self.bytes_to_skip > 0 {
                 let step = self.bytes_to_skip.min(rest.len());
                 self.consumed_bytes += step;
@@ -141,6 +142,7 @@ impl FrameDecoder {
                 }
                 continue;
             }
+
             let Some((kind, length)) = self.current_kind_and_length else {
                 let Some(head) = rest.first_chunk::<FRAME_HEAD>() else { return Ok(None) };
                 let (kind, length) = message::parse_head(*head).map_err(DecodeError::Frame)?;
@@ -154,6 +156,7 @@ impl FrameDecoder {
                 }
                 continue;
             };
+
             let Some(body) = rest.get(..length) else { return Ok(None) };
             let message = match ExtensionMessage::is_known(kind) {
                 true => ExtensionMessage::from_body(kind, body)
@@ -161,6 +164,7 @@ impl FrameDecoder {
                 false => Message::from_body(kind, body).map(|it| it.map(DecodedFrame::Message)),
             };
             let message = message.map_err(DecodeError::Frame)?;
+
             self.consumed_bytes += length;
             self.current_kind_and_length = None;
             if let Some(message) = message {

@@ -283,6 +283,8 @@ impl Handshake {
         else {
             return Ok(false);
         };
+
+        // Two dials have crossed. The side whose first message is lower stays the dialler.
         if std::mem::take(&mut self.allows_simultaneous_open) && length == FIRST_MESSAGE_BYTES {
             match self.last_sent_message[..].cmp(message) {
                 Ordering::Less => drop(self.input.drain(..LENGTH_PREFIX_BYTES + length)),
@@ -295,6 +297,7 @@ impl Handshake {
             }
             return Ok(true);
         }
+
         let noise = self.noise.as_mut().expect("the preambles have met");
         let mut payload = [0; HANDSHAKE_MESSAGE_BYTES_MAX];
         match noise.read_message(message, &mut payload) {
@@ -352,6 +355,7 @@ impl Opener {
             }
             let from = at + LENGTH_PREFIX_BYTES;
             let Some(record) = self.input.get(from..from + length) else { break };
+
             let start = plain.len();
             plain.resize(start + length - TAG_BYTES, 0);
             self.state
@@ -360,6 +364,7 @@ impl Opener {
             self.records_decrypted += 1;
             at = from + length;
         }
+
         self.input.drain(..at);
         if self.input.is_empty() {
             self.input = Vec::new();

@@ -400,6 +400,7 @@ impl Tcp {
                 ));
                 None
             }
+
             SetupEvent::Ticket { from, ticket, stream } => {
                 if !self.relays.attach(ticket, stream) {
                     let why = "it shows a ticket that is unknown, used or too old";
@@ -407,11 +408,13 @@ impl Tcp {
                 }
                 None
             }
+
             SetupEvent::Connected { endpoint, link, slot } => {
                 let (dialled, channel) = (slot.is_some(), link.channel.hash);
                 let peer = self.start_connection(link, slot);
                 Some(Event::Connected { peer, endpoint, dialled, channel }.into())
             }
+
             SetupEvent::Relayed { ticket, link, slot } => {
                 let channel = link.channel.hash;
                 Some(Input::Relayed {
@@ -420,6 +423,7 @@ impl Tcp {
                     channel,
                 })
             }
+
             SetupEvent::Failed { endpoint, why } => {
                 Some(Event::DialFailed { endpoint, why }.into())
             }

@@ -72,6 +72,7 @@ impl Recorder {
         if bytes > self.bytes_max {
             return self.stop_recording("the database alone is larger than --record-limit");
         }
+
         self.delete_on_drop = None;
         self.write(&Entry::Begin);
         for table in Table::ALL {
@@ -79,6 +80,7 @@ impl Recorder {
                 self.write(&Entry::Row(table.name().to_owned(), key, value));
             }
         }
+
         let start = Start {
             network: setup.network.to_toml(),
             key: setup.key.public(),
@@ -143,6 +145,7 @@ impl Recorder {
         let Ok(file) = &mut self.file else { return Ok(()) };
         let body = codec::encode(entry);
         let length = u32::try_from(body.len()).map_err(io::Error::other)?.to_be_bytes();
+
         self.total_bytes += 12 + body.len() as u64;
         while self.total_bytes > self.bytes_max {
             let (oldest, bytes) = self
@@ -153,6 +156,7 @@ impl Recorder {
             let _ = fs::remove_file(oldest);
             self.total_bytes -= bytes;
         }
+
         [&length[..], &checksum(&length), &checksum(&body), &body]
             .into_iter()
             .try_for_each(|part| file.write_all(part))?;

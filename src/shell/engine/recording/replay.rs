@@ -109,8 +109,10 @@ impl Replay {
         if !FIRST_LINE.starts_with(&read_up_to(&mut file, FIRST_LINE.len() as u64)?) {
             return Err(corruption_error("it is not a recording, or one of a newer format"));
         }
+
         self.verifier = None;
         let mut is_cut_off = false;
+        // We read one entry ahead, because an event needs the outcome that follows it.
         let mut next = read_entry(&mut file, &mut is_cut_off)?;
         while let Some(entry) =
             std::mem::replace(&mut next, read_entry(&mut file, &mut is_cut_off)?)
@@ -142,10 +144,12 @@ impl Replay {
                 }
                 Entry::Outcome(..) => {}
             }
+
             if self.difference.is_some() {
                 return Ok(false);
             }
         }
+
         self.cut_off.extend(is_cut_off.then(|| path.to_owned()));
         Ok(true)
     }
@@ -168,6 +172,7 @@ impl Replay {
             contact: start.contact,
             is_metered: start.is_metered,
         };
+
         // If opening fails here, it also failed in the recorded node, which kept its previous core,
         // if any.
         if let Ok(node) = Node::open(setup, now, &self.disk) {
@@ -186,6 +191,7 @@ impl Replay {
         let (Some((node, before)), Some(verifier)) = (&mut self.node, &self.verifier) else {
             return Err(corruption_error("this program cannot open its database"));
         };
+
         let recorded = if let Some(Entry::Outcome(results, parts, digests)) = next {
             verifier.play_key_results(results);
             self.disk.snapshot_parts.replace(std::mem::take(parts).into());
@@ -194,6 +200,7 @@ impl Replay {
             self.unchecked_events += 1;
             None
         };
+
         self.events += 1;
         self.recorded_ms += now.mono.since(std::mem::replace(before, now).mono);
         let effects = node.step(
@@ -202,6 +209,7 @@ impl Replay {
             serde_json::from_slice(requests.as_bytes())?,
             &self.disk,
         );
+
         let replayed: Vec<EffectDigest> = effects.iter().filter_map(digest).collect();
         if let Some(recorded) = recorded.filter(|it| **it != replayed) {
             let names = |all: &[EffectDigest]| all.iter().map(|it| it.0.clone()).collect();
@@ -218,6 +226,7 @@ impl Replay {
                 replayed: names(&replayed),
             });
         }
+
         effects.into_iter().for_each(|it| self.disk.apply_writes(it));
         Ok(())
     }
@@ -253,6 +262,7 @@ fn read_entry(file: &mut impl Read, is_cut_off: &mut bool) -> io::Result<Option<
     let Some((length, sums)) = head.split_first_chunk::<4>().filter(|it| it.1.len() == 8) else {
         return Ok(None);
     };
+
     if sums[..4] != checksum(length) {
         return if head == [0; 12] {
             Ok(None)
@@ -260,6 +270,7 @@ fn read_entry(file: &mut impl Read, is_cut_off: &mut bool) -> io::Result<Option<
             Err(corruption_error("a checksum is wrong"))
         };
     }
+
     let length = u64::from(u32::from_be_bytes(*length));
     match read_up_to(file, length)? {
         body if (body.len() as u64) < length => Ok(None),

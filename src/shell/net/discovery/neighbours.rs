@@ -55,6 +55,7 @@ pub(crate) async fn listen(
         }
         Err(error) => return format!("cannot listen on UDP port {PORT}: {error}"),
     };
+
     let (tag, mut bytes) = (announcement_prefix(&network_id), [0; 64]);
     loop {
         Timer::after(READ_PAUSE).await;
@@ -62,6 +63,7 @@ pub(crate) async fn listen(
         let Some(&[high, low]) = bytes[..length].strip_prefix(&tag.0) else { continue };
         let neighbour = Endpoint { ip: from.ip(), port: u16::from_be_bytes([high, low]) };
         let Some(local) = local_ip(listen, family) else { continue };
+
         // The sender may be forged, and the IPv6 socket also gets datagrams from the internet.
         // Neither may make us dial outside the house.
         let is_local = match (local, neighbour.ip) {
@@ -72,6 +74,7 @@ pub(crate) async fn listen(
             _ => subnet(local) == subnet(neighbour.ip),
         };
         let is_own = neighbour == Endpoint { ip: local, ..listen };
+
         if is_local && !is_own && results.send(Discovery::Neighbour(neighbour)).await.is_err() {
             return "nobody takes its results".to_owned();
         }

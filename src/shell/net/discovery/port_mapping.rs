@@ -75,6 +75,7 @@ impl PortMapper {
         let before = self.lease_for(local, router);
         let outer_port =
             before.and_then(Lease::external_endpoint).map_or(self.port, |outer| outer.port);
+
         // The protocol that has worked is asked first. The next is asked if one grants nothing.
         let prefers_upnp =
             self.upnp.as_ref().is_some_and(|it| it.has_mapping_for(local, router.ip()));
@@ -94,6 +95,7 @@ impl PortMapper {
                 break;
             }
         }
+
         let lease = Lease::from_answer(before, answer, now(), self.nonce[0]);
         self.lease = Some(((local, router), lease));
         lease.mapping(now())
@@ -141,6 +143,7 @@ impl PortMapper {
         // A connected socket gets datagrams from the router only.
         let socket = Async::<UdpSocket>::bind((local, 0))?;
         socket.get_ref().connect(router)?;
+
         let request = self.pcp_request(local, outer_port);
         let by_pcp = request_with_retries(&socket, &request, |it| {
             Some((self.pcp_answer(it, Family::of(local))?, read_lifetime_seconds(it, 4)))
@@ -149,11 +152,14 @@ impl PortMapper {
         if local.is_ipv6() || matches!(by_pcp, Ok((Mapping::Granted(_) | Mapping::Refused, _))) {
             return by_pcp;
         }
+
+        // NAT-PMP knows only IPv4, and needs a request of its own for the outer address.
         let Some(outer_ip) =
             request_with_retries(&socket, &[PMP_VERSION, PMP_ADDRESS_OPCODE], pmp_address).await?
         else {
             return Ok((Mapping::Refused, 0));
         };
+
         let ports = [self.port.to_be_bytes(), outer_port.to_be_bytes()].concat();
         let request = [
             &[PMP_VERSION, PMP_MAP_TCP_OPCODE, 0, 0][..],

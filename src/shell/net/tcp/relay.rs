@@ -76,6 +76,7 @@ impl Relays {
         if self.0.len() >= RELAYED_PAIRS_MAX {
             return;
         }
+
         let full = || {
             Rc::new(RefCell::new(TokenBucket::new(token_bucket::now(), BYTE_RATE_PER_PAIR.burst)))
         };
@@ -124,6 +125,7 @@ async fn forward(
     budget: &RefCell<TokenBucket>,
 ) -> io::Result<()> {
     to.write_all(&PEER_ARRIVED_SIGNAL).await?;
+
     let mut bytes = vec![0; BUFFER_BYTES];
     loop {
         let copied = async {
@@ -133,12 +135,14 @@ async fn forward(
         };
         let count = timeout(IDLE_TIMEOUT, copied).await.ok_or(io::ErrorKind::TimedOut)??;
         let count = u32::try_from(count).expect("the buffer is small");
+
         if count == 0 {
             // Closing with unread bytes makes a reset, which would overtake what we just sent.
             to.shutdown(Shutdown::Write)?;
             Timer::after(CLOSE_TIMEOUT).await;
             return Ok(());
         }
+
         let wait = budget.borrow_mut().spend(token_bucket::now(), count, BYTE_RATE_PER_PAIR);
         match wait.is_zero() {
             // A pair that always has more to send must not keep the node from its work.

@@ -118,6 +118,7 @@ pub(crate) async fn run_inbound_handshake(
         context.report(event).await;
         Ok::<(), SetupError>(())
     };
+
     let evicted = async {
         pending.evicted().await;
         Err(SetupError::Evicted)
@@ -145,6 +146,7 @@ pub(crate) async fn dial(
             return context.report(SetupEvent::Failed { endpoint, why }).await;
         }
     };
+
     let mut handshake = context.handshake(Role::Dialler);
     if from.listen_address.is_some() {
         handshake.allow_simultaneous_open();
@@ -156,6 +158,7 @@ pub(crate) async fn dial(
         Err(SetupError::Timeout) => context.patience.on_timeout(endpoint),
         Err(_) => {}
     }
+
     match shaken {
         Ok((link, Role::Dialler)) => {
             context.report(SetupEvent::Connected { endpoint, link, slot: Some(slot) }).await;
@@ -233,20 +236,24 @@ async fn run_handshake(
     stream.set_nodelay(true).map_err(SetupError::Io)?;
     // If the system lacks this option, our pings still find a dead connection.
     let _ = rustix::net::sockopt::set_tcp_user_timeout(&stream, UNACKNOWLEDGED_TIMEOUT_MS);
+
     let exchange = async move {
         let mut bytes = [0; 512];
         let mut length = 0;
         loop {
+            // The first pass has no input, and sends our preamble.
             let done = handshake.input(&bytes[..length]);
             stream.write_all(&handshake.output()).await.map_err(SetupError::Io)?;
             if let Some(channel) = done.map_err(SetupError::Noise)? {
                 let link = EncryptedSocket { stream, channel: Box::new(channel) };
                 return Ok(HandshakeOutcome::Link(link, handshake.role()));
             }
+
             length = stream.read(&mut bytes).await.map_err(SetupError::Io)?;
             if length == 0 {
                 return Err(SetupError::Io(io::ErrorKind::UnexpectedEof.into()));
             }
+
             if let Some(pending) = pending.take() {
                 // A ticket is written at once and is short, so it arrives in one piece.
                 if let Some(ticket) = relay::parse_ticket(&bytes[..length]) {
@@ -256,6 +263,7 @@ async fn run_handshake(
             }
         }
     };
+
     with_timeout(time, exchange).await
 }
 

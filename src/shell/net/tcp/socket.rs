@@ -82,6 +82,7 @@ pub(crate) async fn connect_or_punch(
     let ip = if is_bound { listening.ip() } else { to.family().unspecified() };
     let source = Some(SocketAddr::new(ip, listening.port()));
     let punch = connect_from(source, to, CONNECT_TIMEOUT - PUNCH_DELAY);
+
     let mut ordinary = pin!(connect(from, to));
     match timeout(PUNCH_DELAY, ordinary.as_mut()).await {
         // Some routers refuse a connection instead of ignoring it.
@@ -112,6 +113,7 @@ async fn connect_from(
     })?;
     let stream =
         Async::new_nonblocking(std::net::TcpStream::from(socket)).map_err(|_| DialFailure::Busy)?;
+
     let ready = timeout(time, stream.writable()).await.ok_or(DialFailure::Silent)?;
     match ready.and_then(|()| stream.get_ref().take_error()) {
         Ok(None) => Ok(stream.into()),

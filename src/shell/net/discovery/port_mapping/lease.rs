@@ -47,6 +47,7 @@ impl Lease {
             .and_then(|it| it.endpoint_and_expiry)
             .filter(|(_, end)| *end + CHECKS_AFTER_EXPIRY > now);
         let left = endpoint_and_expiry.filter(|(_, end)| *end > now).map(|(_, end)| end - now);
+
         let pause = match answer {
             Mapping::Granted(outer) => {
                 endpoint_and_expiry = Some((outer, now + lifetime));
@@ -59,6 +60,7 @@ impl Lease {
                 .min(left.unwrap_or(REFUSAL_RETRY_DELAY_MAX)),
             Mapping::NoAnswer | Mapping::NotAsked => left.map_or(RETRY_DELAY, |left| left / 2),
         };
+
         Lease {
             endpoint_and_expiry,
             last_answer: answer,

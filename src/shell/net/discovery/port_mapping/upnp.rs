@@ -217,6 +217,7 @@ impl Upnp {
         let Some(entry) = service.find_mapping(outer_port).await? else {
             return self.add_mapping(service, outer_port).await;
         };
+
         let is_ours = entry.description == self.description;
         let leads_here = entry.leads_to == Some(Endpoint { ip: service.local, port: self.port });
         let is_our_permanent =
@@ -232,7 +233,9 @@ impl Upnp {
             },
             (false, true) => {}
         }
-        // The router renews no mapping, or ours leads to an address that this machine had before.
+
+        // Either the router does not renew mappings, or ours leads to an address that this machine
+        // had before.
         match service.delete_mapping(outer_port).await {
             Ok(()) => self.add_mapping(service, outer_port).await,
             Err(UpnpError::Code(_)) => Err(CONFLICT),

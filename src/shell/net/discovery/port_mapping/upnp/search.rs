@@ -40,6 +40,7 @@ pub(crate) async fn find_description_url(local: IpAddr, gateway: SocketAddr) -> 
                 let _ = socket.send_to(request.as_bytes(), to).await;
             }
         }
+
         let mut bytes = [0; DATAGRAM_BYTES_MAX];
         for _ in 0..DATAGRAMS_PER_SEARCH_MAX {
             // The socket is not connected, since routers answer from any of their ports.
@@ -52,6 +53,7 @@ pub(crate) async fn find_description_url(local: IpAddr, gateway: SocketAddr) -> 
         }
         None
     };
+
     with_timeout(ANSWER_TIMEOUT, search).await.or(from_other_address)
 }
 

@@ -60,6 +60,7 @@ impl WanService {
         let description = answer.map(|answer| answer.body).unwrap_or_default();
         let base = xml::element_text(&description, "URLBase")
             .and_then(|it| GatewayUrl::parse(it, location.ip()));
+
         let (mut services, mut kind, mut control) = (Vec::new(), None, None);
         for (name, text) in xml::elements(&description) {
             match name {
@@ -78,6 +79,7 @@ impl WanService {
                 _ => {}
             }
         }
+
         services.truncate(SERVICES_TRIED_MAX);
         services
     }
