@@ -136,6 +136,7 @@ impl Node {
             Setup { network: trust.network().clone(), entry_points: trust.entry_points(), ..setup };
         let (blocks, recent) = Blocks::open(&setup, now, db).map_err(OpenError::Damaged)?;
         let replica = Replica::new(&setup, blocks, now.mono);
+
         Ok(Node {
             storage: Storage::open(&replica, db),
             reserve: Reserve::default(),
@@ -170,25 +171,32 @@ impl Node {
         let mut ctx = EventContext { now, db, out, budget };
         self.signatures_of_last_event = 0;
         self.turns.begin_event(now.wall, &self.replica);
+
         let is_clock_steady = self.signing.check_clock(&mut ctx, &self.replica);
         if !is_clock_steady {
             // Our address record may have waited for a clock that we can trust.
             self.connections.expedite_address_review();
         }
+
         let is_quiet = is_clock_steady && now.mono < self.quiet_until && requests.is_empty();
         if is_quiet && matches!(input, Input::Event(Event::Wake)) {
             self.schedule_wake(now.mono);
             return Vec::new();
         }
+
+        // A routine input needs no `settle` if it leaves the fingerprint as it is
+        // (`node/routine.rs`).
         let before = (is_quiet && self.is_routine(&input)).then(|| self.routine_fingerprint(now));
         let is_pong = matches!(&input, Input::Event(Event::Received { message, .. })
             if matches!(**message, Message::Pong { .. }));
         let is_stopping = matches!(input, Input::Stopping);
+
         self.begin_round(&mut ctx);
         self.route(&mut ctx, input);
         for (id, request) in requests {
             self.route_client_request(&mut ctx, id, request);
         }
+
         let is_unchanged = before.is_some_and(|before| before == self.routine_fingerprint(now));
         let deferred = self.deferred_work_due();
         if is_unchanged && now.mono < deferred {
@@ -203,6 +211,7 @@ impl Node {
             self.quiet_until = self.due(now);
             self.schedule_wake(now.mono);
         }
+
         self.turns.judge_sealed_rounds(&mut ctx, &self.replica);
         old_peers::filter_for_old_peers(&mut ctx, &self.replica.peers, self.replica.chain());
         self.signatures_of_last_event = ctx.budget.spent();
@@ -245,16 +254,20 @@ impl Node {
         self.handle_next_frame(ctx);
         self.follow_trust(ctx);
         self.settle_blocks(ctx);
+
         let confirmed_index = self.records.reads().first_confirmed_index();
         self.signing.run_double_sign_protection(ctx, &self.replica, confirmed_index);
         self.records.settle_recovery(ctx, &self.replica, &self.storage, &mut self.signing);
         ctx.at_time(self.replica.time_for_records(ctx.now), |ctx| {
             self.records.send_records(ctx, &mut self.replica, &self.storage, &self.signing);
         });
+
         self.forge(ctx);
         self.settle_duties(ctx);
+
         self.storage.settle(ctx, &mut self.replica, self.members.versions(), self.reserve.level());
         self.records.settle_reads(ctx, &self.replica, &self.signing);
+
         self.charge_wasted_signatures(ctx);
         self.answer_next_request(ctx);
         self.settle_peers(ctx);
@@ -288,14 +301,17 @@ impl Node {
             self.begin_round(ctx);
             self.storage.announce_history_floor(ctx, &self.replica);
         }
+
         self.reserve.settle(ctx, &mut self.replica, self.storage.record_index());
         self.replica.blocks.check_seals(ctx, &mut self.replica.peers);
         if self.storage.seal_fetch_paused_until(&self.replica, ctx.now).is_none() {
             self.replica.blocks.fetch_seals(ctx, &mut self.replica.peers);
         }
+
         self.signing.apply_certificates(ctx, &mut self.replica);
         self.replica.blocks.halt_if_inconsistent(ctx, &mut self.replica.peers);
         self.replica.blocks.read_certified_registry(&ctx.db);
+
         let is_clock_right =
             self.signing.is_clock_trusted() && !self.replica.peers.is_clock_behind(ctx.now);
         self.replica.blocks.review_future_blocks(ctx, is_clock_right);
@@ -373,6 +389,7 @@ impl Node {
         members.inquire(ctx, replica, connections);
         availability.watch_members(ctx, replica);
         replica.peers.tick(ctx);
+
         for closed in replica.peers.take_closed() {
             let peer = closed.peer.id;
             availability.on_disconnected(ctx.now, &replica.peers, &closed);
@@ -383,6 +400,7 @@ impl Node {
             let owes_answer = replica.blocks.on_disconnected(ctx.now.mono, peer);
             replica.peers.left(&closed, owes_answer);
         }
+
         availability.record_outages(ctx, replica, signing, connections.address_book());
         availability.track_progress(replica, storage, ctx.now.mono);
     }
@@ -401,9 +419,11 @@ impl Node {
             }
             return;
         }
+
         self.repeat_greetings(ctx);
         self.connections.update_dial_list(&mut self.replica, round, ctx.now);
         self.greet_new_members(ctx);
+
         // If the clock jumps ahead for a moment, we must not drop messages that we have promised to
         // clients to keep. So with a clock that may be ahead, and has skipped a round, nothing
         // expires.

@@ -172,6 +172,7 @@ impl Mempool {
         if tx.first_round() > soon {
             return Err(Refusal::TooEarly);
         }
+
         let key = tx.key();
         if self.keys.contains_key(&key) {
             return Err(Refusal::KeyHeld);
@@ -179,6 +180,7 @@ impl Mempool {
         if state.holds(&key) {
             return Err(Refusal::InChain);
         }
+
         let bytes = codec::encode(tx).len();
         // Only waiting messages of this group or a more important one count. All others can be
         // evicted to make room.
@@ -190,12 +192,15 @@ impl Mempool {
             if of_sender as u64 > rules.record_quota_bytes(tx, state)? {
                 return Err(Refusal::RecordShare);
             }
+            // A full mempool makes room by evicting records of the sender with the most bytes. That
+            // helps only if it is another sender.
             if is_full && !self.records.any_sender_exceeds(of_sender) {
                 return Err(Refusal::PoolFull);
             }
         } else if is_full {
             return Err(Refusal::PoolFull);
         }
+
         let block = BlockContext { round: now.max(tx.first_round()), seal: state.named() };
         rules.check_message_content(tx, &block, state).map(|()| bytes)
     }
@@ -287,11 +292,13 @@ impl Mempool {
             });
         let in_chain = self.in_chain.iter().copied().take_while(|(round, _)| *round < first);
         let over = waiting.chain(in_chain).map(|(_, id)| id);
+
         // A heartbeat that was signed while our clock was ahead has the tag of an old seal. In its
         // round it would keep the one out that earns shares.
         let newest_first = self.waiting_heartbeats.ids.iter().rev();
         let early = newest_first.take_while(|((due, _), _)| *due > round).map(|(_, id)| *id);
         let over = over.chain(early);
+
         // Records that were signed for later rounds have to go, too: our clock was ahead then. They
         // would keep the same records from being sent now, because a record has its number whatever
         // the round.

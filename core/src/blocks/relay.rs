@@ -333,11 +333,13 @@ impl Relay {
         if !ids.is_sorted_by(|one, next| one < next) {
             return None;
         }
+
         let missing: BTreeSet<TxId> =
             ids.iter().filter(|id| !mempool.contains(id)).copied().collect_tree();
         if missing.is_empty() {
             return collect_messages(&ids, mempool, &BTreeMap::new());
         }
+
         if self.pending.len() < PENDING_BLOCKS_MAX {
             let unknown: Vec<TxId> = missing.iter().copied().collect();
             let deadline = ctx.now.mono.plus(2 * self.answer_timeout_ms);
@@ -399,6 +401,7 @@ impl Relay {
         unannounced.retain(|id| {
             mempool.get(id).is_some_and(|tx| !is_record(tx) || mempool.waiting_tx(id).is_some())
         });
+
         for batch in unannounced.chunks(IDS_MAX) {
             let holders: Vec<_> = batch.iter().map(|id| self.holders.get(id)).collect();
             // Most peers lack the same messages, and can be sent the same frame. So peers are
@@ -411,6 +414,7 @@ impl Relay {
                 });
                 groups.entry(lacks).or_default().push(peer.id);
             }
+
             for (lacks, to) in groups.into_iter().filter(|(lacks, _)| *lacks != 0) {
                 let lacking = batch.iter().enumerate().filter(|(bit, _)| lacks >> bit & 1 == 1);
                 let ids = lacking.map(|(_, id)| *id).collect();

@@ -159,6 +159,7 @@ impl Availability {
         let Some(key) = peer.key.filter(|_| replica.is_masternode()) else { return };
         let sealed = replica.blocks.chain().sealed().clone();
         let known = (&replica.peers, replica.identity());
+
         let is_right = match message {
             WatchMessage::Search { member, lost_at } => {
                 self.presence.sought(ctx, from, (*member, *lost_at), &sealed.state, known);
@@ -173,6 +174,7 @@ impl Availability {
             }
             WatchMessage::Told(told) => self.watchers.told(ctx, from, told, &sealed.state, known),
         };
+
         if !is_right {
             replica.peers.ban(ctx, from, ByeReason::Invalid);
         }
@@ -328,9 +330,11 @@ impl Availability {
         if replica.network.source != Source::Ledger && (at.is_some() || rounds > 0) {
             return;
         }
+
         let Some(heard) = at.map(|at| state.heard[at]).filter(|_| rounds > 0) else {
             return history.limit_presence(now.wall, 0);
         };
+
         let end_of = |round: Round| clock.start_of(round.next(), Slot(0));
         let seen_at = match replica.peers.member(&heard.public_key) {
             Some(_) => now.wall,
@@ -414,6 +418,7 @@ impl Availability {
             .filter(|_| tip.height > chain.sealed().checkpoint.height);
         let is_open = |since: &Round| round.is_some() && !chain.sealed().checkpoint.closes(*since);
         self.progress.unsealed_since = self.progress.unsealed_since.filter(is_open).or(round);
+
         let position = (tip, chain.certified_index(), storage.is_behind(replica, now));
         if self.progress.chain_position != position {
             (self.progress.chain_position, self.progress.last_progress_at) = (position, now);
@@ -423,11 +428,13 @@ impl Availability {
                 self.progress.tip_diverged_since = None;
             }
         }
+
         let changes = Some(replica.peers.changes());
         if self.progress.peer_changes_at_last_check == changes {
             return;
         }
         self.progress.peer_changes_at_last_check = changes;
+
         let (connected, sharing) = replica.peers.count_sharing_tip(&tip);
         // A newcomer to a private network cannot have the others' tip. That time must not count
         // against it once it is in.

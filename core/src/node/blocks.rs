@@ -104,6 +104,7 @@ impl Blocks {
         let network = &setup.network;
         let (certificates, mut chain, recent) = load_chain(network, &setup.verifier, db)?;
         chain.skip_early(now.wall, db);
+
         let mut blocks = Blocks {
             network: network.clone(),
             round: None,
@@ -125,6 +126,7 @@ impl Blocks {
             refused_blocks: BTreeMap::new(),
             chain,
         };
+
         blocks.restore_client_messages(now, db);
         Ok((blocks, recent))
     }
@@ -137,12 +139,14 @@ impl Blocks {
         let Ok((certificates, chain, recent)) = load_chain(&self.network, verifier, &ctx.db) else {
             return false;
         };
+
         (self.certificates, self.chain) = (certificates, chain);
         self.mempool.reset_to_blocks(&recent);
         self.restore_client_messages(ctx.now, &ctx.db);
         self.relay.prune_holders(&self.mempool);
         self.sync = Sync::restarted(&self.sync);
         self.membership.find_own_key_in_history(&self.network, &self.chain, &ctx.db);
+
         let sealed = self.chain.sealed();
         let (seal, point, round) =
             (sealed.seal, sealed.checkpoint.point(), sealed.checkpoint.round);
@@ -286,6 +290,7 @@ impl Blocks {
         if let Message::Intersect { request, point } = answer {
             return sync.on_intersect(ctx, from, *request, *point, chain).map_or(Ok(()), Err);
         }
+
         let mut was_asked = false;
         if let Message::Bodies { request, bodies } = answer {
             was_asked = sync
@@ -294,6 +299,7 @@ impl Blocks {
         } else if let Message::Headers { request, headers } = answer {
             was_asked = sync.on_headers(ctx, from, *request, headers, chain)?;
         }
+
         peers.answered(from, was_asked, bytes);
         Ok(())
     }
@@ -364,6 +370,7 @@ impl Blocks {
         ids: &[TxId],
     ) {
         let Some(peer) = peers.notes_mut(from).filter(|peer| peer.masternode) else { return };
+
         let point = header.point();
         // Many peers announce the same block, and once we have it, its ids are not used.
         let needs_ids =
@@ -372,7 +379,9 @@ impl Blocks {
             peers.ban(ctx, from, ByeReason::Invalid);
             return;
         }
+
         peer.holds_block(point.hash);
+
         // Only new blocks are announced, so an older one is just noted as the peer's tip, for sync.
         // If we checked it here, a peer could make us compute the jurors of any round.
         let is_old = self.round.is_some_and(|now| header.header.round.next() < now);
@@ -388,14 +397,17 @@ impl Blocks {
                 awaits_parent_seal: false,
             };
             if self.is_offer(&block.header) {
+                // A proposer's block waits until the voting names it (`blocks/offered.rs`).
                 return self.offered_blocks.keep(block);
             }
             self.add_announced_block(ctx, peers, block);
         }
+
         // We may be too far behind to know that this is a proposer's block, and so not a tip.
         if header.header.is_further() && self.chain.entry(&point.hash).is_none() {
             return;
         }
+
         self.record_peer_tip(peers, from, header, point);
         self.sync.on_tip_moved(from);
     }
@@ -437,6 +449,7 @@ impl Blocks {
         ctx.budget.spend(1);
         let verdict = self.chain.add_header(ctx.now, header.clone(), false, &ctx.db);
         self.forward_equivocation(ctx, peers, &block);
+
         match verdict {
             HeaderVerdict::Added => {
                 self.assemble_body(ctx, peers, block);
@@ -444,9 +457,9 @@ impl Blocks {
             }
             HeaderVerdict::Known => {
                 let lacks = self.chain.entry(&point.hash).is_some_and(|entry| !entry.stored);
-                // Sync takes further headers for a slot if a chain goes on above them, however
-                // light that chain is. We leave their bodies to sync, too, which fetches only those
-                // of a better chain.
+                // A header is surplus if we have taken two others of its juror for that slot. Sync
+                // still takes it if a chain goes on above it, however light that chain is. So we
+                // leave its body to sync, which fetches only those of a better chain.
                 if lacks && !self.chain.is_surplus(header) && !self.relay.is_pending(&point.hash) {
                     self.assemble_body(ctx, peers, block);
                 }
@@ -503,6 +516,7 @@ impl Blocks {
                 self.mempool.remove(id);
             }
         }
+
         let (block, point) = (&forged.block, &forged.point);
         let header = Rc::new(block.header.clone());
         let added = self.chain.add_header(ctx.now, header, false, &ctx.db) == HeaderVerdict::Added;
@@ -551,6 +565,7 @@ impl Blocks {
         if !is_new || !self.is_masternode(peers) {
             return;
         }
+
         let AnnouncedBlock { from, point, .. } = block;
         let lacks =
             |peer: &&Peer| peer.masternode && peer.id != *from && !peer.has_block(&point.hash);
@@ -568,11 +583,13 @@ impl Blocks {
         for evidence in self.chain.take_equivocations() {
             self.keep_evidence(ctx, evidence);
         }
+
         if self.relay.has_pending_blocks() {
             for (point, messages) in self.relay.take_completed(&self.mempool) {
                 self.store_body(ctx, point, messages);
             }
         }
+
         if !self.chain.has_work() {
             return None;
         }
@@ -638,6 +655,7 @@ impl Blocks {
         for block in &change.applied {
             self.mempool.joined(&block.body);
         }
+
         // Messages of undone blocks wait for a block again. They are announced anew, because peers
         // that were never on that fork may not have them.
         for id in change.undone.iter().flat_map(|block| block.body.ids()) {
@@ -645,6 +663,7 @@ impl Blocks {
                 self.relay.on_accepted(ctx.now.mono, *id);
             }
         }
+
         for (blocks, is_undone) in [(&change.undone, true), (&change.applied, false)] {
             for block in blocks.iter().filter(|it| !it.body.messages.is_empty()) {
                 let (point, ids) = (block.point, block.body.ids().to_vec());
@@ -654,12 +673,14 @@ impl Blocks {
         for (point, why) in &change.refused {
             self.report_refused_block(ctx, peers, None, *point, *why);
         }
+
         let best = self.chain.tip();
         let moved = !change.applied.is_empty() || !change.undone.is_empty();
         if let Some((round, slot)) = best.at.filter(|_| moved) {
             let undone = u32::try_from(change.undone.len()).unwrap_or(u32::MAX);
             ctx.out.note(Note::TipChanged { tip: best.point, round, slot, undone });
         }
+
         if let Some((first, last)) = change.sealed.first().zip(change.sealed.last()) {
             self.membership.find_own_key_in_seals(first.index, last.index, &ctx.db);
         }

@@ -117,11 +117,13 @@ impl Connections {
     pub(super) fn review_substitutes(&mut self, replica: &mut Replica, now: Monotonic) {
         let is_due = self.substitutes_due(&replica.peers).is_some_and(|at| at <= now);
         let Some(round) = replica.blocks.round().filter(|_| is_due) else { return };
+
         let (anchor, book) = (replica.chain().anchor_of(round), &self.address_book);
         let state = &anchor.state;
         let target = |key: &PublicKey| {
             Some(book.dial_target(state.member(&replica.network.address_of(key))?, *key))
         };
+
         let rank = || {
             let plan = replica.chain().plan(round);
             let active = rank_for_dialling(state, &plan, &replica.own_address);
@@ -132,6 +134,7 @@ impl Connections {
         let substitutes = &mut self.substitutes;
         substitutes.kept.retain(|key| state.member(&replica.network.address_of(key)).is_some());
         substitutes.tick(now, &replica.peers, needed, rank);
+
         let kept = substitutes.kept.iter().filter_map(target).collect();
         let trials = substitutes.trials.iter().filter_map(|(key, _)| target(key)).collect();
         replica.peers.set_substitutes(kept, trials);
@@ -171,10 +174,12 @@ impl Connections {
         let anchor = replica.blocks.chain().anchor_of(round);
         self.dial_list_anchor = Some(anchor.seal);
         let state = &anchor.state;
+
         let plan = replica.blocks.chain().plan(round);
         let list = dial_list(state, &plan, &replica.own_address);
         let mut list: Vec<Target> =
             list.iter().filter_map(|it| self.dial_target(state, it)).collect();
+        // A node with only IPv6 draws its list from the members that it can reach.
         if self.ipv6_member_count.is_some() {
             let others = state.active().filter(|it| it.address != replica.own_address);
             let others = others.filter_map(|it| self.dial_target(state, &it.address)).collect();
@@ -182,6 +187,7 @@ impl Connections {
                 hash("redraw", &[&state.beacon.0, &replica.own_address.0, &round.0.to_be_bytes()]);
             list = ipv6::redraw_dial_list(list, others, &seed);
         }
+
         let count = state.member(&replica.own_address).map(|_| state.members().count());
         let absentees = if replica.peers.set_member_count(count) {
             let unlisted = state.active().filter(|it| it.address != replica.own_address);
@@ -194,17 +200,20 @@ impl Connections {
             let room = (state.parameters.dial_count as usize).saturating_sub(list.len());
             inactive_members(&self.address_book, replica, state).take(room).collect()
         };
+
         if replica.peers.is_large_network() {
             self.substitutes.begin_round(&replica.peers);
         } else {
             self.substitutes = Substitutes::default();
             replica.peers.set_substitutes(Vec::new(), Vec::new());
         }
+
         // Connections of the round before stay open for one more slot, so that nobody is without
         // peers in between. In a large network substitutes see to that, and all heartbeats come now.
         let most_ms = if replica.peers.is_large_network() { ROTATION_MS_MAX } else { u64::MAX };
         let rotate_at = now.mono.plus(replica.network.clock.slot_ms.min(most_ms));
         replica.peers.set_targets(list, absentees, rotate_at);
+
         replica.peers.set_member_ips(state.members().flat_map(|it| self.address_book.ips_of(it)));
         replica.peers.set_round(anchor, plan);
         self.review_substitutes(replica, now.mono);
@@ -257,6 +266,7 @@ impl Connections {
             return;
         };
         (self.addresses_reviewed_at, self.has_address_news) = (ctx.now.mono, false);
+
         if replica.sealed_state().member(&replica.own_address).is_some() {
             let hosts = self.own_hosts(replica);
             self.reachability.run_port_and_name_checks(
@@ -266,6 +276,7 @@ impl Connections {
                 &self.address_book,
             );
             replica.peers.set_port_open(self.reachability.is_open());
+
             if signing.is_clock_trusted() {
                 let identity = replica.identity();
                 self.address_book.update_own_record(
@@ -276,10 +287,12 @@ impl Connections {
                 );
             }
         }
+
         if !replica.is_membership_by_vote() && IpRule::of(&replica.network) == IpRule::Hint {
             self.review_ipv6(ctx, replica);
         }
         replica.peers.set_partitioned(presence.is_split(&replica.peers, replica.sealed_state()));
+
         if self.address_book.tick(ctx, &replica.peers) {
             let (state, book) =
                 (&replica.blocks.chain().anchor_of(round).state, &self.address_book);
@@ -357,6 +370,7 @@ impl Connections {
                 peer.sees_us_at = Some(*yours);
             }
         }
+
         if !replica.is_masternode_peer(from) {
             if matches!(message, AddressMessage::Want { .. }) {
                 let (before, readers) = (ctx.out.count(), replica.network.readers());
@@ -365,6 +379,7 @@ impl Connections {
             }
             return;
         }
+
         self.has_address_news = true;
         match message {
             AddressMessage::Summary { digests, .. } => {

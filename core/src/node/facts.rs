@@ -59,7 +59,8 @@ impl Node {
         !self.availability.reaches_quorum(&self.replica, now)
     }
 
-    /// The last vote of a node that catches up is above its seals, too, but that ends in a moment.
+    /// How many more seals must come before we can vote again, once we are up to date. A node that
+    /// is catching up has also voted on seals that it lacks, but that ends in a moment.
     fn seals_until_vote(&self, status: &NodeStatus) -> Option<u64> {
         let replica = &self.replica;
         let ours = replica.chain().certified_seal();
@@ -79,9 +80,11 @@ impl Node {
         if replica.network.source != Source::Ledger {
             return None;
         }
+
         let mono = replica.started_at.plus(status.uptime_ms);
         let now = Now { wall: status.time, mono, synchronised: status.clock.synchronised };
         let (inquiry, (own_ip, port)) = (members.inquiry(), connections.own_ipv4_and_port(replica));
+
         let inputs = HolderInputs {
             network: &replica.network,
             address: replica.own_address,

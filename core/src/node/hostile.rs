@@ -83,6 +83,7 @@ impl Fixture {
         let effects = self.node.handle(self.now(), event, &self.disk);
         let checks = self.node.replica.verifier.checks() - before;
         assert!(checks <= SIGNATURES_PER_EVENT_MAX as u64, "{checks} signatures in one event");
+
         for effect in effects {
             match effect {
                 Effect::Guard(record) => {
@@ -110,6 +111,7 @@ impl Fixture {
                 Effect::Reply { .. } | Effect::Note(_) | Effect::Resolve { .. } => {}
             }
         }
+
         self.check();
     }
 
@@ -139,6 +141,7 @@ impl Fixture {
         if self.node.next_wake() <= Monotonic(self.mono_ms) && !self.rng.one_in(4) {
             return self.handle(Event::Wake);
         }
+
         if let Some((peer, request)) = self.asked.take() {
             // Answer most requests for seals. Random messages rarely get a seal through, because
             // unrequested seals end the connection.
@@ -148,6 +151,7 @@ impl Fixture {
                 return self.handle(Event::Received { peer, message: Rc::new(message), bytes });
             }
         }
+
         match self.rng.below(40) {
             0 | 1 => self.connect(),
             2..=5 => self.greet(),
@@ -236,6 +240,7 @@ impl Fixture {
             }
             _ => (best, self.node.replica.chain().state().clone()),
         };
+
         let Some((round, slot)) = self.builder.network.clock.at(Timestamp(self.wall_ms)) else {
             return;
         };
@@ -244,11 +249,13 @@ impl Fixture {
             1 => (Round(round.0.saturating_sub(self.rng.below(4))), Slot(u32::from(self.byte(5)))),
             _ => (round, slot),
         };
+
         // The builder knows no state but that of genesis.
         let is_known = state.anchor_of(round) == self.builder.anchor.seal;
         if !is_known || slot.0 >= 5 || parent.at.is_some_and(|at| at >= (round, slot)) {
             return;
         }
+
         // Skip the node's own slots, because it stops when it sees that its key signs elsewhere.
         let own = self.builder.address(&fixture::key(1));
         let plan =
@@ -256,6 +263,7 @@ impl Fixture {
         if plan.juror(slot) == Some(&own) {
             return;
         }
+
         let key = fixture::key(2 + self.byte(3));
         let capacity = u16::from(self.byte(3));
         let messages = vec![self.builder.heartbeat(&key, round, capacity)];
@@ -320,6 +328,7 @@ impl Fixture {
             Some(state) => state.checkpoint(held.index + 1, point.height, point.hash),
             None => Checkpoint { index: held.index + self.rng.below(3), ..held },
         };
+
         // The three other founders are a quorum. A corrupted checkpoint gets at most two of their
         // votes, so it is never certified.
         let mut most = 4;
@@ -329,6 +338,7 @@ impl Fixture {
             2 => (checkpoint.index, most) = (u64::MAX, 3),
             _ => {}
         }
+
         let is_good = most == 4 && !self.rng.one_in(4);
         let count = if is_good { 3 } else { self.rng.index(most) };
         let electorate = self.node.replica.blocks.certificates().electorate().clone();
@@ -343,6 +353,7 @@ impl Fixture {
             .take(count)
             .collect();
         votes.sort_unstable_by_key(|(at, _)| *at);
+
         let certificate = Quorum::new(checkpoint, 0, &votes);
         let voters = self.rng.one_in(6).then(|| electorate.voters().to_vec());
         let known = tables::seal(&self.disk, held.index).map(|stored| stored.seal);
@@ -356,6 +367,7 @@ impl Fixture {
         let first = self.rng.index(self.blocks.len().max(1));
         let some = self.blocks.iter().skip(first).take(1 + self.rng.index(6));
         let some: Vec<Block> = some.cloned().collect();
+
         match self.rng.below(25) {
             0 => Message::Ping { nonce: 1 },
             1 => Message::Pong { nonce: self.rng.below(3), clock: Timestamp(u64::MAX) },

@@ -84,6 +84,7 @@ impl Joining {
             | JoinVerdict::NotInvited
             | JoinVerdict::Full => Vec::new(),
         };
+
         let recoveries =
             replica.network.checkpoints.iter().filter(|listed| listed.voters.is_some());
         let recoveries: String = recoveries.map(Listed::to_toml).collect();
@@ -154,6 +155,7 @@ impl Joining {
                 made.push(revocation);
             }
         }
+
         forward_revocations(ctx, replica, made, None);
         let is_done = invitations.iter().all(|it| self.join_requests.is_revoked(&it.key));
         if is_done { Ok(()) } else { Err(Refusal::PoolFull) }
@@ -188,6 +190,7 @@ impl Joining {
         else {
             return;
         };
+
         let (mut taken, mut checks) = (Vec::new(), 0);
         for revocation in list {
             if self.join_requests.is_revoked(&revocation.invitation)
@@ -195,6 +198,7 @@ impl Joining {
             {
                 continue;
             }
+
             for inviter in possible_inviters(replica, address_book, &revocation.voucher, sender) {
                 let is_new =
                     self.join_requests.accepts_revocation(revocation, &inviter, ctx.now.wall);
@@ -204,6 +208,7 @@ impl Joining {
                 {
                     continue;
                 }
+
                 checks += 1;
                 ctx.budget.spend(1);
                 if revocation.is_signed(&inviter, &replica.network.id(), &replica.verifier) {
@@ -212,6 +217,7 @@ impl Joining {
                 }
             }
         }
+
         forward_revocations(ctx, replica, taken, Some(from));
     }
 }

@@ -75,6 +75,7 @@ impl Members {
         if replica.is_membership_by_vote() {
             return;
         }
+
         // Until it has found a member, a node fetches the chain from its readers.
         let wants_all_readers =
             replica.member_peers().next().is_none() || self.inquiry.wants_readers(ctx.now.mono);
@@ -85,6 +86,7 @@ impl Members {
             connections.address_book(),
             wants_all_readers,
         );
+
         let agreed = self.registry.newest_agreed(replica.voting_round(ctx.now));
         let is_own_better = agreed.is_empty() && self.ledger.is_current();
         let own = self.ledger.registry().by_owner().take_while(|_| is_own_better);
@@ -212,6 +214,7 @@ impl Members {
         if !self.retarget_votes_to_new_keys(ctx, replica, storage) {
             return;
         }
+
         let sealed = replica.chain().sealed().clone();
         // Votes age by seals, so that a clock that is ahead deletes none.
         self.ballot.follow(
@@ -220,9 +223,11 @@ impl Members {
             round.min(sealed.checkpoint.round.next()),
             &replica.network,
         );
+
         if !signing.may_sign_message(replica, round) || !replica.is_eligible_sender() {
             return;
         }
+
         self.check_rule_switch_readiness(replica, ctx.now, round);
         let whole = self.ballot.full_ballot(&sealed, round, &replica.network);
         if let Some(decisions) = self.ballot.ballot_to_send(ctx, &sealed.state, round, whole) {

@@ -54,6 +54,7 @@ impl Node {
                 return;
             }
         }
+
         let Some(peer) = self.replica.peers.get(from) else { return };
         match frame {
             Frame::Message(request) if !peer.masternode && is_public_request(request) => {
@@ -120,6 +121,7 @@ impl Node {
             (Meter::start(ctx), self.replica.peers.get(from).map(Group::of));
         let is_forged =
             !self.signing.scan_for_own_signatures(ctx, &mut self.replica, from, message);
+
         let is_about_connection = matches!(
             message,
             Message::Hello(_) | Message::Ping { .. } | Message::Pong { .. } | Message::Bye(_)
@@ -127,6 +129,7 @@ impl Node {
         if is_about_connection {
             self.route_message(ctx, from, message, bytes);
         }
+
         // A hello may have shown that the peer is a member, or may have ended the connection.
         let group = self.replica.peers.get(from).map(Group::of).or(group_before);
         if let Some(group) = group.filter(|it| *it != Group::Members) {

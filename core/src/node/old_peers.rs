@@ -24,6 +24,7 @@ pub(super) fn filter_for_old_peers(ctx: &mut EventContext, peers: &Peers, chain:
     if old.is_empty() || ctx.out.count() == 0 {
         return;
     }
+
     match chain.has_rules_2() {
         true => {
             let end = tip_at_rule_switch(&ctx.db);

@@ -121,6 +121,7 @@ impl Node {
                 None => reach.direct.push(member),
             }
         }
+
         let Node { replica, availability, .. } = self;
         let presence = availability.presence();
         // On a public network we do not search for most members, and rely on others to miss them.
@@ -131,6 +132,7 @@ impl Node {
                 || presence.away(key).is_some();
             presence.is_state_unknown(key) || is_blind && !is_known
         });
+
         let open = self.member_port_states().filter(|(_, is_open)| *is_open == Some(true));
         reach.open_ports = open.map(|(key, _)| self.replica.display_name(&key)).collect();
         reach
@@ -140,11 +142,15 @@ impl Node {
     pub(crate) fn port_facts(&self) -> PortFacts {
         let (peers, presence) = (&self.replica.peers, self.availability.presence());
         let is_cut_off = presence.cut_off().is_some();
-        // Among strangers, nobody can ask another member to open a port.
+
+        // On a network with a PoW ledger the members are strangers. Nobody can ask another one to
+        // open a port, so the facts name none.
         if self.replica.network.source == Source::Ledger {
             let is_answered = peers.masternodes().next().is_some() || peers.has_met_full_member();
             let are_scarce = is_answered && self.connections.lacks_open_ports();
-            // The node with that port finds substitutes among those who have dialled it.
+
+            // The node that has the only open port does not find ports scarce, since those who have
+            // dialled it serve as its substitutes. So it is recognised by its many connections.
             let may_be_open =
                 self.member_port_states().filter(|(_, it)| *it != Some(false)).count();
             let is_hub = peers.is_port_open() == Some(true)
@@ -157,6 +163,7 @@ impl Node {
                 ..PortFacts::default()
             };
         }
+
         let is_coming = |peer: &Peer| peer.knows_extensions() && peer.has_open_port().is_none();
         PortFacts {
             is_cut_off,

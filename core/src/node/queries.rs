@@ -271,6 +271,7 @@ impl Node {
                 (round, chain.last_before(round.next(), db)?.point)
             }
         };
+
         let state = self.replica.sealed_state();
         let stays = |hn: &Heard| {
             !gone.contains(&hn.address) && state.may_send(&hn.address, &self.replica.network)

@@ -127,6 +127,7 @@ impl Records {
         if !self.recovery.is_running() {
             return;
         }
+
         let sealed = &replica.chain().sealed().checkpoint;
         // By a clock that is behind, an old seal would seem to be from after the start.
         let is_settled = sealed.index > self.index_at_start
@@ -180,6 +181,7 @@ impl Records {
                 break;
             }
         }
+
         // A retry gets the original answer, even if the node could not accept new writes now.
         let repeated: Option<Result<Vec<u64>, _>> =
             orders.iter().map(|it| self.own_records.answer_for_retry(it)).collect();
@@ -192,12 +194,14 @@ impl Records {
             let is_uncertain = self.is_recovering() && answer.iter().flatten().any(may_move);
             return if is_uncertain { Err(WriteRefusal::NotReady) } else { answer };
         }
+
         let is_catching_up = !self.has_caught_up && storage.is_behind(replica, ctx.now.mono);
         if replica.blocks.is_refused_as_ex_member()
             || !replica.is_eligible_sender() && !is_catching_up
         {
             return Err(WriteRefusal::NoMember);
         }
+
         // This write may be a retry of one whose record we have not fetched yet.
         let lacks_own = storage.backfill().last_record_before_gap(&replica.key.public()).is_some();
         // A node that seals alone may have forgotten keys while its clock was far ahead.
@@ -211,11 +215,13 @@ impl Records {
         {
             return Err(WriteRefusal::NotReady);
         }
+
         let share = replica.sealed_state().record_share(&replica.own_address);
         let rules = replica.chain().rule_set();
         if self.would_use_reserved_quota(replica, ctx.now, &orders) {
             return Err(WriteRefusal::Share);
         }
+
         let last = self.last_own_record_number(replica);
         ctx.at_time(replica.time_for_records(ctx.now), |ctx| {
             self.own_records.submit_all(ctx, orders, last, share, rules)
@@ -253,15 +259,18 @@ impl Records {
     ) {
         let unstepped = signing.timekeeper().wall_without_recent_steps(ctx.now);
         self.own_records.set_expiry_time(replica.sealed_time(ctx.now).min(unstepped));
+
         if !self.has_caught_up {
             self.has_caught_up = self.has_all_own_records(replica, signing, ctx.now)
                 && !storage.is_behind(replica, ctx.now.mono);
         }
+
         let Some((round, _)) = replica.network.clock.at(ctx.now.wall) else { return };
         let last = self.last_own_record_number(replica);
         if !self.has_records_to_send(replica, signing, ctx.now) {
             return;
         }
+
         let sender = replica.key.public();
         let (mut signed, mut is_finished) = (Vec::new(), true);
         for number in self.own_records.numbers_after(last) {
@@ -275,6 +284,7 @@ impl Records {
                 is_finished = false;
                 break;
             }
+
             let (record, mark) = self.own_records.record_to_sign(number, ctx.now.wall);
             let tx = sign_record(replica, round, Body::Record(record), mark);
             if replica.blocks.accept_message(ctx, &replica.peers, tx.id(), &tx).is_err() {
@@ -284,6 +294,7 @@ impl Records {
             }
             signed.push(tx);
         }
+
         replica.blocks.push_records(ctx, &replica.peers, signed);
         if is_finished {
             self.own_records.sent(round, last);
@@ -313,6 +324,7 @@ impl Records {
             let stored = tables::header(&ctx.db, &block.point);
             let at = stored.map_or(ctx.now.wall, |stored| stored.header.header.timestamp);
             self.scan_block(ctx, replica, block.point.height, at, &block.body.messages);
+
             // Adopting a quick seal writes nothing to disk. So the records that it has made final
             // are removed from our queue with the next block.
             if replica.chain().seals().adopted().is_quick()
@@ -421,10 +433,12 @@ impl Records {
         // member has a recent one.
         let is_recent = present.0 < beats.from(last.next()).0.saturating_add(ROUNDS_BEHIND_MAX)
             || self.has_caught_up && most_peers_share_tip(replica);
+
         // Our last vote shows a seal that the database lacks, however recent its last block is.
         let last_vote = signing.sign_state().vote;
         let lacks_seal =
             last_vote.is_some_and(|it| it.index > replica.chain().certified_index() + 1);
+
         signing.may_sign_record(replica, present, now)
             && is_recent
             && (self.has_caught_up || !lacks_seal)

@@ -124,6 +124,7 @@ impl Reserve {
                 .chain(self.refusals_sent.values())
                 .all(|it| *it != Refused::Nobody)
         );
+
         let height = replica.sealed_height();
         if self.disk_level == DiskReserve::Untouched {
             self.stored_bytes = None;
@@ -131,19 +132,25 @@ impl Reserve {
             let stored = self.stored_bytes.get_or_insert_with(|| StoredBytes::new(height));
             stored.count_next_blocks(&ctx.db, record_index, height);
         }
+
+        // Nothing is left to do if no disk is nearly full, and none was at the last event.
         let is_idle = self.stored_bytes.is_none() && self.refusals_received.is_empty();
         if std::mem::replace(&mut self.was_idle, is_idle) && is_idle {
             return;
         }
+
         self.refusals_received.retain(|peer, _| replica.peers.get(*peer).is_some());
         self.refusals_sent.retain(|peer, _| replica.peers.get(*peer).is_some());
         let (own, now) = (self.locally_refused_writers(), ctx.now.mono);
         self.announce_refused_writers(ctx, replica, own);
+
         let since = |it: Refused| (it, self.quorum_blocking_since.get(&it).copied().unwrap_or(now));
         self.quorum_blocking_since =
             self.quorum_blocking_refusals(replica, own).into_iter().map(since).collect_tree();
+
         let binding = &self.quorum_blocking_since;
         let unforged = binding.keys().copied().chain([own]).filter(|it| *it != Refused::Nobody);
+
         // Blocks are declined only under rules 2. Without its late views, voters on different
         // chains would never seal again.
         let has_waited = |since: &Monotonic| {
@@ -151,6 +158,7 @@ impl Reserve {
                 && now.since(*since) >= replica.network.clock.slot_ms
         };
         let declined = binding.iter().filter(|(_, since)| has_waited(since)).map(|(it, _)| *it);
+
         replica.blocks.set_refused_writers(
             unforged.collect_tree(),
             declined.collect_tree(),
@@ -193,12 +201,14 @@ impl Reserve {
         let (voters, refusals) =
             (replica.blocks.certificates().electorate(), self.refused_writers_by_voter(replica));
         let weight = |key: &PublicKey| voters.position(key).map_or(0, |at| voters.weight(at));
+
         // In a large network we are connected with only some voters, and treat them as a sample of
         // all.
         let total = match voters.voters().len() <= FULL_MESH_MEMBERS_MAX {
             true => voters.total(),
             false => refusals.keys().map(weight).sum(),
         };
+
         let is_binding = |refused: &Refused| {
             let willing =
                 refusals.iter().filter(|(_, it)| ![*refused, Refused::Everybody].contains(it));

@@ -300,6 +300,7 @@ impl Node {
         {
             return ctx.out.send(to, refusal);
         }
+
         match request {
             Message::Find { request: ANNOUNCEMENT_REQUEST, locator }
                 if replica

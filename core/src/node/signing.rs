@@ -323,6 +323,9 @@ impl Signing {
         if self.schedule.has_sent_heartbeat(round) || round < replica.network.first_round {
             return None;
         }
+
+        // An idle network forges only in its beats. A heartbeat in another round wakes it, so we
+        // send one there only for a reason.
         let wakes = self.wake_heartbeats.is_heartbeat_wanted
             || self.wake_heartbeats.expects_newcomers(round)
             || self.wake_heartbeats.has_not_voted_since_start(self.sign_state.vote)
@@ -330,6 +333,7 @@ impl Signing {
         if !wakes && !replica.chain().beats(round).has(round) {
             return None;
         }
+
         let may_sign =
             self.sign_state.protection == ProtectionState::Proven && replica.knows_rules_of(round);
         if !replica.is_eligible_sender() || !may_sign || !self.is_clock_trusted() {
@@ -344,6 +348,7 @@ impl Signing {
         {
             return None;
         }
+
         if self.schedule.take_due_heartbeat(
             ctx.now,
             round,
@@ -366,12 +371,14 @@ impl Signing {
             .due_of(round)
             .map(|due| replica.verifier.round_secret(&replica.key, &replica.network.id(), due));
         let commitment = secret.as_ref().map(commitment_to).unwrap_or_default();
+
         let is_strict = has_strict_shares(&replica.network);
         let capacity = match is_strict {
             true => heartbeat_tag(&replica.chain().state().anchor_of(round), &replica.key.public()),
             false => ADVERTISED_PEER_CAPACITY,
         };
         let body = Body::Heartbeat { version: version::OWN, commitment, capacity };
+
         // We must remember this heartbeat, whatever happens to the database. If our clock is ahead
         // now, it is for a round that is still to come. In that round a peer may show it to us, and
         // we would think that another node signs with our key.
@@ -381,6 +388,7 @@ impl Signing {
             self.sign_state = signed;
             ctx.out.guard(record);
         }
+
         // After a restart, this heartbeat may be in the chain already. Then it is refused, and
         // nothing is lost.
         if replica.publish(ctx, round, body).is_ok() && is_strict {
@@ -483,6 +491,7 @@ impl Signing {
         let waiting_writers = mempool.waiting_writers();
         // The sign state would refuse each vote, and that reads as if another node had our key.
         let has_voted_ahead = self.seals_until_vote(replica).is_some();
+
         let inputs = VoterInputs {
             chain,
             ledger,
@@ -582,6 +591,7 @@ impl Signing {
         if self.double_sign.take_needs_vote_scan() {
             self.find_own_votes_in_database(ctx, replica);
         }
+
         let can_hear_peers = replica.peers.is_connected_to_members();
         let is_behind = replica.chain().is_behind();
         let (built, distrust) = (self.build_time, self.timekeeper.distrust());
@@ -602,6 +612,7 @@ impl Signing {
             .restore
             .as_mut()
             .is_some_and(|it| it.restrict_listening(ctx, replica, &mut inputs));
+
         // No founder is idle before the first seal. If all of them start late, they would
         // otherwise all wait for the next beat.
         let is_unsealed = replica.chain().sealed().seal.index == 0;
@@ -610,11 +621,15 @@ impl Signing {
             false => Beats::of(replica.sealed_state(), &replica.network),
         };
         self.double_sign.set_rules(beats, replica.chain().seals().uses_quick_seals());
-        // A node that is behind cannot tell whether a later seal comes after the switch.
+
+        // After the switch of rules, proposals are not written to the sign state (§24). Before the
+        // switch, we rely on that record only up to the next seal, since a node that is behind
+        // cannot tell whether a later seal comes after the switch.
         let is_unguarded = replica.chain().rule_set().allows_double_proposals();
         let open_index = replica.chain().seals().adopted().index + 1;
         let last_guarded = if is_unguarded { 0 } else { open_index };
         self.double_sign.set_last_seal_with_guarded_proposals(last_guarded);
+
         self.double_sign.tick(ctx, &inputs, &mut self.sign_state);
         self.restore.take_if(|_| self.sign_state.protection == ProtectionState::Proven);
     }
@@ -657,6 +672,7 @@ impl Signing {
             replica.peers.ban(ctx, from, ByeReason::Invalid);
             return false;
         }
+
         if let Message::Prepared(quorum) = message {
             self.find_own_vote_in_peer_quorum(ctx, replica, from, quorum);
         }

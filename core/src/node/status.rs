@@ -121,12 +121,14 @@ impl Node {
         if fresh::is_quorum(voters, connected.iter()) {
             return FreshReadFailure::NoAnswer;
         }
+
         if now.mono.since(replica.started_at) < STARTUP_CONNECT_GRACE_MS {
             return FreshReadFailure::Connecting;
         }
         if replica.sealed_state().has_rules_2() && self.availability.lacks_online_quorum(replica) {
             return FreshReadFailure::VotersAway;
         }
+
         let presence = self.availability.presence();
         let may_run = |key: &&PublicKey| {
             let is_silent = presence.away(key).is_some() || presence.is_state_unknown(key);

@@ -147,16 +147,19 @@ impl Storage {
         else {
             return false;
         };
+
         if let Some(certificate) =
             landing.conflicting_certificate(&ctx.db, replica.blocks.chain().sealed())
         {
             replica.blocks.halt_on_other_history(ctx, certificate.clone());
             return false;
         }
+
         landing.store(&mut ctx.db, replica.blocks.chain().sealed(), &self.record_index);
         if !replica.blocks.reopen(ctx, &replica.verifier) {
             return false;
         }
+
         self.backfill = Backfill::open(&replica.network, &ctx.db);
         self.older_seal_fetcher = None;
         self.evicted_below = None;
@@ -173,17 +176,20 @@ impl Storage {
         reserve: DiskReserve,
     ) {
         self.settle_eviction(ctx, replica);
+
         // Old blocks must not take the room that the node needs to go on voting.
         self.backfill
             .set_paused(reserve >= DiskReserve::HalfUsed && self.evictor.is_disk_outgrown());
         self.backfill.set_archive(self.pruner.retention().keep == Keep::All, &ctx.db);
         let (chain, index) = (replica.blocks.chain(), &mut self.record_index);
         self.backfill.tick(ctx, &replica.network, chain.sealed(), &mut replica.peers, index);
+
         let has_pruned = self.pruner.tick(ctx, chain, &replica.peers, versions, index);
         let has_all_seals = self.fetch_older_seals(ctx, replica);
         if has_pruned || has_all_seals {
             self.announce_history_floor(ctx, replica);
         }
+
         self.record_index.set_paused(self.backfill.lacks_records());
         let sealed = replica.blocks.chain().sealed();
         self.record_index.tick(&mut ctx.db, &replica.network, sealed, ctx.now.mono);
@@ -200,10 +206,12 @@ impl Storage {
         message: &'a Message,
         bytes: u32,
     ) -> &'a [OldBlock] {
+        // The jump, eviction and backfill all send such requests, so each is offered the answer.
         if self.jump.receive(ctx.now.mono, from, request, message, &mut replica.peers) {
             replica.peers.answered(from, true, bytes);
             return &[];
         }
+
         let past = if let Message::Past { answer, .. } = message { Some(&**answer) } else { None };
         let page = if let Some(PastAnswer::Blocks { blocks, next }) = past {
             Some((&blocks[..], *next))
@@ -214,6 +222,7 @@ impl Storage {
             replica.peers.answered(from, true, bytes);
             return &[];
         }
+
         match self.backfill.receive(ctx, from, request, page, &replica.network, &mut replica.peers)
         {
             PageOutcome::Unasked => {}

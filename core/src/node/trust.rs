@@ -176,11 +176,13 @@ impl Node {
         if network.source != Source::Ledger {
             return TrustFacts::default();
         }
+
         let ours = TrustSummary::of(network);
         let theirs = replica.member_peers().filter_map(|peer| peer.trust);
         let differing = theirs.filter(|it| it.number >= ours.number && *it != ours).count();
         let is_reader = network.readers().iter().any(|it| it.key == key);
         let is_maintainer = is_reader || network.founders.iter().any(|it| it.public_key == key);
+
         TrustFacts {
             number: ours.number,
             division: self.division(now),

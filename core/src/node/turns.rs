@@ -178,6 +178,7 @@ impl TurnView<'_> {
         let chain = replica.chain();
         let Some(present) = replica.network.clock.at(now) else { return Vec::new() };
         let mut records = Vec::from(newest_records(replica, db, log.next_round, present.0.next()));
+
         // The jurors of a round are known only if our chain reaches it.
         let reached = chain.tip().at.filter(|_| !chain.is_behind()).map(|it| it.0.next());
         let rounds = (present.0.previous().max(log.next_round).0..=present.0.0).map(Round);
@@ -189,6 +190,7 @@ impl TurnView<'_> {
                 }
             }
         }
+
         records.retain(|it| it.0 <= present);
         records.compact_sort_by_key(|it| it.0);
         records.iter().map(|(at, record)| judge(replica, db, *at, record)).collect()

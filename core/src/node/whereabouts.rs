@@ -32,6 +32,7 @@ impl Node {
         let heard = state.heard.iter().map(|it| it.public_key);
         let applicants = self.join_requests().filter(|it| it.inviter == self.public_key());
         let applicants = applicants.map(|it| it.request.applicant);
+
         let is_alone = self.replica.member_peers().next().is_none();
         let mut all: Vec<Whereabouts> = Vec::new();
         let mut listed = BTreeSet::from([self.public_key()]);

@@ -213,13 +213,16 @@ impl AddressBook {
             if !is_later || is_ahead || is_past && is_too_soon() {
                 continue;
             }
+
             if state.member(&network.address_of(&record.key)).is_none() {
                 continue;
             }
+
             ctx.budget.spend(1);
             if !record.is_signed(network, verifier) {
                 return false;
             }
+
             self.store(ctx, record.clone(), Some(from), network);
             // `tick` would also record the meeting, but with a second write to the disk.
             if let Some(peer) = peers.member(&record.key).and_then(|id| peers.get(id)) {

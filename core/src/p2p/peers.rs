@@ -322,11 +322,13 @@ impl Peers {
             self.close(ctx, id, ByeReason::Protocol);
             return false;
         }
+
         ctx.budget.spend(1);
         if peer.is_probe {
             self.on_probe_hello(ctx, id, hello);
             return false;
         }
+
         let dialled = peer.dialled;
         if let Err(reason) = self.check_hello(id, hello) {
             self.close(ctx, id, reason);
@@ -335,6 +337,7 @@ impl Peers {
         if dialled {
             self.send_hello(ctx, id);
         }
+
         let address = self.network.address_of(&hello.key);
         let masternode = self.is_member(&address, state);
         if let Some(other) = self.ids_by_key.get(&hello.key).copied() {
@@ -344,6 +347,7 @@ impl Peers {
                 return false;
             }
         }
+
         let dials_us = masternode && self.is_dialled_by(&address);
         let Some(peer) = self.peers.get_mut(&id) else { return false };
         peer.greeted(ctx.now.mono, hello, address, masternode);
@@ -357,15 +361,18 @@ impl Peers {
         peer.is_detour = peer.is_direct_dial()
             && self.dialler.is_endpoint_of_other_target(&peer.endpoint, &hello.key);
         peer.on_dial_list = self.dialler.is_on_dial_list(&hello.key);
+
         self.change_count += 1;
         self.oldest_version_seen = self.oldest_version_seen.min(hello.version);
         self.ids_by_key.insert(hello.key, id);
         if masternode && peer.relayed.is_none() {
             self.on_direct_connection(&hello.key);
         }
+
         if !self.evict_if_over_limit(ctx, id) {
             return false;
         }
+
         let Some(peer) = self.peers.get_mut(&id) else { return false };
         let endpoint = peer.endpoint;
         // Ping at once, so that the round-trip time and the peer's clock are known from the start.
@@ -381,6 +388,7 @@ impl Peers {
         self.next_tick_at = Monotonic(0);
         let Some(peer) = self.remove_peer(ctx.now.mono, id) else { return };
         self.end_dial(ctx, &peer, peer.bye);
+
         let (by_us, code, message) = match fault {
             Fault::None => match peer.bye {
                 Some(reason) => (false, reason.code(), reason.to_string()),
@@ -390,6 +398,7 @@ impl Peers {
             Fault::Damaged => (true, "damaged", "what it sent was damaged on the way".to_owned()),
             Fault::Malformed => (true, "malformed", "sent what no node sends".to_owned()),
         };
+
         let (endpoint, dialled, key, at) = (peer.endpoint, peer.dialled, peer.key, ctx.now.mono);
         let end = Disconnect { endpoint, dialled, key, by_us, code, message, at, count: 1 };
         self.disconnects.add(end);
@@ -530,9 +539,11 @@ impl Peers {
         if ctx.now.mono < self.next_tick_at {
             return;
         }
+
         let pings =
             (ctx.now.mono >= self.next_pings_at).then(|| PingTime::new(ctx.now, &self.network));
         self.next_pings_at = pings.as_ref().map_or(self.next_pings_at, PingTime::next);
+
         let (mut due, mut late) = (self.next_pings_at, Vec::new());
         let (is_large_network, patience) = (self.is_large_network(), self.patience(ctx.now.mono));
         for peer in self.peers.values_mut() {
@@ -552,14 +563,17 @@ impl Peers {
                 None => {}
             }
         }
+
         for id in late {
             self.close(ctx, id, ByeReason::Timeout);
         }
         self.bans.expire(ctx.now.mono);
+
         let (keys, is_content) = (&self.ids_by_key, self.expects_closed_ports());
         for id in self.dialler.obsolete_connections(ctx.now.mono, &self.peers, keys, is_content) {
             self.close(ctx, id, ByeReason::Rotation);
         }
+
         due = self.tick_mesh(ctx).map_or(due, |at| due.min(at));
         self.next_tick_at = due.min(self.dial(ctx));
     }
@@ -589,12 +603,14 @@ impl Peers {
         if is_signed && peer.is_direct_dial() {
             self.dialler.on_answer(peer.endpoint, hello.key);
         }
+
         if hello.key == self.own_key {
             return Err(ByeReason::Own);
         }
         if !is_signed {
             return Err(ByeReason::Identity);
         }
+
         let is_expected = match peer.relayed {
             Some(relayed) => relayed.member == hello.key,
             None => !peer.dialled || self.dialler.is_key_acceptable_at(&peer.endpoint, &hello.key),
@@ -605,6 +621,7 @@ impl Peers {
         if self.bans.contains(&hello.key) {
             return Err(ByeReason::Banned);
         }
+
         // Whoever holds an address that we dial can pass our bytes on to any node. If that node got
         // our hello, it would replace our direct connection by one that the holder can delay or
         // cut.
@@ -744,10 +761,12 @@ impl Peers {
             (false, true, false) => self.limits.observers,
             (false, true, true) => self.limits.accepted,
         };
+
         let alike: Vec<&Peer> = self.peers.values().filter(|it| kind(it) == kind_of_new).collect();
         if alike.len() <= most {
             return true;
         }
+
         let evicted = match kind_of_new {
             (_, true, true) => {
                 let rank = |peer: &Peer| (peer.dials_us, self.is_active(peer));
@@ -759,6 +778,7 @@ impl Peers {
                 &self.member_count_by_ip,
             ),
         };
+
         let Some(evicted) = evicted else { return true };
         self.close(ctx, evicted, ByeReason::Full);
         evicted != new

@@ -122,9 +122,11 @@ impl Reachability {
         let endpoints =
             || hosts.iter().filter_map(HostPort::endpoint).filter(|it| !it.ip.is_loopback());
         self.checks.retain(|_, check| endpoints().any(|endpoint| endpoint == check.endpoint));
+
         for endpoint in endpoints() {
             let family = endpoint.family();
             let witnesses = self.tally_observed_own_ips(family, peers);
+            // A rival is another address that has as many witnesses as ours.
             let is_rival = |ip: &IpAddr| {
                 *ip != endpoint.ip && witnesses.get(ip) == witnesses.get(&endpoint.ip)
             };
@@ -138,6 +140,7 @@ impl Reachability {
             {
                 self.preferred_ips.insert(family, endpoint.ip);
             }
+
             let check = self.checks.entry(family).or_insert_with(|| PortCheck::new(endpoint));
             check.also_seen_at = rival;
             if !peers.ready().any(|peer| peer.masternode) {
@@ -146,9 +149,11 @@ impl Reachability {
             }
             check.tick(ctx, peers, book);
         }
+
         if let Some(check) = &mut self.name_check {
             check.tick(ctx.now.mono, &mut ctx.out);
         }
+
         // Strangers may lie about both our port and our address.
         if peers.network.source == Source::Members {
             self.check_for_move(ctx.now.mono, peers);
@@ -162,12 +167,14 @@ impl Reachability {
         let seen = self.tally_observed_own_ips(configured.family(), peers);
         let is_elsewhere =
             !seen.contains_key(&configured.ip) && seen.keys().any(|ip| is_public(*ip));
+
         // Members probe an address at which they do not see us only once in four minutes. We need
         // not wait for that if one has just dialled us at the other address.
         let is_outside = |it: Endpoint| it.family() == configured.family() && is_public(it.ip);
         let has_dialled = |it: &Peer| {
             !it.dialled && it.sees_us_at.is_some() && it.direct_endpoint().is_some_and(is_outside)
         };
+
         let is_closed = match state {
             Some(state) => state != PortState::Open,
             None => !self.move_check.has_moved && peers.masternodes().any(has_dialled),
@@ -239,11 +246,13 @@ impl Reachability {
         if is_valid || !self.listen.listening_families().any(|it| it == family) {
             return configured;
         }
+
         let uplink = self.uplink(family);
         let bound = Some(self.listen.ip).filter(|ip| !ip.is_unspecified());
         let local = bound.or(uplink.map(|it| it.local));
         let has_lost_family = self.uplinks.get(&family) == Some(&None);
         let last = last.iter().find_map(of_family).filter(|_| !has_lost_family);
+
         let rank = |(ip, count): &(IpAddr, usize)| {
             let is_preferred = self.preferred_ips.get(&family) == Some(ip);
             let is_announced = last.is_some_and(|it| it.ip == *ip);

@@ -223,16 +223,19 @@ impl Inquiry {
         if self.network.source != Source::Ledger {
             return;
         }
+
         let (now, peer_count) = (ctx.now.mono, peers.ready().count());
         if now < self.next_tick_at && peer_count == self.peer_count {
             return;
         }
         self.next_tick_at = now.plus(ASK_INTERVAL_MIN_MS);
         (self.peer_count, self.is_member) = (peer_count, is_member);
+
         self.asked.retain(|peer, _| peers.get(*peer).is_some());
         self.seen_at.retain(|key, _| {
             self.readers.contains(key) || peers.ready().any(|peer| peer.key == Some(*key))
         });
+
         let view = self.view(ledger, ctx.now);
         let has_fresh_ledger =
             view.as_ref().is_some_and(|it| !it.is_from_readers && it.is_fresh == Some(true));
@@ -242,6 +245,7 @@ impl Inquiry {
             Some(_) => None,
             None => self.intended.ip.or(self.observed_ip(own_ip())),
         };
+
         self.plan_visit(now, has_fresh_ledger);
         let interval_ms =
             self.network.clock.slot_ms.clamp(ASK_INTERVAL_MIN_MS, ASK_INTERVAL_MAX_MS);
@@ -279,6 +283,7 @@ impl Inquiry {
                 let Some(asked) = self.asked.get_mut(&from).filter(|it| it.unanswered > 0) else {
                     return;
                 };
+
                 asked.unanswered -= 1;
                 self.seen_at.extend(peer.key.zip(reply.seen_at));
                 if let Some((reader, report)) = self.reader_key(peer).zip(reply.report.clone()) {
@@ -305,6 +310,7 @@ impl Inquiry {
         let is_fresh = growth.is_fresh(&report.tip, now, self.network.clock.round_ms());
         let lifetime = Lifetime { received_at: now.mono, refresh_ms: self.refresh_ms(now.mono) };
         self.reports.insert(reader, Received { lifetime, report, is_fresh, growth });
+
         let Some((lifetime, view)) = self.find_agreement(now.mono) else { return };
         if self.agreed.as_ref().is_some_and(|(_, old)| old.report.facts != view.report.facts) {
             self.owner_waits_since = Some(now.mono);
@@ -319,15 +325,18 @@ impl Inquiry {
         let is_valid =
             |it: &&Received| now <= it.lifetime.end() && it.report.question == self.question;
         let all: Vec<&Received> = self.reports.values().filter(is_valid).collect();
+
         let facts = find_common(&all, needed, |it| &it.report.facts)?;
         let mut agreeing: Vec<_> = all.iter().filter(|it| it.report.facts == *facts).collect();
         agreeing.compact_sort_by_key(|it| std::cmp::Reverse(it.lifetime.received_at));
+
         let mut report = agreeing[0].report.clone();
         let balance = find_common(&all, needed, |it| it.report.balance);
         report.balance = balance.unwrap_or(0);
         report.tip.height = median(all.iter().map(|it| it.report.tip.height))?;
         report.tip.mined_at = median(all.iter().map(|it| it.report.tip.mined_at))?;
         report.sealed_at = median(agreeing.iter().filter_map(|it| it.report.sealed_at));
+
         let view = LedgerView {
             report,
             is_from_readers: true,

@@ -69,10 +69,12 @@ impl OwnReadings {
         if self.updated_for.replace(now) == Some(now) {
             return false;
         }
+
         let before = self.all();
         self.by_round.retain(|round, _| reading_rounds(present).any(|it| it == *round));
         reading_rounds(present).for_each(|round| self.read(ledger, round));
         self.is_ledger_same = reading_rounds(present).any(|it| ledger.cutoff_height(it).is_some());
+
         let has_changed = self.all() != before;
         if has_changed {
             let subscribers = self.subscribers.iter().copied().collect();

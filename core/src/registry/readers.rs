@@ -140,6 +140,7 @@ impl Readers {
     ) {
         self.readers.iter_mut().for_each(|reader| reader.track_connection(ctx, peers, present));
         self.count_readings(present);
+
         let mut missing = Vec::new();
         for digest in self.agreed.clone().into_values().rev() {
             if self.registries.contains_key(&digest) {
@@ -152,6 +153,7 @@ impl Readers {
                 None => missing.push(digest),
             }
         }
+
         self.readers.iter_mut().for_each(|reader| reader.choose_registry(&missing));
         self.ask_next_reader(ctx, &peers.own_key(), REGISTRY_WAIT_MS.min(slot_ms / 4));
     }

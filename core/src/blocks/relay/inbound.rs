@@ -130,14 +130,18 @@ impl TxFetcher {
         if ids.iter().any(|id| !request.ids.contains(id)) {
             return false;
         }
+
         if let Some(peer) = peers.notes_mut(from) {
             peer.unanswered = count_as_u32(source.requests.len());
         }
+
         // The peer may be asked another request now. Messages that only waited for this are asked
         // for at the next `tick`.
         let messages = &self.messages;
         let waits = |id: &&TxId| messages.get(*id).is_some_and(|it| it.asked.is_none());
         self.to_retry.extend(source.announced.iter().filter(waits).take(TX_IDS_PER_REQUEST_MAX));
+
+        // If the request was late, `tick` has already given up on this peer for its messages.
         let kept_back = request.ids.iter().copied().filter(|id| !ids.contains(id));
         let kept_back: Vec<TxId> = kept_back.collect();
         if !request.is_late {
@@ -148,6 +152,7 @@ impl TxFetcher {
                 self.mark_undelivered(from, id);
             }
         }
+
         if !self.to_retry.is_empty() {
             self.due = Some(now);
         }
@@ -206,6 +211,7 @@ impl TxFetcher {
         if self.due.is_none_or(|due| ctx.now.mono < due) {
             return;
         }
+
         let mut failed = Vec::new();
         for (peer, source) in &mut self.announcing_peers {
             let is_due = |it: &&mut TxRequest| !it.is_late && ctx.now.mono >= it.late_at;
@@ -221,9 +227,11 @@ impl TxFetcher {
         for (peer, id) in failed {
             self.mark_undelivered(peer, id);
         }
+
         let requests = self.announcing_peers.values().flat_map(|source| &source.requests);
         self.due = requests.filter(|it| !it.is_late).map(|it| it.late_at).min();
         debug_assert!(self.awaiting_direct_peer.iter().all(|id| self.messages.contains_key(id)));
+
         let mut to_retry = std::mem::take(&mut self.to_retry);
         to_retry.extend(std::mem::take(&mut self.awaiting_direct_peer));
         self.request_txs(ctx, &to_retry, peers);
@@ -283,6 +291,9 @@ impl TxFetcher {
             let Some(missing) = self.messages.get_mut(id).filter(|it| it.asked.is_none()) else {
                 continue;
             };
+
+            // Of the peers that may be asked for more, we prefer one without a relay, then the one
+            // that has delivered most since its last failure, then the oldest connection.
             let sources = &self.announcing_peers;
             let candidates = missing.announcers.iter().filter_map(|peer| {
                 let (source, is_direct) = (sources.get(peer)?, peers.get(*peer)?.relayed.is_none());
@@ -295,6 +306,7 @@ impl TxFetcher {
                 ))
             });
             let Some((is_direct, _, Reverse(peer))) = candidates.max() else { continue };
+
             if !is_direct {
                 let at = *missing
                     .ask_relayed_at
@@ -305,9 +317,11 @@ impl TxFetcher {
                     continue;
                 }
             }
+
             missing.asked = Some(peer);
             requests.entry(peer).or_default().push(*id);
         }
+
         let late_at = ctx.now.mono.plus(self.answer_timeout_ms * peers.patience(ctx.now.mono));
         for (peer, ids) in requests {
             let Some(source) = self.announcing_peers.get_mut(&peer) else { continue };

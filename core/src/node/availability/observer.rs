@@ -74,6 +74,7 @@ impl Facts {
         // them out credits them with nothing: see `discard_unproven_presence`.
         let is_crowded =
             replica.network.source == Source::Ledger && state.registry.len() > LOG_ENTRIES_MAX / 2;
+
         let sights = others.filter_map(|Registered { address, .. }| {
             let active = state.active_at(address).map(|it| &it.public_key);
             let key = active.or_else(|| book.keys().get(address));
@@ -85,6 +86,7 @@ impl Facts {
             };
             (!is_crowded || active.is_some() || observed.is_some()).then_some((*address, sight))
         });
+
         let mut sights: Observations = sights.collect_tree();
         for member in &self.connected {
             sights.entry(*member).and_modify(|sight| *sight = PresenceObservation::Online);

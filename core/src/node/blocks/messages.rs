@@ -90,6 +90,7 @@ impl Blocks {
         {
             return;
         }
+
         let (state, voters) = (&self.chain.sealed().state, self.certificates.electorate());
         let is_voter = |key| voters.position(&key).is_some() && state.may_read(&key, &self.network);
         let may_use_relays = peers.masternodes().any(|it| it.relayed.is_some())
@@ -99,9 +100,12 @@ impl Blocks {
                 && it.key.is_some_and(is_voter)
                 && (may_use_relays || it.relayed.is_none())
         });
+
         if !others.is_empty() {
+            // The others have to fetch the records, so they must hear of them at once.
             self.relay.announce_now(ctx.now.mono);
         }
+
         let to: Vec<PeerId> = to.iter().map(|peer| peer.id).collect();
         let (mut frame, mut frame_bytes) = (Vec::new(), 0);
         for tx in records {
@@ -143,11 +147,13 @@ impl Blocks {
         list: &[Tx],
     ) {
         self.check_signatures_ahead(ctx, ids, list);
+
         for (at, (id, tx)) in ids.iter().copied().zip(list).enumerate() {
             if ctx.budget.left_for(SignatureConsumer::Messages) < tx.signature_count() {
                 self.relay.request_again(ctx, &ids[at..]);
                 return;
             }
+
             match self.accept_message(ctx, peers, id, tx) {
                 Ok(()) => self.relay.on_accepted_from(id, from),
                 Err(why) => {
@@ -161,10 +167,12 @@ impl Blocks {
                     }
                     self.relay.on_refused(&id, why);
                     self.sync.wake();
+
                     if is_provable {
                         peers.ban(ctx, from, ByeReason::Invalid);
                         return;
                     }
+
                     // A useless message is charged to the peer although we asked for it. Otherwise
                     // one masternode could make us read a hundred thousand variants of its
                     // heartbeat a second.

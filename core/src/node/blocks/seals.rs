@@ -70,6 +70,7 @@ impl Blocks {
         if before == checkpoint || self.halt.is_halted() {
             return false;
         }
+
         let (registry, voters) =
             if (checkpoint.registry, checkpoint.voters) == (before.registry, before.voters) {
                 (None, None)
@@ -87,6 +88,7 @@ impl Blocks {
                     (checkpoint.voters != before.voters).then(|| state.voters.clone()),
                 )
             };
+
         let seal = Seal { certificate, registry, voters };
         match self.certificates.add(ctx, seal) {
             AddSealResult::Added => return true,
@@ -121,11 +123,13 @@ impl Blocks {
             // no need to halt.
             ruling = Ruling::Older;
         }
+
         let record =
             ConflictingCertificate { at: ctx.now.wall, held, ruling, certificate: other.clone() };
         if self.conflicts.keep(ctx, &record) {
             ctx.out.note(Note::SealConflict { index, ruling });
         }
+
         // If the network file decides by a checkpoint of a later index, we may hold no seal of this
         // one to compare with.
         let Some(stored) = tables::seal(&ctx.db, index) else { return };
@@ -142,6 +146,7 @@ impl Blocks {
                 evidence.map(|evidence| self.keep_evidence(ctx, evidence));
             }
         }
+
         if ruling == Ruling::Halts {
             let (held, other) = (Box::new(ours.clone()), Box::new(other.clone()));
             self.halt.halt(ctx, HaltReason::Certificates { held, other }, &voters);
@@ -158,6 +163,7 @@ impl Blocks {
         if self.halt.is_halted() {
             return;
         }
+
         let contradiction = self.certificates.find_contradiction(&ctx.db);
         if contradiction.is_some_and(|(_, held)| held.index > self.chain.seals().adopted().index) {
             // We have not adopted the contradicted seal, and its block may even be lost for good.
@@ -166,6 +172,7 @@ impl Blocks {
             self.drop_discarded_seals(ctx, peers);
             return;
         }
+
         let breach = self.chain.breach().copied();
         let contradiction = contradiction.or_else(|| self.find_restart_of_other_chain(breach?));
         let index = match (contradiction, breach) {
@@ -173,10 +180,14 @@ impl Blocks {
             (None, Some(Breach::Refused { index, .. } | Breach::State { index, .. })) => index,
             (None, None) => return,
         };
+
         let stored = tables::seal(&ctx.db, index).map(|stored| stored.seal.certificate);
+        // If the seal is not stored, the checkpoint in the network file stands in for it, without
+        // votes.
         let listed = || Some(Quorum::new(self.network.listed(index)?.checkpoint, 0, &[]));
         let Some(certificate) = stored.or_else(listed).map(Box::new) else { return };
         let voters = self.certificates.voters(index, &ctx.db);
+
         let reason = match (contradiction, breach) {
             (Some((listed, _)), _) => HaltReason::Listed { held: certificate, listed },
             (None, Some(Breach::State { ours, .. })) => HaltReason::State { certificate, ours },

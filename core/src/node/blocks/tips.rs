@@ -27,11 +27,13 @@ impl Blocks {
             let members = peers.masternodes().map(|peer| peer.id).collect();
             ctx.out.broadcast(members, Message::Tip(self.own_tip(ctx.now)));
         }
+
         let best = *self.chain.tip();
         let sealed = self.chain.certified_index() != self.announced_seal_index;
         if best.point == self.announced_tip && !sealed || self.chain.has_work() {
             return;
         }
+
         let round = best.at.map_or(Round(0), |(round, _)| round);
         let recent = self.round.is_some_and(|now| round.next() >= now);
         // After a standstill our tip is old, too, but then peers need each new seal at once.
@@ -39,6 +41,7 @@ impl Blocks {
         if is_catching_up && ctx.now.mono.since(self.tip_announced_at) < TIP_ANNOUNCE_INTERVAL_MS {
             return;
         }
+
         let mut to: Vec<PeerId> = peers.ready().map(|peer| peer.id).collect();
         let step = || Some((self.header_to_announce(peers)?, ctx.db.body(&best.point)?));
         if self.chain.is_proposers_block(&best.point, &ctx.db) && !self.chain.awaits_seal() {
@@ -56,6 +59,7 @@ impl Blocks {
             // spread.
             to.retain(|peer| sealed || !told.contains(peer));
         }
+
         self.announced_tip = best.point;
         self.announced_seal_index = self.chain.certified_index();
         self.tip_announced_at = ctx.now.mono;
@@ -141,10 +145,12 @@ impl Blocks {
         let known = self.chain.entry(&point.hash).map(|entry| entry.weight);
         let better = self.chain.tip().weight + 1;
         let Some(peer) = peers.get(from) else { return };
+
         // We cannot weigh a chain that we do not know. But the peer prefers it to the one that it
         // showed before.
         let claimed = peer.tip.map_or(0, |tip| tip.weight).max(better);
         let shown = peer.tip.map(|tip| tip.seal).filter(|seal| seal.index >= fields.seal.index);
+
         let tip = Tip {
             point,
             round: fields.round,

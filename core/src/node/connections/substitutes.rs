@@ -80,6 +80,7 @@ impl Substitutes {
     ) {
         let wanted = WANTED.max(needed + 1).min(peers.dial_list().count());
         let drawn = peers.ready().filter(|it| it.on_dial_list).count();
+
         self.is_crowded |= self.kept.iter().any(|key| peers.is_full(key));
         self.kept.retain(|key| !peers.is_full(key));
         self.trials.retain(|(key, until)| {
@@ -87,6 +88,7 @@ impl Substitutes {
             self.kept.extend(has_answered.then_some(*key));
             !has_answered && now < *until && !peers.has_tried(key)
         });
+
         let connected = drawn + self.keep_newest(peers, wanted.saturating_sub(drawn));
         let enough = if self.is_crowded { WANTED_WHEN_CROWDED.max(needed) } else { wanted };
         if connected >= enough.min(wanted) {
@@ -119,10 +121,12 @@ impl Substitutes {
 
     fn search(&mut self, now: Monotonic, peers: &Peers, rank: impl FnOnce() -> Vec<PublicKey>) {
         let is_alone = peers.masternodes().next().is_none();
-        // What has failed while we reached nobody says nothing about the others' ports.
+        // Dials that failed while we reached nobody say nothing about the others' ports, so the
+        // search begins anew once a member is connected.
         if self.search.take_if(|it| it.was_alone && !is_alone).is_some() {
             self.is_exhausted = false;
         }
+
         let search = self.search.get_or_insert(Search {
             untried: Vec::new(),
             passes: 0,
@@ -130,9 +134,11 @@ impl Substitutes {
             was_alone: is_alone,
         });
         search.was_alone = is_alone;
+
         if now < search.next_trial_at || self.trials.len() >= TRIALS_MAX {
             return;
         }
+
         if search.untried.is_empty() {
             if !self.trials.is_empty() {
                 return;
@@ -143,9 +149,11 @@ impl Substitutes {
             search.untried.retain(|key| peers.dial_list().all(|it| it != *key));
             search.untried.reverse();
         }
+
         let gap_ms =
             (CANDIDATE_GAP_MIN_MS * peers.patience(now)) << (2 * (search.passes - 1).min(8));
         search.next_trial_at = now.plus(gap_ms.min(CANDIDATE_GAP_MAX_MS));
+
         let next = search.untried.pop().filter(|key| !self.kept.contains(key));
         self.trials.extend(next.map(|key| (key, now.plus(TRIAL_MS_MAX))));
     }

@@ -56,6 +56,7 @@ impl Joining {
         if !is_newcomer(replica) {
             return None;
         }
+
         let (own, registry) = (replica.key.public(), replica.blocks.membership().certified());
         let title = |it: &Address| title(registry.get(it).copied().flatten(), &it.to_string());
         if registry.contains_key(&replica.own_address) {
@@ -65,6 +66,7 @@ impl Joining {
                 title,
             ));
         }
+
         let reports = self.join_reports.received.iter().filter_map(|(peer, report)| {
             let member =
                 replica.peers.get(*peer)?.address.filter(|it| registry.contains_key(it))?;
@@ -78,6 +80,7 @@ impl Joining {
                 title,
             ));
         };
+
         Some(AdmissionProgress {
             told_by: Some(title(&member)),
             ..AdmissionProgress::new(own, report, title)
@@ -170,6 +173,7 @@ impl Joining {
             (!(is_told && peer.masternode)).then_some((*id, peer.key?))
         });
         let (peers, keys): (Vec<PeerId>, Vec<PublicKey>) = waiting.unzip();
+
         // While we lack sealed blocks, our reports would be out of date.
         if peers.is_empty() || replica.chain().is_behind() {
             return;
@@ -178,6 +182,7 @@ impl Joining {
             self.join_reports.is_stale = true;
             return;
         }
+
         self.join_reports.next_refresh_at = ctx.now.mono.plus(JOIN_REPORT_INTERVAL_MS);
         for (peer, report) in peers.into_iter().zip(self.reports_on(
             replica,
@@ -230,6 +235,7 @@ impl Joining {
         let (sealed, own) = (replica.chain().sealed(), replica.key.public());
         let next_block =
             if has_block_left_in_round(replica, round, now) { round } else { round.next() };
+
         let find = |member: PublicKey, of: Round| {
             let statement = Statement { round: of, sender: member, subject: Subject::Ballot };
             let (tx, is_in_chain) =
@@ -240,12 +246,15 @@ impl Joining {
             let is_news = !is_in_chain || !sealed.checkpoint.closes(of);
             is_news.then(|| UnsealedBallot { round, member, decisions: decisions.clone() })
         };
+
         let voters = sealed.state.voters.iter().map(|voter| voter.public_key);
         let held = voters.flat_map(|it| [find(it, round.previous()), find(it, round)]);
         let mut coming: Vec<UnsealedBallot> = held.flatten().collect();
+
         if signing.is_blocked(replica) {
             return coming;
         }
+
         // The chain accepts one ballot of ours per round, so votes that are not on this round's
         // ballot follow in the next round.
         if find(own, round).is_none() {

@@ -86,6 +86,7 @@ impl Members {
             // over.
             self.cold_keys = ColdKeyReader::default();
         }
+
         for _ in 0..BLOCKS_PER_EVENT_MAX {
             if !self.has_cold_orders_to_read(replica, record_index)
                 || !self.apply_cold_orders(ctx, replica)
@@ -94,14 +95,17 @@ impl Members {
             }
             self.scan_block_for_cold_orders(ctx, record_index);
         }
+
         let (sealed, reader) = (replica.chain().sealed(), &mut self.cold_keys);
         let is_read = reader.scanned_height == sealed.checkpoint.height
             && reader.unverified_orders.is_empty();
+        // The keys and our votes are worked out once for each seal, when all its orders are read.
         if !is_read
             || reader.scanned_seal_index.replace(sealed.seal.index) == Some(sealed.seal.index)
         {
             return;
         }
+
         let all: Vec<_> = reader.keys.member_keys(&sealed.state, &replica.network).collect();
         let vote = |(cold, member): &(ColdKey, &_)| {
             requested_admission(cold, member, &replica.network).map(|it| (member.address, it))
@@ -218,15 +222,18 @@ impl Members {
         if replica.sealed_state().registered(&replica.network.address_of(&order.named)).is_some() {
             return Err(ColdRefusal::Used);
         }
+
         if let Some(last) =
             self.cold_keys.last_written_by_seat.get(&seat).filter(|it| it.number == order.number)
         {
             return if last == order { Ok(cold) } else { Err(ColdRefusal::Later) };
         }
+
         ctx.budget.spend(2);
         if !order.is_signed(&replica.network.id(), &replica.verifier) {
             return Err(ColdRefusal::Invalid);
         }
+
         let (topic, content) = (TOPIC.to_owned(), order.to_text());
         let record = WriteOrder { topic, content, number: None, key: None };
         records

@@ -150,15 +150,18 @@ impl RegistryTracker {
         if self.settled.is_some_and(|(seen, until)| seen == inputs && now < until) {
             return;
         }
+
         if self.own.update(ctx, ledger, round) {
             self.readers.on_readings(&replica.key.public(), &self.own.all());
         }
         let (sealed, slot_ms) = (replica.chain().sealed(), replica.network.clock.slot_ms);
         self.readers.tick(ctx, &replica.peers, round, &self.own, (sealed, slot_ms));
         self.compare_with_seal(replica.chain().sealed().checkpoint);
+
         if replica.peers.ready().next().is_none() {
             self.isolated_at = now;
         }
+
         let turn = visiting_time(replica, round, ctx.now);
         let visits = || self.readers.visits(round, turn, slot_ms);
         let times = visits().map(|(_, at)| at).chain(self.readers.due());
@@ -169,6 +172,7 @@ impl RegistryTracker {
         let targets =
             self.readers.list().filter(is_visited).map(|it| dial_target(it, book)).collect();
         replica.peers.set_readers(targets);
+
         let review_at = now.plus(REVIEW_INTERVAL_MS);
         self.settled = Some((inputs, self.next_visit_at.map_or(review_at, |at| at.min(review_at))));
     }
@@ -184,16 +188,19 @@ impl RegistryTracker {
         let recent = || [present.next(), present].into_iter();
         let own = recent().find(|round| self.own.get(*round).is_some());
         let agreed = recent().find(|round| self.readers.registry_of(*round).is_some());
+
         let readers_differ = recent().find_map(|round| {
             Some(self.own.get(round)?.registry != self.readers.agreed_digest(round)?)
         });
         let differs = self.is_outvoted || readers_differ == Some(true);
+
         let mut readers = self.readers.status(present);
         if present == replica.network.first_round {
             // No ledger can tell a registry before it has a block of the first round.
             let behind = readers.iter_mut().filter(|it| it.state == ReaderState::Behind);
             behind.for_each(|it| it.state = ReaderState::Unconfirmed);
         }
+
         let needed = self.readers.majority().min(readers.len());
         let should_agree = needed > 0
             && present > replica.network.first_round
@@ -203,6 +210,7 @@ impl RegistryTracker {
             _ if differs || self.ignoring_seals < IGNORING_SEALS_MAX => None,
             _ => Some(StuckCause::VotersUnaware),
         };
+
         RegistryStatus {
             source: match (own, agreed) {
                 (Some(_), _) => RegistrySource::Ledger,

@@ -72,19 +72,23 @@ impl Members {
     ) {
         let sealed = replica.chain().sealed();
         let (upgrade, state) = (&mut self.ballot.upgrade, &sealed.state);
+
         // A node that catches up with an old network sees its first seals, too, but long after
         // their rounds.
         let is_founding = sealed.seal.index < FOUNDING_PERIOD_SEALS
             && round.0 <= state.round.0 + FOUNDING_PERIOD_SEALS;
         upgrade.has_run_since_founding |= is_founding && replica.network.profile.is_some();
+
         let has_looked = upgrade.last_readiness_check.is_some_and(|(looked, _)| looked == round);
         if has_looked || !state.rule_set().can_switch() {
             return;
         }
+
         upgrade.has_met_old_node |=
             replica.peers.ready().any(|peer| peer.version < Some(FIRST_WITH_SWITCH));
         let is_new = upgrade.has_run_since_founding && !upgrade.has_met_old_node;
         let wait_ms = if is_new { 0 } else { DAY_MS };
+
         let updated = self.updated_members(replica, FIRST_WITH_SWITCH);
         let is_ready = |member: &Registered| {
             let since = updated.get(&member.address);
@@ -132,6 +136,7 @@ impl Members {
         let state = replica.sealed_state();
         let members = || state.members().filter(|it| !state.is_void(&it.address));
         let updated = self.updated_members(replica, version);
+
         let (mut all, mut ready, mut waited_for) = (0, 0, Vec::new());
         for Registered { address, name, weight, .. } in members() {
             let since = updated.get(address);
@@ -141,6 +146,7 @@ impl Members {
             }
             waited_for.extend(since.is_none().then_some((name, address)));
         }
+
         let upgrade = &self.ballot.upgrade;
         let voted = !upgrade
             .decisions_to_vote_for(state, replica.voting_round(now), &replica.network)

@@ -56,9 +56,11 @@ impl Earning {
         {
             return false;
         }
+
         if has_caught_up(replica, round, now) {
             return true;
         }
+
         // A peer can always claim to be ahead, so the wait must end in time for a block.
         let clock = &replica.network.clock;
         let longest_ms = clock.slot_ms * u64::from(clock.slots) / 2;
@@ -113,6 +115,7 @@ impl Earning {
         if !has_strict_shares(network) || is_founders || has_worked_for_it() {
             return false;
         }
+
         let read = |text: &Option<String>| network.read_given_address(text.as_ref()?);
         // A program that sends registrations chooses the owner itself.
         let owner = read(&intended.owner).filter(|_| network.registers_by_operation());

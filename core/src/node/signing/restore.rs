@@ -33,6 +33,7 @@ impl RestoreWait {
         let before = self.progress.take();
         let RestoreProgress { stage, answered, missing } =
             self.progress.insert(facts.judge(&self.key));
+
         // Each member that turns up is listened to for the whole time.
         let is_steady = before.is_some_and(|it| it.answered == *answered);
         let hears_all = is_steady && !answered.is_empty() && missing.is_empty();
@@ -40,6 +41,7 @@ impl RestoreWait {
         inputs.has_substitute &= facts.has_seal_since_start;
         inputs.is_behind |= *stage != RestoreStage::Listening;
         inputs.newcomer = None;
+
         let round = replica.voting_round(ctx.now);
         if hears_all && self.asked_for_votes_in.replace(round) != Some(round) {
             // Members repeat only their own votes unasked. View 0 gets those of their present view.

@@ -51,6 +51,7 @@ impl FlushSchedule {
             // The previous node may have ended before a flush, and this one has read its batches.
             self.commit(now, Output::Intake, &mut rewritten);
         }
+
         for output in outputs {
             if let Output::Effect(Effect::Persist(batch)) = output {
                 self.write(now, batch, &mut rewritten);
@@ -61,6 +62,7 @@ impl FlushSchedule {
             }
             rewritten.push(output);
         }
+
         let wait_ms = if is_quiet { 0 } else { QUIET_EVENT_WAIT_MS };
         let is_due = |at: Option<Monotonic>| at.is_some_and(|at| now >= at.plus(wait_ms));
         if is_due(self.intake_at) {

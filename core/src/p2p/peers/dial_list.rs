@@ -211,6 +211,7 @@ impl Peers {
         } else if peer.is_direct_dial() {
             let (ending, ready) = (DialOutcome::Closed(reason), peer.ready_since());
             self.dialler.on_dial_ended(peer.endpoint, ending, ctx.now.mono, ready, &mut self.rng);
+
             // A full node evicts somebody for each newcomer. If all of them came back at once, it
             // would do nothing but shake hands.
             if reason == Some(ByeReason::Full) && ready.is_some() {
@@ -228,6 +229,7 @@ impl Peers {
                 }
             }
         }
+
         // A peer that gives up on us resets the connection, so its goodbye may be lost.
         let has_timed_out =
             reason.map_or_else(|| self.is_overloaded(ctx.now.mono), |it| it == ByeReason::Timeout);

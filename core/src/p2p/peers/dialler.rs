@@ -370,6 +370,7 @@ impl Dialler {
         if self.close_old_targets_at.is_none_or(|at| now < at) {
             return Vec::new();
         }
+
         let missing = self.list.iter().filter(|it| !keys.contains_key(&it.key)).count();
         let missing = if expects_closed_ports { 0 } else { missing };
         let needs_entry_points =
@@ -378,6 +379,7 @@ impl Dialler {
             self.targets().any(|target| peer.key == Some(target.key))
                 || needs_entry_points && self.entry_points().any(|entry| entry == peer.endpoint)
         };
+
         let old = peers.values().filter(|it| it.dialled && it.is_ready() && !it.on_dial_list);
         let old: Vec<PeerId> = old.filter(|it| !is_needed(it)).map(|peer| peer.id).collect();
         let surplus = old.len().saturating_sub(missing);
@@ -393,16 +395,19 @@ impl Dialler {
     ) -> Monotonic {
         let mut next =
             self.close_old_targets_at.filter(|at| *at > now).unwrap_or(now.plus(BACKOFF_MAX_MS));
+
         let missing = self.targets().filter(|target| !(connections.is_unwanted)(&target.key));
         for target in missing.cloned().collect::<Vec<_>>() {
             next = self
                 .start_dns_lookups(&target.hosts, Some(target.key), now, connections, out)
                 .min(next);
+
             // If we dialled two endpoints of one member at once, we might close one connection as a
             // duplicate, and the member the other.
             if self.endpoints(&target.hosts).any(|endpoint| self.is_dialling(&endpoint, now)) {
                 continue;
             }
+
             let candidates = self.endpoints(&target.hosts).filter_map(|endpoint| {
                 let pace = self.pace(&target, &endpoint, connections);
                 self.candidate(endpoint, Some(target.key), pace, connections)
@@ -415,6 +420,7 @@ impl Dialler {
                 None => {}
             }
         }
+
         self.lan_neighbours.retain(|_, (_, heard_at)| now < heard_at.plus(NEIGHBOUR_TTL_MS));
         let is_content = connections.expects_closed_ports && !connections.is_split;
         if !is_content && self.needs_entry_points(connections.is_unwanted) {

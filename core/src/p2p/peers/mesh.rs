@@ -256,6 +256,7 @@ impl Peers {
         if !self.mesh.is_small_network || self.reaches_open_port() {
             return None;
         }
+
         let missing = self.wanted_members().filter(|key| self.needs_relay(key));
         let trusted =
             missing.filter_map(|key| self.dialler.target(&key)).flat_map(|it| &it.trusted);
@@ -264,6 +265,7 @@ impl Peers {
         if ips.is_empty() {
             return None;
         }
+
         let now = ctx.now.wall;
         if let Some(at) = rendezvous.filter(|at| *at <= now) {
             let port = punch_port(&self.network.id(), at.0);
@@ -271,6 +273,7 @@ impl Peers {
                 ctx.out.push(Output::Punch { endpoint: Endpoint { ip, port } });
             }
         }
+
         let is_urgent = self.is_partitioned || !self.ready().any(|peer| peer.masternode);
         let every_ms = if is_urgent { RENDEZVOUS_INTERVAL_MS } else { SLOW_RENDEZVOUS_INTERVAL_MS };
         let next = Timestamp((now.0 / every_ms + 1) * every_ms);
@@ -302,12 +305,15 @@ impl Peers {
         let wanted = self.wanted_members().filter(|_| self.mesh.is_small_network);
         let missing: Vec<PublicKey> = wanted.filter(|key| self.needs_relay(key)).collect();
         self.mesh.relay_retries.retain(|key, _| missing.contains(key));
+
         let relays = self.possible_relays().filter(|peer| peer.knows_extensions());
         let relays: Vec<PeerId> = relays.map(|peer| peer.id).collect();
         if relays.is_empty() {
             return None;
         }
+
         for member in missing {
+            // The two members wait for different times, so that they seldom ask at once.
             let first_ms = if self.own_key < member {
                 RELAY_REQUEST_DELAY_MS
             } else {
@@ -315,6 +321,7 @@ impl Peers {
             };
             let first = RelayRetry { ask_at: now.plus(first_ms), request_count: 0 };
             let it = self.mesh.relay_retries.entry(member).or_insert(first);
+
             if it.ask_at <= now {
                 let relay = relays[it.request_count % relays.len()];
                 ctx.out.send_extension(
@@ -322,6 +329,7 @@ impl Peers {
                     ExtensionMessage::Relay(RelayMessage::Want { member }),
                 );
                 it.request_count += 1;
+                // The wait doubles each time that all relays have been asked.
                 let turns = (it.request_count / relays.len()).min(16);
                 it.ask_at =
                     now.plus((RELAY_REQUEST_DELAY_MS << turns).min(RELAY_REQUEST_BACKOFF_MAX_MS));
@@ -341,22 +349,26 @@ impl Peers {
         if !mesh.is_small_network || mesh.is_metered || mesh.is_port_open == Some(false) {
             return;
         }
+
         let other = self.member(&member).filter(|other| *other != from);
         let other = other.filter(|id| self.direct_member_key(*id).is_some());
         let other = other.filter(|id| self.get(*id).is_some_and(Peer::knows_extensions));
         let (Some(asker), Some(other)) = (self.direct_member_key(from), other) else { return };
+
         let (now, pair) = (ctx.now.mono, [asker.min(member), asker.max(member)]);
         self.mesh.relay_offered_at.retain(|_, at| now < at.plus(RELAY_OFFER_INTERVAL_MS));
         if self.mesh.relay_offered_at.contains_key(&pair) {
             return;
         }
         self.mesh.relay_offered_at.insert(pair, now);
+
         self.mesh.tickets_made += 1;
         let secret = hash(
             "ticket",
             &[&self.mesh.relay_ticket_seed.0, &self.mesh.tickets_made.to_be_bytes()],
         );
         let ticket = Ticket::from_bytes(secret.0);
+
         ctx.out.push(Output::OpenRelay { ticket, pair });
         for (to, member) in [(from, member), (other, asker)] {
             let offer = RelayMessage::Offer { member, ticket };
@@ -377,6 +389,7 @@ impl Peers {
         else {
             return;
         };
+
         // If the other side asks our relay again, it has lost the connection, and we have not
         // noticed yet.
         let present = self.ids_by_key.get(&member).and_then(|id| self.peers.get(id)?.relayed);
@@ -389,6 +402,7 @@ impl Peers {
         if !is_wanted || !is_needed || !has_room || self.mesh.pending.contains_key(&ticket) {
             return;
         }
+
         let Some(endpoint) = self.listening_endpoint(from) else { return };
         let relayed = Relayed { relay, member, hole_punch_attempts: 0 };
         let expires_at = ctx.now.mono.plus(RELAY_TICKET_LIFETIME_MS);
@@ -440,6 +454,7 @@ impl Peers {
                     }
                 }
             }
+
             let due = since.plus(relayed.next_punch_ms());
             next = Some(next.map_or(due, |next| next.min(due)));
         }

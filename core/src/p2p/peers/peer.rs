@@ -305,10 +305,12 @@ impl Peer {
             self.activity.is_next_clock_unset |= self.activity.ping_nonce == Some(!nonce);
             return;
         }
+
         self.activity.is_clock_unset = std::mem::take(&mut self.activity.is_next_clock_unset);
         let round_trip = now.mono.since(self.activity.pinged_at);
         self.activity.ping_nonce = None;
         self.activity.round_trip_ms = Some(round_trip);
+
         // The peer has read its clock at some moment of the round trip. After a freeze, the middle
         // can be so far off that we would distrust our own clock, and stop signing.
         let least = i128::from(clock) - i128::from(now.mono.0);

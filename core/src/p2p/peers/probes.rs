@@ -53,6 +53,7 @@ impl Peers {
         let Some((key, ip)) = self.get(from).and_then(|it| Some((it.key?, it.endpoint.ip))) else {
             return;
         };
+
         let (now, probes) = (ctx.now.mono, &mut self.probes);
         if let Some(askers) = probes.requesters_by_endpoint.get_mut(&endpoint) {
             // Two members behind one router have one endpoint, and after a power cut they ask at
@@ -60,6 +61,7 @@ impl Peers {
             askers.insert(key);
             return;
         }
+
         probes.begun_at.retain(|_, at| now < at.plus(BUSY_PROBE_COOLDOWN_MS));
         let asker = (key, endpoint.family());
         let is_crowded = 2 * probes.requesters_by_endpoint.len() >= CONCURRENT_PROBES_MAX;
@@ -76,6 +78,7 @@ impl Peers {
         {
             return;
         }
+
         probes.begun_at.insert(asker, now);
         probes.requesters_by_endpoint.insert(endpoint, BTreeSet::from([key]));
         ctx.out.dial(endpoint);

@@ -160,9 +160,11 @@ impl Peers {
             // The division rounds down, which hardly matters with so large a number.
             u64::from(u32::MAX) / (1 + u64::from(score))
         };
+
         let weights: Vec<u64> = from.iter().map(weight).collect();
         let all: u64 = weights.iter().sum();
         let mut ticket = if all > 0 { self.rng.below(all) } else { return None };
+
         let drawn = weights.iter().position(|weight| match ticket.checked_sub(*weight) {
             Some(rest) => {
                 ticket = rest;

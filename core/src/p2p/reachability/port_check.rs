@@ -127,6 +127,7 @@ impl PortCheck {
         let answers = std::mem::take(&mut self.answers);
         let count = |state: PortState| answers.values().filter(|it| **it == Some(state)).count();
         let has_arrived = peers.last_inbound_at(self.endpoint.family()) >= Some(self.asked_at);
+
         if count(PortState::Open) > 0 && has_arrived {
             (self.state, self.recheck_after_ms) = (Some(PortState::Open), OPEN_PORT_RECHECK_MS);
             if std::mem::take(&mut self.has_failed) {
@@ -134,6 +135,7 @@ impl PortCheck {
             }
             return;
         }
+
         self.has_failed |= answers.values().any(Option::is_some);
         let bad = [PortState::Closed, PortState::OtherNode]
             .into_iter()

@@ -121,6 +121,7 @@ impl DialHistory {
                 && !matches!(reason, Some(ByeReason::Timeout | ByeReason::Duplicate));
             self.rejections = if is_rejected { self.rejections.saturating_add(1) } else { 0 };
         }
+
         self.dialled_at = None;
         self.failing_since.get_or_insert(now);
         (self.outcome, self.ended_at) = (Some(outcome), now);
@@ -203,10 +204,14 @@ impl DialHistory {
             let doubled_ms = first_ms.saturating_mul(2_u64.saturating_pow(self.same_key_streak));
             return self.ended_at.plus(doubled_ms.min(WRONG_NODE_BACKOFF_MS));
         }
+
         let failing_ms = self.failing_since.map_or(0, |since| self.ended_at.since(since));
         let backoff_ms = long_backoff_ms(failing_ms);
+        // Scales the backoff down to at most `most_ms` before jitter. A plain limit would cut the
+        // jitter off.
         let capped =
             |most_ms: u64| self.jittered_backoff_ms * most_ms / self.backoff_ms.max(most_ms);
+
         self.held_until.max(self.ended_at.plus(match pace {
             DialPace::Prompt => capped(PROMPT_BACKOFF_MAX_MS),
             // After an answer we know that our own line works.
