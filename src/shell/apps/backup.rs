@@ -123,6 +123,7 @@ async fn gather(request: &ApiRequest<'_>) -> Result<Backup, ApiError> {
     let monitors = request.app::<MonitorsApp>().own_monitors(request.handle).await?;
     let (engine, chosen) = (request.engine(), &request.handle.settings);
     let seat = engine.seat()?;
+
     // A new board has no configuration, so what this one has there goes into the settings.
     let mut settings = chosen.saved().clone();
     let in_force = chosen.in_force();
@@ -131,8 +132,10 @@ async fn gather(request: &ApiRequest<'_>) -> Result<Backup, ApiError> {
     settings.public_name = in_force.public_name().map(ToString::to_string);
     settings.registration = chosen.registration();
     (settings.allowed_update, settings.has_asked_to_leave) = (None, false);
+
     let mut peers = engine.entry_points().to_vec();
     peers.extend(seat.hosts.into_iter().filter(|it| !engine.entry_points().contains(it)));
+
     Ok(Backup {
         made_at: request.now().wall,
         network: seat.network,
@@ -160,6 +163,7 @@ async fn provide_cold_key(
     let (sealed, may_name) = (sealed_cold_key(request)?, may_name_cold_key(request)?);
     let kept = last.cold_key.take().filter(|it| sealed.is_none_or(|key| key == it.public_key));
     let is_first = kept.is_none();
+
     let earlier = order.earlier_password.as_ref().unwrap_or(&order.password).clone();
     let seed = match kept {
         Some(_) if earlier.is_empty() => return Ok(None),
@@ -170,8 +174,10 @@ async fn provide_cold_key(
         None if may_name => random::bytes()?,
         None => return Ok(None),
     };
+
     let (password, salt) = (order.password.clone(), random::bytes()?);
     last.cold_key = Some(handle.compute(move || LockedColdKey::new(seed, &password, salt)).await);
+
     if may_name {
         let content = request.engine().sign_first_cold_order(&SecretKey::from_seed(seed)).to_text();
         let record = WriteOrder { topic: TOPIC.to_owned(), content, number: None, key: None };

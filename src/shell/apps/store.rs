@@ -143,6 +143,7 @@ async fn forward(client: &HttpExchange<'_>, head: &Parts, body: Incoming) -> Raw
     let app = client.app::<StoreApp>();
     let is_streamed = length_max(&body) > BODY_BYTES_MAX;
     let permits = if is_streamed { &app.stream_permits } else { &app.body_permits };
+
     let prepared = async {
         exchange::refuse_compressed(&head.headers)?;
         let permit = exchange::acquire_long_body_permit(&body, permits);
@@ -154,6 +155,7 @@ async fn forward(client: &HttpExchange<'_>, head: &Parts, body: Incoming) -> Raw
         space.wait_until_running(app).await?;
         Ok((permit, space))
     };
+
     match prepared.await {
         Ok((_permit, space)) => space.ask(client, head, body).await,
         Err(error) => {
@@ -208,12 +210,14 @@ impl<'a> KeySpace<'a> {
         if let Some(key) = head.headers.get("idempotency-key") {
             request = request.header("idempotency-key", key);
         }
+
         let read = async |response: hyper::Response<_>| {
             let is_json = response.headers().get(CONTENT_TYPE).is_some_and(|it| it == JSON);
             let media_type = if is_json { JSON } else { "application/octet-stream" };
             let _turn = client.app::<StoreApp>().response_lock.lock().await;
             Ok((response.status(), media_type, http::whole(response).await))
         };
+
         let length = length_max(&body);
         let answer = if length > BODY_BYTES_MAX {
             client.close_after(answer_timeout_ms(length));
@@ -223,6 +227,7 @@ impl<'a> KeySpace<'a> {
             client.close_after(answer_timeout_ms(length));
             self.server.ask((request, body), read).await
         };
+
         let is_write = hypernode_etcd::is_write(&head.method, head.uri.path());
         match answer {
             Ok((status, kind, Ok(body))) => Ok((status, kind, body)),
@@ -231,6 +236,7 @@ impl<'a> KeySpace<'a> {
                 "the answer is longer than 4 MiB",
                 "ask for less, or on etcd's port",
             )),
+            // A write may have arrived before the store stopped, so it gets the error below.
             Err(_) if !self.server.answers().await && !is_write => Err(self.not_running_error()),
             Err(_) => Err(ApiError::unavailable(
                 "unavailable",

@@ -40,6 +40,7 @@ pub(crate) fn export(
         |db, emit| write_database(db, source, owner, emit, progress),
         |packed| Ok(out.write_all(&packed)?),
     )?;
+
     let (entries, files): (Vec<Entry>, Vec<Option<File>>) = newest
         .into_iter()
         .map(|mut it| {
@@ -49,6 +50,7 @@ pub(crate) fn export(
             (Entry { agreed: it.agreed, held, lacks_calls }, file)
         })
         .unzip();
+
     stream.put_snapshot_list(&entries)?;
     for (entry, file) in entries.iter().zip(files) {
         let Some(file) = file else { continue };
@@ -57,6 +59,7 @@ pub(crate) fn export(
             out.write_all(&stream.take_compressed())?;
         }
     }
+
     out.write_all(&stream.finish().0)?;
     out.flush()?;
     Ok(BackupSummary {

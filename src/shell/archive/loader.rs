@@ -85,12 +85,15 @@ impl<'a> BackupImporter<'a> {
                 }
                 old => old?,
             };
+
         sign_state_mirror
             .into_iter()
             .for_each(|sign_state_mirror| new.store.mirror_sign_state(sign_state_mirror));
+
         if keeps_old_database && !target.may_replace {
             return Err(ArchiveError::Occupied);
         }
+
         let import = Import::new(target.network.clone(), target.own, &new.store.reader());
         let spaces = LockedKeySpaces::lock(target.data_dir)?;
         Ok(BackupImporter { target, new, import, spaces, private_rows, keeps_old_database })
@@ -115,6 +118,7 @@ impl<'a> BackupImporter<'a> {
                 (bytes, is_over) = (bytes + codec::encode(&item).len(), item.is_none());
                 items.extend(item.filter(|it| takes_private || !it.is_private()));
             }
+
             self.write(items).map_err(|error| stream.corruption_error_or(error))?;
             self.prune(sealed)?;
             progress(self.import.height(), sealed.height);

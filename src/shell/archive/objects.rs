@@ -102,6 +102,8 @@ pub(crate) fn push(
         None if store.has_other_files()? => return Err(ArchiveError::NotEmpty),
         None => (Index { end: Position::genesis(network), segments: Vec::new() }, Vec::new()),
     };
+
+    // Do not add to an archive that has lost segments. A remote one is only sampled.
     let step = if store.is_remote() {
         segments.len().div_ceil(SEGMENTS_SPOT_CHECKED_MAX).max(1)
     } else {
@@ -111,6 +113,7 @@ pub(crate) fn push(
         let name = segment_name(number, digest);
         store.has(&name)?.then_some(()).ok_or_else(|| missing_object(&name))?;
     }
+
     store.create_archive_dir()?;
     let (first, mut upload) =
         (since.checkpoint.height.next(), Uploader { store, objects_uploaded: 0, bytes: 0 });
@@ -124,9 +127,11 @@ pub(crate) fn push(
                 if store.is_known_to_exist(&name)? { Ok(()) } else { upload.send(&name, &bytes) }
             },
         )?;
+
     let snapshots = stored_snapshots::push(&mut upload, source, newest_snapshots, &old, first)?;
     let head = ArchiveHead { index: Index { end, segments }, state_items, snapshots };
     upload.send(HEAD_OBJECT_NAME, &head.encode(network.id())?)?;
+
     if !store.is_known_to_exist(README.0)? {
         store.put(README.0, README.1.as_bytes())?;
     }
@@ -134,6 +139,7 @@ pub(crate) fn push(
     if store.get(NETWORK_FILE)?.as_ref() != Some(&network_file) {
         store.put(NETWORK_FILE, &network_file)?;
     }
+
     let cleanup =
         || stored_snapshots::delete_old(store, [&head.snapshots, &old], since.checkpoint.height);
     Ok(Pushed {
@@ -165,10 +171,12 @@ fn write_segments(
         NewestSnapshot::list(&export, db, source.data_dir),
         Floor::of(db),
     );
+
     let mut close = |open: Option<Writer>| match open.map(Writer::finish) {
         Some((bytes, digest)) => emit(Segment { bytes, digest }),
         None => Ok(()),
     };
+
     let (network, mut open) = (source.network.id(), None);
     let history_end = source::visit_history(&export, since, progress, |item| {
         open.get_or_insert_with(|| Writer::new(StreamKind::Segment, network, false)).put(item)?;
@@ -211,6 +219,7 @@ pub(crate) fn restore(
 ) -> Result<ImportOutcome, ArchiveError> {
     let head = read_head(store, &target.network)?.ok_or(ArchiveError::Missing)?;
     let (Index { end, segments }, network) = (&head.index, target.network.id());
+
     let mut loader = BackupImporter::begin(target)?;
     for (number, digest) in segments.iter().enumerate() {
         let bytes = read_segment(store, network, number, digest)?;
@@ -218,6 +227,7 @@ pub(crate) fn restore(
         loader.import_stream(&mut stream, &end.checkpoint, None, progress)?;
     }
     loader.write(head.state_items.into_iter().filter(|it| !it.is_private()).collect())?;
+
     for snapshot in head.snapshots.iter().filter_map(|it| it.held.as_ref()) {
         let part = |number| stored_snapshots::read_part(store, network, snapshot, number);
         match loader.spaces.stage_snapshot(snapshot, part) {
@@ -237,6 +247,7 @@ pub(crate) fn check(
 ) -> Result<BackupSummary, ArchiveError> {
     let ArchiveHead { index: Index { end, segments }, snapshots: entries, .. } =
         read_head(store, network)?.ok_or(ArchiveError::Missing)?;
+
     let held = || entries.iter().filter_map(|it| it.held.as_ref());
     let all = segments.len() as u64 + held().map(snapshots::part_count).sum::<u64>();
     let (mut done, mut gaps) = (0, GapFinder::default());
@@ -244,6 +255,7 @@ pub(crate) fn check(
         progress(done, all);
         done += 1;
     };
+
     for (number, digest) in segments.iter().enumerate() {
         count();
         let bytes = read_segment(store, network.id(), number, digest)?;
@@ -252,6 +264,7 @@ pub(crate) fn check(
             gaps.add(&item);
         }
     }
+
     for snapshot in held() {
         let part = |number| {
             count();
@@ -259,6 +272,7 @@ pub(crate) fn check(
         };
         snapshots::join_parts(snapshot, part, &mut io::sink())?;
     }
+
     let spaces_lacking_snapshot = match gaps.finish() {
         // A head of format 1 lists no snapshots, also if calls were pruned.
         topics if topics.is_empty() || entries.is_empty() => topics.into_iter().collect(),

@@ -34,6 +34,7 @@ pub(super) fn push(
             Some(old) => old.lacks_calls || it.calls_gone_below > first,
             None => it.calls_gone_below > Height(0),
         };
+
         let was_held = old.and_then(|old| old.held.clone());
         let mut absent = Vec::new();
         for number in 0..snapshots::part_count(&it.agreed) {
@@ -41,6 +42,7 @@ pub(super) fn push(
                 absent.push(number);
             }
         }
+
         let mut held = Some(it.agreed.clone());
         if !absent.is_empty() {
             match it.take_or_fetch_file(lacks_calls, source.data_dir, source.fetch_part) {
@@ -53,6 +55,7 @@ pub(super) fn push(
                 None => held = snapshot_if_still_stored(upload.store, was_held)?,
             }
         }
+
         entries.push(Entry { agreed: it.agreed, held, lacks_calls });
     }
     Ok(entries)

@@ -133,23 +133,27 @@ impl<'a> Reader<'a> {
             // An export is compressed already, but people pipe it through `zstd` or `pzstd`.
             plain = unpack_once(plain).map_err(read_error)?.1;
         }
+
         let mut reader = Reader {
             plain,
             digest: Blake2b::new(),
             verified_digest: None,
             expects_snapshot_section: false,
         };
+
         match reader.read_bytes(kind.name().len()) {
             Ok(name) if name == kind.name().as_bytes() => {}
             Err(error @ ArchiveError::Io(_)) => return Err(error),
             Err(error) if is_packed => return Err(error),
             Ok(_) | Err(_) => return Err(ArchiveError::NoExport(start)),
         }
+
         match reader.read_array()? {
             FORMAT => {}
             FORMAT_WITH_SNAPSHOTS => reader.expects_snapshot_section = true,
             _ => return Err(ArchiveError::NewerFormat),
         }
+
         match Hash(reader.read_array()?) {
             found if found == network => Ok(reader),
             found => Err(reader.corruption_error_or(ArchiveError::OtherNetwork(found))),
@@ -195,6 +199,7 @@ impl<'a> Reader<'a> {
         if self.verified_digest.is_some() {
             return Ok(None);
         }
+
         let length = self.read_array()?;
         if length == SECTION_END && std::mem::take(&mut self.expects_snapshot_section) {
             return Ok(None);
@@ -204,6 +209,7 @@ impl<'a> Reader<'a> {
             Ok(length @ ..=ITEM_BYTES_MAX) => return self.read_bytes(length).map(Some),
             Ok(_) | Err(_) => return Err(corruption_error()),
         }
+
         let digest = Hash(self.digest.clone().finalize().into());
         if self.read_array()? != digest.0 {
             return Err(corruption_error());

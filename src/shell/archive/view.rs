@@ -37,6 +37,7 @@ pub(super) fn stream_backup_chunks<C: AsRef<[u8]>, T>(
     mut read: impl FnMut(&dyn Reader, &mut ChunkSink<'_, C>) -> Result<T, ArchiveError>,
     mut send: impl FnMut(C) -> Result<(), ArchiveError>,
 ) -> Result<T, ArchiveError> {
+    // Try to hold the whole copy in memory. The error stops `read` once it is too large for that.
     let (reader, mut chunks, mut bytes) = (database.reader(), Vec::new(), 0);
     let result = read(&reader, &mut |chunk| {
         bytes += chunk.as_ref().len();
@@ -46,16 +47,19 @@ pub(super) fn stream_backup_chunks<C: AsRef<[u8]>, T>(
             .ok_or(ArchiveError::Export(ExportError::Stopped))
     });
     reader.finish()?;
+
     if bytes <= SMALL_COPY_BYTES_MAX {
         drop(database);
         let value = result?;
         return chunks.into_iter().try_for_each(send).map(|()| value);
     }
+
     drop(chunks);
     let before = sleep_then_read_extent(PRUNING_PAUSE_WAIT, &database);
     let extent = sleep_then_read_extent(BACKFILL_DETECTION_TIME, &database);
     // While a node fetches old blocks, only one transaction shows a history that fits together.
     let may_close = extent == before;
+
     let reader = database.reader();
     let view = ReopeningReader {
         database: &database,

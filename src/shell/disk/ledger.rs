@@ -107,6 +107,7 @@ impl LedgerFile {
             if is_new_file || tip.is_none() {
                 refuse_compressed(connection)?;
             }
+
             // On a slow machine, opening the file alone would use up the budget.
             let until = now() + budget;
             match *order {
@@ -114,6 +115,7 @@ impl LedgerFile {
                 ReadOrder::Height { width } => read_by_height(connection, tip, width, until),
             }
         });
+
         match found {
             Ok(found) => {
                 self.order = found.next_read_order.unwrap_or(self.order);
@@ -200,6 +202,7 @@ fn read_in_file_order(
         news: LedgerNews::Anew,
         next_read_order: Some(ReadOrder::Height { width: HEIGHTS_PER_QUERY_INITIAL }),
     };
+
     if let Some(tip) = tip {
         if block_ending_at(connection, tip.last_row)?.is_none_or(|found| found.id != tip.id) {
             // The tip may come from a summary that was read by height, which gives other ids.
@@ -209,9 +212,11 @@ fn read_in_file_order(
             return Ok(LedgerNews::Gone { id: tip.id }.into());
         }
     }
+
     let mut statement = prepare_row_query(connection, "WHERE rowid > ?1 ORDER BY rowid")?;
     let after = tip.map_or(i64::MIN, |tip| tip.last_row);
     let mut rows = statement.query(params![after]).map_err(to_fault)?;
+
     let mut gather = BlockBuilder::default();
     let mut blocks = Vec::new();
     let (mut count, mut stray) = (0, 0);
@@ -226,6 +231,7 @@ fn read_in_file_order(
             continue;
         };
         stray = 0;
+
         let height = raw.height.unsigned_abs();
         if gather.height() != Some(height) {
             if highest == Some(height) && blocks.is_empty() && gather.height().is_none() {
@@ -234,6 +240,7 @@ fn read_in_file_order(
                 return Ok(LedgerNews::Gone { id }.into());
             }
             if highest.is_some_and(|highest| height <= highest) {
+                // The file is not in the order of the chain, so all of it is read again by height.
                 return Ok(anew());
             }
             highest = Some(height);
@@ -243,6 +250,7 @@ fn read_in_file_order(
                 return Ok(to_read_result(tip, blocks, false));
             }
         }
+
         gather.push(raw)?;
         count += 1;
     }
@@ -287,6 +295,7 @@ fn block_ending_at(
             None | Some(_) => of_block.push(raw),
         }
     }
+
     let mut gather = BlockBuilder::default();
     of_block.into_iter().rev().try_for_each(|raw| gather.push(raw))?;
     Ok(gather.finish())
@@ -302,23 +311,28 @@ fn read_by_height(
     if !can_read_by_height(connection)? {
         return Err(LedgerFault::Disordered);
     }
+
     let last_row = last_row_id(connection)?;
     if let Some(tip) = tip {
         if !is_block_unchanged(connection, tip)? {
             return Ok(LedgerNews::Gone { id: tip.id }.into());
         }
-        // The plus keeps SQLite off the index of heights, so that it scans only the new rows.
+
+        // New rows at heights that we have read already mean that all must be read again. The plus
+        // keeps SQLite off the index of heights, so that it scans only the new rows.
         let sql = "SELECT 1 FROM transactions WHERE rowid > ?1 AND +block_height BETWEEN -?2 AND ?2 \
                    AND typeof(block_height) = 'integer' LIMIT 1";
         if query_integer(connection, sql, [tip.last_row, height_to_sql(tip.height)])?.is_some() {
             return Ok(LedgerNews::Anew.into());
         }
     }
+
     let mut from = tip.map_or(0, |tip| tip.height.saturating_add(1));
     let (mut width, mut blocks, mut count) = (width, Vec::new(), 0);
     let end = loop {
         let Some(next) = next_height(connection, from)? else { break true };
         debug_assert!((1..=HEIGHTS_PER_QUERY_MAX).contains(&width));
+
         let to = next.saturating_add(width - 1);
         let started = now();
         let found = read_height_range(connection, next, to, last_row)?;
@@ -326,14 +340,17 @@ fn read_by_height(
         count += rows;
         blocks.extend(found);
         from = to.saturating_add(1);
+
         // Halve the range of heights after a large or slow query, and otherwise double it.
         let is_expensive = rows > ROWS_PER_READ / 4 || now() - started > QUERY_TIME_TARGET;
         width =
             if is_expensive { (width / 2).max(1) } else { (width * 2).min(HEIGHTS_PER_QUERY_MAX) };
+
         if now() >= until && !blocks.is_empty() || count >= ROWS_PER_READ {
             break false;
         }
     };
+
     let next_read_order = Some(ReadOrder::Height { width });
     Ok(ReadResult { next_read_order, ..to_read_result(tip, blocks, end) })
 }
@@ -402,6 +419,8 @@ fn read_height_range(
     let bounds = params![height_to_sql(from), height_to_sql(to), last_row];
     let mut sides =
         [own.query(bounds).map_err(to_fault)?, mirrors.query(bounds).map_err(to_fault)?];
+
+    // Merge the two queries by absolute height, one whole block at a time.
     let mut heads = [next_block_row(&mut sides[0])?, next_block_row(&mut sides[1])?];
     let (mut gather, mut blocks, mut count) = (BlockBuilder::default(), Vec::new(), 0);
     while let Some(height) = heads
@@ -419,6 +438,7 @@ fn read_height_range(
         }
         blocks.extend(gather.finish());
     }
+
     for block in &mut blocks {
         block.last_row = last_row;
         // Later blocks may have rows before `last_row`. A distinct id keeps a restarted node from

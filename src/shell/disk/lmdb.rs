@@ -166,6 +166,7 @@ impl Store {
         make::create_if_missing(&dir, MAP_SPARE_BYTES)?;
         // The remains of an import only waste space, so a failure is ignored.
         let _ = replacement::delete_unfinished(&dir);
+
         let mut store = Store {
             dir,
             network_id,
@@ -183,6 +184,7 @@ impl Store {
             open: None,
             _lock: lock,
         };
+
         store.was_closed_cleanly = store.open_environment()?;
         store.replay_journal()?;
         directory::sync(&store.dir).map_err(|error| StoreError::io(&store.dir, "open", error))?;
@@ -421,6 +423,7 @@ impl OpenStore {
     fn open(dir: &Path, map_bytes: u64) -> Result<OpenStore, StoreError> {
         let failed = |error| StoreError::from_lmdb(dir, "open", error);
         make::clear_reader_table(dir).map_err(|error| StoreError::io(dir, "open", error))?;
+
         let map_size = usize::try_from(map_bytes)
             .map_err(|_| StoreError::MapFull { dir: dir.to_path_buf(), bytes: map_bytes })?;
         let mut options = EnvOpenOptions::new().read_txn_without_tls();
@@ -430,6 +433,7 @@ impl OpenStore {
         // a second environment in this one. No flag is set, so LMDB locks and writes in its safe
         // way.
         let env = unsafe { options.open(dir) }.map_err(failed)?;
+
         let begin = || {
             let mut txn = env.write_txn()?;
             let tree: Tree = env.create_database(&mut txn, None)?;
@@ -440,6 +444,7 @@ impl OpenStore {
         };
         let (tree, page_bytes, file) = begin().map_err(failed)?;
         close_on_exec(&file);
+
         let open = OpenStore { kept_txn: KeptTxn::default(), env, tree, page_bytes, file };
         open.pad_truncated_file().map_err(|error| StoreError::io(dir, "open", error))?;
         Ok(open)
@@ -542,6 +547,7 @@ impl OpenStore {
             let value = self.tree.get(txn, &layout::metadata_key(name));
             value.map_err(|error| StoreError::from_lmdb(dir, "read", error))
         };
+
         let format = mark(FORMAT_KEY)?.and_then(|bytes| bytes.try_into().ok());
         match format.map(u32::from_be_bytes) {
             Some(FORMAT) => {}
@@ -555,6 +561,7 @@ impl OpenStore {
             }
             None => return Err(StoreError::damaged(dir, "it has no record of its format")),
         }
+
         match mark(NETWORK_ID_KEY)?.and_then(|bytes| bytes.try_into().ok()).map(Hash) {
             Some(found) if found == network_id => Ok(()),
             Some(found) => Err(StoreError::OtherNetwork { dir: dir.to_path_buf(), found }),
@@ -576,10 +583,12 @@ impl OpenStore {
         let _ = self.preallocate();
         drop(self.kept_txn.take());
         let mut txn = self.env.write_txn()?;
+
         // LMDB skips a commit that changes nothing. The journal would then keep its id, and its old
         // entries would still count. So in that case the salt is written even if it is the same.
         let may_be_skipped = !self.apply(&mut txn, journaled)? && !journaled.is_empty();
         self.apply(&mut txn, changes)?;
+
         let key = layout::metadata_key(JOURNAL_SALT_KEY);
         if may_be_skipped || self.tree.get(&txn, &key)? != salt {
             match salt {
@@ -587,6 +596,7 @@ impl OpenStore {
                 None => _ = self.tree.delete(&mut txn, &key)?,
             }
         }
+
         crash::point();
         txn.commit()
     }

@@ -150,11 +150,13 @@ impl SignStateFile {
         let path = dir.join(FILE);
         let io = |doing| SignStateError::io(&path, doing);
         let lock_path = dir.join(LOCK_FILE);
+
         let is_there = path.try_exists().map_err(io("open"))?;
         if !is_there && missing.is_none() {
             return Err(SignStateError::Missing { path });
         }
         directory::make(dir).map_err(io("make"))?;
+
         // Has there been a file before? A first start leaves a mark, makes the lock file, makes the
         // file, and removes the mark. So a lock file with neither mark nor file beside it means
         // that somebody has removed the file.
@@ -166,6 +168,7 @@ impl SignStateFile {
             // the lock file alone, and a new key would look used.
             directory::sync(dir).map_err(io("make"))?;
         }
+
         let lock = take_lock(&path, &lock_path)?;
         if let (false, Some(protection)) = (path.try_exists().map_err(io("open"))?, missing) {
             let protection = if was_used {
@@ -177,11 +180,13 @@ impl SignStateFile {
             let content = Content { sequence: 0, network_id, public_key, state, file: None };
             create(&path, content).map_err(io("make"))?;
         }
+
         if first_start.exists() {
             fs::remove_file(&first_start)
                 .and_then(|()| directory::sync(dir))
                 .map_err(io("make"))?;
         }
+
         let bytes = read_pages(&path).map_err(io("open"))?;
         let mut content = newest(&path, &bytes)?;
         let file = OpenOptions::new().read(true).write(true).open(&path).map_err(io("open"))?;
@@ -191,6 +196,7 @@ impl SignStateFile {
         if content.network_id != network_id {
             return Err(SignStateError::OtherNetwork { path, found: content.network_id });
         }
+
         let here = Identity::of(&file).map_err(io("open"))?;
         let protection = match (here.origin(content.file), content.state.protection) {
             (Origin::Copy, _) => ProtectionState::Unproven(UnprovenReason::Copied),
@@ -204,6 +210,7 @@ impl SignStateFile {
             content.state.protection = protection;
         }
         content.file = Some(here);
+
         let guard = SignStateFile { path, file, content, _lock: lock };
         guard.repair(&bytes)?;
         Ok(guard)
@@ -298,6 +305,7 @@ pub fn newest(path: &Path, bytes: &[u8]) -> Result<Content, SignStateError> {
     if bytes.len() != FILE_BYTES {
         return Err(damaged("it has not its length"));
     }
+
     let mut newest: Option<Content> = None;
     for bytes in bytes.chunks(PAGE_BYTES) {
         let content = match page::decode(bytes.try_into().expect("a whole page")) {

@@ -83,6 +83,7 @@ impl<'a> SmallFile<'a> {
         let Some((bytes, metadata)) = read_with_metadata(self.path)? else {
             return Ok(self.read_missing(parse));
         };
+
         let copy = SecondCopy::read(&self.copy_path(), Some(&metadata));
         let is_intact = match (checksum::verify(&bytes), &copy) {
             // An editor has saved a new file, and has left the old checksum in it.
@@ -92,6 +93,7 @@ impl<'a> SmallFile<'a> {
             (None, SecondCopy::Valid { text, .. }) => *text == bytes || !text.starts_with(&bytes),
             (None, _) => true,
         };
+
         // Root may run this in the node's directory, and must not copy what a link leads to.
         let may_repair = fs::symlink_metadata(self.path)
             .is_ok_and(|it| (it.dev(), it.ino()) == (metadata.dev(), metadata.ino()));
@@ -101,6 +103,7 @@ impl<'a> SmallFile<'a> {
             }
             return Ok(Contents::Valid(value));
         }
+
         let SecondCopy::Valid { text, .. } = copy else { return Ok(Contents::Lost) };
         let Some(value) = parse(&text) else { return Ok(Contents::Lost) };
         if may_repair {

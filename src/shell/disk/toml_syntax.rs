@@ -89,6 +89,7 @@ fn guess_cause(line: &str, message: &str) -> Option<&'static str> {
     let (key, value) =
         code.split_once('=').map_or((code.trim(), None), |(a, b)| (a.trim(), Some(b.trim())));
     let has_backslash = classify_chars(line).any(|it| it == ('\\', SyntaxRegion::Text('"')));
+
     Some(match value {
         _ if message.contains("duplicate") => {
             "this key or section is there twice: delete one of them"

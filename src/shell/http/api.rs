@@ -265,10 +265,12 @@ impl Api {
         if now < self.next_check {
             return;
         }
+
         self.next_check = period_end(now, IDLE_PERIOD_MS);
         members::forget_old_wish_to_leave(&self.service.handle);
         self.service.refresh_stale_health_problems(now);
         self.service.update_payouts(&self.service.handle.engine());
+
         let existed = std::mem::replace(&mut self.socket_exists, self.path.exists());
         if self.socket_exists {
             return;

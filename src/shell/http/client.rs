@@ -132,8 +132,10 @@ fn exchange(
     let mut headers = headers.to_vec();
     headers.extend(key.map(|key| ("Idempotency-Key", key)));
     headers.extend([("Connection", "close"), ("Content-Length", &length)]);
+
     // A server may answer and close before it has read a body that is too long: the answer counts.
     let written = stream.write_all(&encode_request(path, &headers, body));
+
     let read = async |piece: &mut [u8]| {
         let left = deadline.saturating_duration_since(Instant::now());
         if left.is_zero() {

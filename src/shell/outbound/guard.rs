@@ -61,6 +61,7 @@ pub(crate) async fn resolve(
             .filter(|found| !found.is_empty())
             .ok_or(HostError::UnknownName)?,
     };
+
     found.iter_mut().for_each(|address| address.set_ip(address.ip().to_canonical()));
     found.retain(|address| allowed == Allowed::All || is_on_internet(address.ip()));
     let mut counts = [0, 0];
@@ -69,6 +70,7 @@ pub(crate) async fn resolve(
         *count += 1;
         *count <= ADDRESSES_PER_FAMILY_MAX
     });
+
     refuse_own_home(found.iter().map(SocketAddr::ip), allowed)?;
     // The second address is of the other family, so that it gets its turn within any timeout.
     if let Some(other) = found.iter().position(|it| it.is_ipv6() != found[0].is_ipv6()) {

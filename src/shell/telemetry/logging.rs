@@ -165,6 +165,7 @@ pub fn note(note: &Note, names: Names<'_>, log_throttle: &mut LogThrottle, now: 
         debug_assert_eq!(note_line(note, names).0, Level::Debug);
         return;
     }
+
     let (level, line) = note_line(note, names);
     match throttle_key(note).map(|kind| log_throttle.count(kind, now)) {
         None | Some(Some(1)) => log::log!(target: target, level, "{line}"),

@@ -19,6 +19,7 @@ pub(super) fn find_warning(own: &Home, others: &[Home]) -> Option<Reason> {
     if others.is_empty() || all().any(|it| it.has_name && it.has_open_port != Some(false)) {
         return None;
     }
+
     let mut open = all().filter(|it| it.has_open_port == Some(true));
     let risk = match (open.next(), open.next()) {
         (Some(only), None) => format!("if {}'s home gets a new internet address", only.member),
@@ -26,6 +27,7 @@ pub(super) fn find_warning(own: &Home, others: &[Home]) -> Option<Reason> {
         (Some(_), Some(_)) if own.mailbox.is_some() => return None,
         _ => "if their internet addresses change".to_owned(),
     };
+
     let advice = "Turn the mailbox on (in the settings, or with `hypernode reconnect --mailbox on`), \
                   or give a home with an open port a DNS name";
     let (code, advice) = match &own.mailbox {
@@ -46,6 +48,7 @@ pub(super) fn find_warning(own: &Home, others: &[Home]) -> Option<Reason> {
             ("bare_address", advice)
         }
     };
+
     Some(Reason::new(code, format!("the homes lose each other {risk}. {advice}")))
 }
 

@@ -34,6 +34,7 @@ fn describe(request: &ApiRequest<'_>) -> Result<ReconnectDocument, ApiError> {
         let message = "on a public network, members find each other through the PoW ledger";
         return Err(ApiError::unprocessable("public", message, "there is nothing to set"));
     }
+
     let configured = [
         ("mailbox", settings.configured.mailbox.is_some()),
         ("name", settings.configured.public_name().is_some()),
@@ -56,12 +57,14 @@ fn describe(request: &ApiRequest<'_>) -> Result<ReconnectDocument, ApiError> {
 async fn change(request: &ApiRequest<'_>) -> ApiResult {
     let ReconnectChange { mailbox, name, line_to, paste } =
         request.parse_json_body("bad_reconnect")?;
+
     let is_changed =
         |key: &&String| if *key == "name" { name.is_some() } else { mailbox.is_some() };
     if let Some(key) = describe(request)?.configured.iter().find(is_changed) {
         let message = format!("the node's configuration sets the {key}");
         return Err(ApiError::conflict("configured", &message, "change it there, or take it out"));
     }
+
     let mailbox = mailbox.as_deref().map(MailboxChoice::parse).transpose();
     let mailbox = mailbox
         .map_err(|why| ApiError::bad_request("bad_mailbox", why).with_advice("correct it"))?;
@@ -71,6 +74,7 @@ async fn change(request: &ApiRequest<'_>) -> ApiResult {
         Some(address) => Some(sign_address_card(request, &address).await?),
         None => None,
     };
+
     if mailbox.is_some() || name.is_some() {
         // The task judges the new settings at its next tick.
         request.handle.address_warning.take();
@@ -83,6 +87,7 @@ async fn change(request: &ApiRequest<'_>) -> ApiResult {
             settings.public_name = name.map(|it| it.to_string());
         }
     })?;
+
     let mut document = describe(request)?;
     if let Some(PeerRecord { key, hosts, .. }) = theirs {
         request.handle.engine_mut().tell(Input::MemberMoved { member: key, hosts: hosts.clone() });

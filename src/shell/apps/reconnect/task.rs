@@ -68,6 +68,7 @@ pub(crate) async fn run(app: Rc<ReconnectApp>, handle: Rc<NodeHandle>, frames: S
     if handle.engine().network().source != Source::Members {
         return;
     }
+
     let (search, server, told) = Default::default();
     let task = Task { app, handle, frames, search, server, told };
     loop {
@@ -76,6 +77,7 @@ pub(crate) async fn run(app: Rc<ReconnectApp>, handle: Rc<NodeHandle>, frames: S
         let Some(members) = task.search.borrow_mut().begin_subscription(task.now()) else {
             continue;
         };
+
         let until_over = async {
             while !task.search.borrow().is_subscription_over(task.now()) {
                 task.tick().await;
@@ -85,6 +87,7 @@ pub(crate) async fn run(app: Rc<ReconnectApp>, handle: Rc<NodeHandle>, frames: S
         let error = until_over.or(task.exchange_letters(&server, members)).await.err();
         let was_refused = error.as_ref().is_some_and(|it| !it.is_unreachable);
         task.search.borrow_mut().end_subscription(task.now(), was_refused);
+
         if let Some(MailboxError { message, .. }) = error {
             if task.app.error.replace(Some(message.clone())).is_none() {
                 log::warn!("the mailbox at {server} cannot be used: {message}");
@@ -101,12 +104,14 @@ impl Task {
     /// Waits for the next tick, and then passes news between the node and the search.
     async fn tick(&self) {
         self.handle.ticker.next().await;
+
         let (server, mut search) =
             (self.handle.settings.in_force().mailbox_server(), self.search.borrow_mut());
         if self.server.replace(server.clone()) != server {
             *search = Search::default();
             self.told.take();
         }
+
         let engine = &self.handle.context.engine;
         let mut members_to_save = None;
         if let Ok(node) = engine.borrow().node() {
@@ -115,22 +120,27 @@ impl Task {
             let mut missing: Vec<PublicKey> = missing.map(|it| it.key).collect();
             match node.restore_progress() {
                 _ if server.is_none() => {}
+                // A board that is restored from a backup has no chain yet, and so knows the members
+                // only from its settings.
                 Some(progress) if progress.answered.is_empty() => {
                     missing.extend(&self.handle.settings.saved().mailbox_members)
                 }
                 Some(_) => {}
                 None => members_to_save = Some(members.iter().map(|it| it.key).collect()),
             }
+
             if missing.is_empty() {
                 self.app.error.take();
             } else {
                 self.handle.request_tick();
             }
             search.set_missing(self.now(), &missing);
+
             self.announce(node, &server.unwrap_or_default());
             self.update_warning(node, &members);
             self.report_roll_calls(node, &search, missing.len());
         }
+
         while let Some((member, hosts)) = search.take_dial(self.now()) {
             engine.borrow_mut().tell(Input::MemberMoved { member, hosts });
         }
@@ -210,11 +220,13 @@ impl Task {
         let (has_new_letter, has_written) = Default::default();
         let subscription =
             Subscription { server, own_key, pairs, newest_letters_s, has_new_letter, has_written };
+
         let topics: Vec<&str> = subscription.pairs.iter().map(|it| &*it.1.topic).collect();
         let mut events = mailbox::subscribe(server, &topics)?;
         // Only the server's clock is used, since ours may be wrong after a power cut.
         let opened_at_s = events.next().await?["time"].as_u64().unwrap_or(0);
         self.app.error.take();
+
         // A letter from just before the subscription comes neither live nor from the server's store.
         let catch_up = async {
             Timer::after(STORED_AFTER).await;
@@ -238,6 +250,7 @@ impl Task {
         loop {
             Timer::after(READ_PAUSE).await;
             let event = events.next().await?;
+
             let found = pairs
                 .iter()
                 .zip(&subscription.newest_letters_s)
@@ -246,6 +259,7 @@ impl Task {
             else {
                 continue;
             };
+
             if let Some(hosts) = pair.decrypt(member, text) {
                 let posted_at_s = event["time"].as_u64().unwrap_or(0);
                 if posted_at_s < newest_s.get() {
@@ -253,8 +267,11 @@ impl Task {
                 }
                 newest_s.set(posted_at_s);
                 has_new_letter.set(true);
+
                 let mut search = self.search.borrow_mut();
                 search.on_letter(self.now(), member, hosts);
+                // Only a letter that was posted during this subscription shows that the member
+                // runs.
                 if let Some(call) =
                     search.roll_call_mut(member).filter(|_| posted_at_s >= opened_at_s)
                 {
@@ -277,6 +294,7 @@ impl Task {
         loop {
             // During the first pause, the letters arrive that the server has kept.
             Timer::after(WRITE_INTERVAL).await;
+
             let passed_ms = self.now().since(looked_up_at);
             if passed_ms >= pause_ms || has_new_letter.get() && passed_ms >= LOOKUP_INTERVAL_MIN_MS
             {
@@ -288,10 +306,12 @@ impl Task {
                     None => (2 * pause_ms).clamp(LOOKUP_INTERVAL_MIN_MS, LOOKUP_INTERVAL_MS),
                 };
             }
+
             let hosts = self.handle.hosts_with(outer_ip);
             if hosts.is_empty() {
                 continue;
             }
+
             let next_recipient = || {
                 let (mut search, now) = (self.search.borrow_mut(), self.now());
                 match search.take_recipient(now, &hosts) {
@@ -302,12 +322,14 @@ impl Task {
             while let Some((member, what)) = next_recipient() {
                 let pair = pairs.iter().find(|it| it.0 == member);
                 let Some(((_, pair), nonce)) = pair.zip(random::bytes().ok()) else { continue };
+
                 has_written.set(true);
                 mailbox::publish(server, &pair.topic, &pair.encrypt(own_key, &hosts, nonce))
                     .await?;
                 if let Some(call) = self.search.borrow_mut().roll_call_mut(&member) {
                     call.on_written(self.now());
                 }
+
                 let name = display_name(self.handle.engine().names(), &member);
                 log::info!("{name} is missing, so this node has left {what} at {server}");
             }

@@ -57,6 +57,7 @@ impl LedgerOpener {
         if !found.is_file() {
             return Err(missing_ledger_fault("it is no file"));
         }
+
         let mut file = File::open(&path).map_err(missing_ledger_fault)?;
         let is_wal = is_wal(&mut file).map_err(missing_ledger_fault)?;
         if is_wal {
@@ -64,11 +65,14 @@ impl LedgerOpener {
             fcntl_lock(&file, FlockOperation::NonBlockingLockShared)
                 .map_err(|_| LedgerFault::Locked)?;
         }
+
+        // The ledger is at rest if its write-ahead log is absent or empty.
         let before = change_stamp(&path);
         let is_at_rest = is_wal && before[1].is_none_or(|(_, bytes, ..)| bytes == 0);
         if is_wal && !is_at_rest {
             check_wal_readable(&path)?;
         }
+
         let inode = Some((found.dev(), found.ino()));
         let result = open(&path, is_at_rest).and_then(|connection| {
             // In one transaction, nobody can change the table between the check and the read.
@@ -76,6 +80,8 @@ impl LedgerOpener {
             plain::check_columns_are_stored(&state)?;
             query(&state, inode != self.last_device_and_inode)
         });
+
+        // SQLite was told that the file cannot change. If it has, the result may be wrong.
         if is_at_rest && change_stamp(&path) != before {
             return Err(LedgerFault::Locked);
         }

@@ -53,11 +53,13 @@ impl ParsedRow {
 
     /// Parses a row. Returns `None` if it has no height, and so belongs to no block.
     pub(crate) fn read(row: &Row<'_>) -> rusqlite::Result<Option<ParsedRow>> {
+        // The columns are numbered in the order in which `prepare_row_query` selects them.
         let ValueRef::Integer(height) = row.get_ref(1)? else { return Ok(None) };
         if height == i64::MIN {
             return Ok(None);
         }
         let row_id: i64 = row.get(0)?;
+
         let mut parse_error = None;
         let mut units = |column: usize, name: &str| -> rusqlite::Result<i128> {
             Ok(cell::parse_coin_amount(row.get_ref(column)?).unwrap_or_else(|shown| {
@@ -68,6 +70,7 @@ impl ParsedRow {
         let amount = units(5, "amount")?;
         let fee = units(6, "fee")?;
         let reward = units(7, "reward")?;
+
         let kind = OrderKind::parse(row.get_ref(9)?.as_str().unwrap_or_default());
         let order = match kind {
             Some(kind) => Some(Box::new(Order {
@@ -78,6 +81,7 @@ impl ParsedRow {
             })),
             None => None,
         };
+
         let mined = match reward > 0 && height > 0 {
             true => Some(MiningInfo {
                 at: cell::parse_time(row.get_ref(2)?),
@@ -85,6 +89,7 @@ impl ParsedRow {
             }),
             false => None,
         };
+
         let address = |column| -> rusqlite::Result<Option<PowAddress>> {
             Ok(row.get_ref(column)?.as_str().ok().and_then(|text| AddressForms::All.read(text)))
         };
@@ -95,6 +100,7 @@ impl ParsedRow {
             received: amount + reward,
             order,
         };
+
         let is_compressed_sum =
             row.get_ref(3)?.as_str().is_ok_and(|sender| COMPRESSED_ROW_SENDERS.contains(&sender));
         Ok(Some(ParsedRow { row_id, height, content, parse_error, mined, is_compressed_sum }))

@@ -105,9 +105,11 @@ fn inspect_file(
             return Ok(found);
         }
     };
+
     let bytes = |pages: usize| pages as u64 * meta.page_bytes as u64;
     (found.page_bytes, found.map_bytes) = (bytes(1), meta.map_bytes as u64);
     found.used_bytes = bytes(meta.last_page + 1);
+
     let mut flaws = Flaws::default();
     let mut walk = PageWalk::new(file, meta, progress)?;
     let mut marks = BTreeMap::new();
@@ -120,10 +122,12 @@ fn inspect_file(
             review.set_network(stored_network_id(&marks));
             return;
         }
+
         let Some((table, key)) = layout::split_tree_key(tree_key) else {
             flaws.add("tree", Some(hex::encode(tree_key)), "it belongs to no table");
             return;
         };
+
         let extent = found.tables.entry(table).or_default();
         extent.entries += 1;
         extent.bytes += (tree_key.len() + stored.len()) as u64;
@@ -135,15 +139,18 @@ fn inspect_file(
             }
             _ => {}
         }
+
         if depth == Depth::Records {
             review.check(table, &key, stored, flaws);
         }
     })?;
+
     if depth == Depth::Records {
         review.finish(&mut flaws);
     }
     found.free_bytes = bytes(walk.check_free_pages(&mut flaws)?);
     check_metadata(&marks, network, &mut flaws);
+
     found.network = stored_network_id(&marks);
     found.is_clean = marks.get(CLEAN_SHUTDOWN_KEY.as_bytes()).is_some_and(|mark| mark == &[1]);
     found.sealed = parse::<StoredSeal>(&newest_seal).map(|stored| {
@@ -182,6 +189,7 @@ fn stored_network_id(marks: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<Hash> {
 fn check_metadata(marks: &BTreeMap<Vec<u8>, Vec<u8>>, network: Option<Hash>, flaws: &mut Flaws) {
     let mut add = |name: &str, why: &str| flaws.add(METADATA_TABLE_NAME, Some(name.into()), why);
     let mark = |name: &str| marks.get(name.as_bytes()).map(Vec::as_slice);
+
     match mark(FORMAT_KEY).and_then(|bytes| bytes.try_into().ok()).map(u32::from_be_bytes) {
         Some(FORMAT) => {}
         Some(found) => {
@@ -191,6 +199,7 @@ fn check_metadata(marks: &BTreeMap<Vec<u8>, Vec<u8>>, network: Option<Hash>, fla
         }
         None => add(FORMAT_KEY, "there is no record of it"),
     }
+
     match (stored_network_id(marks), network) {
         (None, _) => add(NETWORK_ID_KEY, "there is no record of it"),
         (Some(found), Some(expected)) if found != expected => {
@@ -199,12 +208,14 @@ fn check_metadata(marks: &BTreeMap<Vec<u8>, Vec<u8>>, network: Option<Hash>, fla
         }
         (Some(_), _) => {}
     }
+
     if !matches!(mark(CLEAN_SHUTDOWN_KEY), Some([0 | 1])) {
         add(CLEAN_SHUTDOWN_KEY, "it is neither yes nor no");
     }
     if mark(SIGN_STATE_MIRROR_KEY).is_some_and(|bytes| !sign_state_mirror::is_whole(bytes)) {
         add(SIGN_STATE_MIRROR_KEY, "it is damaged");
     }
+
     let known =
         [FORMAT_KEY, NETWORK_ID_KEY, CLEAN_SHUTDOWN_KEY, SIGN_STATE_MIRROR_KEY, JOURNAL_SALT_KEY]
             .map(str::as_bytes);

@@ -99,6 +99,7 @@ impl Journal {
         let path = dir.join(JOURNAL_FILE);
         let file = file_permissions::open_or_make(&path)?;
         let length = file.metadata()?.len();
+
         // With real zeros in every page, a flush need not write the file system's own journal.
         let mut missing = (length..(copies.len() * JOURNAL_BYTES) as u64).step_by(ZEROS.len());
         if let Err(error) = missing.try_for_each(|at| file.write_all_at(&ZEROS, at)) {
@@ -106,6 +107,7 @@ impl Journal {
             let _ = if length == 0 { fs::remove_file(path) } else { file.set_len(length) };
             return Err(error);
         }
+
         file.sync_all()?;
         directory::sync(dir)?;
         let (previous, flush_mark) = Default::default();

@@ -126,12 +126,15 @@ pub(super) fn read_newest_meta(file: &File) -> PageResult<MetaPage> {
 }
 
 fn read_meta(file: &File, number: usize, at: usize) -> PageResult<MetaPage> {
+    // After the header come the magic number, the version, the address and size of the map, the two
+    // trees, the last page and the transaction id (`MDB_meta`).
     let mut bytes =
         vec![
             0;
             PAGE_HEADER_BYTES + 8 + 2 * WORD_BYTES + 2 * TREE_DESCRIPTOR_BYTES + 2 * WORD_BYTES
         ];
     file.read_exact_at(&mut bytes, at as u64)?;
+
     let place = format!("metadata {number}");
     let at = PAGE_HEADER_BYTES;
     if flags(&bytes) != META_PAGE_FLAG
@@ -145,7 +148,9 @@ fn read_meta(file: &File, number: usize, at: usize) -> PageResult<MetaPage> {
     if word_at(&bytes, 0) != number {
         return corrupt(format!("{place}: it has the number of another page"));
     }
+
     let trees = at + 8 + 2 * WORD_BYTES;
+    // LMDB keeps the page size in the first field of the first tree's description.
     let page_bytes = u32_at(&bytes, trees) as usize;
     if !page_bytes.is_power_of_two() || !(512..=32_768).contains(&page_bytes) {
         return corrupt(format!("{place}: pages of {page_bytes} bytes"));
@@ -158,6 +163,7 @@ fn read_meta(file: &File, number: usize, at: usize) -> PageResult<MetaPage> {
         last_page: word_at(&bytes, trees + 2 * TREE_DESCRIPTOR_BYTES),
         transaction_id: word_at(&bytes, trees + 2 * TREE_DESCRIPTOR_BYTES + WORD_BYTES),
     };
+
     if meta.free_pages_tree.flags != FREE_TREE_FLAGS || meta.main.flags != 0 {
         return corrupt(format!("{place}: unknown flags"));
     }
@@ -202,11 +208,13 @@ impl Page {
         let mut bytes = vec![0; meta.page_bytes];
         file.read_exact_at(&mut bytes, offset(meta, number)?)?;
         let page = Page { number, bytes };
+
         let expected = if is_leaf { LEAF_PAGE_FLAG } else { BRANCH_PAGE_FLAG };
         if word_at(&page.bytes, 0) != number || flags(&page.bytes) != expected {
             let kind = if is_leaf { "leaf" } else { "branch" };
             return corrupt(format!("it is no {kind} of this number"));
         }
+
         let (lower, upper) =
             (page.free_space_start(), usize::from(u16_at(&page.bytes, PAGE_HEADER_BYTES - 2)));
         if lower < PAGE_HEADER_BYTES || lower % 2 != 0 || lower > upper || upper > meta.page_bytes {
@@ -231,6 +239,9 @@ impl Page {
         if at < upper || at % 2 != 0 || at + NODE_HEADER_BYTES > self.bytes.len() {
             return corrupt(format!("node {number} is outside of the page"));
         }
+
+        // A node begins with four 16-bit numbers. In a leaf, `low` and `high` are the size of the
+        // value. In a branch they are the child's page number, and `flags` holds its top bits.
         let part = |place: usize| usize::from(u16_at(&self.bytes, at + 2 * place));
         let (low, high, flags, key_bytes) = (part(0), part(1), part(2), part(3));
         let start = at + NODE_HEADER_BYTES;
@@ -239,10 +250,12 @@ impl Page {
         else {
             return corrupt(format!("the key of node {number} is too long"));
         };
+
         if !is_leaf {
             let top = flags.checked_shl(32).unwrap_or(0);
             return Ok(PageNode { key, value: PageNodeValue::Child(low | high << 16 | top) });
         }
+
         let (bytes, start) = (low | high << 16, start + key_bytes);
         let value = match u16::try_from(flags) {
             Ok(0) => self.bytes.get(start..start.saturating_add(bytes)).map(PageNodeValue::Inline),
@@ -275,12 +288,14 @@ pub(super) fn read_overflow(
     file.read_exact_at(&mut head, start)?;
     let pages = u32_at(&head, PAGE_HEADER_BYTES - 4) as usize;
     let last = page.checked_add(pages.saturating_sub(1)).unwrap_or(NO_PAGE);
+
     if word_at(&head, 0) != page || flags(&head) != OVERFLOW_PAGE_FLAG || pages < least {
         return corrupt(format!("page {page} is not the first of the value's"));
     }
     if last > meta.last_page || start.saturating_add(bytes as u64) > file.metadata()?.len() {
         return corrupt(format!("the value at page {page} is longer than the file"));
     }
+
     let mut value = vec![0; bytes];
     file.read_exact_at(&mut value, start + PAGE_HEADER_BYTES as u64)?;
     Ok((value, pages))

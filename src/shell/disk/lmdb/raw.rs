@@ -44,6 +44,7 @@ fn read_first_leaf(file: &File) -> Result<StoreMetadata, PageError> {
     if meta.main.is_empty() || meta.main.is_too_deep() {
         return Ok(marks);
     }
+
     let mut number = meta.main.page;
     for _ in 1..meta.main.depth {
         if let PageNodeValue::Child(below) =
@@ -52,6 +53,7 @@ fn read_first_leaf(file: &File) -> Result<StoreMetadata, PageError> {
             number = below;
         }
     }
+
     let leaf = Page::read(file, &meta, number, true)?;
     for at in 0..leaf.node_count() {
         let node = leaf.node(at, true)?;

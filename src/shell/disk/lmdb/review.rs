@@ -171,6 +171,7 @@ impl RecordChecker {
             self.main = Some(record.hash);
             return check_key(self.height.to_be_bytes().to_vec(), key);
         }
+
         let point = parse_point_key(key).ok_or("its key is no height and hash")?;
         if table == Table::Bodies {
             let messages: Vec<Tx> = decode(value)?;
@@ -178,6 +179,7 @@ impl RecordChecker {
             self.bodies.insert(point.hash, messages_root(&ids));
             return Ok(());
         }
+
         let stored: StoredHeader = decode(value)?;
         let header = &stored.header.header;
         if point_key(&stored.header.point()) != key {
@@ -192,15 +194,18 @@ impl RecordChecker {
         let stored: StoredSeal = decode(value)?;
         let checkpoint = *stored.checkpoint();
         check_key(index_key(checkpoint.index), key)?;
+
         let index = checkpoint.index;
         if index != self.seals.last().map_or(1, |last| last.index + 1) {
             // Seals before this one are missing. `finish` checks whether they were pruned.
             (self.last_seal_with_registry, self.last_seal_with_voters) =
                 (stored.registry_at, stored.voters_at);
         }
+
         let (height, block, state_hash) = (checkpoint.height.0, checkpoint.block, checkpoint.state);
         let is_lower = self.seals.last().is_some_and(|last| height < last.height);
         self.seals.push(SealSummary { index, height, block, state_hash });
+
         if let Some(registry) = &stored.seal.registry {
             self.last_seal_with_registry = index;
             if registry_digest(registry) != checkpoint.registry {
@@ -213,6 +218,7 @@ impl RecordChecker {
                 return Err("its voters are not those that it names".to_owned());
             }
         }
+
         if is_lower {
             return Err("it is below the seal before it".to_owned());
         }
@@ -241,6 +247,7 @@ impl RecordChecker {
         let headers = std::mem::take(&mut self.headers);
         let bodies = std::mem::take(&mut self.bodies);
         let at = |hash: BlockHash| Point { height: Height(self.height), hash };
+
         for (hash, links) in &headers {
             let why = match bodies.get(hash) {
                 None if self.pruning_floor.is_above(Height(self.height))
@@ -255,10 +262,12 @@ impl RecordChecker {
             let key = describe_key(Table::Bodies, &point_key(&at(*hash)));
             flaws.add(Table::Bodies.name(), Some(key), why);
         }
+
         let Some(hash) = self.main.take() else { return };
         let point = at(hash);
         let key = || Some(describe_key(Table::Main, &point.height.0.to_be_bytes()));
         let mut add = |why: &str| flaws.add(Table::Main.name(), key(), why);
+
         let genesis = self.network.map(|network| genesis_of(&network));
         let expected = self.tip.map_or(1, |tip| tip.height.0 + 1);
         let first_lost = expected.max(self.pruning_floor.height.0);
@@ -270,6 +279,7 @@ impl RecordChecker {
         } else if parent.is_some_and(|parent| parent.hash != headers[&hash].previous) {
             add("its parent is not the block before it");
         }
+
         self.tip = Some(point);
         self.compare_with_seals(point, flaws);
     }

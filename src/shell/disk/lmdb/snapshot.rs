@@ -44,6 +44,7 @@ impl ReadOnlyStore {
             |error| StoreError::io(&dir, "read", error),
             |error| StoreError::from_lmdb(&dir, "read", error),
         );
+
         let file = File::open(dir.join(DATA_FILE)).map_err(io)?;
         flock(&file, FlockOperation::LockShared).map_err(|error| io(error.into()))?;
         // On a read-only medium LMDB reads without its table of readers. Then no node may write
@@ -52,6 +53,7 @@ impl ReadOnlyStore {
             Ok(_) => None,
             Err(error) => Lock::acquire_to_read(&dir.join("lock")).map_err(|_| io(error))?,
         };
+
         let mut options = EnvOpenOptions::new().read_txn_without_tls();
         let length = file.metadata().map_err(io)?.len();
         let map_bytes =
@@ -63,25 +65,30 @@ impl ReadOnlyStore {
         // which leaves alone the pages of the readers in its table; and our lock keeps the node
         // from clearing that table.
         let env = unsafe { options.flags(EnvFlags::READ_ONLY).open(&dir) }.map_err(heed)?;
+
         let txn = env.read_txn().map_err(heed)?;
         let tree: Option<Tree> = env.open_database(&txn, None).map_err(heed)?;
         let tree = tree.ok_or_else(|| StoreError::damaged(&dir, "it has no tree"))?;
         let page_bytes = u64::from(tree.stat(&txn).map_err(heed)?.page_size);
         txn.commit().map_err(heed)?;
+
         let open = OpenStore { kept_txn: KeptTxn::default(), env, tree, page_bytes, file };
         if open.used_bytes() > open.file.metadata().map_err(io)?.len() {
             return Err(StoreError::damaged(&dir, "its file is cut off"));
         }
+
         let txn = open.env.read_txn().map_err(heed)?;
         open.check_metadata(&dir, &txn, network_id)?;
         let transaction = txn.id();
         drop(txn);
+
         let damage = open.find_journal_damage(&dir)?;
         // After a commit the node overwrites the journal, which would look like damage.
         let has_committed = open.begin_read(&dir)?.id() != transaction;
         if let Some(damage) = damage.filter(|_| !has_committed) {
             log::warn!("the journal in {}: {}", dir.display(), damage.describe());
         }
+
         Ok(ReadOnlyStore { dir, open, _lock: lock })
     }
 

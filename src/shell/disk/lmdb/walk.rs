@@ -101,6 +101,7 @@ impl<'a> PageWalk<'a> {
     /// Checks the tree of free pages, and returns how many are free. Call `visit_records` first.
     pub(super) fn check_free_pages(&mut self, flaws: &mut Flaws) -> io::Result<usize> {
         const NAME: &str = "free pages";
+
         let by_number = |a: &[u8], b: &[u8]| {
             pages::parse_transaction_id(a).cmp(&pages::parse_transaction_id(b))
         };
@@ -119,12 +120,15 @@ impl<'a> PageWalk<'a> {
                 }
             },
         )?;
+
         for page in lists.into_iter().flatten() {
             if page < 2 || page > self.meta.last_page || !self.mark_visited(page) {
                 flaws.add(NAME, None, format!("page {page} is free, and in use"));
             }
             self.free_page_count += 1;
         }
+
+        // Damaged pages are skipped, so after another flaw the sum says nothing.
         let (found, all) = (self.used_page_count + self.free_page_count, self.meta.last_page + 1);
         if flaws.count == 0 && found != all {
             flaws.add("metadata", None, format!("{all} pages, of which {found} are used or free"));
@@ -149,6 +153,7 @@ impl<'a> PageWalk<'a> {
             overflow_pages: 0,
             entries: 0,
         };
+
         let before = flaws.count;
         if root.is_too_deep() || (root.depth == 0) != root.is_empty() {
             flaws.add(name, None, format!("a depth of {} is wrong", root.depth));
@@ -156,6 +161,7 @@ impl<'a> PageWalk<'a> {
             let bounds = KeyRange { low: None, high: None };
             self.descend(&mut tree, root.page, root.depth, bounds, flaws)?;
         }
+
         let found = [tree.branch_pages, tree.leaf_pages, tree.overflow_pages, tree.entries];
         let named = [root.branch_pages, root.leaf_pages, root.overflow_pages, root.entries];
         if flaws.count == before && found != named {
@@ -190,6 +196,7 @@ impl<'a> PageWalk<'a> {
                 return Ok(());
             }
         };
+
         self.used_page_count += 1;
         if is_leaf {
             tree.leaf_pages += 1;
@@ -218,6 +225,7 @@ impl<'a> PageWalk<'a> {
                 }
             }
         }
+
         for (number, node) in below.iter().enumerate() {
             // The first key of a branch is never read.
             let low = if number == 0 { bounds.low } else { Some(node.key) };
@@ -252,6 +260,7 @@ impl<'a> PageWalk<'a> {
                     continue;
                 }
             };
+
             let order = |other: &[u8]| (tree.compare)(node.key, other);
             let is_above_low = before.is_none_or(|before| order(before) == Ordering::Greater)
                 && bounds.low.is_none_or(|low| order(low) != Ordering::Less);
@@ -260,6 +269,7 @@ impl<'a> PageWalk<'a> {
                 tree.report_flaw(flaws, at, describe_disorder(page));
                 continue;
             }
+
             tree.entries += 1;
             match node.value {
                 PageNodeValue::Inline(value) => (tree.visit)(node.key, value, flaws),

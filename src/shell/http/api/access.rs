@@ -75,6 +75,7 @@ impl Listener {
             return Ok(AuthorizedClient { access: Access::Owner, token: None, visitor });
         };
         port.check_sender(request, *client, *own)?;
+
         let source = RequestSender::new(request);
         let path = request.uri.path();
         let token = source.bearer_token().map(TokenFile::digest);
@@ -83,17 +84,20 @@ impl Listener {
         // it is logged out.
         let is_open = needed == Access::None && (token.is_none() || path != "/overview");
         let access = if is_open { access.unwrap_or(Access::None) } else { access? };
+
         if access == Access::None {
             port.check_forwarded_client(request)?;
         }
         if request.method == Method::POST && ["/login", "/claim"].contains(&path) {
             login::require_json(request)?;
         }
+
         let mut visitor = Visitor::new(request, *client, *own);
         // A client on loopback may be a proxy that leaves no trace, and a claim would let it write.
         if port.requires_token && client.to_canonical().is_loopback() && access < Access::Write {
             visitor.is_at_home = false;
         }
+
         match access {
             _ if is_open || access >= needed.max(Access::Read) => {
                 Ok(AuthorizedClient { access, token, visitor })
@@ -155,6 +159,7 @@ impl Access {
                 "run the program on the node's machine",
             ));
         }
+
         // An order of a cold key makes the members vote, a monitor makes their boards probe, and
         // holders believe what a reader says about payouts.
         let statements = [cold_key::TOPIC, MONITORS_TOPIC, payout::TOPIC, payout_plan::TOPIC];

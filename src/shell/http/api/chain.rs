@@ -142,6 +142,7 @@ pub(crate) fn serve_account(request: &ApiRequest<'_>) -> ApiResult {
     let from = request.query.number("from").map(Height);
     let engine = request.engine();
     let (node, network) = (engine.node()?, engine.network());
+
     let typed = request.decoded_parameter();
     let payee = lookup::find_payee(node, network, &typed)?;
     let address = &lookup::expand_member(node, payee.as_deref().unwrap_or(&typed), Purpose::Show)?;
@@ -155,10 +156,12 @@ pub(crate) fn serve_account(request: &ApiRequest<'_>) -> ApiResult {
             ApiError::bad_request(error.code(), message)
                 .with_advice("`hypernode members` lists them, and its option --search finds one")
         })?;
+
     let round = network.clock.at(request.now().wall).map_or(Round(0), |(round, _)| round);
     let state = (node.sealed_state(), round);
     let mut account =
         engine.read(|db| AccountDocument::search(db, network, state, &address, from))?;
+
     let book = AddressBook::new((node, network), request.now(), &typed);
     for shown in account.registered.iter_mut().flat_map(|it| [&mut it.owner, &mut it.reward]) {
         match &book {
@@ -194,12 +197,14 @@ pub(crate) fn serve_seal(request: &ApiRequest<'_>) -> ApiResult {
         "latest" => None,
         index => Some(lookup::find_seal(&request.engine(), index)?),
     };
+
     let engine = request.engine();
     let found = engine.read(|db| {
         let newest = SealDocument::newest(db);
         let index = wanted.unwrap_or_else(|| tables::round_seal_up_to(db, newest));
         SealDocument::at(db, engine.names(), index).ok_or(newest)
     });
+
     match found? {
         Ok(document) => ok("hypernode.seal/1", document),
         Err(newest) if wanted.is_none_or(|index| index <= newest) => {
@@ -229,12 +234,14 @@ pub(crate) fn serve_next_checkpoint(request: &ApiRequest<'_>) -> ApiResult {
         round.ok_or_else(|| ApiError::bad_query(format!("the parameter {name} is missing")))
     };
     let (round, seen_since) = (required("round")?, required("seen_since")?);
+
     let engine = request.engine();
     let node = engine.node()?;
     let network = engine.network();
     if !network.clock.is_finished(round, request.now().wall) {
         return Err(ApiError::not_found(format!("round {round} is not over")));
     }
+
     let listed = engine.read(|db| node.listing(round, seen_since, &settings, db))?;
     match listed {
         Some(listed) => ok("hypernode.checkpoint/1", ListingDocument::new(&listed, node.names())),

@@ -31,12 +31,14 @@ struct NewColdKey {
 pub(crate) async fn create(request: &ApiRequest<'_>) -> ApiResult {
     let PasswordOrder { password } = request.parse_json_body("bad_password")?;
     request.check_password(&password).await?;
+
     let engine = request.engine();
     let network = engine.network();
     if network.source == Source::Ledger {
         let message = "on this network the PoW ledger says who is registered";
         return Err(ApiError::unprocessable("ballot", message, "your PoW key is your cold key"));
     }
+
     let members = MembersDocument::new(engine.node()?, network, request.now());
     let own = members.members.iter().find(|it| it.address == members.own).ok_or_else(|| {
         ApiError::unprocessable("no_member", "this node is no member", "wait until it is admitted")
@@ -45,6 +47,7 @@ pub(crate) async fn create(request: &ApiRequest<'_>) -> ApiResult {
         let action = "only that key can name another: see \"cold key\" in the manual";
         return Err(ApiError::conflict("has_cold_key", "this member has a cold key", action));
     }
+
     let seed = random::bytes()?;
     let key = SecretKey::from_seed(seed);
     let peers = [&members.others[..], engine.entry_points()].concat();

@@ -166,6 +166,7 @@ impl ApiError {
                 "give a text",
             ));
         }
+
         let (most, marks) = if has_rules_2 { (LONG_CONTENT_MAX, " :") } else { (CONTENT_MAX, "") };
         let bytes = new.content.len();
         if bytes > most {
@@ -178,6 +179,7 @@ impl ApiError {
             };
             return Err(ApiError::unprocessable("too_long", message, action));
         }
+
         if !(is_topic(&new.topic) || has_rules_2 && is_topic_of_rules_2(&new.topic)) {
             let message = format!(
                 "a topic has at most {TOPIC_MAX} letters, digits, and the characters . - _ /{marks}"

@@ -82,6 +82,7 @@ pub(crate) async fn serve_connection(
     let exchange =
         HttpExchange { service, handle, listener, connection, deadline: Cell::default() };
     exchange.close_after(CONNECTION_TIMEOUT_MS);
+
     let serving = async {
         // The future is boxed, so that its memory is free while a stream runs.
         if let Some(records) = Box::pin(exchange.serve(&mut stream, may_send)).await {
@@ -125,6 +126,7 @@ impl HttpExchange<'_> {
             }
             Err(error) => error_response(&error),
         };
+
         let answered = async {
             let serving = server::serve_http1(
                 stream,
@@ -146,8 +148,11 @@ impl HttpExchange<'_> {
         let (head, incoming) = request.into_parts();
         let (needed, route) = route::find(&service.apps, &head.method, head.uri.path());
         let client = self.listener.authorize(service, &head, needed)?;
+        // An unknown path is reported only to a client that has passed the access check.
         let route = route?;
+
         service.refresh_stale_health_problems(handle.now().mono);
+
         let header = |name: &str| head.headers.get(name).map(HeaderValue::as_bytes);
         let request = |body: Bytes| -> Result<ApiRequest<'_>, ApiError> {
             if !body.is_empty() {
@@ -165,6 +170,7 @@ impl HttpExchange<'_> {
         let short_request = async |body| {
             request(if is_post { read_body(body, BODY_BYTES_MAX).await? } else { Bytes::new() })
         };
+
         // hyper leaves the body out of the answer to a HEAD.
         let (status, body) = match route.handler {
             Handler::Sync(handler) if is_post => handler(&short_request(incoming).await?)?,
@@ -206,6 +212,7 @@ impl HttpExchange<'_> {
                 return Ok(Reply::Whole(StatusCode::OK, media_type, text.into()));
             }
         };
+
         if !head.method.is_safe() {
             handle.request_tick();
         }
@@ -231,6 +238,7 @@ impl HttpExchange<'_> {
         key: Option<&[u8]>,
     ) -> ApiResult {
         let HttpExchange { service, handle, connection, .. } = *self;
+
         connection.is_request_queued.set(true);
         let queued = async {
             // The requests that have the permits may be waiting for the quota.
@@ -243,10 +251,12 @@ impl HttpExchange<'_> {
             acquire_long_body_permit(&incoming, &service.long_body_permits).or(queued).await;
         connection.is_request_queued.set(false);
         self.close_after(CONNECTION_TIMEOUT_MS);
+
         let request = request(read_body(incoming, LONG_BODY_BYTES_MAX).await?)?;
         if !writing::should_wait_for_seal(&request.query)? {
             return self.write_within_quota(&request, key).await?.answer(&handle.context);
         }
+
         let wait_ms = writing::seal_wait_ms(&handle.context);
         self.keep_open_for(wait_ms)?;
         let accepted = self.write_within_quota(&request, key).await?;
@@ -299,11 +309,13 @@ impl HttpExchange<'_> {
             ("connection", "close"),
             ("x-accel-buffering", "no"),
         ];
+
         let mut piece = b"HTTP/1.1 200 OK\r\n".to_vec();
         for (name, value) in SECURITY_HEADERS.into_iter().chain(own) {
             piece.extend(format!("{name}: {value}\r\n").bytes());
         }
         piece.extend(b"\r\n");
+
         let writing = async {
             loop {
                 self.close_after(stream::CLIENT_STALL_TIMEOUT_MS);

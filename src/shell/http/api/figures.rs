@@ -18,12 +18,14 @@ pub(crate) fn serve_member_statistics(request: &ApiRequest<'_>) -> ApiResult {
     let engine = request.engine();
     let node = engine.node()?;
     let (network, state) = (engine.network(), node.sealed_state());
+
     let round = |name: &str| request.query.number(name).map(Round);
     for (round, time) in [("from", "since"), ("to", "until")] {
         if request.query.has_number(round) && request.query.has_number(time) {
             return Err(ApiError::bad_query(format!("{round} and {time} exclude each other")));
         }
     }
+
     let begun = |name: &str| {
         let time = Timestamp(request.query.number(name)?.saturating_mul(1000));
         Some(network.clock.first_round_from(time))
@@ -35,10 +37,12 @@ pub(crate) fn serve_member_statistics(request: &ApiRequest<'_>) -> ApiResult {
         }
         (to, next) => to.or(next.map(Round::previous)),
     };
+
     let (from, to) = (from.unwrap_or(network.first_round), to.unwrap_or(state.round));
     if from > to {
         return Err(ApiError::bad_query("from is after to"));
     }
+
     let not_sealed = || {
         let (first, last) = (network.first_round, state.round);
         if (first..=last).contains(&to)
@@ -59,6 +63,7 @@ pub(crate) fn serve_member_statistics(request: &ApiRequest<'_>) -> ApiResult {
             "the network has sealed rounds {first} to {last}, and not {to}"
         ))
     };
+
     let ledger = node.ledger().registry();
     // Finding former members means reading old seals, so it is done only on request.
     if request.query.number("left").is_some_and(|left| left > 0) {
@@ -71,6 +76,7 @@ pub(crate) fn serve_member_statistics(request: &ApiRequest<'_>) -> ApiResult {
         }
         return ok("hypernode.figures/1", period);
     }
+
     let found = engine.read(|db| FiguresDocument::read(db, (network, state), (from, to)));
     let mut document = found?.ok_or_else(not_sealed)?;
     for reward in document.members.iter_mut().flat_map(|it| &mut it.reward) {

@@ -131,6 +131,7 @@ impl StatusHistory {
         let (now, last) = (context.clock.now(), self.last);
         let (verdict, facts) = &*context.engine.borrow().judge_recently(now);
         let status = facts.as_ref().map(|it| &it.status);
+
         self.last = Counters::now(now.mono, self.delays);
         let mut row = self.last.since(&last);
         row.at = Timestamp(now.wall.0.saturating_sub(now.mono.since(last.at)));
@@ -142,6 +143,7 @@ impl StatusHistory {
         if verdict.health == Health::Healthy {
             row.healthy_seconds = row.seconds;
         }
+
         if self.recent_samples.len() == RECENT_SAMPLES_MAX {
             self.recent_samples.pop_front();
         }
@@ -155,6 +157,7 @@ impl StatusHistory {
             }
         }
         self.recent_samples.push_back(sample);
+
         // With a wrong clock the row would take the place of another hour.
         if status.is_none_or(|it| it.clock.trusted) {
             self.add_to_hour(&row, Timestamp(now.wall.0 / HOUR_MS * HOUR_MS));

@@ -76,15 +76,18 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
 pub(crate) fn serve_join_line(request: &ApiRequest<'_>) -> ApiResult {
     let address = request.query.text("address")?.as_deref().map(HostPort::typed).transpose();
     let address = address.map_err(ApiError::bad_query)?;
+
     let engine = request.engine();
     let (node, mut network) = (engine.node()?, engine.network().clone());
     // Signed restarts would make the join line long, and a new node fetches them from its peers.
     network.checkpoints.clone_from(&engine.network_file().checkpoints);
+
     let named = join_line::hosts(&network);
     // An address in our home is of no use to strangers, unless the whole network is in that home.
     let is_local = named.iter().all(HostPort::is_private);
     let known = node.other_hosts().into_iter().chain(node.own_hosts());
     let known = known.filter(|host| is_local || !host.is_private());
+
     let mut added = Vec::new();
     for host in address.into_iter().chain(known) {
         if added.len() < ENDPOINTS_MAX && !named.contains(&host) && !added.contains(&host) {
@@ -93,6 +96,7 @@ pub(crate) fn serve_join_line(request: &ApiRequest<'_>) -> ApiResult {
     }
     network.peers.truncate(PEERS_MAX - added.len());
     network.peers.extend(added);
+
     let document = JoinLineDocument::new(&network).map_err(|error| {
         ApiError::unprocessable(error.code(), error.to_string(), error.action())
     })?;
@@ -196,7 +200,9 @@ fn plan_revocation(
 ) -> Result<(InvitationOrder, EndedInvitations), ApiError> {
     let (engine, now) = (context.engine.borrow(), context.clock.now());
     let node = engine.node()?;
+
     let invitations = match *change {
+        // `Make` and `Line` never get here, since the caller has answered them.
         InvitationChange::Make { .. }
         | InvitationChange::Line { .. }
         | InvitationChange::RevokeAll => engine.read(|db| node.open_invitations(db, now))?,
@@ -216,6 +222,7 @@ fn plan_revocation(
                 found.ok_or_else(|| ApiError::not_found("nobody with this key wants to join"))?;
             let (key, until_hour) =
                 (invited.request.invitation, invited.request.voucher.until_hour);
+            // We can revoke only our own invitations.
             if invited.inviter != node.public_key() {
                 let ended = EndedInvitations { revoked: 0, requests: vec![invited.request.name] };
                 return Ok((InvitationOrder::Decline(key), ended));
@@ -223,6 +230,7 @@ fn plan_revocation(
             vec![OpenInvitation { key, until_hour }]
         }
     };
+
     let ended = summarize_revocation(node, &invitations);
     Ok((InvitationOrder::Revoke(invitations), ended))
 }

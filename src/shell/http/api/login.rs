@@ -145,6 +145,7 @@ impl Login {
             let action = "connect to the same wifi or router as the board, without a proxy";
             return Err(ApiError::forbidden("foreign_client", message, action));
         }
+
         let require_open = || match self.state(visitor, self.clock.now().mono)?.claim_seconds_left {
             Some(_) => Ok(()),
             None => {
@@ -154,9 +155,11 @@ impl Login {
         };
         require_open()?;
         check_new_password(password)?;
+
         self.count_attempt(visitor)?;
         let hash = self.hasher.hash(password, random::bytes()?).await;
         self.attempts.borrow_mut().refund(visitor.id);
+
         // Another visitor may have been faster.
         require_open()?;
         log::info!("a visitor has claimed this node, and set the page's password");

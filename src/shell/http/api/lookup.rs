@@ -76,6 +76,7 @@ pub(super) fn find_payee(
     if reward.is_none() && hash.is_none() {
         return Ok(None);
     }
+
     let paid = node.sealed_state().members().filter(|it| {
         Some(it.reward) == reward
             || hash.as_ref().is_some_and(|hash| hash.matches(&it.reward.to_string()))
@@ -130,6 +131,7 @@ pub(super) fn find_message(
     if let Ok(bytes) = hex::decode_array(text) {
         return Ok((TxId(Hash(bytes)), from));
     }
+
     let bad = || ApiError::bad_request("bad_id", "the id of a message has 4 to 64 hex digits");
     let short = ShortForm::parse_hex(text).ok_or_else(bad)?;
     let (mut candidates, mut found) = (BTreeSet::new(), None);
@@ -139,9 +141,11 @@ pub(super) fn find_message(
             found = Some((id, height));
         }
     };
+
     engine.node()?.mempool(usize::MAX).iter().for_each(|it| visit(it.id, from));
     let (first, last) =
         engine.read(|db| scan_message_ids(db, from, &mut |id, height| visit(id, Some(height))))?;
+
     short.require_unique(&candidates)?;
     found.ok_or_else(|| {
         let message =
@@ -162,6 +166,7 @@ impl Series {
             return Ok(newest);
         }
         let malformed = || ApiError::bad_request(self.malformed.0, self.malformed.1);
+
         // One short hash in 43 has only digits. Such a text is tried as a hash if it begins with a
         // zero or lies far beyond the chain, where no client waits for the next number.
         let number = parse_number(text);
@@ -170,6 +175,7 @@ impl Series {
         if let Some(number) = number.filter(is_plain) {
             return Ok(number);
         }
+
         let short = ShortForm::parse_hex(text).ok_or_else(malformed)?;
         let (oldest, noun) = (newest.saturating_sub(self.searched_max - 1), self.noun);
         let (mut candidates, mut found) = (BTreeSet::new(), number);
@@ -180,6 +186,7 @@ impl Series {
             }
         }
         short.require_unique(&candidates)?;
+
         found.ok_or_else(|| match text.bytes().all(|it| it.is_ascii_digit()) {
             true => malformed(),
             false => {

@@ -39,11 +39,13 @@ pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
         let message = "the node's configuration sets the owner and the reward address";
         return Err(ApiError::conflict("configured", message, "change them there"));
     }
+
     let forms = request.engine().network().address_forms();
     let coin = Coin::of(request.engine().network()).cloned();
     let refuse = |code, why: String| {
         ApiError::bad_request(code, why).with_advice("copy it from your wallet")
     };
+
     let mut intended = settings.saved().registration.clone();
     if let Some(typed) = owner {
         intended.owner =
@@ -55,6 +57,7 @@ pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
     }
     let is_hint = begins_with_todays_rules(request.engine().network());
     intended.ip = ip.map_or(Ok(intended.ip), |typed| parse_ip(typed.trim(), is_hint))?;
+
     settings.change(request.context(), |it| it.registration = intended)?;
     // The core learns the change before its next input. This request changes nothing else.
     ask_core(request.context(), Request::Watch(Box::default())).await?;
@@ -87,6 +90,7 @@ pub(super) fn describe(
 ) -> Option<MasternodeDocument> {
     let (engine, holder) = (request.engine(), holder?);
     let node = engine.node().ok()?;
+
     let (day, mut cache) = (request.now().wall.0 / DAY_MS, request.service.shares.borrow_mut());
     let key = (node.newest_seal(), day);
     if cache.as_ref().is_none_or(|(cached, _)| *cached != key) {
@@ -95,6 +99,7 @@ pub(super) fn describe(
         });
         *cache = shares.ok().map(|shares| (key, shares));
     }
+
     let mut shares = cache.as_ref().map(|(_, shares)| shares.clone()).unwrap_or_default();
     shares.next_payout = request.service.next_payout(&engine);
     shares.income = request.service.list_payouts(&engine, None).map(|it| it.income);

@@ -105,12 +105,14 @@ pub(crate) async fn poll_outage_alerts(request: &ApiRequest<'_>) -> ApiResult {
     if let Some(report) = order.sending.take() {
         ask_core(request.context(), Request::Sending(Box::new(report))).await?;
     }
+
     let can_tell = order.can_tell;
     let Answer::Watched(notices) =
         ask_core(request.context(), Request::Watch(Box::new(order.call()))).await?
     else {
         return Err(no_storage_error());
     };
+
     let engine = request.engine();
     let node = engine.node()?;
     let watched = node.watchers().watched_members().copied().filter(|_| can_tell);
@@ -127,12 +129,14 @@ pub(crate) async fn poll_outage_alerts(request: &ApiRequest<'_>) -> ApiResult {
 /// Votes for a decision, or takes the vote back.
 pub(crate) async fn vote(request: &ApiRequest<'_>) -> ApiResult {
     let mut order: VoteOrder = request.parse_json_body("bad_vote")?;
+
     let vote = {
         let (engine, is_for) = (request.engine(), order.is_for);
         let node = engine.node()?;
         if let Some(who) = order.decision.member_mut() {
             *who = lookup::expand_member(node, who, Purpose::Vote)?;
         }
+
         let vote = match order.decision {
             // Scripts make a network and then upgrade it.
             WantedDecision::Upgrade { .. } if begins_with_todays_rules(engine.network()) => {
@@ -152,6 +156,7 @@ pub(crate) async fn vote(request: &ApiRequest<'_>) -> ApiResult {
         };
         vote.map_err(|why| ApiError::bad_vote(&why))?
     };
+
     let own_drop = Decision::Drop { member: request.engine().node()?.address() };
     let is_own_drop = matches!(vote, Request::Vote { decision, .. } if decision == own_drop);
     match ask_core(request.context(), vote).await? {
@@ -231,6 +236,7 @@ pub(super) async fn recovery_checkpoint(
         let gone = resolve_lost_members(node, gone, now)?;
         let is_alone = check_remaining_voters(node, engine.network(), &gone, now)? == 1;
         let listed = engine.read(|db| node.listing_without(&gone, now, db))?;
+
         let status = NodeStatus::of(node, now);
         // The last member may hold a header whose messages went with their forger.
         let has_all = |round| {
@@ -267,7 +273,8 @@ fn resolve_lost_members(node: &Node, names: &[String], now: Now) -> Result<Vec<A
     names.iter().map(find).collect()
 }
 
-/// Checks that the other voters cannot seal, and that those who stay could. Returns how many stay.
+/// Checks that a recovery is needed and would work: the voters that are not `gone` have too little
+/// weight to seal, and enough of the members that stay are running. Returns how many stay.
 fn check_remaining_voters(
     node: &Node,
     network: &Network,
@@ -281,6 +288,7 @@ fn check_remaining_voters(
         left += u64::from(voter.weight)
             * u64::from(!gone.contains(&network.address_of(&voter.public_key)));
     }
+
     if is_two_thirds(left, all) {
         let last =
             network.listed(NodeStatus::of(node, now).seal.index).filter(|it| it.voters.is_some());
@@ -296,6 +304,7 @@ fn check_remaining_voters(
         let message = "the other voters have enough weight to seal without them, if they all run";
         return Err(ApiError::unprocessable("not_needed", message, action));
     }
+
     let staying: Vec<_> = state
         .heard
         .iter()
@@ -312,6 +321,7 @@ fn check_remaining_voters(
             false => missing.push(title(state.name_of(&heard.address), &heard.address.to_string())),
         }
     }
+
     if !is_two_thirds(here, all) {
         let message =
             format!("too few of those who stay are running; missing: {}", missing.join(", "));

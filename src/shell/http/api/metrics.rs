@@ -50,6 +50,7 @@ pub(crate) fn render(request: &ApiRequest<'_>) -> ApiResult {
     let service = request.service;
     let (engine, now) = (service.handle.engine(), service.handle.now());
     let ((verdict, facts), mut metrics) = (engine.judge(now), MetricsWriter::default());
+
     let name =
         facts.as_ref().and_then(|it| it.status.name).map(|it| it.to_string()).unwrap_or_default();
     let (version, network) = (env!("CARGO_PKG_VERSION"), &engine.network().name);
@@ -59,6 +60,7 @@ pub(crate) fn render(request: &ApiRequest<'_>) -> ApiResult {
         "The version of the program, its network and its name.",
         [(labels, 1)],
     );
+
     metrics.write_health(&verdict);
     if let (Some(Facts { ref status, holder, .. }), Ok(node)) = (facts, engine.node()) {
         metrics.write_holder(super::masternode::describe(request, holder).as_ref(), now.wall);
@@ -71,9 +73,11 @@ pub(crate) fn render(request: &ApiRequest<'_>) -> ApiResult {
             &OutageView::new(node, &engine.line).connectivity(now).unknown,
         );
     }
+
     for write in service.apps.iter().filter_map(|app| app.write_metrics) {
         write(request, &mut metrics);
     }
+
     let spaces = super::spaces::list(request.handle).spaces;
     let running = spaces.iter().map(|it| {
         (label("topic", &it.topic), u8::from(it.phase == hypernode_runner::Phase::Running))
@@ -81,15 +85,18 @@ pub(crate) fn render(request: &ApiRequest<'_>) -> ApiResult {
     metrics.write_family("space_running", "Whether a key space runs, and has caught up.", running);
     let sizes = spaces.iter().map(|it| (label("topic", &it.topic), it.bytes));
     metrics.write_family("space_bytes", "Size of a key space's state.", sizes);
+
     let archive = service.handle.data_dir.as_deref().and_then(ArchiveState::read);
     let pushed = archive.map(|it| it.last_success.unwrap_or(0));
     let help = "When a push last left a whole archive; 0 if none has.";
     metrics.write_optional("archive_last_success_timestamp_seconds", help, pushed);
+
     let tasks = service.handle.tasks.reports();
     let up = tasks.iter().map(|it| (label("task", &it.name), u8::from(it.down.is_none())));
     metrics.write_family("task_up", "Whether a task beside the core works.", up);
     let restarts = tasks.iter().map(|it| (label("task", &it.name), it.restarts));
     metrics.write_family("task_restarts_total", "How often it was started again.", restarts);
+
     metrics.write_seal_delays(service);
     metrics.write_process(service);
     Ok((StatusCode::OK, metrics.0.into()))
@@ -111,6 +118,7 @@ impl MetricsWriter {
     /// Writes the answers for the holder. They have no series on a network without a PoW ledger.
     fn write_holder(&mut self, document: Option<&MasternodeDocument>, now: Timestamp) {
         let holder = document.map(|it| &it.status);
+
         let registration = holder.map(|it| &it.registration);
         let stages = Stage::ALL.iter().filter_map(|(stage, name)| {
             Some((label("stage", name), u8::from(registration?.stage == *stage)))
@@ -122,6 +130,7 @@ impl MetricsWriter {
         self.write_optional("is_voter", "Whether this node votes on seals.", votes);
         let turn = holder.and_then(|it| Some(seconds(it.turn.at?.0)));
         self.write_optional("next_turn_timestamp_seconds", "When its next slot begins.", turn);
+
         let periods = || {
             let known = document.into_iter().flat_map(|it| it.shares.periods());
             known.map(|(name, period)| (label("period", name), period))
@@ -132,17 +141,20 @@ impl MetricsWriter {
         self.write_family("share_ratio", "Its part of all shares.", ratios);
         let missed = periods().map(|(name, it)| (name, it.missed_rounds));
         self.write_family("rounds_missed", "Rounds in which it was not heard.", missed);
+
         let height = holder.and_then(|it| it.ledger.height);
         self.write_optional("ledger_height", "Height of the PoW ledger's newest block.", height);
         let age = holder.and_then(|it| Some(seconds(now.since(it.ledger.mined_at?))));
         self.write_optional("ledger_age_seconds", "Age of the PoW ledger's newest block.", age);
         let fresh = holder.and_then(|it| it.ledger.fresh).map(u8::from);
         self.write_optional("ledger_fresh", "Whether the PoW ledger is still growing.", fresh);
+
         let stuck = holder.map(|it| u8::from(it.registry.stuck.is_some()));
         self.write_optional("registry_stuck", "Whether the list of members is stuck.", stuck);
         let agrees = |reader: &&ReaderStatus| reader.state == ReaderState::Agrees;
         let agreeing = holder.map(|it| it.registry.readers.iter().filter(agrees).count());
         self.write_optional("readers_agreeing", "Readers that agree with most others.", agreeing);
+
         let weight = holder.map(|it| it.quorum.weight);
         self.write_optional("quorum_weight", "The weight of all voters.", weight);
         let help = "How much more weight may fail before seals stop.";
@@ -155,6 +167,7 @@ impl MetricsWriter {
 
     fn write_chain(&mut self, status: &NodeStatus) {
         let seal = &status.seal;
+
         self.write_value("height", "Height of the newest block.", status.tip.point.height);
         self.write_optional("round", "The present round.", status.round);
         self.write_value("round_seconds", "Length of a round.", seconds(status.round_ms));
@@ -164,6 +177,7 @@ impl MetricsWriter {
         let refused =
             status.refused_blocks.iter().map(|(code, count)| (label("code", code), count));
         self.write_family("blocks_refused_total", "Blocks that were against the rules.", refused);
+
         self.write_value("seal_index", "Number of the newest seal.", seal.newest_index());
         self.write_value(
             "seal_height",
@@ -175,11 +189,13 @@ impl MetricsWriter {
         self.write_optional("seal_age_rounds", help, seal_age(status));
         let help = "Whether the next seal is late.";
         self.write_flag("seal_late", help, seal.open.as_ref().is_some_and(|it| it.late));
+
         self.write_value(
             "offences",
             "Proofs that a member has signed twice.",
             status.evidence_count,
         );
+
         self.write_value(
             "mempool_messages",
             "Messages that wait for a block.",
@@ -222,6 +238,7 @@ impl MetricsWriter {
         self.write_optional("database_used_bytes", help, disk.map(|it| it.used_bytes));
         let help = "How much more it can take.";
         self.write_optional("database_room_bytes", help, disk.map(|it| it.room_bytes));
+
         let growth = disk.and_then(|it| it.growth_bytes_per_day);
         self.write_optional("database_daily_growth_bytes", "Its growth in a day.", growth);
         let left = disk.and_then(|it| it.full_at).map(|at| seconds(at.since(status.time)));
@@ -230,6 +247,7 @@ impl MetricsWriter {
             "Time until its disk or its map is full.",
             left,
         );
+
         let help = "From this height on, no block is pruned.";
         self.write_optional("first_height", help, kept.map(|it| it.first_height));
         let missing = kept.map(|it| it.fetching_records.map_or(0, |it| it.all - it.have));
@@ -244,6 +262,7 @@ impl MetricsWriter {
         let unknown: BTreeSet<&String> = unknown.iter().collect_tree();
         let is_known = |it: &&MemberDocument| !unknown.contains(&title(it.name, &it.address));
         let members: Vec<&MemberDocument> = document.members.iter().filter(is_known).collect();
+
         let states = [
             ("up", MemberState::Up),
             ("away", MemberState::Away),
@@ -259,6 +278,7 @@ impl MetricsWriter {
             "Members by their state.",
             counts.into_iter().chain([unknown]),
         );
+
         let known =
             members.iter().filter(|it| matches!(it.state, MemberState::Up | MemberState::Away));
         let named = known.filter_map(|it| {
@@ -266,9 +286,11 @@ impl MetricsWriter {
         });
         let help = "Whether a member with a name is there, as long as that is known.";
         self.write_family("member_up", help, named.take(MEMBER_SERIES_MAX));
+
         self.write_value("join_requests", "Who wants to become a member.", document.requests.len());
         let help = "Decisions that some members are for.";
         self.write_value("open_decisions", help, document.decisions.len());
+
         let parts = |version: &str| {
             version.split('.').map(|it| it.parse().unwrap_or(0)).collect::<Vec<u64>>()
         };
@@ -300,6 +322,7 @@ impl MetricsWriter {
         let (received, sent) = byte_count::total_received_and_sent();
         self.write_value("received_bytes_total", "Bytes from other nodes.", received);
         self.write_value("sent_bytes_total", "Bytes to other nodes.", sent);
+
         let help = "Size of the database.";
         self.write_optional("database_bytes", help, disk.map(|(database, _)| database));
         self.write_optional(
@@ -309,6 +332,7 @@ impl MetricsWriter {
         );
         let help = "Bytes that the process has written to disks.";
         self.write_optional("disk_written_bytes_total", help, process::bytes_written());
+
         let help = "Streams, and writers that wait for a seal.";
         self.write_value("api_streams", help, service.long_lived_count());
         let help = "CPU time of the process.";

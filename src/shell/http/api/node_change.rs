@@ -50,7 +50,7 @@ type StepResult = Result<Option<ChangeProgress>, ApiError>;
 #[serde(deny_unknown_fields)]
 struct NodeOrder {
     action: NodeAction,
-    /// The page's password. Only the first three actions need it.
+    /// The page's password. Only `start_over`, `go_on_without` and `sign_again` need it.
     #[serde(default)]
     password: String,
     /// For `start_over`: what `POST /setup` or `POST /setup/restore` takes.
@@ -101,6 +101,7 @@ pub(super) async fn begin(request: &ApiRequest<'_>) -> ApiResult {
     if matches!(action, NodeAction::StartOver | NodeAction::GoOnWithout | NodeAction::SignAgain) {
         check_owner(request, &password).await?;
     }
+
     let change = &request.service.change;
     let (state, gone) = match action {
         NodeAction::StartOver => (take_wish(request, wish, new_key).await?, Vec::new()),
@@ -132,6 +133,7 @@ pub(super) async fn begin(request: &ApiRequest<'_>) -> ApiResult {
         }
         NodeAction::Cancel => change.files()?.cancel().map(|()| (ChangeState::Idle, Vec::new()))?,
     };
+
     change.progress.replace(state.into());
     change.gone.replace(gone);
     change.may_skip_monitors.set(false);
@@ -140,7 +142,8 @@ pub(super) async fn begin(request: &ApiRequest<'_>) -> ApiResult {
     show(request)
 }
 
-/// Has the next start set the database aside, if the node has lost the others for good without that.
+/// Plans that the next start sets the database aside. Fails unless the network has provably gone on
+/// without this node's chain.
 fn plan_fetching_chain(request: &ApiRequest<'_>) -> Result<(), ApiError> {
     let engine = request.engine();
     if !is_left_behind(engine.node()?, request.now()) {
@@ -222,11 +225,13 @@ fn is_blocked(status: &NodeStatus) -> bool {
 fn check_target(request: &ApiRequest<'_>, wish: &Value) -> Result<Value, ApiError> {
     let Some(text) = wish["join"].as_str() else { return Ok(Value::Null) };
     let (invitation, summary) = request.service.change.files()?.preview(text)?;
+
     let engine = request.engine();
     let invitation = invitation.filter(|it| it.network_id == engine.network().id());
     let (Some(Invitation { seal, voucher, .. }), Ok(node)) = (invitation, engine.node()) else {
         return Ok(summary);
     };
+
     // If the others have gone on without us, we count ourselves a member but lack their seal.
     let held = engine.read(|db| tables::seal(db, seal.index))?;
     let status = status(request)?;
@@ -269,6 +274,7 @@ pub(crate) async fn work(service: &ApiState, monitors: impl AsyncFn(&NodeHandle)
         if is_busy {
             pause = step(service, &monitors).await.or(pause);
         }
+
         let woken = async { change.wake.1.recv().await.is_ok() };
         let timer = pause.map_or_else(Timer::never, Timer::after);
         woken
@@ -279,6 +285,7 @@ pub(crate) async fn work(service: &ApiState, monitors: impl AsyncFn(&NodeHandle)
             .await;
         is_busy = matches!(change.state(), ChangeState::Working | ChangeState::Waiting);
     }
+
     if change.is_starting_over.get() {
         connect_to_watchers(&service.handle).await;
     }
@@ -298,6 +305,7 @@ async fn step(
         true => start_over(service, monitors).await,
         false => go_on_without(service, &gone).await,
     };
+
     let progress = match outcome {
         _ if change.has_new_order() => return None,
         Ok(Some(progress)) => progress,
@@ -311,6 +319,7 @@ async fn step(
             ChangeProgress::with_reason(ChangeState::Failed, error.code.into(), message)
         }
     };
+
     change.progress.replace(progress);
     match change.state() {
         ChangeState::Idle | ChangeState::Failed => None,
@@ -329,6 +338,7 @@ async fn start_over(
     if progress.as_ref().is_none_or(|it| it.state != ChangeState::Restarting) {
         return Ok(progress);
     }
+
     let monitors = match monitors(&service.handle).await {
         _ if change.has_new_order() => return Ok(None),
         Err(error) if !change.may_skip_monitors.get() => {
@@ -338,6 +348,7 @@ async fn start_over(
         }
         read => read.unwrap_or_default(),
     };
+
     let mut files = change.files()?;
     let mut pending = PendingRestore::read(files.next_data_dir()).map_err(disk_error)?;
     // Of two monitors with one name the later counts, which is that of a backup file.

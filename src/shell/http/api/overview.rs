@@ -85,6 +85,7 @@ pub(crate) fn serve_overview(request: &ApiRequest<'_>) -> ApiResult {
     let (engine, now, traffic) =
         (request.engine(), request.now(), request.service.traffic.borrow());
     let (network, (verdict, facts)) = (engine.network(), engine.judge(now));
+
     let read = |(node, facts): (&Node, &Facts)| {
         engine.read(|db| {
             OverviewDocument::new(
@@ -99,16 +100,19 @@ pub(crate) fn serve_overview(request: &ApiRequest<'_>) -> ApiResult {
     let known = engine.node().ok().zip(facts.as_ref()).map(read).transpose();
     let (known, verdict) = match (known, request.service.find_repairable_damage(&engine)) {
         (Ok(known), _) => (known, verdict),
-        // The page needs an answer to show its button, even if the core can do without that part.
+        // The page shows its repair button only if it gets an answer. The core may still run, if it
+        // does not need the damaged part.
         (Err(_), Some(damage)) => {
             let health = Health::StorageFailed;
             (None, Verdict { health, reasons: vec![Reason { health, ..damage }] })
         }
         (Err(error), None) => return Err(redact_storage_error(error)),
     };
+
     let mut known = known.unwrap_or_else(|| OverviewDocument::without_database(network, now));
     let (version, verdict) = (env!("CARGO_PKG_VERSION"), visible_health(verdict, access));
     let verdict = ExplainedVerdict::new(verdict, network.source == Source::Ledger);
+
     let mut tasks = request.handle.tasks.reports();
     tasks.retain(|it| it.describe().is_some());
     for cause in
@@ -117,11 +121,13 @@ pub(crate) fn serve_overview(request: &ApiRequest<'_>) -> ApiResult {
         // The cause may name a path, which a client without a token must not see.
         "`hypernode status` says why".clone_into(cause);
     }
+
     let leaving = facts.as_ref().and_then(Leaving::of);
     let former_name = request.handle.settings.saved().name_before_leaving;
     if let Some(name) = former_name.filter(|_| leaving != Some(Leaving::Asked)) {
         known.name = name.to_string();
     }
+
     let (last_id, has_public_list) = (traffic.last_id(), public_list::is_on(request.service));
     let board_name = request.handle.settings.in_force().board_name.clone();
     let board_name = board_name.filter(|_| access != Access::None);
@@ -152,6 +158,7 @@ pub(crate) fn serve_status(request: &ApiRequest<'_>) -> ApiResult {
     let spaces = spaces::list(request.handle).spaces;
     let (engine, now, access) = (request.engine(), request.now(), request.client.access);
     let ((verdict, facts), refused) = (engine.judge(now), request.context().refused.counts());
+
     let mut document = StatusDocument {
         refused_connections: refused
             .iter()
@@ -164,6 +171,7 @@ pub(crate) fn serve_status(request: &ApiRequest<'_>) -> ApiResult {
         tasks: request.handle.tasks.reports(),
         ..StatusDocument::of_core(verdict, None)
     };
+
     if let (Some(Facts { mut status, holder, admission, .. }), Ok(node)) = (facts, engine.node()) {
         if let Some(alerts) = &mut status.alerts {
             // A client that gets a placeholder cannot find out that the contact is unusable.
@@ -172,6 +180,7 @@ pub(crate) fn serve_status(request: &ApiRequest<'_>) -> ApiResult {
                 hidden.and_then(why_unusable).or(access.visible_error(alerts.error.take()));
             alerts.contact = access.visible_contact(alerts.contact.take());
         }
+
         document.turns = engine.turns(now.wall);
         if let Some(turns) = &document.turns {
             engine.tally.correct(&mut status.duties, turns);
@@ -181,6 +190,7 @@ pub(crate) fn serve_status(request: &ApiRequest<'_>) -> ApiResult {
         document.switch = node.rule_switch_status(now);
         (document.status, document.admission) = (Some(status), admission);
     }
+
     ok("hypernode.status/1", document)
 }
 

@@ -27,6 +27,7 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
     if request.query.number("skip").is_some_and(|skip| skip > 0) && from.or(before).is_none() {
         return Err(ApiError::bad_query("skip needs from or before"));
     }
+
     let size = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
     let counted = ["last", "limit"].into_iter().find(|name| request.query.has_number(name));
     let count = counted
@@ -34,6 +35,7 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
         .transpose()?;
     let part =
         PageRequest { count: count.map(size), skip: request.query.number("skip").map_or(0, size) };
+
     let engine = request.engine();
     let node = engine.node()?;
     let filter = filter_from_query(node, engine.network(), &request.query)?;
@@ -51,6 +53,7 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
             false => search.search_forward(from, part),
         }
     })?;
+
     past::require_fetched_records(&engine, page.document.searched.from)?;
     past::require_unevicted_records(&engine, &filter, page.document.searched.from)?;
     ok("hypernode.records/1", page)
@@ -66,6 +69,7 @@ pub(crate) fn filter_from_query(
     if !topic.iter().chain(&prefix).all(|it| is_topic_of_rules_2(it)) {
         return Err(ApiError::bad_query("a topic has up to 32 letters, digits and . - _ / : only"));
     }
+
     let address_of = |who: String| {
         let who = lookup::expand_member(node, &who, Purpose::Show)?;
         let member = find_member(node.sealed_state().members(), &who).map(|hn| hn.address);

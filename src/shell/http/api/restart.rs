@@ -58,12 +58,14 @@ async fn examine(
         let (engine, now) = (request.engine(), request.now());
         let (node, network) = (engine.node()?, engine.network());
         require_keys(network)?;
+
         let document = |restart| RestartDocument {
             restart,
             network: network.to_toml(),
             votes: None,
             undone_seals: None,
         };
+
         if let Some(restart) = order.restart.clone().filter(|it| is_followed(it, network)) {
             return Ok(document(restart));
         }
@@ -79,6 +81,7 @@ async fn examine(
             Ok(RestartDocument { votes: Some(votes), undone_seals, ..document(restart) })
         })?
     };
+
     if let Err(Objection::Refused(RestartRefusal::NoBlock)) = outcome {
         // Too few peers may be left for the jurors to forge.
         ask_core(request.context(), Request::ForgeAlone).await?;

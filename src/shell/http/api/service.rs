@@ -185,11 +185,13 @@ impl ApiState {
         problems.extend(self.find_repairable_damage(&engine));
         let doubt = self.change.doubt.borrow().clone();
         problems.extend(doubt.map(|text| Reason::new("configuration_cut", text)));
+
         let excess = |node: &Node| describe_excess_memory(node.ledger(), ledger::MEMORY_BYTES);
         let excess = engine.node().ok().and_then(excess);
         problems.extend(excess.map(|text| Reason::new("ledger_large", text)));
         problems.extend(self.handle.address_warning.borrow().clone());
         problems.extend(self.handle.absence_causes.borrow().blocked_port.clone());
+
         if let Some(dir) = &self.handle.data_dir {
             problems.extend(self.damaged_files.borrow_mut().find_problem(
                 dir,
@@ -200,6 +202,7 @@ impl ApiState {
         if let Some(machine) = &mut *self.machine.borrow_mut() {
             problems.extend_from_slice(machine.find_problems(&self.updater_dir, now));
         }
+
         problems.extend(self.find_overdue_payout(&engine, &problems));
         engine.board.problems = problems;
         self.health_checked_at.set(now.mono);

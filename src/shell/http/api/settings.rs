@@ -74,6 +74,7 @@ pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
     let (values, settings): (PageValues, _) =
         (request.parse_json_body("bad_settings")?, &request.handle.settings);
     let (mut saved, mut concerns_watchers) = (settings.saved().clone(), false);
+
     for (name, value) in &values {
         let key = SettingKey::on_page().find(|key| key.name() == name).ok_or_else(|| {
             let known = Vec::from_iter(SettingKey::on_page().map(SettingKey::name)).join(", ");
@@ -93,6 +94,7 @@ pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
             );
         }
     }
+
     settings.change(request.context(), |it| *it = saved)?;
     if concerns_watchers {
         request.handle.engine_mut().inform_watchers();
@@ -109,6 +111,7 @@ fn check(request: &ApiRequest<'_>, key: SettingKey, value: &Value) -> Result<Set
         let form = if key.row().form == Form::List { "a list of texts" } else { "a text" };
         ApiError::bad_request("bad_settings", format!("`{name}` must be {form}"))
     })?;
+
     if key == SettingKey::Follow && settings.network.source != Source::Ledger {
         let message = "on a network of friends you get alerts about every member";
         return Err(ApiError::unprocessable("not_public", message, "there is nothing to choose"));
@@ -117,6 +120,7 @@ fn check(request: &ApiRequest<'_>, key: SettingKey, value: &Value) -> Result<Set
         let message = format!("the node's configuration sets `{name}`");
         return Err(ApiError::conflict("configured", &message, "change it there, or take it out"));
     }
+
     let given = Given::text(&text);
     let (code, flaw) = match key {
         // The configuration may have a contact that cannot work, but the page refuses it.

@@ -79,6 +79,7 @@ impl RecordStream {
         let engine = service.handle.engine();
         let node = engine.node()?;
         let filter = records::filter_from_query(node, engine.network(), query)?;
+
         let last_id =
             last_id.filter(|id| !id.is_empty()).map(|id| String::from_utf8_lossy(id).into_owned());
         let last_id = last_id.or(query.text("after")?);
@@ -97,8 +98,10 @@ impl RecordStream {
                 }
             }
         };
+
         engine.read(|db| require_unpruned_calls(db, &filter, at.height))??;
         past::require_unevicted_records(&engine, &filter, at.height)?;
+
         let last_sent_sealed_height = (query.number("progress") > Some(0)).then_some(None);
         let last_sent_heights = (query.number("chain") > Some(0)).then(SentHeights::default);
         // The first event gives the client an id to resume from, in case it loses the connection
@@ -113,6 +116,7 @@ impl RecordStream {
             last_sent_heights,
             pending_first_event,
         };
+
         stream.reject_outdated_runner(node)?;
         Ok(stream)
     }
@@ -138,6 +142,7 @@ impl RecordStream {
         if let Some(opening) = self.pending_first_event.take() {
             return Some(opening.into_bytes());
         }
+
         let mut keep_alive = Timer::after(KEEP_ALIVE_INTERVAL);
         loop {
             let seal = service.next_seal();
@@ -145,6 +150,7 @@ impl RecordStream {
             if !piece.is_empty() {
                 return Some(piece);
             }
+
             let silence = async {
                 (&mut keep_alive).await;
                 true
@@ -170,9 +176,11 @@ impl RecordStream {
         if !self.client.token.is_none_or(may_read) {
             return None;
         }
+
         let engine = service.handle.engine();
         let node = engine.node().ok()?;
         self.reject_outdated_runner(node).ok()?;
+
         if let (Some(sent), Some(height)) =
             (&mut self.last_sent_heights, node.sealed_state().rule_switch_height())
         {
@@ -180,18 +188,21 @@ impl RecordStream {
                 return Some((format!(": switch {height}\n\n").into_bytes(), false));
             }
         }
+
         // While older records are being fetched, the stream waits rather than skip one.
         if past::require_fetched_records(&engine, self.at.height)
             .is_err_and(|it| it.retry_after.is_some())
         {
             return Some((Vec::new(), true));
         }
+
         let read = engine.read(|db| self.read_blocks(service, db, node));
         if read.is_err() {
             // A failed read looks like a block without records, which must not stay in the cache.
             service.blocks.take();
         }
         let (mut piece, sealed) = (read.ok()??, node.sealed_height());
+
         let is_at_end = self.at.height > sealed;
         if self
             .last_sent_sealed_height
@@ -208,6 +219,7 @@ impl RecordStream {
         require_unpruned_calls(db, &self.filter, self.at.height).ok()?;
         let (search, end) =
             (RecordSearch::new(db, node, &self.filter), node.sealed_height().next());
+
         let mut piece = Vec::new();
         for _ in 0..BLOCKS_PER_CHUNK_MAX {
             let height = search.next_candidate_height(self.at.height.max(Height(1))).min(end);
@@ -217,6 +229,7 @@ impl RecordStream {
             if self.at.height >= end {
                 break;
             }
+
             let point = Point { height, hash: tables::main_hash(db, height)? };
             let events = service.blocks.borrow_mut().get(point, || block_events(db, node, height));
             for event in events.iter().skip(self.at.records_passed) {
@@ -233,6 +246,7 @@ impl RecordStream {
                     return Some(piece);
                 }
             }
+
             self.at = StreamPosition { height: height.next(), records_passed: 0 };
         }
         Some(piece)

@@ -85,23 +85,28 @@ pub(crate) async fn write(
 ) -> Result<AcceptedRecords, ApiError> {
     let ApiRequest { client, body, .. } = request;
     let context = request.context();
+
     // Skipping other bytes finds the bracket in UTF-16, too, and behind a byte order mark.
     let is_list = body.iter().find(|byte| byte.is_ascii_graphic()) == Some(&b'[');
     let list = match is_list {
         true => parse_records(request.parse_json_body("bad_record")?)?,
         false => vec![request.parse_json_body("bad_record")?],
     };
+
     list.iter().try_for_each(|new| client.access.check_may_write_record(new))?;
     check_records(context, &list, is_list)?;
+
     if is_urgent(key) {
         context.engine.borrow_mut().tell(Input::UrgentCalls);
     }
+
     let expires = match (request.query.number("expires"), key) {
         (None | Some(0), _) => false,
         (Some(1), Some(_)) => true,
         (Some(1), None) => return Err(ApiError::bad_query("expires needs an Idempotency-Key")),
         (Some(_), _) => return Err(ApiError::bad_query("expires is 0 or 1")),
     };
+
     let order = |(at, NewRecord { topic, content, number }): (u32, NewRecord)| {
         let key = key.map(|key| match at {
             0 => idempotency_key(key),
@@ -187,6 +192,7 @@ fn check_records(context: &ApiContext, list: &[NewRecord], is_list: bool) -> Res
         );
         return Err(ApiError::unprocessable("too_many", message, "send several lists"));
     }
+
     let engine = context.engine.borrow();
     let node = engine.node()?;
     let state = node.sealed_state();
@@ -199,6 +205,7 @@ fn check_records(context: &ApiContext, list: &[NewRecord], is_list: bool) -> Res
             false => error,
         })?;
     }
+
     // A list that exceeds the whole quota gets an error of its own, since retrying would never
     // help.
     let bytes: u64 = list.iter().map(|new| own_records::size(&new.topic, &new.content)).sum();
@@ -209,6 +216,7 @@ fn check_records(context: &ApiContext, list: &[NewRecord], is_list: bool) -> Res
         );
         return Err(ApiError::unprocessable("too_many", message, "send shorter lists"));
     }
+
     if is_list { check_record_numbers(&engine, list) } else { Ok(()) }
 }
 
@@ -297,6 +305,7 @@ fn explain_refusal(context: &ApiContext, why: WriteRefusal) -> ApiError {
     let next = clock.at(now.wall).map_or(first, |(round, _)| round.next().max(first));
     let wait_ms = clock.start_of(next, Slot(0)).since(now.wall);
     let mut error = ApiError::refused_record(why, wait_ms.div_ceil(1000));
+
     let (verdict, _) = engine.judge(now);
     let worst = verdict.reasons.first().filter(|reason| reason.health > Health::Healthy);
     match (why, reasons::why_no_seal(&verdict), worst) {
