@@ -128,11 +128,13 @@ impl FreshReads {
         if self.open_poll.is_some() || self.next_poll().is_none_or(|at| now < at) {
             return;
         }
+
         self.next_own_poll_at = self.next_own_poll_at.map(|_| now.plus(OWN_POLL_INTERVAL_MS));
         let members =
             peers.ready().filter(|it| it.masternode).filter_map(|it| Some((it.key?, it.id)));
         let asked: BTreeMap<PublicKey, PeerId> = members.collect_tree();
         let may_succeed = is_quorum(voters, asked.keys().chain([&own]));
+
         self.last_request_number = self.last_request_number.wrapping_add(1);
         let burst_start = Monotonic(now.0.saturating_sub(POLL_BURST_MS));
         self.next_poll_at = self.next_poll_at.max(burst_start).plus(POLL_INTERVAL_MS);
@@ -140,8 +142,10 @@ impl FreshReads {
             let question = SpaceMessage::WantIndex { request: self.last_request_number };
             ctx.out.broadcast(asked.into_values().collect(), Message::Space(question));
         }
+
         let committed_indices =
             committed_index(signed).map(|index| (own, index)).into_iter().collect_tree();
+        // Without a quorum of connected voters, the reads fail at once.
         let deadline = now.plus(if may_succeed { ANSWER_TIMEOUT_MS } else { 0 });
         let reads = std::mem::take(&mut self.waiting);
         self.open_poll = Some(ReadIndexPoll { reads, committed_indices, due: deadline, deadline });

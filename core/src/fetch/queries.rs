@@ -46,6 +46,7 @@ impl Chain {
                 found = Some((at, entry));
             }
         }
+
         // The wanted block may be on none of the better chains.
         let wanted = self.wanted_entry();
         let wanted = wanted.filter(|entry| !entry.full).map(|entry| (stalled_at(entry), entry));

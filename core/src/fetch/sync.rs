@@ -243,6 +243,7 @@ impl Sync {
         if now < self.due {
             return;
         }
+
         (self.ticked_at, self.due) = (now, now.plus(60_000));
         self.backoff.expire(now, inputs.chain.seals().adopted().index);
         self.expire_late_requests(now, peers);
@@ -252,6 +253,7 @@ impl Sync {
         self.ask_ancestors(ctx, inputs.chain, peers);
         self.ask_bodies(ctx, inputs, peers);
         self.track_progress(ctx, inputs);
+
         let deadlines =
             self.bodies.values().map(|request| request.sent.plus(self.answer_timeout_ms));
         let headers = self.headers_deadline();
@@ -264,6 +266,7 @@ impl Sync {
     pub(crate) fn status(&self, chain: &Chain, behind: bool, still_ms: u64) -> SyncStatus {
         let sealed = chain.awaits_seal().then(|| chain.awaited_seal().height.0);
         let target = chain.best_incomplete().map(|entry| entry.point.height.0).max(sealed);
+
         let rate = match (self.height_samples.front(), self.height_samples.back()) {
             (Some((since, from)), Some((until, to))) if until > since => {
                 Some(to.saturating_sub(*from) * 1000 / until.since(*since))
@@ -271,11 +274,13 @@ impl Sync {
             _ => None,
         };
         let rate = rate.filter(|_| self.running);
+
         let left = target.map(|target| target.saturating_sub(chain.tip().point.height.0));
         let seconds_left = match (left, rate) {
             (Some(left), Some(rate)) if rate > 0 => Some(left / rate),
             _ => None,
         };
+
         SyncStatus {
             behind,
             target,
@@ -299,13 +304,14 @@ impl Sync {
         if tip.seal.index > inputs.chain.certified_index() {
             return false;
         }
+
         // We compare with our own chain, and not with the target: the bodies of that one may never
         // come.
         let theirs = ChainWeight::new(tip.weight, &tip.point);
         let is_lighter = theirs < inputs.chain.tip().chain_weight();
-        // After a jump our weights are unverified, so a tip that seems lighter may be better.
+        // A tip that seems lighter may still be better if our weights are wrong. After a jump they
+        // are unverified, and under rules 2 those of proven headers can be off.
         let is_unsealed = tip.point.height > inputs.chain.seals().adopted().height;
-        // Under rules 2 the weight of proven headers can be wrong, too.
         let is_off =
             || inputs.chain.rule_set().has_idle_rounds() || Floor::of(&ctx.db).is_weight_borrowed;
         let may_be_better = !is_lighter || is_unsealed && is_off();
@@ -313,6 +319,7 @@ impl Sync {
             self.unknown_tip_since.remove(&peer);
             return false;
         }
+
         let now = ctx.now.mono;
         let since = match self.unknown_tip_since.get(&peer) {
             Some((hash, since)) if *hash == tip.point.hash => *since,
@@ -321,6 +328,7 @@ impl Sync {
                 now
             }
         };
+
         // A peer that is one block ahead is the daily case, and its block will be announced to us.
         // So we wait a little.
         let far = tip.point.height.0 > inputs.chain.tip().point.height.0 + 1;
@@ -341,6 +349,7 @@ impl Sync {
                 self.backoff.back_off(request.peer, now, answer_ms);
             }
         }
+
         let late: Vec<PeerId> = self
             .bodies
             .iter()
@@ -371,7 +380,9 @@ impl Sync {
             self.running = behind;
             self.height_samples.clear();
         }
-        // After a seal the chain has work for a moment, although no block is missing.
+
+        // After a seal the chain has work for a moment, although no block is missing. That is not
+        // reported as a start.
         if !behind && std::mem::take(&mut self.has_reported_start) {
             ctx.out.note(Note::SyncFinished);
         } else if behind && !self.has_reported_start {
@@ -380,6 +391,7 @@ impl Sync {
                 self.has_reported_start = true;
             }
         }
+
         if behind {
             let since = |at: &Monotonic| now.since(*at);
             if self.height_samples.back().is_none_or(|(at, _)| since(at) >= 500) {

@@ -64,9 +64,11 @@ pub(super) fn check_peers(facts: &Facts) -> Option<Reason> {
         );
         return Some(Reason::new("open_ports_missing", text));
     }
+
     if has_no_peers(status) {
         return Some(Reason::new("no_peers", describe_no_peers(facts)));
     }
+
     (status.masternode && peers.dial_list < needed).then(|| {
         let text = format!(
             "{} of the members to dial are connected, and {needed} are needed to forge: slots will be missed; look at \
@@ -176,6 +178,7 @@ impl PortFacts {
         let has = if are_known { "has an open port" } else { "is known to have an open port" };
         let stays_out = "nobody can join, and a member whose address changes stays out";
         let mut open = self.states.iter().filter(|(_, is_open)| *is_open == Some(true));
+
         let risk = match (open.next(), open.next()) {
             (Some(_), Some(_)) => return None,
             (Some(_), None) if self.is_own_open => format!(

@@ -7,6 +7,7 @@ pub(crate) fn check(space: &SpaceFacts, is_public: bool) -> Vec<Reason> {
     let is_stopped = space.refused_by_members == Some(Writers::All);
     let health = if is_stopped { Health::Degraded } else { Health::Healthy };
     let mut reasons = Vec::new();
+
     if space.is_in_reserve {
         let effect = match space.refused_here.as_ref().map(describe) {
             None => "will refuse new records".to_owned(),
@@ -23,6 +24,7 @@ pub(crate) fn check(space: &SpaceFacts, is_public: bool) -> Vec<Reason> {
         );
         reasons.push(Reason::new("disk_reserve", text).with_health(health));
     }
+
     let is_news = space.refused_by_members != space.refused_here;
     if let Some(records) = space.refused_by_members.as_ref().filter(|_| is_news).map(describe) {
         let names = space.short_of_space.join(", ");
@@ -32,6 +34,7 @@ pub(crate) fn check(space: &SpaceFacts, is_public: bool) -> Vec<Reason> {
         );
         reasons.push(Reason::new("records_refused", text).with_health(health));
     }
+
     if let Some(height) = space.evicted_below {
         let text = format!(
             "the disk is too small for all records, so this node has deleted those below block \
@@ -40,6 +43,7 @@ pub(crate) fn check(space: &SpaceFacts, is_public: bool) -> Vec<Reason> {
         );
         reasons.push(Reason::new("records_evicted", text));
     }
+
     reasons
 }
 

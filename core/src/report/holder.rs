@@ -126,6 +126,7 @@ impl HolderStatus {
         let entry = inputs.lasting_entry(registration.stage);
         let is_to_send = entry.is_none() && !inputs.state.is_void(&inputs.address);
         let transaction = is_to_send.then(|| inputs.register_transaction());
+
         let would_be_refused =
             transaction.as_ref().is_some_and(RegisterTransaction::would_be_refused);
         let before_sending = match transaction.as_ref().map(|it| it.verdict.as_str()) {
@@ -142,6 +143,9 @@ impl HolderStatus {
             ),
             Some(_) | None => None,
         };
+
+        // A registration that was rolled back is usually mined again, so the advice for that case
+        // stays.
         let may_be_on_its_way = registration.cause.is_some() && !would_be_refused;
         if registration.stage == Stage::NotSent && !may_be_on_its_way {
             let as_reader =
@@ -149,11 +153,13 @@ impl HolderStatus {
             registration.next =
                 before_sending.map(|it| format!("{it}{as_reader}")).or(registration.next);
         }
+
         if inputs.is_full(0) && transaction.is_some() {
             let next = registration.next.take().filter(|_| registration.stage != Stage::NotSent);
             let full = "The network is full, so a new registration would wait for a place.";
             registration.next = Some(next.map_or(full.to_owned(), |it| format!("{it} {full}")));
         }
+
         let mut status = HolderStatus {
             address: inputs.address.to_string(),
             register_with: inputs.network.register_command().map(str::to_owned),
@@ -168,6 +174,7 @@ impl HolderStatus {
             registration,
             transaction,
         };
+
         inputs.explain_earnings(&mut status, entry);
         status.why_no_earnings = inputs.why_no_earnings(&status).map(str::to_owned);
         status
@@ -187,6 +194,7 @@ impl HolderStatus {
             quorum.state == QuorumState::Thin && quorum.heard_voters < Some(quorum.voters);
         let is_waiting = registration.cause.as_deref() == Some("registry_full");
         let waiting = "the network is full, so this node earns nothing until a member leaves";
+
         let texts = [
             ("registration_refused", at_stage(&[Stage::Refused])),
             ("registration_ended", at_stage(&[Stage::Ending, Stage::Ended])),

@@ -26,6 +26,7 @@ pub(crate) fn check(facts: &Facts) -> Option<Reason> {
     let is_former = status.standing == Some(Standing::Former);
     let votes = admission.votes_in_words();
     let name = admission.name.map_or("NAME".to_owned(), |name| name.to_string());
+
     let (code, text) = match admission.stage {
         JoinStage::Unknown | JoinStage::NotAsked if is_former => return None,
         JoinStage::NotAsked if !is_refused => return None,
@@ -68,6 +69,7 @@ pub(crate) fn check(facts: &Facts) -> Option<Reason> {
             "you are in: the node takes part as soon as it has fetched the blocks".to_owned(),
         ),
     };
+
     let reason = Reason::new(code, text);
     // On a network that anybody may read, a node that is no member still does the work of an
     // observer.

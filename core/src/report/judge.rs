@@ -38,6 +38,7 @@ pub fn judge(facts: &Facts) -> Verdict {
         // Nothing else matters about a node that has left.
         return Verdict::new(reasons);
     }
+
     reasons.extend(restoring::check(facts));
     reasons.extend(connections::cause_of_silence(facts));
     reasons.extend(check_work(facts));
@@ -46,6 +47,7 @@ pub fn judge(facts: &Facts) -> Verdict {
     reasons.extend(connections::check_isolation(facts).map(|it| excuse_at_start(it, status)));
     reasons.extend(disk_space::check(&facts.space, status.ledger.is_some()));
     reasons.extend_from_slice(&board.problems);
+
     if !is_reader(facts) {
         // Only the maintainers can renew a release, and they run the readers.
         reasons.retain(|it| it.code != "release_expiring");

@@ -68,6 +68,7 @@ pub(super) fn check(facts: &Facts, is_clock_wrong: bool) -> [Option<Reason>; 2] 
         let are_seals_due = !is_clock_wrong && grows_without_seals(status);
         return [Some(sync_reason(facts)), check_seal_progress(facts).filter(|_| are_seals_due)];
     }
+
     if is_clock_wrong {
         return [None, None];
     }
@@ -77,6 +78,7 @@ pub(super) fn check(facts: &Facts, is_clock_wrong: bool) -> [Option<Reason>; 2] 
         .or_else(|| check_seal_progress(facts))
         .or_else(|| status.beats?.lacks_voters.then(|| too_few_voters(facts)))
         .or_else(|| check_first_vote(facts));
+
     // Frozen voters stay connected and lack our newest block, so their silence is the cause.
     let are_votes_missing = sealing.as_ref().is_some_and(|it| it.code == "votes_missing");
     if are_votes_missing { [sealing, tips] } else { [tips, sealing] }
@@ -96,6 +98,7 @@ fn sync_reason(facts: &Facts) -> Reason {
         let health = if joining::is_waiting(facts) { Health::Starting } else { Health::Syncing };
         return Reason::new("not_served", text).with_health(health);
     }
+
     let height = status.tip.point.height;
     let target = status.sync.target.map_or(String::new(), |target| format!(" of {target}"));
     let at = format!("at height {height}{target}");
@@ -260,6 +263,7 @@ fn describe_missing_voters(open: &OpenSeal, facts: &Facts) -> String {
                 `hypernode sign-state show` with the newest seal"
             .to_owned();
     }
+
     let named = u32::try_from(open.missing.len()).unwrap_or(u32::MAX);
     let more = match open.missing_count.saturating_sub(named) {
         0 => String::new(),
@@ -267,6 +271,7 @@ fn describe_missing_voters(open: &OpenSeal, facts: &Facts) -> String {
     };
     let silent: Vec<String> =
         open.missing_members().map(|(name, address)| title(name, address)).collect();
+
     // Going on without a voter that still runs splits the network, and most are back within a day.
     let among_friends = match seal_age(status).unwrap_or(0).saturating_mul(status.round_ms) {
         ..DAY_MS => "tell their operators",
@@ -284,6 +289,7 @@ fn describe_missing_voters(open: &OpenSeal, facts: &Facts) -> String {
         }
     };
     let action = status.by_network(among_friends, among_strangers);
+
     format!("not heard: {}{more}; {action}", silent.join(", "))
 }
 

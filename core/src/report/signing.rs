@@ -103,6 +103,7 @@ pub(super) fn check_version(status: &NodeStatus) -> Option<Reason> {
         let text = "members vote on a parameter that this version does not know: update hypernode before they have decided";
         return Some(Reason::new("update_needed", text).with_health(Health::Healthy));
     };
+
     let when = match is_software_outdated(status) {
         true => "the node signs nothing and follows no blocks".to_owned(),
         false => {
@@ -126,6 +127,7 @@ pub(super) fn check_sign_state(status: &NodeStatus) -> Option<Reason> {
         let text = format!("nothing is signed: {reason}; {}", advice(reason));
         return Some(Reason::new("sign_state", text));
     }
+
     let until = match state.ready_in {
         Some(round) => {
             let rounds = round.0.saturating_sub(status.round.unwrap_or_default().0).max(1);
@@ -154,6 +156,7 @@ pub(super) fn check_clock(status: &NodeStatus) -> Option<Reason> {
         let text = format!("nothing is signed: the clock is {behind} behind its peers; set it");
         return Some(Reason::new("clock", text));
     }
+
     let (health, action) = match why {
         ClockDistrust::BeforeOrigin => {
             (Health::Starting, "wait, or set the clock if the network runs already")

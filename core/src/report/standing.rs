@@ -57,6 +57,7 @@ pub(super) fn describe_loss(facts: &Facts) -> Option<Reason> {
     if facts.board.has_asked_to_leave || registration.is_some_and(|it| it.stage == Stage::Seen) {
         return None;
     }
+
     let (what, way_back) = match status.ledger {
         Some(_) => (
             "this node has lost its registration",
@@ -67,6 +68,7 @@ pub(super) fn describe_loss(facts: &Facts) -> Option<Reason> {
             "to come back, ask them to admit it again",
         ),
     };
+
     let (code, text) = match status.standing? {
         Standing::Observer | Standing::Member => return None,
         Standing::StillNeeded => (

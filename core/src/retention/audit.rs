@@ -82,6 +82,7 @@ impl MissingRecordsAudit {
             }
             return Some(self.unaccounted_records == 0);
         }
+
         let covered = self.snapshot_heights.insert(SnapshotHeights::new());
         for it in snapshot::newest_per_topic(db) {
             self.unaccounted_records = self.unaccounted_records.saturating_sub(it.records);
@@ -104,6 +105,7 @@ impl MissingRecordsAudit {
         else {
             return;
         };
+
         let path = history::inclusion(db, point.height, self.seal.height.0);
         if path.and_then(|path| path.root(point.hash.0)) != Some(self.seal.history) {
             // The block is from before a jump. If the peers have pruned it, nobody has its path.
@@ -112,6 +114,7 @@ impl MissingRecordsAudit {
             }
             return;
         }
+
         for record in calls::records(messages) {
             let is_covered = covered.get(&record.topic).is_some_and(|below| point.height < *below);
             let left = self

@@ -206,6 +206,7 @@ impl Backfill {
         let Some(gap) = self.missing_records.as_mut().filter(|gap| gap.from > gap.until) else {
             return self.request_next_page(ctx, &sealed.checkpoint, peers);
         };
+
         if ctx.now.mono < self.next_request_at {
             return;
         }
@@ -213,6 +214,7 @@ impl Backfill {
         let audit = self
             .audit
             .get_or_insert_with(|| MissingRecordsAudit::new(&sealed.checkpoint, &sealed.state));
+
         match audit.step(&mut ctx.db, network, index) {
             None => {}
             Some(true) => self.finish_record_fetch(ctx),
@@ -246,9 +248,12 @@ impl Backfill {
         else {
             return;
         };
+
+        // The open request has timed out, or the peer has left.
         if self.pending_request.take().is_some() || is_gone {
             self.current_peer.take().inspect(|source| peers.failed(source.peer));
         }
+
         let has = |peer: &&Peer| {
             let is_kept = peer
                 .has_blocks_from
@@ -267,10 +272,12 @@ impl Backfill {
                 first_requested_height: from,
             })
         });
+
         let Some(source) = self.current_peer else {
             self.next_request_at = now.plus(RETRY_MS);
             return;
         };
+
         self.request_count = (self.request_count + 1) % (1 << 30);
         let request = FIRST_REQUEST_ID + self.request_count;
         let question = PastQuestion::Blocks { from, until, size: sealed.height.0, all };
@@ -295,22 +302,26 @@ impl Backfill {
         else {
             return PageOutcome::Unasked;
         };
+
         let now = ctx.now.mono;
         let took_ms = self.answer_timeout_ms.saturating_sub(self.next_request_at.since(now));
         let Some(((blocks, next), range)) = page.zip(self.next_range()) else {
             return self.ask_another_peer(peers, from, now);
         };
         self.next_request_at = now.plus(PAUSE_BETWEEN_PAGES_MS);
+
         let Some(points) = verify_page(blocks, next, range, &seal) else {
             // After a restart of the network, an honest peer may have another history.
             return self.ask_another_peer(peers, from, now);
         };
+
         let contradicts =
             |it: &Point| tables::main_hash(&ctx.db, it.height).is_some_and(|ours| ours != it.hash);
         if points.iter().any(contradicts) {
             (self.current_peer, self.next_request_at) = (None, Monotonic(u64::MAX));
             return PageOutcome::Contradicts;
         }
+
         let is_stored = |(point, block): &(&Point, &OldBlock)| {
             store_block_with_proof(
                 &mut ctx.db,
@@ -322,6 +333,7 @@ impl Backfill {
             )
         };
         let stored = points.iter().zip(blocks).take_while(is_stored).count();
+
         if stored == blocks.len() && self.record_page(ctx, blocks, next) {
             peers.rate(from, true, took_ms, self.answer_timeout_ms);
         } else {
@@ -349,6 +361,7 @@ impl Backfill {
             }
             return true;
         };
+
         // For each hole in a writer's numbers, the lowest height that the missing record can have.
         let mut holes: Vec<Height> = Vec::new();
         for block in blocks {
@@ -364,17 +377,22 @@ impl Backfill {
                 }
             }
         }
+
         let open = || gap.writers.iter().filter(|it| it.have < it.all);
         if open().next().is_none() {
             self.finish_record_fetch(ctx);
             return true;
         }
+
         if next > gap.until {
             holes.extend(open().map(|it| it.above.next()));
         }
+        // Where pruned calls may have left holes, a hole proves nothing. The audit decides.
         holes.retain(|_| !self.may_have_number_gaps);
         gap.from = holes.iter().copied().min().unwrap_or(next);
         pruned::put(&mut ctx.db, RowKind::MissingRecords, &[], gap);
+
+        // The peer is to blame only for holes at heights that it was asked for in this turn.
         let Some(source) = self.current_peer.as_mut().filter(|_| !holes.is_empty()) else {
             return true;
         };
@@ -398,6 +416,7 @@ fn verify_page(
             heights().chain([next]).is_sorted_by(|a, b| a < b) && heights().all(|it| it >= from)
         }
     };
+
     let is_proven = |at: usize| {
         let (block, point) = (&blocks[at], points[at]);
         let is_sealed = match &block.path {
@@ -405,6 +424,7 @@ fn verify_page(
                 inclusion_proof(point.height, path, seal).root(point.hash.0) == Some(seal.history)
             }
             None => {
+                // A block without a path is proven by the next one, which holds its hash.
                 with_recordless_blocks
                     && blocks
                         .get(at + 1)
@@ -415,6 +435,7 @@ fn verify_page(
             && old_blocks::body_matches(&block.header, &block.messages)
             && (with_recordless_blocks || old_blocks::has_records(&block.messages))
     };
+
     (is_in_order && from < next && next <= until.next() && (0..blocks.len()).all(is_proven))
         .then_some(points)
 }

@@ -37,6 +37,7 @@ pub(crate) struct PendingSyncBase {
 pub(crate) fn read_base(db: &dyn Reader, network: &Network, seal: &Checkpoint) -> Option<Base> {
     let sealed = tables::header(db, &seal.point())?;
     let (first, mut headers) = (sealed.anchor.index, vec![sealed.header]);
+    // We go down to the last header of an earlier round, since that one names the anchor.
     for height in (1..seal.height.0).rev() {
         let below = pruned::header_at(db, Height(height))?.header;
         let is_earlier = below.header.round < seal.round;
@@ -46,10 +47,12 @@ pub(crate) fn read_base(db: &dyn Reader, network: &Network, seal: &Checkpoint) -
         }
     }
     headers.reverse();
+
     let anchor = match first {
         0 => Anchor::genesis(network).checkpoint,
         index => *tables::seal(db, index)?.checkpoint(),
     };
+
     // The first and last of a run of quick seals suffice to show that it hides no round seal.
     let mut later = BTreeSet::new();
     let mut index = seal.index;
@@ -62,6 +65,7 @@ pub(crate) fn read_base(db: &dyn Reader, network: &Network, seal: &Checkpoint) -
         .into_iter()
         .map(|index| Some(tables::seal(db, index)?.seal.certificate))
         .collect::<Option<_>>()?;
+
     let messages = tables::body(db, &seal.point())?;
     (certificates.len() <= SEALS_PER_BASE_MAX).then_some(Base {
         anchor,
@@ -113,6 +117,7 @@ impl Base {
         let is_unlisted = |it: &Checkpoint| {
             network.listed(it.index).is_some_and(|listed| listed.checkpoint != *it)
         };
+
         (1..=SEALS_PER_BASE_MAX).contains(&self.certificates.len())
             && self.checkpoints().zip(self.checkpoints().skip(1)).all(follows)
             && !(self.anchor.is_quick() || seal.is_quick())
@@ -222,6 +227,7 @@ impl PendingSyncBase {
         let old: Vec<_> =
             tables::entries(db, Table::States, Vec::new()).map(|(key, _)| key).collect();
         old.into_iter().for_each(|key| db.delete(Table::States, key));
+
         let certificates = once(Quorum::new(*anchor, 0, &[])).chain(certificates.iter().cloned());
         let states = (0..)
             .map_while(|position| self.states.get(self.base.state_index_for_checkpoint(position)));
@@ -240,6 +246,7 @@ impl PendingSyncBase {
                 );
             }
         }
+
         let (Some(header), Some(state)) = (headers.last(), self.states.last()) else { return };
         let (header, messages, anchor) = (header.clone(), messages.clone(), anchor.seal());
         let block = OldBlock {
@@ -251,6 +258,7 @@ impl PendingSyncBase {
             named: None,
             registry: None,
         };
+
         // An import has brought the block already, with an anchor that nothing proves.
         db.delete(Table::Main, tables::height_key(self.seal().height));
         old_blocks::store(db, &self.seal().point(), &block);

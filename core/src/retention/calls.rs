@@ -65,6 +65,7 @@ impl SnapshottedBlockPruner {
             let Some(point) = next.filter(|it| it.height < self.snapshot_heights[&topic]) else {
                 continue;
             };
+
             let messages = tables::body(db, &point).unwrap_or_default();
             // A long record counts as several.
             read += 1 + records(&messages).map(|it| 1 + it.content.len() / 1024).sum::<usize>();

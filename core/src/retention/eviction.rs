@@ -106,12 +106,14 @@ impl Evictor {
         if self.due().is_none_or(|at| now < at) {
             return;
         }
+
         let Some(pass) = &mut self.pass else {
             self.pass = self.ask_voters(ctx, sealed, peers, index);
             // Pruning may just have made enough room.
             self.next_step_at = now.plus(MEASUREMENT_DELAY_MS);
             return;
         };
+
         let goes_on = match is_two_thirds(pass.confirmed_weight, pass.total_weight) {
             true => pass.evict_next_blocks(&mut ctx.db, sealed, own),
             false => !pass.unanswered.is_empty() && now < pass.answers_expected_by,
@@ -131,6 +133,7 @@ impl Evictor {
         let swept: PruneProgress = pruned::get(&ctx.db, RowKind::PruneProgress, &[])?;
         let (end, voters) = (swept.height.min(index.indexed_height()), &sealed.state.voters);
         let first = pruned::block_from(&ctx.db, Height(1)).filter(|it| it.height < end)?;
+
         let with_weight = |peer: &Peer| {
             let voter = voters.iter().find(|it| Some(it.public_key) == peer.key)?;
             Some((peer.id, u64::from(voter.weight)))
@@ -140,14 +143,17 @@ impl Evictor {
             peers.ready().filter(serves_history).filter_map(with_weight).collect_tree();
         let total_weight = voters.iter().map(|it| u64::from(it.weight)).sum();
         is_two_thirds(unanswered.values().sum(), total_weight).then_some(())?;
+
         self.request_count = (self.request_count + 1) % FIRST_REQUEST_ID;
         let request = FIRST_REQUEST_ID + self.request_count;
+        // The range is empty. Only a node that has all records answers it with a page.
         let question =
             PastQuestion::Blocks { from: end.next(), until: end, size: end.0, all: false };
         ctx.out.broadcast(
             unanswered.keys().copied().collect(),
             Message::WantPast { request, question },
         );
+
         let answers_expected_by = ctx.now.mono.plus(RETRY_MS);
         Some(Pass {
             next_height: first.height,
@@ -174,6 +180,7 @@ impl Pass {
             read +=
                 1 + calls::records(&messages).map(|it| 1 + it.content.len() / 1024).sum::<usize>();
             self.next_height = point.height.next();
+
             if messages.iter().any(|tx| is_needed(db, tx, point.height, &covered, own)) {
                 continue;
             }

@@ -96,16 +96,19 @@ impl<'a> Export<'a> {
         if tables::seal(db, since.index).is_some_and(|ours| *ours.checkpoint() != since) {
             return Err(ExportError::Unconnected);
         }
+
         let (mut blocks, mut from) = (BlockReader::default(), since.index + 1);
         while from <= self.sealed.index {
             let before = at.checkpoint;
             let (pieces, index) =
                 self.next_seal_pieces(&mut at, from).ok_or(ExportError::Unconnected)?;
             from = index + 1;
+
             let mut send = |piece: ExportPiece, height: Height| {
                 sink(Item(piece), height).then_some(()).ok_or(ExportError::Stopped)
             };
             self.send_blocks(before.height, at.checkpoint.height, &mut blocks, &mut send)?;
+
             let first = if before.index == 0 { Round(0) } else { before.round.next() };
             let readings = self
                 .member_statistics_pieces(first, at.checkpoint.round)
@@ -115,6 +118,7 @@ impl<'a> Export<'a> {
                 .chain(readings)
                 .try_for_each(|piece| send(piece, at.checkpoint.height))?;
         }
+
         (at.checkpoint == self.sealed).then_some(at).ok_or(ExportError::Unconnected)
     }
 
@@ -131,6 +135,7 @@ impl<'a> Export<'a> {
             at.advance_to_seal(&seal);
             return Some((vec![ExportPiece::Seal(seal)], from));
         }
+
         let Some(link) = links::first_signed_seal_from(db, network, from)
             .filter(|it| it.index() <= self.sealed.index)
         else {
@@ -141,6 +146,7 @@ impl<'a> Export<'a> {
         if !at.trusted_seal_for(index, network).leads_to(&link) {
             return Some((Vec::new(), index));
         }
+
         at.advance_to_link(&link);
         let whole = self
             .seal_with_member_lists(index)
@@ -177,6 +183,7 @@ impl<'a> Export<'a> {
                 send(ExportPiece::Node(height, level, root), above)?;
             }
         }
+
         let mut from = above.next();
         while let Some(point) = pruned::block_from(db, from).filter(|it| it.height <= until) {
             let mut block = reader.read(db, &point).ok_or(ExportError::Damaged)?;
@@ -216,6 +223,7 @@ impl<'a> Export<'a> {
         let mut send = |piece: ExportPiece| {
             sink(Item(piece), sealed.height).then_some(()).ok_or(ExportError::Stopped)
         };
+
         if sealed.index > 0 {
             let base = base::read_base(db, self.network, sealed).ok_or(ExportError::Incomplete)?;
             let with_state = base.round_seals().map(|it| it.index).filter(|it| *it > 0);
@@ -227,6 +235,7 @@ impl<'a> Export<'a> {
                 ))?;
             }
         }
+
         // A quick seal is all that makes its block final, and a round can have thousands of them.
         let (mut last_index, mut without_block) = (sealed.index, 0);
         while let Some(stored) = tables::seal(db, last_index + 1).filter(|it| it.is_certified()) {
@@ -237,11 +246,13 @@ impl<'a> Export<'a> {
             send(ExportPiece::Certified(stored.seal))?;
             last_index += 1;
         }
+
         // The quorum goes before the blocks, since a proposer's block is taken only under it.
         let prepared = db.get(Table::Prepared, &tables::index_key(last_index + 1));
         if let Some(quorum) = prepared.and_then(|it| tables::parse(&it)) {
             send(ExportPiece::Prepared(quorum))?;
         }
+
         for (point, stored) in tables::headers(db, sealed.height.next()) {
             let messages = tables::body(db, &point).ok_or(ExportError::Damaged)?;
             send(ExportPiece::Unsealed(Block { header: stored.header, messages }))?;

@@ -186,20 +186,25 @@ impl Import {
         if !is_good || !old_blocks::store_seal_and_registry(&mut ctx.db, &self.network, block) {
             return Err(ImportError::Block(point.height));
         }
+
         if !is_next {
+            // The export lacks the blocks in between, so a new run begins here.
             self.history_floor.height = point.height;
             self.unproven_run_ends.extend((!is_proven).then_some(last.height));
             if self.unproven_run_ends.len() > UNPROVEN_BLOCK_RUNS_MAX {
                 return Err(ImportError::Block(last.height));
             }
         }
+
         let numbers = old_blocks::record_number_ranges(&block.messages);
+        // A block with records counts as proven, since its path is checked at the end.
         self.last_block = (point, !numbers.is_empty());
         for (writer, (low, high)) in numbers {
             self.has_record_gaps |=
                 self.last_record_numbers.insert(writer, high).unwrap_or(0).checked_add(1)
                     != Some(low);
         }
+
         old_blocks::store(&mut ctx.db, &point, block);
         self.anchor_seal_index = block.anchor.index.min(block.header.header.seal.index);
         if let Some((key, own_records)) = &mut self.own_key_and_records {
@@ -232,6 +237,7 @@ impl Import {
         let listed = self.network.listed(checkpoint.index);
         let follows = checkpoint.index == before.index + 1 && before.may_precede(&checkpoint);
         let voters = self.position.voters.as_ref().filter(|_| follows);
+
         let is_certified = match voters {
             // A listed checkpoint that replaces the voters has no certificate.
             _ if listed.is_some_and(|it| it.voters.is_some()) => checkpoint.index > before.index,
@@ -245,6 +251,7 @@ impl Import {
                 checked.is_ok() && checkpoint.signers == before.voters
             }
             None => {
+                // A seal that does not follow must be the one whose link was verified last.
                 let link =
                     pruned::get::<SignedSeal>(db, RowKind::Link, &checkpoint.index.to_be_bytes());
                 self.position.voters.is_none()
@@ -252,14 +259,18 @@ impl Import {
                     && link.is_some_and(|it| it.certificate == seal.certificate)
             }
         };
+
+        // A seal may leave out a list only if the seal before it is here and has the same one.
         let same = |was: Hash| voters.map(|_| was);
         let has_lists = seal.registry.as_deref().map(registry_digest).or(same(before.registry))
             == Some(checkpoint.registry)
             && seal.voters.as_deref().map(voters_digest).or(same(before.voters))
                 == Some(checkpoint.voters);
+
         if !is_certified || !has_lists {
             return Err(ImportError::Seal(checkpoint.index));
         }
+
         if voters.is_none() {
             self.history_floor.height = self.history_floor.height.max(checkpoint.height);
             self.history_floor.seal = checkpoint.index + 1;
@@ -300,22 +311,27 @@ impl Import {
         if self.last_block.0 != seal.point() {
             return Err(ImportError::Block(seal.height));
         }
+
         let last_numbers = state.writers.iter().map(|it| (&it.public_key, &it.last));
         let has_holes = self.has_record_gaps || !last_numbers.eq(&self.last_record_numbers);
+
         let pruned_to = Floor::of(db);
         let (height, first) = (
             self.history_floor.height.max(pruned_to.height),
             self.history_floor.seal.max(pruned_to.seal),
         );
         if height == Height(0) {
+            // Nothing is pruned, so no record may be missing.
             return (!has_holes).then_some(()).ok_or(ImportError::Records);
         }
+
         pruned::put(
             db,
             RowKind::Floor,
             &[],
             &Floor { height, seal: first.min(seal.index), is_weight_borrowed: true },
         );
+
         let mut from = Height(0);
         while let Some(point) = pruned::block_from(db, from) {
             let messages = tables::body(db, &point).unwrap_or_default();
@@ -328,6 +344,7 @@ impl Import {
             }
             from = point.height.next();
         }
+
         let (mut audit, mut index) = (MissingRecordsAudit::new(seal, state), RecordIndex::open(db));
         let mut steps = std::iter::repeat_with(|| audit.step(db, &self.network, &mut index));
         let is_whole = !has_holes || steps.find_map(|verdict| verdict) == Some(true);
@@ -443,6 +460,7 @@ impl Import {
                 return None;
             }
         }
+
         while chain.has_work() {
             let change = chain.advance(&mut ctx.db, &mut SignatureBudget::default());
             let Some((key, own_records)) = &mut self.own_key_and_records else { continue };
@@ -452,6 +470,7 @@ impl Import {
                 own_records.scan_block(ctx, key, block.point.height, at, &block.body.messages);
             }
         }
+
         chain.breach().is_none().then_some(())
     }
 }

@@ -159,10 +159,12 @@ impl Jump {
             self.stop();
             return None;
         };
+
         self.due = Some(at.max(self.next_attempt));
         if self.attempt.is_none() && self.due.is_some_and(|at| at <= now) {
             self.begin_attempt(ctx, cause, chain, peers);
         }
+
         let mut attempt = self.attempt.take()?;
         self.due = None;
         let late = attempt
@@ -172,10 +174,12 @@ impl Jump {
         for peer in late.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.drop_failed_peer(&mut attempt, peers, peer, now, BACKOFF_DOUBLINGS_MAX - 1);
         }
+
         if attempt.download.is_none() && self.advance_searches(ctx, &mut attempt, peers) {
             self.choose_seal(ctx, &mut attempt, chain, peers);
         }
         let landing = self.advance_download(ctx, &mut attempt, peers);
+
         if landing.is_none() && (attempt.download.is_some() || !attempt.searches.is_empty()) {
             let deadlines = attempt.pending_requests.values().map(|(_, until)| *until);
             self.due = deadlines.chain(attempt.search_deadline).chain(self.due).min();
@@ -201,6 +205,7 @@ impl Jump {
         };
         let Some(mut attempt) = self.attempt.take_if(is_asked) else { return false };
         attempt.pending_requests.remove(&from);
+
         let past = if let Message::Past { answer, .. } = message { Some(&**answer) } else { None };
         let is_good = match (&mut attempt.download, attempt.searches.get_mut(&from)) {
             (Some((_, download)), _) => match (past, message) {
@@ -223,6 +228,7 @@ impl Jump {
                 Some(_) | None => false,
             },
         };
+
         if !is_good {
             self.drop_failed_peer(&mut attempt, peers, from, now, 1);
         }
@@ -249,6 +255,7 @@ impl Jump {
         };
         let mut asked: Vec<&Peer> = peers.ready().filter(is_of_use).collect();
         asked.compact_sort_by_key(|peer| (!peer.dialled, !peer.masternode));
+
         let root = trusted_root(&ctx.db, chain);
         let search = |peer: &&Peer| (peer.id, SealChainSearch::new(root.clone(), &self.network));
         let searches = asked.iter().take(PEERS_PER_ATTEMPT_MAX).map(search).collect_tree();
@@ -299,6 +306,7 @@ impl Jump {
                 }
             }
         }
+
         let Some(until) = attempt.search_deadline else { return false };
         // Strangers can come in any number, so nobody waits for them.
         let counts =
@@ -311,6 +319,7 @@ impl Jump {
         if now < until && !open.is_empty() {
             return false;
         }
+
         open.into_iter().for_each(|peer| {
             self.drop_failed_peer(attempt, peers, peer, now, BACKOFF_DOUBLINGS_MAX - 1)
         });
@@ -327,6 +336,7 @@ impl Jump {
     ) {
         let (now, searches) = (ctx.now.mono, std::mem::take(&mut attempt.searches));
         (attempt.pending_requests, attempt.search_deadline) = (BTreeMap::new(), None);
+
         let proven = || {
             searches
                 .iter()
@@ -339,11 +349,15 @@ impl Jump {
         else {
             return;
         };
+
         let seal = goal.certificate.checkpoint;
         if seal.index < attempt.cause.min_target_seal_index(chain.seals().adopted().index) {
             self.next_attempt = now.plus(self.answer_timeout_ms);
             return;
         }
+
+        // A third of the root's voters could invent all later voters. So we jump only if every
+        // recent seal that a peer has proven leads to this one.
         let present =
             self.network.clock.at(ctx.now.wall).map(|(round, _)| round).unwrap_or_default();
         // The newest true seal of a quiet network can be a beat old.
@@ -360,10 +374,13 @@ impl Jump {
             self.next_attempt = now.plus(self.answer_timeout_ms);
             return;
         }
+
+        // No seal proves the chain's weight, so we take the median of what the peers say.
         let holders = || proven().filter(|(_, it, _)| it.checkpoint == seal);
         let mut weights: Vec<u64> = holders().filter_map(|(_, _, search)| search.weight).collect();
         weights.compact_sort();
         let weight = weights.get(weights.len().saturating_sub(1) / 2).map(|it| (seal.height, *it));
+
         let holders: Vec<PeerId> = holders().map(|(id, ..)| id).collect();
         let source = self.peer_picker.draw(now, &holders, peers);
         attempt.download = source.map(|peer| (peer, BaseDownload::new(links.to_vec(), weight)));

@@ -106,8 +106,11 @@ impl Pruner {
         if self.due().is_none_or(|at| now < at) {
             return false;
         }
+
         let sealed = chain.sealed();
         let (limit, before) = self.current_pass.unwrap_or_else(|| self.begin_pass(&ctx.db, chain));
+
+        // Unless room is short, we keep the blocks that a member with an older program still needs.
         let must_prune = self.retention.room >= Room::Short;
         let connected = peers
             .ready()
@@ -124,6 +127,7 @@ impl Pruner {
             });
             connected.and_then(|peer| peer.key).or(heard).filter(|_| !must_prune)
         };
+
         let mut progress = match &mut self.snapshotted_blocks {
             Some(calls) => calls.step(&mut ctx.db, index),
             None => sweep::prune_step(&mut ctx.db, network, limit, &needed_by),
@@ -135,6 +139,7 @@ impl Pruner {
                 .insert(SnapshottedBlockPruner::new(&ctx.db, limit))
                 .step(&mut ctx.db, index);
         }
+
         let round_ms = network.clock.round_ms();
         (self.blocking_member, self.next_step_at) = match progress {
             PruneStepOutcome::More => (None, now.plus(PAUSE_BETWEEN_STEPS_MS)),
@@ -144,6 +149,7 @@ impl Pruner {
         if progress == PruneStepOutcome::More {
             return false;
         }
+
         self.current_pass = None;
         let floor = Floor::of(&ctx.db).height;
         if floor != before.height {

@@ -68,12 +68,14 @@ impl HistoryServer<'_> {
                 next = until.next();
                 break;
             };
+
             let mut block = reader.read(db, &point)?;
             let is_wanted = all || has_records(&block.messages);
             if is_wanted && !all {
                 reader.attach_seal_and_registry(db, self.network, &mut block)?;
                 block.path = Some(history::inclusion(db, point.height, size)?.path);
             }
+
             bytes += codec::encode(&block).len();
             blocks.extend(is_wanted.then_some(block));
             next = point.height.next();
@@ -81,6 +83,8 @@ impl HistoryServer<'_> {
                 break;
             }
         }
+
+        // In a page of all blocks each one is proven by the next, so only the last needs a path.
         if let Some(last) = blocks.last_mut().filter(|_| all) {
             last.path = Some(history::inclusion(db, last.header.header.height, size)?.path);
         }

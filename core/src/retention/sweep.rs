@@ -114,6 +114,7 @@ impl PruneStep<'_, '_> {
             let Some(stored) = tables::header(self.db, &point) else {
                 return PruneStepOutcome::Done;
             };
+
             let seal = self.db.next(Table::Seals, &tables::index_key(self.progress.seal + 1));
             let seal = seal.and_then(|(_, value)| tables::parse::<StoredSeal>(&value));
             if let Some(seal) = seal.filter(|it| it.checkpoint().index < stored.anchor.index) {
@@ -121,21 +122,25 @@ impl PruneStep<'_, '_> {
                 self.prune_seal(&seal);
                 continue;
             }
+
             let round = stored.header.header.round;
             if round >= limit.round || point.height >= limit.height {
                 return PruneStepOutcome::Done;
             }
+
             let duty = self.db.next(Table::Duties, &[]).map(|(key, _)| key);
             if let Some(key) = duty.filter(|key| key[..] < round.0.to_be_bytes()[..]) {
                 self.db.delete(Table::Duties, key);
                 continue;
             }
+
             let Some(messages) = tables::body(self.db, &point) else {
                 return PruneStepOutcome::Done;
             };
             if let Some(member) = needed_by(&messages) {
                 return PruneStepOutcome::NeededBy(member);
             }
+
             read += 1 + messages.len();
             self.prune_block(&point, &stored, &messages);
         }
@@ -176,6 +181,7 @@ impl PruneStep<'_, '_> {
         if let (Source::Members, Some(registry)) = (self.network.source, &stored.seal.registry) {
             pruned::store_registry(self.db, &checkpoint.registry, registry);
         }
+
         if let Some(before) = tables::seal(self.db, self.progress.seal) {
             let over = BTreeSet::from([self.progress.seal, before.registry_at, before.voters_at]);
             for index in over {
@@ -184,6 +190,7 @@ impl PruneStep<'_, '_> {
                 }
             }
         }
+
         self.progress.seal = checkpoint.index;
         self.floor.seal = self.floor.seal.max(checkpoint.index + 1);
     }
@@ -195,6 +202,7 @@ impl PruneStep<'_, '_> {
             self.progress.link = index;
             return;
         }
+
         let Some(link) = links::signed_seal(self.db, self.network, index) else { return };
         let after = |index: u64| voters_after(self.db, self.network, index).unwrap_or_default();
         let last = kept(self.progress.link).map_or_else(|| after(0), |link| link.voters);

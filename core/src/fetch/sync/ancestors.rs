@@ -93,7 +93,9 @@ impl Sync {
             let missing_blocks = prepared.into_iter().collect();
             self.ancestors = AncestorSearch { missing_blocks, ..AncestorSearch::default() };
         }
-        // On the way up, the last points are those that we have fetched since we noted them.
+
+        // On the way up, the last points of the list have been fetched by now. We ask for the
+        // lowest one that is still missing.
         let is_missing = |point: &Point| !chain.knows(point, &ctx.db);
         let Some(lowest) = self.ancestors.missing_blocks.iter().rposition(is_missing) else {
             return;
@@ -102,6 +104,7 @@ impl Sync {
             self.due = self.due.min(self.ancestors.ask_at);
             return;
         }
+
         let members: Vec<PeerId> =
             peers.ready().filter(|peer| peer.masternode).map(|peer| peer.id).collect();
         // A seal that we have not adopted makes this vote obsolete. And headers without bodies stay
@@ -110,10 +113,12 @@ impl Sync {
         if members.is_empty() || chain.awaits_seal() || without_body >= WINDOW_MAX {
             return;
         }
+
         let proposer = self.ancestors.proposer.take();
         let proposer =
             proposer.and_then(|key| peers.ready().find(|it| it.key == Some(key)).map(|it| it.id));
         let peer = proposer.unwrap_or_else(|| members[peers.draw_evenly(members.len())]);
+
         let number = self.next_request_number();
         let search = &mut self.ancestors;
         search.missing_blocks.truncate(lowest + 1);
@@ -146,8 +151,10 @@ impl Sync {
             // the block by its hash alone.
             return Ok(());
         }
+
         let highest_known = points.iter().rposition(|point| chain.knows(point, &ctx.db));
         if highest_known.is_none() && !parent.is_some_and(|it| chain.knows(&it, &ctx.db)) {
+            // The answer reaches no block that we know, so the walk down goes on.
             search.missing_blocks.extend(parent);
         } else {
             for header in &headers[highest_known.map_or(0, |at| at + 1)..] {
@@ -162,6 +169,9 @@ impl Sync {
             }
         }
         search.ask_at = ctx.now.mono;
+
+        // The step of a late view must be here within the view. So we ask for its body at once,
+        // from the peer that has sent its header.
         let is_step = |it: &&Entry| {
             chain.rule_set().late_views_seal_one_block()
                 && it.point.height == chain.seals().adopted().height.next()
@@ -170,6 +180,7 @@ impl Sync {
         if let Some(step) = step.filter(|_| !self.bodies.contains_key(&from)) {
             self.request_bodies(ctx, from, vec![step.point], BodyRequestPurpose::OtherChain);
         }
+
         self.wake();
         Ok(())
     }

@@ -82,6 +82,7 @@ impl Sync {
     ) {
         self.plan_body_requests(ctx, inputs);
         self.ask_bodies_of_other_chain(ctx, inputs, peers);
+
         let Some(lowest) = self.bodies_to_request.front().copied() else { return };
         for (peer, height) in self.peers_in_asking_order(&lowest, peers) {
             if self.bodies.len() >= self.parallel_body_requests_max {
@@ -139,6 +140,7 @@ impl Sync {
             .filter_map(|peer| Some((peer, peer.tip?.point.height.0)))
             .filter(|(_, height)| *height >= lowest.height.0)
             .collect();
+
         let has_direct_source = peers.masternodes().any(|peer| {
             peers.is_reliable_and_direct(peer)
                 && !self.backoff.contains(peer.id)
@@ -146,11 +148,13 @@ impl Sync {
                 && peer.tip.is_some_and(|tip| tip.point.height >= lowest.height)
         });
         idle.retain(|(peer, _)| peer.relayed.is_none() || !has_direct_source);
+
         idle.compact_sort_by_key(|(peer, height)| {
             (!peer.masternode, peers.failure_score(peer), Reverse(*height), peer.id)
         });
         let members = idle.iter().filter(|(peer, _)| peer.masternode).count();
         let mut idle: Vec<_> = idle.into_iter().map(|(peer, height)| (peer.id, height)).collect();
+
         if members > 1 && std::mem::take(&mut self.had_undelivered_bodies) {
             idle.swap(0, peers.draw_evenly(members));
         }
@@ -176,6 +180,7 @@ impl Sync {
         if request.purpose != BodyRequestPurpose::OtherChain {
             self.last_progress_at = ctx.now.mono;
         }
+
         let took_ms = ctx.now.mono.since(request.sent);
         for (point, messages) in request.points.iter().zip(bodies) {
             let lacking = chain.entry(&point.hash).filter(|entry| !entry.stored);
@@ -188,6 +193,7 @@ impl Sync {
                 ctx.out.note(Note::stored(*point, &header, messages));
             }
         }
+
         let whole = bodies.len() >= request.points.len()
             || codec::encode(&bodies).len() >= ANSWER_BYTES_MAX / 2;
         if !whole {
@@ -195,6 +201,7 @@ impl Sync {
             self.note_missing_bodies(ctx.now.mono, from, request.purpose);
         }
         peers.rate(from, whole, took_ms, self.answer_timeout_ms);
+
         request.points.drain(..bodies.len().min(request.points.len()));
         self.requeue(request);
         Ok(true)
@@ -262,11 +269,13 @@ impl Sync {
         if self.target == Some(tip.point.hash) && !self.bodies_to_request.is_empty() {
             return;
         }
+
         let lacking = self.bodies_to_fetch(now, tip, inputs);
         let asked: BTreeSet<Point> =
             self.bodies.values().flat_map(|request| request.points.iter().copied()).collect_tree();
         self.bodies_to_request =
             lacking.into_iter().filter(|point| !asked.contains(point)).collect();
+
         if self.target != Some(tip.point.hash) {
             let before = self.lowest_missing_body(inputs.chain);
             self.target = Some(tip.point.hash);
@@ -334,6 +343,7 @@ impl Sync {
         if is_open || self.bodies.len() >= self.parallel_body_requests_max || chain.awaits_seal() {
             return;
         }
+
         let members = peers.ready().filter(|peer| peer.masternode && self.can_ask_for_bodies(peer));
         let offers: Vec<_> = members
             .filter_map(|peer| Some((peer.id, self.tip_to_fetch(peer, chain, &ctx.db)?)))
@@ -341,6 +351,7 @@ impl Sync {
         if offers.is_empty() {
             return;
         }
+
         let target = self.target.and_then(|target| chain.entry(&target));
         let towards_target = target.map_or(Vec::new(), |target| chain.lacking(target));
         let mut others = Vec::new();
@@ -351,6 +362,7 @@ impl Sync {
                 others.push((peer, lacking));
             }
         }
+
         if !others.is_empty() {
             let (peer, mut points) = others.swap_remove(peers.draw_evenly(others.len()));
             points.truncate(BODIES_PER_REQUEST_MAX);

@@ -130,10 +130,12 @@ impl Sync {
             Some(_) => return,
             None => {}
         }
+
         if inputs.chain.awaits_seal() {
             self.ask_headers_up_to_seal(ctx, inputs, peers);
             return;
         }
+
         let mut better: Vec<PeerId> = Vec::new();
         for peer in peers.ready() {
             let Some(tip) = peer.tip else { continue };
@@ -146,6 +148,7 @@ impl Sync {
                     continue;
                 }
             }
+
             if self.backoff.contains(peer.id) {
                 continue;
             }
@@ -153,6 +156,7 @@ impl Sync {
                 better.push(peer.id);
             }
         }
+
         let drawn = self.peer_lottery.draw(ctx.now.mono, &better, peers);
         if let Some((peer, promised)) = drawn.and_then(|id| Some((id, peers.get(id)?.tip?))) {
             let locator = inputs.chain.locator(&ctx.db);
@@ -236,12 +240,14 @@ impl Sync {
         if request.unproven_batch_ends.is_some() {
             return self.check_segment(ctx, peers, chain, request);
         }
+
         let member_tips = peers.ready().filter(|peer| peer.masternode).filter_map(|peer| peer.tip);
         chain.set_member_tips(member_tips.map(|tip| tip.point.hash).collect_tree());
         let from = request.peer;
         let HeaderRequestStage::Checking { above, left, full } = &mut request.stage else {
             return None;
         };
+
         let empty = left.is_empty();
         while ctx.budget.left_for(SignatureConsumer::Headers) > 0 {
             let Some(header) = left.pop_front().map(Rc::new) else { break };
@@ -251,6 +257,7 @@ impl Sync {
                 return Some((from, ByeReason::Invalid));
             }
             *above = next;
+
             let verdict = chain.add_fetched(ctx.now, header, &mut request.unvouched, &ctx.db);
             // If the peer's chain ends here, no voucher can come any more.
             let is_end = left.is_empty() && !*full;
@@ -274,18 +281,21 @@ impl Sync {
                 }
             }
         }
+
         let (above, full, more) = (*above, *full, !left.is_empty());
         let (promised, took_ms) = (request.announced_tip, request.took_ms);
         self.headers = Some(request);
         if more {
             return None;
         }
+
         let delivered = above == promised.point || above.height >= promised.point.height;
         peers.rate(from, full || delivered, took_ms, self.answer_timeout_ms);
         if full {
             self.ask_more_headers_or_pause(ctx, above, chain.ahead(&above));
             return None;
         }
+
         // The answer was not full, so these were the last headers of the peer's chain.
         let is_member = peers.get(from).is_some_and(|peer| peer.masternode);
         if is_member && may_be_trimmed(&above, chain) {
@@ -293,9 +303,10 @@ impl Sync {
         } else {
             self.headers = None;
         }
+
         if empty || !delivered {
-            // Otherwise a peer that shows a new tip each time, and never a header, would keep us
-            // from asking the others.
+            // Without this pause, a peer that shows a new tip each time, and never a header, would
+            // keep us from asking the others.
             self.backoff.on_useless_answer(from, ctx.now.mono, self.answer_timeout_ms);
         }
         None

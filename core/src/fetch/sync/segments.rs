@@ -59,6 +59,7 @@ impl Sync {
         if inputs.chain.ahead(&above) >= WINDOW_MAX {
             return;
         }
+
         let holds = |peer: &&Peer| {
             let shown =
                 peer.tip.is_some_and(|tip| may_have_headers_up_to(&tip, &next, inputs.chain));
@@ -70,6 +71,7 @@ impl Sync {
         let holders: Vec<PeerId> = peers.ready().filter(holds).map(|peer| peer.id).collect();
         let Some(peer) = self.peer_lottery.draw(ctx.now.mono, &holders, peers) else { return };
         let Some(promised) = peers.get(peer).and_then(|peer| peer.tip) else { return };
+
         let number = self.next_request_number();
         ctx.out.send(peer, Message::WantHeaders { request: number, above });
         let (asked, sent) = (HeaderRequestStage::Above(above), ctx.now.mono);
@@ -94,11 +96,14 @@ impl Sync {
         let (above, full) = (*above, *full);
         let (promised, took_ms) = (request.announced_tip, request.took_ms);
         let mut headers: Vec<SignedHeader> = std::mem::take(left).into();
+
         let Some(points) = linked_points(&above, &headers) else {
             return Some((from, ByeReason::Invalid));
         };
+
         // If no certified block is missing any more, what we asked for has come in another way.
         chain.unproven(&ctx.db)?;
+
         let end = points.last().copied().unwrap_or(above);
         let batch_ends = request.unproven_batch_ends.get_or_insert_with(Vec::new);
         match self.prove_batch(&above, &points, chain, ctx) {
@@ -146,9 +151,11 @@ impl Sync {
             proven = proven.max(usize::try_from(offset).map_or(0, |at| at + 1));
             found == point
         };
+
         if !self.skeleton.iter().all(&mut fits) {
             return BatchProof::Conflict;
         }
+
         let end = points.last().map_or(above.height, |point| point.height);
         let mut seal = chain.unproven(&ctx.db).map(|(_, next)| next);
         while let Some(next) = seal.filter(|next| next.height <= end) {
@@ -157,6 +164,7 @@ impl Sync {
             }
             seal = chain.seal_after(next.index, &ctx.db);
         }
+
         if proven > 0 { BatchProof::Prefix(proven) } else { BatchProof::Unproven }
     }
 }

@@ -75,12 +75,14 @@ fn advise_on_other_address(answers: &mut HolderStatus, is_refused: bool) {
     if is_needed {
         action += " If not, keep the node and its key for now, since seals need its vote.";
     }
+
     let differs = |it: &Warning| matches!(&*it.code, "owner_differs" | "reward_differs");
     answers
         .warnings
         .iter_mut()
         .filter(|it| differs(it))
         .for_each(|it| it.action.clone_from(&action));
+
     if !is_needed && answers.warnings.iter().any(differs) {
         answers.warnings.push(warning(
             "new_key",

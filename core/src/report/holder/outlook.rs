@@ -100,6 +100,7 @@ impl HolderInputs<'_> {
         let all: u64 = state.active().map(|it| tickets(&it.address)).sum();
         let every_ms =
             (all * clock.round_ms()).checked_div(tickets(address) * u64::from(clock.slots));
+
         let next = duties.next.filter(|_| !self.is_catching_up() && !self.is_chain_full);
         let mut message = match (next, every_ms) {
             (Some(next), _) => {
@@ -117,6 +118,7 @@ impl HolderInputs<'_> {
         if let Some(every_ms) = every_ms {
             message += &format!(" On average it has one every {}.", words(every_ms));
         }
+
         let last_block = duties.recent.iter().rfind(|duty| duty.forged.is_some());
         Turn {
             at: next.map(|it| it.starts_at),
@@ -138,14 +140,17 @@ impl HolderInputs<'_> {
             fresh,
             message,
         };
+
         if let Some(message) = self.own_ledger_fault() {
             return without_tip(AnswerSource::Ledger, Some(false), message);
         }
+
         let (source, tip, fresh) = match (self.own_tip, &self.view) {
             (Some(tip), _) => (AnswerSource::Ledger, tip, self.is_own_ledger_fresh),
             (None, Some(view)) => (AnswerSource::Readers, view.report.tip, view.is_fresh),
             (None, None) => return without_tip(AnswerSource::None, None, self.why_no_view()),
         };
+
         let (whose, advice) = match source {
             AnswerSource::Readers => {
                 ("The readers' ledger", "Nobody can register or leave meanwhile.")
@@ -160,6 +165,7 @@ impl HolderInputs<'_> {
             }
             None => format!("{whose} may have stopped growing: {age}."),
         };
+
         LedgerFreshness {
             source,
             height: Some(height),
@@ -208,6 +214,7 @@ impl HolderInputs<'_> {
             missing_weight,
             message: message.to_owned(),
         };
+
         let is_alone = status.peers.masternodes == 0 && status.peers.to_dial > 0;
         if is_alone || self.is_catching_up() || status.halt.is_some() {
             return margin(QuorumState::Unknown, "This node cannot see the voters at present.");
@@ -231,6 +238,7 @@ impl HolderInputs<'_> {
         let spare = heard_weight.saturating_sub(2 * weight / 3 + 1);
         let is_thin =
             heard.iter().any(|it| *it > spare) || 100 * spare < THIN_MARGIN_PERCENT * weight;
+
         let outlook = match spare {
             0 => "Seals and rewards can stop with the next one that fails.".to_owned(),
             _ => format!(
@@ -249,6 +257,7 @@ impl HolderInputs<'_> {
             voters.len(),
             describe_missing_weight(missing_weight)
         );
+
         QuorumMargin {
             heard_weight: Some(heard_weight),
             spare_weight: Some(spare),

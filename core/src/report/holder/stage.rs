@@ -130,6 +130,7 @@ impl HolderInputs<'_> {
             Some(sealed) => self.in_force(sealed),
             None => self.not_in_force(),
         };
+
         let is_by_seal = answer.source == AnswerSource::Seal;
         if is_by_seal && self.is_seal_overdue() && self.status.seal.index > 0 {
             let sealed_at = self.network.clock.end_of_forging(self.state.round);
@@ -150,12 +151,14 @@ impl HolderInputs<'_> {
                 return self.over(ending, Some(sealed));
             }
         }
+
         let answer = match self.state.active_at(&self.address) {
             Some(_) => self.active(sealed),
             None => self.counted(sealed),
         };
         let (source, height) = (AnswerSource::Seal, Some(sealed.since));
         let answer = RegistrationStatus { source, height, ..answer };
+
         match self.facts().and_then(|it| it.entry).filter(|it| it.since > sealed.since) {
             Some(Registered { since, weight, .. }) => answer.with_next(
                 format!("The registration in block {since}, with weight {weight}, replaces it."),
@@ -174,6 +177,7 @@ impl HolderInputs<'_> {
         let was_sealed =
             leaving.is_some() || self.status.standing == Some(Standing::Former) && !is_founder;
         let has_ended = was_sealed && !self.is_catching_up();
+
         let unknown = Facts::default();
         let facts = self.facts().unwrap_or(&unknown);
         if let Some(entry) = &facts.entry {
@@ -184,6 +188,7 @@ impl HolderInputs<'_> {
                 false => self.seen(entry),
             };
         }
+
         if let Some(row) = &facts.refusal {
             return self.refused(row);
         }
@@ -199,6 +204,7 @@ impl HolderInputs<'_> {
             let title = "The owner has another node".to_owned();
             return RegistrationStatus { title, ..answer.with_next(next, None) };
         }
+
         self.without_any_row(member.is_some())
     }
 
@@ -214,11 +220,13 @@ impl HolderInputs<'_> {
             let answer = self.answer(Stage::Founder, message, None).with_next(next, None);
             return RegistrationStatus { source: AnswerSource::Seal, ..answer };
         }
+
         if self.view.is_none() {
             let message = format!("No seal here has this node as a member. {}", self.why_no_view());
             let next = "If you have sent the registration, it shows once a seal has it.";
             return self.answer(Stage::Unknown, message, None).with_next(next, None);
         }
+
         if let Some(height) = self.last_seen_height {
             let message =
                 format!("The ledger has rolled back block {height} with the registration.");
@@ -229,6 +237,7 @@ impl HolderInputs<'_> {
                 .with_cause("rolled_back")
                 .with_next(next, None);
         }
+
         let mut next =
             "Send the transaction, unless you have. It shows here once it is mined.".to_owned();
         if self.own_tip.is_some() {
@@ -254,6 +263,7 @@ impl HolderInputs<'_> {
             true => &format!("{next} Keep the node running, since seals still need its vote."),
             false => next,
         };
+
         let answer = self.answer(Stage::Refused, self.describe_refusal(row), None);
         RegistrationStatus {
             height: Some(row.height),
@@ -298,16 +308,19 @@ impl HolderInputs<'_> {
             "mismatch" => "its IP, port or node address is not the registered one",
             other => &plain(other),
         };
+
         let what = match row.kind {
             OrderKind::Register => "registration",
             OrderKind::Unregister => "request to unregister",
         };
+
         let sender = match &self.intended.owner {
             _ if self.needs_exact_output(row) => String::new(),
             Some(owner) if *owner == row.sender => String::new(),
             Some(_) => format!(" It came from {}, not from the owner.", plain(&row.sender)),
             None => format!(" It came from {}.", plain(&row.sender)),
         };
+
         format!("The {what} in block {} was refused: {why}.{sender}", row.height)
     }
 
@@ -319,6 +332,7 @@ impl HolderInputs<'_> {
             height: Some(*since),
             ..self.answer(Stage::Seen, message, Some(entry))
         };
+
         if self.is_full(1) && self.has_no_place(entry) {
             let next =
                 format!("{NETWORK_IS_FULL} Keep the node running, and do not send it again.");
@@ -440,10 +454,12 @@ impl HolderInputs<'_> {
                 "The node earns nothing, and may be switched off. To come back, register again.",
             ),
         };
+
         let mut next = next.to_owned();
         if self.sealed_entry().is_none() && self.is_voter() {
             next += &self.missing_weight_text();
         }
+
         let Some(Ending { height, entry, cause }) = ending else {
             // A ledger that has neither the registration nor its end has rolled it back.
             let has_vanished = !self.is_view_stale()
@@ -460,6 +476,7 @@ impl HolderInputs<'_> {
             };
             return answer.with_next(next, None);
         };
+
         let (code, why, missing) = match cause {
             EndCause::Sold { .. } if self.coin().is_some() => {
                 ("sold", "its collateral was spent".to_owned(), None)
@@ -479,6 +496,7 @@ impl HolderInputs<'_> {
                 ("removed", why, None)
             }
         };
+
         let message = format!("The registration ended in block {height}: {why}.");
         let answer = self.answer(stage, message, Some(entry)).with_cause(code);
         let next_at = self.sealed_entry().and(self.expected_seal());

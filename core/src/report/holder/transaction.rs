@@ -98,15 +98,19 @@ impl Warning {
 impl HolderInputs<'_> {
     pub(super) fn register_transaction(&self) -> RegisterTransaction {
         let (intended, program) = (self.intended, self.network.register_command());
-        // On other coins, the transaction itself decides the owner and the fee.
+        // We know the owner and the fee only where the coin's wallet sends the registration. On
+        // other coins, the transaction itself decides both.
         let is_by_wallet = self.network.registers_by_operation();
+
         let known_ip = intended.ip.or(self.observed_ip);
         // Until it has heard of the ledger, a node with IPv4 may still learn its address.
         let goes_without = self.is_ip_a_hint() && (self.has_only_ipv6 || self.view.is_some());
         let ip = known_ip.or(goes_without.then_some(Ipv4Addr::UNSPECIFIED));
+
         let reward = intended.reward.as_ref().filter(|_| is_by_wallet);
         let option = reward.map(|it| format!(",reward={it}")).unwrap_or_default();
         let data = ip.map(|ip| format!("{ip}:{}:{}{option}", self.port, self.address));
+
         let fee = data.as_deref().filter(|_| is_by_wallet).map(registration_fee);
         let balance = self.owner_balance().filter(|_| is_by_wallet);
         let rules = Registry::of(self.network);
@@ -114,6 +118,7 @@ impl HolderInputs<'_> {
             let weight = i128::from(rules.weight_of(balance).unwrap_or(1));
             weight * i128::from(self.network.collateral()) * COIN + fee - balance
         });
+
         let transaction = RegisterTransaction {
             from: intended.owner.clone().filter(|_| is_by_wallet),
             operation: OrderKind::Register.operation().to_owned(),
@@ -131,6 +136,7 @@ impl HolderInputs<'_> {
             verdict: String::new(),
             message: String::new(),
         };
+
         let (verdict, mut message) = match self.judge(&transaction) {
             ("ok" | "unchecked", _) if self.is_full(0) => {
                 ("registry_full", NETWORK_IS_FULL.to_owned())
@@ -167,6 +173,7 @@ impl HolderInputs<'_> {
                 Warning::new("ip_private", message, "Give the public IP that your router shows.")
             }));
         };
+
         let mut warnings = Vec::new();
         let differs = |given: &str, held| self.network.read_given_address(given) != Some(held);
         let [owner, reward] = [entry.owner, entry.reward].map(|it| self.text_of(&it));
@@ -178,11 +185,13 @@ impl HolderInputs<'_> {
                           was first: set the node up again with a new key, and register that.";
             warnings.push(Warning::new("owner_differs", message, action));
         }
+
         if let Some(given) = self.intended.reward.as_ref().filter(|it| differs(it, entry.reward)) {
             let message = format!("The rewards of this node go to {reward}, not to {given}.");
             let action = "To change that, end the registration and register again.";
             warnings.push(Warning::new("reward_differs", message, action));
         }
+
         let public_ip = self.observed_ip.filter(|ip| is_public((*ip).into()));
         let has_moved = |ip: &Ipv4Addr| {
             *ip != entry.ip && !self.is_left_out(*ip) && !self.is_left_out(entry.ip)
@@ -193,6 +202,7 @@ impl HolderInputs<'_> {
                           old IP. To change that, end the registration and register again.";
             warnings.push(Warning::new("ip_differs", message, action));
         }
+
         let refusal = self.facts().and_then(|it| it.refusal.as_ref());
         if let Some(row) = refusal.filter(|row| row.height >= entry.since) {
             let mut message = self.describe_refusal(row);
@@ -205,6 +215,7 @@ impl HolderInputs<'_> {
             let action = "This node stays registered as it is.";
             warnings.push(Warning::new("row_refused", message, action));
         }
+
         warnings
     }
 
@@ -236,6 +247,7 @@ impl HolderInputs<'_> {
         if is_by_wallet && from.is_none() {
             return ("no_owner", "Give the owner's PoW address, to have it checked.".to_owned());
         }
+
         let Some(ip) = *ip else {
             let message = "This node does not know its public IPv4 address yet. Wait until it has \
                            peers, or give the one that your router shows.";
@@ -244,6 +256,7 @@ impl HolderInputs<'_> {
         if self.network.is_main() && !is_public(ip.into()) && !self.is_left_out(ip) {
             return ("bad_ip", format!("It would be refused: {ip} is not a public address."));
         }
+
         let Some(report) = self.view.as_ref().map(|view| &view.report) else {
             let mut message = format!("It cannot be checked. {}", self.why_no_view());
             if self.has_only_ipv6 {
@@ -258,6 +271,7 @@ impl HolderInputs<'_> {
         if !is_ip_checked || is_by_wallet && balance.is_none() {
             return ("unchecked", "It is being checked.".to_owned());
         }
+
         let (first, newest) = (self.network.ledger.first_height, report.tip.height);
         let refused = |code, why: String| (code, format!("It would be refused: {why}."));
         if newest < first.saturating_sub(1) {
@@ -270,6 +284,7 @@ impl HolderInputs<'_> {
         if report.facts.is_ip_taken {
             return refused("ip_taken", format!("another member is registered at {ip}"));
         }
+
         match (weight, missing) {
             (None, None) if self.coin().is_some() => ("ok", "You can send it now.".to_owned()),
             (None, None) => ("ok", "Run the command where your wallet is.".to_owned()),

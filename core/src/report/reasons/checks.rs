@@ -17,6 +17,7 @@ pub(super) fn observer_hint(facts: &Facts) -> Option<String> {
     if status.masternode || status.standing == Some(Standing::Former) {
         return None;
     }
+
     let registration = facts.holder.as_ref().map(|it| &it.registration);
     if let Some(registration) = registration.filter(|it| it.stage != Stage::Refused) {
         return Some(registration.text());
@@ -24,6 +25,7 @@ pub(super) fn observer_hint(facts: &Facts) -> Option<String> {
     if joining::check(facts).is_some() {
         return Some(joining::NO_MEMBER.to_owned());
     }
+
     let text = status.by_network(
         "this node is no member: it signs nothing until the members admit it (`hypernode members \
          admit` on one of their nodes; after `join --cold-key` they do so by themselves)",
@@ -128,6 +130,7 @@ pub(super) fn disk_space_hint(Facts { status, .. }: &Facts) -> Option<String> {
         .full_at
         .map(|at| at.since(status.time))
         .filter(|ms| *ms <= DISK_FULL_WARNING_LEAD_MS)?;
+
     let (what, remedy) = match disk.limit {
         DiskLimit::Disk => ("the disk", "make room, or move the database to a larger disk"),
         DiskLimit::Map => {

@@ -46,6 +46,7 @@ impl VerifiedJump {
         let (seal, above) = (self.base.seal(), adopted.checkpoint.height.next());
         let Some(state) = self.base.state() else { return };
         let gap = self.missing_records(db, adopted, state, index);
+
         let blocks = [Table::Main, Table::Headers, Table::Bodies, Table::History];
         let unsealed = blocks.map(|table| (table, tables::height_key(above)));
         for (table, from) in
@@ -54,11 +55,13 @@ impl VerifiedJump {
             let keys: Vec<_> = tables::entries(db, table, from).map(|(key, _)| key).collect();
             keys.into_iter().for_each(|key| db.delete(table, key));
         }
+
         for link in &self.links {
             pruned::put(db, RowKind::Link, &link.index().to_be_bytes(), link);
         }
         self.base.store(db);
         pruned::end_eviction(db);
+
         let floor = Floor { height: seal.height, seal: seal.index, is_weight_borrowed: true };
         pruned::put(db, RowKind::Floor, &[], &floor);
         if gap.writers.iter().any(|it| it.have < it.all) {
@@ -92,6 +95,7 @@ impl VerifiedJump {
             });
             MissingRecords { from, until: sealed, writers: writers.collect() }
         });
+
         // A new writer has written nothing up to where the gap ended before.
         let above = if gap.writers.is_empty() { Height(0) } else { gap.until };
         let writers = state.writers.iter().map(|it| {

@@ -91,6 +91,7 @@ impl SealChainSearch {
             }
             return Ok(());
         };
+
         if link.index() < goal.index() && self.trusted.leads_to(&link) {
             (self.link_being_verified, self.bisection) = (Some((link, 0)), None);
         } else if !probe.try_next(link.index()) {
@@ -142,6 +143,7 @@ impl SealChainSearch {
         let electorate = link
             .checked_electorate(&self.trusted, network)
             .map_err(|_| SearchFailure::Unconnected)?;
+
         let most = ctx.budget.left_for(SignatureConsumer::Certificates);
         let mut left = most;
         let verified = electorate.check_weight(&link.certificate).and_then(|()| {
@@ -159,6 +161,7 @@ impl SealChainSearch {
             self.link_being_verified = Some((link, done));
             return Ok(false);
         }
+
         self.trusted.advance(&link);
         self.verified_links.push(link);
         if self.verified_links.len() > LINKS_PER_PROOF_MAX {

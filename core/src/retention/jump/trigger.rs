@@ -57,6 +57,7 @@ impl JumpTrigger {
         if self.idle_with == inputs {
             return None;
         }
+
         let is_pruned = |peer: &Peer| {
             peer.has_blocks_from.is_some_and(|it| pruned::may_lack_block(it, sealed.height))
         };
@@ -68,10 +69,12 @@ impl JumpTrigger {
                 .ready()
                 .any(|it| it.has_blocks_from.is_some() && shows(it, JumpCause::FarBehind));
         self.far_behind_since = is_far.then(|| self.far_behind_since.unwrap_or(now));
+
         let ahead = || peers.ready().filter(|peer| shows(peer, JumpCause::Pruned));
         let since = self.needed_blocks_pruned_since.filter(|(_, index)| *index == sealed.index);
         self.needed_blocks_pruned_since =
             ahead().any(is_pruned).then(|| since.unwrap_or((now, sealed.index)));
+
         let far = self
             .far_behind_since
             .map(|since| (JumpCause::FarBehind, since.plus(WAIT_FOR_MORE_PEERS_MS)));
@@ -86,6 +89,7 @@ impl JumpTrigger {
                 }),
             )
         });
+
         self.idle_with = inputs.filter(|_| pruned.is_none() && far.is_none());
         // If both are due, `Pruned` wins, so that a false claim to be far ahead blocks nothing.
         pruned.into_iter().chain(far).min_by_key(|(_, at)| now.max(*at))
