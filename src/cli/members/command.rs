@@ -204,12 +204,15 @@ impl Members {
     /// Lists the members, or casts a vote.
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let api = global.client()?;
+
         let path = self.list_path();
+        // The path has a query only if one of these four options is given.
         if path != LIST_PATH && (self.member.is_some() || self.vote.is_some()) {
             return Err(Failure::usage(
                 "--search, --sort, --limit and --followed are for the list",
             ));
         }
+
         if self.hosts {
             if self.watch || global.json || self.member.is_some() || self.vote.is_some() {
                 return Err(Failure::usage(
@@ -219,10 +222,12 @@ impl Members {
             out.verbatim(list::hosts_file(&api.fetch_json(&path)?))?;
             return Ok(Exit::Done);
         }
+
         let Some(vote) = self.vote else {
             if let Some(member) = &self.member {
                 return work::print(&api, member, global.json, out);
             }
+
             let config = global.config();
             let look = |out: &Output| match api.fetch_text(&path)? {
                 json if global.json => Ok(json),
@@ -235,9 +240,11 @@ impl Members {
             out.line(text)?;
             return Ok(Exit::Done);
         };
+
         if self.watch {
             return Err(Failure::usage("--watch is for the list, not for votes"));
         }
+
         let ballot = VoteClient { api: &api, json: global.json };
         let (decision, no) = match vote {
             Vote::Admit(Admit { no, weight, who }) => return ballot.admit(&who, weight, !no, out),
@@ -261,6 +268,7 @@ impl Members {
             Vote::Unvoid(Unvoid { no, member }) => (WantedDecision::Unvoid { member }, no),
             Vote::Upgrade(Upgrade { no, force }) => return ballot.upgrade(force, !no, out),
         };
+
         ballot.cast(vec![decision], !no, out)
     }
 

@@ -55,11 +55,13 @@ impl Outages {
         if matches!(self.since, Some(Since::UnixTime(since)) if since > now) {
             return Err(Failure::usage("--since names a time in the future; it is read as UTC"));
         }
+
         let api = global.client()?;
         let path = api_path(self.member.as_deref(), self.since);
         if global.json {
             return api.fetch_and_print(&path, out);
         }
+
         let mut answer: OutagesDocument = api.fetch_json(&path)?;
         if answer.left_out > 0 {
             print_stderr(format_args!(
@@ -102,6 +104,7 @@ fn report(answer: &OutagesDocument, out: &Output) -> String {
         return "This node knows nothing about that time. Only members keep a record of outages."
             .to_owned();
     }
+
     let mut outages = Table::new(&["member", "from", "to", ">for", "why"]);
     for OutageDocument { name, address, outage, verdict } in &answer.outages {
         let bound = |is_known: bool, word: &'static str| if is_known { "" } else { word };
@@ -114,6 +117,7 @@ fn report(answer: &OutagesDocument, out: &Output) -> String {
             describe_cause(outage, *verdict),
         ]);
     }
+
     let mut text = match answer.outages.is_empty() {
         true => "No outage is known. `hypernode duties` also lists turns missed in a short break."
             .to_owned(),
@@ -125,6 +129,7 @@ fn report(answer: &OutagesDocument, out: &Output) -> String {
     for undecided in &answer.undecided {
         text += &format!("\n\n{}", describe_undecided(undecided));
     }
+
     let mut members = Table::new(&["member", ">present", ">there", ">out", ">unknown"]);
     let (known, unseen): (Vec<_>, Vec<_>) =
         answer.members.iter().partition(|it| it.name.is_some() || it.present.is_some());
@@ -135,6 +140,7 @@ fn report(answer: &OutagesDocument, out: &Output) -> String {
         row.extend(sums.map(|ms| if ms == 0 { "-".to_owned() } else { format_duration(ms) }));
         members.add_row(row);
     }
+
     text += &format!("\n\n{}", members.render_to_width(out.columns()));
     if !unseen.is_empty() {
         text += &format!("\n\nNothing is known of {} more.", unseen.len());

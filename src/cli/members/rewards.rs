@@ -158,9 +158,12 @@ impl Rewards {
         }
 
         let is_percent = self.amount.or(self.per_round).is_none();
+
+        // The directory is opened first, since it tells where the next payout begins.
         let open = |path| PayoutDirectory::open(path, self.from.is_some());
         let payouts = self.payout.as_deref().map(open).transpose()?;
         payouts.iter().for_each(PayoutDirectory::warn_of_missing_files);
+
         let mut period =
             self.fetch_period(&api, payouts.as_ref().and_then(PayoutDirectory::next_round))?;
         let FiguresDocument { from, to, rounds, .. } = period.figures;
@@ -168,6 +171,9 @@ impl Rewards {
             check_exact(&period, &api)?;
         }
         period.by_days.then(|| print_stderr(PRUNED_WARNING));
+
+        // A period can be empty in two ways. Its rounds were sealed together with earlier ones,
+        // which puts `from` above `to`. Or it has no beat, and on a quiet network only beats count.
         let status = api.status().ok();
         let is_quiet = status
             .as_ref()
@@ -175,6 +181,7 @@ impl Rewards {
         if from > to || is_quiet && rounds == 0 {
             return Err(empty_period_failure(from > to, is_quiet));
         }
+
         let amount = self.per_round.map_or(self.amount, |it| Some(it.saturating_mul(rounds)));
         let (network_id, amount) = (period.network_id, amount.unwrap_or(DEFAULT_AMOUNT));
         let coin_addresses = period.coin_addresses.take();
@@ -182,9 +189,11 @@ impl Rewards {
             payouts.as_ref().and_then(|_| find_sold(&period.figures, &api)).unwrap_or_default();
         let mut rewards = share(amount, period)?;
         leave_out_sold(&mut rewards, &sold)?;
+
         let amount = format_amount(amount);
         let mut answer = Answer { from, to, amount, rewards, sold, file: None };
         answer.file = payouts.map(|it| it.write(network_id, &answer)).transpose()?;
+
         if global.json {
             out.json("rewards", &answer)?;
         } else if self.csv {
@@ -192,6 +201,7 @@ impl Rewards {
         } else {
             let holder = api.fetch_json::<MasternodeDocument>("/v1/masternode").ok();
             holder.iter().for_each(|it| name_own_address(&mut answer.rewards, it));
+
             let period = format_rounds(from, to);
             let counted = format_count(rounds, if is_quiet { "beat" } else { "round" });
             let what = match is_percent {
@@ -202,12 +212,14 @@ impl Rewards {
                 "{what} for {period} ({counted} with blocks)\n\n{}",
                 render_table(&answer.rewards, coin_addresses.as_ref(), out, is_percent)
             ))?;
+
             if let Some(own) = status.filter(|_| is_percent) {
                 let own =
                     describe_own_share(&answer.rewards, &own.address, coin_addresses.as_ref());
                 out.line(format_args!("\n{own}"))?;
                 holder.iter().try_for_each(|it| print_payouts(it, out))?;
             }
+
             if let Some(file) = &answer.file {
                 let (csv, json) = (escape_path(file), escape_path(&file.with_extension("json")));
                 out.line(format_args!("\nWrote {csv}. Pay it with `hypernode-wallet pay`."))?;
@@ -223,6 +235,7 @@ impl Rewards {
             Some((PeriodBound::Time(since, _), PeriodBound::Time(_, until))) => since >= until,
             Some(_) | None => false,
         };
+
         let mistakes = [
             (is_reversed, "--from is after --to"),
             (self.csv && global.json, "--csv and --json exclude each other"),
@@ -257,6 +270,7 @@ impl Rewards {
                 "--to needs --from",
             ),
         ];
+
         mistakes
             .iter()
             .find(|(is_made, _)| *is_made)
@@ -277,8 +291,9 @@ impl Rewards {
             (Some(PeriodBound::Time(since, _)), _) => format!("since={since}"),
             (None, None) => format!("since={}", now - now % DAY_SECONDS),
         };
-        // Whoever only looks gets the sealed part of a day. A program that pays by days must not,
-        // because it would never pay the rest.
+
+        // If --to names a day that has not ended, somebody who only looks gets its sealed part. A
+        // program that pays by days must not, because it would never pay the rest of that day.
         let only_looks = self.amount.or(self.per_round).is_none() && !self.csv;
         let last = match self.to {
             Some(PeriodBound::Round(round)) => format!("&to={round}"),
@@ -287,10 +302,13 @@ impl Rewards {
             }
             Some(PeriodBound::Time(..)) | None => String::new(),
         };
+
+        // `left=1` includes the members that have left during the period.
         api.fetch_json(&format!("/v1/figures?{first}{last}&left=1")).map_err(|failure| {
             let is_empty = failure.has_code("bad_query") || failure.has_code("not_found");
             let message = match unpaid.filter(|_| self.from.is_none()) {
-                // The node says up to which round it has sealed.
+                // The period is not empty, so the node's own error is better: it says up to which
+                // round it has sealed.
                 Some(round) if matches!(self.to, Some(PeriodBound::Round(to)) if to >= round.0) => return failure,
                 Some(round) if is_empty => format!("the next payout begins with round {round}, and its period is empty or not sealed yet"),
                 None if is_empty && last.is_empty() => "no round of this period is sealed yet".to_owned(),
@@ -357,6 +375,7 @@ fn share(amount: u64, period: PeriodDocument) -> Result<Vec<Reward>, Failure> {
         let message = "nobody was there in these rounds, so there is nobody to share with";
         return Err(Failure::new(Exit::Failed, "nobody", message));
     }
+
     let rewards = payees.into_iter().zip(split_proportionally(amount, &shares));
     let rewards = rewards.map(|(member, amount)| Reward {
         name: member.name,
@@ -438,6 +457,7 @@ fn render_table(
         }
         table
     };
+
     let whole = render(str::to_owned);
     let is_short = is_percent && !whole.fits(out.columns());
     if is_short { render(shorten_address) } else { whole }.render_to_width(out.columns())

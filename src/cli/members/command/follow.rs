@@ -36,6 +36,9 @@ impl Follow {
     pub(super) fn run(self, api: &ApiClient, json: bool, out: &mut Output) -> CommandResult {
         let all: MemberList = api.fetch_json("/v1/members?figures=0")?;
         let mut setting: FollowSetting = api.fetch_json("/v1/settings")?;
+
+        // A shortened address may also be that of somebody who is followed, and is no member any
+        // more.
         let expand = |who| {
             let members = all.iter().map(|it| (it.name, it.address.clone()));
             let followed = setting.follow.iter().filter(|it| Name::parse(it).is_err());
@@ -53,6 +56,7 @@ impl Follow {
         if self.no && named.is_empty() {
             return Err(Failure::usage("name the members that you no longer want to follow"));
         }
+
         let address_of = |who: &str| {
             all.iter().find(|it| is_called(it.name, &it.address, who)).map(|it| it.address.clone())
         };
@@ -65,9 +69,11 @@ impl Follow {
         if !named.is_empty() {
             setting = api::parse(&api.post("/v1/settings", &setting)?)?;
         }
+
         for who in setting.follow.iter().filter(|who| address_of(who).is_none()) {
             print_stderr(format_args!("warning: {who} is no member at present"));
         }
+
         match &setting.follow[..] {
             _ if json => out.json("follow", &setting)?,
             _ if !all.public => out.line("Among friends you get alerts about every member.")?,

@@ -53,6 +53,7 @@ impl Gone {
                 "who is gone? `hypernode status` says which voters are not heard",
             ));
         }
+
         let Some(path) = Layers::read(config)?.network_file() else {
             return Err(Failure::new(
                 Exit::Configuration,
@@ -69,14 +70,17 @@ impl Gone {
                 "wait for its maintainers to run `hypernode network restart`; if the keys are lost, delete their lines from the network file first",
             ));
         }
+
         let text = request_checkpoint(api, &order)?;
         let listing: ListingDocument = api::parse(&text)?;
         file::replace_keeping_mode(&path, &network_file::with_checkpoint(&path, &listing)?)?;
         api.reload()?;
         wait_for_seal(api, listing.index)?;
+
         if json {
             return out.line(text).map(|()| Exit::Done);
         }
+
         let voters: Vec<String> =
             listing.electorate.iter().map(|it| title(it.name, &it.address)).collect();
         let (index, id, gone) = (listing.index, listing.id, order.gone.join(" "));
@@ -87,6 +91,7 @@ impl Gone {
         if voters.len() > 1 {
             out.line(format_args!("Each of the others runs `sudo hypernode members gone {gone}`, and must see the same id. Then rounds are sealed again."))?;
         }
+
         match network.source {
             Source::Members => out.line("After that, remove who is gone with `hypernode members drop`, and renew your proofs.")?,
             Source::Ledger => out.line(format_args!(

@@ -43,7 +43,9 @@ pub(crate) fn render_member_list(
             (name.is_none(), name)
         });
     }
-    // Only a node of release 0.3.0 or older leaves the members' presence out.
+
+    // A node up to 0.3.0 reports neither a total nor the members' presence. The presence is then
+    // taken from its outages.
     let month = work::MonthlyMemberStats::read(api, answer.total == 0);
     let mut text = members_table(&answer, &reach, &month, out);
     if answer.matching == 0 && answer.total > 0 {
@@ -59,10 +61,13 @@ pub(crate) fn render_member_list(
             answer.total
         );
     }
+
+    // A `switch_height` of 0 means that the network has had the newest rules from its start.
     let has_upgrades = answer.later_parameters.get("switch_height") != Some(&0);
     if let Some(rules) = answer.rules.as_ref().filter(|_| has_upgrades) {
         text += &format!("\n\nRules {}.", rules::describe(rules, None));
     }
+
     text += &cold_keys;
     for MemberDocument { name, address, .. } in &answer.leaving {
         let who = title(*name, address);
@@ -70,6 +75,7 @@ pub(crate) fn render_member_list(
             "\n\n{who} is no member any more, but its vote is still needed for seals: its node must keep running."
         );
     }
+
     if !answer.requests.is_empty() {
         text += &format!("\n\n{}", join_requests_table(&answer.requests, out));
         text += &admit_commands(&answer, config);
@@ -129,6 +135,7 @@ fn members_table(
     ];
     let silent: BTreeSet<&String> = reach.silent.iter().collect_tree();
     let unknown: BTreeSet<&String> = reach.unknown.iter().collect_tree();
+
     let mut table = Table::new(&heads);
     for ListedMember { member, followed, present, .. } in &answer.members {
         let MemberDocument { name, address, weight, votes, state, since, version, .. } = member;
@@ -137,9 +144,11 @@ fn members_table(
             true if *followed => "(followed)",
             _ => "-",
         };
+
         let [present, blocks, tests, ping] = month.table_cells(address, *present);
         let who = title(*name, address);
         let is_silent = *state == MemberState::Up && silent.contains(&who);
+
         table.add_row(vec![
             match out.names().name(*name, address) {
                 Some(added) if name.is_none() && unnamed != "-" => format!("{added} {unnamed}"),
@@ -171,7 +180,8 @@ fn members_table(
             version.clone().unwrap_or_else(|| "-".to_owned()),
         ]);
     }
-    // `members NAME` has the details.
+
+    // A narrow terminal can do without these columns, since `members NAME` has the details.
     table.drop_columns_to_fit(&["ping", "tests", "version", "blocks", "votes"], out.columns());
     table.render_to_width(out.columns())
 }

@@ -102,6 +102,7 @@ impl VoteClient<'_> {
         requests.retain(|it| {
             is_called(Some(it.name), &it.public_key.to_string(), &who.to_ascii_lowercase())
         });
+
         let [RequestDocument { name, public_key, invited_by, .. }] = &requests[..] else {
             let (code, message) = match requests.len() {
                 0 => ("no_request", format!("nobody called {who} has asked to join")),
@@ -110,6 +111,7 @@ impl VoteClient<'_> {
             return Err(Failure::new(Exit::Failed, code, message)
                 .action("give a name or a public key that `hypernode members` shows"));
         };
+
         let text = self
             .api
             .post("/v1/invitations", &InvitationChange::Decline { public_key: *public_key })?;
@@ -129,6 +131,8 @@ impl VoteClient<'_> {
         is_for: bool,
         out: &mut Output,
     ) -> CommandResult {
+        // The node answers each vote with the whole list of members, so `text` keeps only the last
+        // answer. `keys` are those of the newcomers that we vote on.
         let (before, mut text, mut keys) = (self.members()?, String::new(), Vec::new());
         for mut decision in decisions {
             if let Some(who) = decision.member_mut() {
@@ -139,6 +143,7 @@ impl VoteClient<'_> {
                 }
                 *who = whole;
             }
+
             if let Some(warning) =
                 quorum_risk_warning(&decision, &before).filter(|_| is_for && !self.json)
             {
@@ -146,14 +151,17 @@ impl VoteClient<'_> {
                     "warning: {warning}; the same command with --no takes the vote back"
                 ));
             }
+
             if let WantedDecision::Admit { public_key, .. } = decision {
                 keys.push(public_key);
             }
             text = self.api.post("/v1/votes", &VoteOrder { decision, is_for })?;
         }
+
         if self.json {
             return out.line(text).map(|()| Exit::Done);
         }
+
         let answer: MemberList = api::parse(&text)?;
         for request in answer.requests.iter().filter(|request| keys.contains(&request.public_key)) {
             let RequestDocument { name, public_key, invited_by, .. } = request;
@@ -161,6 +169,7 @@ impl VoteClient<'_> {
                 "{name} was invited by {invited_by}, and has the key {public_key}"
             ))?;
         }
+
         out.line(self.describe_outcome(&answer, is_for))?;
         let mut admissions = answer.admissions;
         admissions.retain(|it| keys.contains(&it.public_key));
@@ -169,6 +178,7 @@ impl VoteClient<'_> {
         for line in admissions.iter().filter_map(|it| describe_admission(it, now)) {
             out.line(line)?;
         }
+
         if !answer.decisions.is_empty() {
             out.line(format_args!("\n{}", list::decisions_table(&answer.decisions, out)))?;
         }
@@ -245,6 +255,7 @@ fn resolve_applicants(
         };
         found.push((name, key));
     }
+
     if found.is_empty() {
         return Err(Failure::usage("whom? `hypernode members` lists who wants to join"));
     }
@@ -265,6 +276,7 @@ fn applicant_key(name: Name, known: &MembersDocument) -> Result<PublicKey, Failu
             "ask for the public key (`hypernode key show`), and give it: hypernode members admit {name} KEY"
         )))
     };
+
     let is_member = known.members.iter().any(|member| member.name == Some(name));
     match wanted[..] {
         [] if !known.requests.is_empty() => {

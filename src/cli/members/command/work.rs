@@ -144,7 +144,9 @@ pub(crate) fn print(api: &ApiClient, who: &str, json: bool, out: &mut Output) ->
         return Err(Failure::new(Exit::Later, "no_seal", "no round is sealed yet")
             .action("wait until the first one is: `hypernode status` says when"));
     };
+
     let mut known = month.members.iter().map(|it| (it.name, it.address.clone()));
+    // Words such as `me` mean this node, unless a member has that name.
     let is_own = OWN_NODE.contains(&who) && !known.clone().any(|it| is_called(it.0, &it.1, who));
     let who = if is_own { &status.address } else { who };
     let who = &expand_address(who, &mut known, Purpose::Show)?;
@@ -154,24 +156,29 @@ pub(crate) fn print(api: &ApiClient, who: &str, json: bool, out: &mut Output) ->
         return Err(Failure::new(Exit::Failed, "no_member", message)
             .action("see who there is with `hypernode members`"));
     };
+
     let days = (0..DAYS_SHOWN).rev().map(|day| {
         let figures = fetch_figures(api, &status, day + 1, day)?;
         let member = figures.members.iter().find(|it| it.address == member.address)?;
         Some((member.of_rounds, member.rounds))
     });
     let days: Vec<Option<(u64, u64)>> = days.collect();
+
     if json {
         let days = days.into_iter().map(|day| day.map(|(rounds, there)| Day { rounds, there }));
         out.json("member", &History { member, days: days.collect() })?;
         return Ok(Exit::Done);
     }
+
     let mut marks: Vec<char> = days.into_iter().map(day_presence_mark).collect();
-    // Of strangers, the chain knows more than the record of outages.
+    // Among friends, the record of outages is finer than the sealed rounds. On a public network it
+    // knows less about a member than the chain does.
     let is_among_friends = status.ledger.is_none();
     if is_among_friends {
         apply_outages_to_day_marks(&mut marks, api, &member.address);
     }
     let marks: String = marks.into_iter().collect();
+
     let presence =
         describe_presence(api, &member.address).filter(|_| is_among_friends).unwrap_or_default();
     let called = title(out.names().name(member.name, &member.address), &member.address);

@@ -56,7 +56,9 @@ impl Colors {
         let (path, network) =
             ledger_and_network(global, self.ledger.as_deref(), self.network.as_deref())?;
         let controller = network.ledger.controller;
+
         let mut file = LedgerFile::new(&path);
+        // The stamp is taken first, so that a change during the read is not missed.
         let mut stamp = file.change_stamp();
         let mut lists = retry_while_locked(|| file.read_host_lists(&controller))
             .map_err(|fault| failure(file.path(), &fault))?;
@@ -64,6 +66,7 @@ impl Colors {
         if !self.follow {
             return Ok(Exit::Done);
         }
+
         let mut last_fault = None;
         loop {
             std::thread::sleep(POLL_INTERVAL);
@@ -71,6 +74,7 @@ impl Colors {
             if now == stamp && last_fault.is_none() {
                 continue;
             }
+
             // All lists are read again, so a rollback needs no care.
             match file.read_host_lists(&controller) {
                 Ok(found) => {
@@ -137,6 +141,7 @@ fn write(path: &Path, text: &str) -> Result<(), Failure> {
             || Ok(serde_json::from_reader::<_, Lists>(BufReader::new(File::open(path)?)).is_ok());
         if found.is_file() && found.len() > 0 { read() } else { Ok(found.is_file()) }
     };
+
     let (target, draft) = match is_lists(path) {
         Ok(true) => {
             let target = fs::canonicalize(path).map_err(failed)?;
@@ -157,6 +162,7 @@ fn write(path: &Path, text: &str) -> Result<(), Failure> {
         }
         Err(error) => return Err(failed(error)),
     };
+
     let mut draft = draft.map_err(failed)?;
     writeln!(draft.file(), "{text}").and_then(|()| draft.persist(&target)).map_err(failed)
 }

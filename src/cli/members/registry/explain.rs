@@ -87,6 +87,7 @@ impl Explain {
                 "the ledger ends before round {round} is settled: blocks to come may change this"
             ));
         }
+
         let (height, is_full) = (replay.height, replay.registry.by_owner().len() > REGISTRY_MAX);
         let report = report(replay, self.ip.as_deref());
         if global.json {
@@ -106,10 +107,12 @@ fn report(replay: Replay, ip: Option<&str>) -> OwnerReport {
     let says = |order: &Order| {
         ip.is_none_or(|ip| order.data.split_once(':').is_some_and(|(first, _)| first == ip))
     };
+
     let rows = replay.rows.into_iter().filter(|(order, _)| says(order));
     let dropped = replay.dropped.iter().filter(|(_, hn)| is_wanted(hn));
     let mut registry: Vec<_> = replay.registry.by_owner().filter(|hn| is_wanted(hn)).collect();
     registry.compact_sort_by_key(|hn| hn.address.to_string());
+
     OwnerReport {
         rows: rows
             .map(|(order, verdict)| Row {
@@ -157,6 +160,7 @@ fn print(
         }
         out.table(&table)?;
     }
+
     for dropped in &report.dropped {
         let Dropped { height, sender, .. } = dropped;
         let what = style.warn("collateral_dropped");
@@ -164,6 +168,7 @@ fn print(
             "block {height}: {what}: {sender} holds less than its weight needs"
         ))?;
     }
+
     let registered = format_count(report.registry.len() as u64, "member");
     out.line(format_args!("\n{registered} registered after block {height}"))?;
     if is_full {

@@ -75,6 +75,7 @@ impl Feed {
         let mut printer =
             Printer { json: global.json, ip: self.ip, print_above_height: self.height };
         let mut was_locked = false;
+
         // No signal handler is installed, so Ctrl-C works even while the output is blocked.
         loop {
             let news = file.read(follower.tip(), READ_TIME_LIMIT);
@@ -90,6 +91,7 @@ impl Feed {
                 // Unlike a lock, these would not go away by waiting.
                 LedgerNews::Fault(fault) => return Err(failure(&path, fault)),
             };
+
             printer.handle_news(&mut follower, &news, out)?;
             if pause {
                 sleep(POLL_INTERVAL);
@@ -111,17 +113,21 @@ impl Printer {
             LedgerNews::Gone { .. } | LedgerNews::Anew | LedgerNews::Fault(_) => (&[][..], false),
         };
         let damaged = follower.damage().is_some();
+
         let applied = follower.receive(news);
         for (block, applied) in blocks.iter().zip(applied) {
             if self.print_above_height.is_some_and(|above| block.height > above) {
                 self.print_block(follower, block, &applied, out)?;
             }
         }
+
         if let (Some((height, what)), false) = (follower.damage(), damaged) {
             print_stderr(format_args!("the ledger is damaged from block {height} on: {what}"));
         }
+
         let after = follower.tip().map_or(0, |tip| tip.height);
         if after < before {
+            // The blocks that replace the lost ones must be printed too.
             self.print_above_height = self.print_above_height.map(|above| above.min(after));
             let code = "rolled_back";
             let (sender, accepted) = (String::new(), false);
@@ -129,6 +135,7 @@ impl Printer {
                 Entry { height: after, sender, operation: None, data: None, accepted, code };
             self.print(&entry, "the ledger rolled back to here", out)?;
         }
+
         if end && self.print_above_height.is_none() {
             self.print_above_height = Some(after);
             print_stderr(format_args!(
@@ -153,6 +160,7 @@ impl Printer {
             let entry = Entry { height, sender, operation: None, data, accepted: false, code };
             self.print(&entry, "its owner holds less than its weight needs", out)?;
         }
+
         for (order, verdict) in follower.registry().orders(block).zip(&applied.verdicts) {
             if is_wanted(order.data.split(':').next().unwrap_or_default()) {
                 let entry = Entry {

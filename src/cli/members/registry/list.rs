@@ -61,12 +61,15 @@ impl List {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let (path, network) =
             ledger_and_network(global, self.ledger.as_deref(), self.network.as_deref())?;
+
         let round = match (self.height, self.round) {
             (None, None) => Some(default_round(&network, SystemClock::start().now().wall)),
             (_, round) => round,
         };
         let extent = ReplayExtent::from_args(self.height, round)?;
         let replay = fetch_or_replay(global, &path, &network, extent, Wanted::Registry)?;
+
+        // If more have registered than a seal takes in, only the earliest are members.
         let registered = sealable(replay.registry.by_owner());
         let is_wanted = |ip: String| self.ip.as_ref().is_none_or(|wanted| *wanted == ip);
         let mut registry: Vec<RegisteredRow> = registered
@@ -75,6 +78,7 @@ impl List {
             .map(|hn| RegisteredRow::new(hn, &replay.registry))
             .collect();
         registry.compact_sort_by_key(|hn| hn.address.to_string());
+
         let (height, settled) = (replay.height, !replay.registry_may_change);
         if global.json {
             let network = network.name;
@@ -84,12 +88,14 @@ impl List {
             )?;
             return Ok(Exit::Done);
         }
+
         if !registry.is_empty() {
             out.table(&table(&registry))?;
         }
         let of = round.map_or(String::new(), |round| format!(" of round {round}"));
         let registered = format_count(registry.len() as u64, "member");
         out.line(format_args!("{registered}{of}, after block {height}"))?;
+
         if !settled {
             print_stderr(
                 "the ledger ends before this round is settled: blocks to come may change it",

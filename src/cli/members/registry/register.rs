@@ -111,6 +111,7 @@ impl Register {
         let texts =
             [&mut self.owner, &mut self.address, &mut self.ip, &mut self.port, &mut self.reward];
         texts.into_iter().flatten().for_each(|text| *text = text.trim().to_owned());
+
         let extent = ReplayExtent::from_args(self.height, self.round)?;
         let is_offline = [&self.address, &self.port, &self.network].iter().any(|it| it.is_some());
         if !is_offline && self.ledger.is_none() && matches!(extent, ReplayExtent::Everything) {
@@ -118,6 +119,7 @@ impl Register {
             let change = GivenChange { owner: self.owner, reward: self.reward, ip: self.ip };
             return prepare_registration(&api, &change, self.weight, global, out);
         }
+
         self.refuse_coin_offline(global)?;
         let report = self.check_offline(global, extent)?;
         if global.json {
@@ -154,11 +156,14 @@ impl Register {
                 Failure::usage(message).action("to ask the running node, give only --owner")
             );
         };
+
         let network = self.network_of(global, address)?;
         let ip = self.ip_in_data(&network)?;
         let reward = self.reward.as_ref().map(|it| format!(",reward={it}")).unwrap_or_default();
         let data = format!("{ip}:{}:{address}{reward}", self.port.as_deref().unwrap_or("6969"));
         let order = Order { height: 0, sender: owner.clone(), kind: OrderKind::Register, data };
+
+        // The report begins as accepted. The checks below add warnings, and may change its verdict.
         let collateral = |weight| (u64::from(weight) * network.collateral()).to_string();
         let mut report = RegisterReport {
             network: network.name.clone(),
@@ -178,6 +183,8 @@ impl Register {
             short_by: None,
             warnings: Vec::new(),
         };
+
+        // Under today's rules, 0.0.0.0 stands for an IP that is left out.
         let is_left_out = |ip: IpAddr| ip.is_unspecified() && begins_with_todays_rules(&network);
         if ip.parse().is_ok_and(|ip| !is_public(ip) && !is_left_out(ip)) {
             report
@@ -187,6 +194,7 @@ impl Register {
         if let Some(command) = network.register_command() {
             report.warnings.push(format!("on this coin, register with: {command} {}", order.data));
         }
+
         match (self.read(&order, &network), &self.ledger) {
             (Err((verdict, message)), _) => {
                 (report.code, report.message) = (verdict.code(), message)
@@ -226,10 +234,12 @@ impl Register {
 
     /// Validates the registration as far as is possible without a ledger.
     fn read(&self, order: &Order, network: &Network) -> Result<Registration, (Verdict, String)> {
-        // The ledger would take such a reward address, and the rewards would be lost.
+        // The ledger would accept a reward address with a wrong checksum, and the rewards would be
+        // lost. So we look for such typos ourselves.
         let typed = [(Verdict::BadSender, &self.owner), (Verdict::BadReward, &self.reward)];
         let typo = typed.into_iter().find(|(_, it)| it.as_deref().is_some_and(has_bad_checksum));
         let typo = typo.map(|(verdict, _)| verdict);
+
         let read = read_registration(order, network);
         read.and_then(|read| typo.map_or(Ok(read), Err)).map_err(|verdict| {
             let message = match verdict {
@@ -249,6 +259,7 @@ impl Register {
                 ),
                 _ => &format!("it would be refused: {verdict}"),
             };
+
             let option = match verdict {
                 Verdict::BadSender => "--owner: ",
                 Verdict::BadReward => "--reward: ",
@@ -274,13 +285,16 @@ impl RegisterReport {
         let (balance, fee) =
             (replay.registry.balance(&registration.owner), registration_fee(&self.data));
         let judged = replay.registry.judge_after_fee(registration, fee);
+
         self.balance = Some(coins(balance));
         self.short_by = collateral_shortfall(balance, fee, network).map(coins);
         self.warnings.extend(stale_warning(path, network, extent));
+
         let first = network.ledger.first_height;
         let newest = newest_block(path).map_or(replay.height, |tip| tip.height.max(replay.height));
         (self.code, self.message) = match judged {
             Err(verdict) => (verdict.code(), format!("it would be refused: {verdict}")),
+            // The transaction goes into the block after the newest, and counts from `first` on.
             Ok(_) if newest < first.saturating_sub(1) => (
                 "too_early",
                 format!("it would be ignored: wait for block {first}; the newest is {newest}"),
@@ -318,6 +332,7 @@ fn print(report: &RegisterReport, out: &mut Output) -> Result<(), Failure> {
     if let Some(link) = report.link.as_ref().filter(|_| report.code == "ok") {
         out.line(format_args!("or link      {link}"))?;
     }
+
     let collateral = report.collateral.join(", ");
     out.line(format_args!(
         "collateral   hold {collateral} coins for weight 1, 2, 3, after the fee of this transaction"
@@ -329,6 +344,7 @@ fn print(report: &RegisterReport, out: &mut Output) -> Result<(), Failure> {
     if let Some(weight) = report.weight {
         out.line(format_args!("weight       {weight}"))?;
     }
+
     if let Some(short) = &report.short_by {
         let advice = match report.weight {
             Some(_) => format!("the fee costs you one weight: add {short} coins first"),
@@ -339,6 +355,7 @@ fn print(report: &RegisterReport, out: &mut Output) -> Result<(), Failure> {
     for warning in &report.warnings {
         out.line(format_args!("warning      {}", style.warn(plain(warning))))?;
     }
+
     let message = match report.code {
         "ok" => style.good(&report.message),
         _ => style.bad(format_args!("{} ({})", report.message, report.code)),

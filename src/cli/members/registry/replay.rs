@@ -108,6 +108,7 @@ fn try_replay(
     network: &Network,
     extent: ReplayExtent,
 ) -> Result<Option<Replay>, Failure> {
+    // For a round, a first pass over the ledger finds the last block that counts.
     let (mut height, mut registry_may_change) = (u64::MAX, false);
     match extent {
         ReplayExtent::Everything => {}
@@ -127,6 +128,7 @@ fn try_replay(
             (height, registry_may_change) = (cutoff.height(&network.ledger), !cutoff.is_settled());
         }
     }
+
     let registry = Registry::of(network);
     let (rows, dropped) = (Vec::new(), Vec::new());
     let mut replay = Replay { registry, rows, dropped, height, registry_may_change };
@@ -139,6 +141,7 @@ fn try_replay(
             damage = block.damage.clone().map(|what| (block.height, what));
             return false;
         }
+
         let (_, applied) = replay.registry.apply(block);
         let orders = replay.registry.orders(block).cloned();
         replay.rows.extend(orders.zip(applied.verdicts));
@@ -146,17 +149,20 @@ fn try_replay(
         last = block.height;
         true
     })?;
+
     if let Some((at, what)) = damage {
         print_stderr(format_args!(
             "the ledger is damaged from block {at} on, which does not count: {what}"
         ));
     }
+
     let (name, first) = (&network.name, network.ledger.first_height);
     if is_read && (1..first).contains(&last) && height >= first {
         print_stderr(format_args!(
             "network {name} counts registrations from block {first} on; is --network missing?"
         ));
     }
+
     if matches!(extent, ReplayExtent::Everything) {
         replay.height = last;
     }

@@ -58,8 +58,10 @@ fn fetch_replay(
     if fs::canonicalize(configured).ok()? != fs::canonicalize(path).ok()? {
         return None;
     }
+
     let api = global.client().ok()?;
     wait_until_read(&api, path)?;
+
     let mut options = Vec::from_iter(match extent {
         ReplayExtent::Everything => None,
         ReplayExtent::Height(height) => Some(format!("height={height}")),
@@ -73,6 +75,7 @@ fn fetch_replay(
     if network_id != network.id() || wanted == Wanted::AllRows && !extract.complete {
         return None;
     }
+
     let registry = extract.registry(network)?;
     let LedgerExtract { rows, dropped, height, .. } = extract;
     Some(Replay { registry, rows, dropped, height, registry_may_change: false })
@@ -90,6 +93,9 @@ pub(super) fn prepare_registration(
     if change.owner.is_some() || change.reward.is_some() || change.ip.is_some() {
         api.post("/v1/masternode", change).map_err(name_bad_option)?;
     }
+
+    // The node needs a moment to check new values against the ledger. Without a fresh ledger it
+    // cannot check them, so waiting would not help.
     let mut polls = 0..POLLS_MAX;
     let (text, document) = loop {
         let text = api.fetch_text("/v1/masternode")?;
@@ -101,12 +107,14 @@ pub(super) fn prepare_registration(
         }
         sleep(POLL_PAUSE);
     };
+
     let (holder, coin) =
         (&document.status, document.wallet.as_ref().filter(|it| it.coin.is_some()));
     if weight.is_some() && coin.is_none() {
         return Err(Failure::usage("--weight is for a network whose file names its `coin`")
             .action("leave it out"));
     }
+
     if global.json {
         out.line(text)?;
     } else {
@@ -119,6 +127,7 @@ pub(super) fn prepare_registration(
             global.config(),
         );
         out.line(lines.render().trim_end())?;
+
         if let Some(command) = coin.and_then(|it| it.leave_command.as_ref()) {
             out.line("to leave  spend that output; if your wallet has locked it, run")?;
             out.verbatim(format_args!("          {}", plain(command)))?;
@@ -132,6 +141,9 @@ pub(super) fn prepare_registration(
             }
         }
     }
+
+    // A missing owner or reward address is no refusal: the output says how to give it. There is no
+    // transaction while the ledger has a registration of this node.
     let is_well = match &holder.transaction {
         Some(transaction) => {
             matches!(&*transaction.verdict, "ok" | "unchecked" | "no_owner" | "no_reward")

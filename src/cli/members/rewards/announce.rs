@@ -99,7 +99,8 @@ fn make_report(
     check_exact(&period, api)?;
     let payees = period.into_payees();
 
-    // Release 0.6.0 has named sellers too, but paid them.
+    // A file of release 0.6.0 lists sellers under `sold` too, but pays them. Only a seller who has
+    // got nothing is added to the report's exceptions.
     let is_paid = |it: &PublishedReward| parse_amount(&it.amount).is_ok();
     sold.retain(|seller| !rewards.iter().any(|it| it.address == *seller && is_paid(it)));
     let mut except = options.except.clone();
@@ -118,8 +119,11 @@ fn make_report(
         except,
         last_rounded_up: find_last_rounded_up(amount, &payees),
     };
+
     if report.to_record().content.len() > LONG_CONTENT_MAX {
-        // No board has these figures, so each sends its holder to the wallet.
+        // The exceptions do not fit into one record, and without them boards would show wrong
+        // amounts. No board's figures match 0 shares, so each tells its holder to look into the
+        // wallet instead.
         report.all_shares = 0;
         report.except.clear();
     }

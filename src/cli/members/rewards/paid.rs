@@ -86,12 +86,15 @@ impl fmt::Display for Payout {
 
 /// Finds all payouts of a directory.
 pub(super) fn find(directory: &Path) -> Result<Payouts, Failure> {
+    // These collect the payouts that files show, those that records list, and the files that look
+    // like a payout but do not tell its rounds.
     let (mut of_files, mut recorded, mut unclear) = (Vec::new(), Vec::new(), Vec::new());
     for path in list_entries(directory)? {
         if path.ends_with(RECORD_NAME) {
             recorded.extend(read_record(&path)?.into_iter().map(|it| (it, path.clone())));
             continue;
         }
+
         let name = path.file_name().unwrap_or_default().to_string_lossy().to_ascii_lowercase();
         let named = Payout::parse(&name);
         of_files.extend(named.clone().map(|it| (it, path.clone())));
@@ -104,7 +107,9 @@ pub(super) fn find(directory: &Path) -> Result<Payouts, Failure> {
             Content::RoundsUnknown | Content::Unrelated => {}
         }
     }
-    // Such a file is explained by the other file of its pair, or by the directory's record.
+
+    // An unclear file is harmless if the other file of its pair tells the rounds, or if the
+    // directory has a record. Otherwise its rounds might be paid again.
     let is_at_top = |path: &Path| path.parent() == Some(directory);
     unclear.retain(|it| of_files.iter().all(|(_, known)| known.file_stem() != it.file_stem()));
     if let Some(path) = unclear.first().filter(|_| !recorded.iter().any(|it| is_at_top(&it.1))) {
@@ -114,12 +119,17 @@ pub(super) fn find(directory: &Path) -> Result<Payouts, Failure> {
             "give it its name back, payout-ID-FROM-TO; if it is no payout, move it out of the directory",
         ));
     }
+
+    // The files come last: in the result, a payout's own file then replaces the record as its path.
     let mut traces = [recorded, of_files].concat();
-    // A subfolder may be the directory of another network.
+
+    // A subfolder may hold the payouts of another network, which do not count. Those at the top
+    // tell which network is ours.
     let own = traces.iter().filter(|it| is_at_top(&it.1)).find_map(|it| it.0.network.clone());
     traces.retain(|(it, path)| {
         is_at_top(path) || own.is_none() || it.network.is_none() || it.network == own
     });
+
     let mut payouts = Payouts::new();
     payouts.extend(traces);
     check_overlap(&payouts).map(|()| payouts)
@@ -192,6 +202,7 @@ fn list_entries(directory: &Path) -> Result<BTreeSet<PathBuf>, Failure> {
         if !visited.insert(fs::canonicalize(&folder).map_err(failure)?) {
             continue;
         }
+
         for entry in fs::read_dir(&folder).map_err(failure)? {
             let name = entry.map_err(failure)?.file_name();
             let path = folder.join(&name);
@@ -217,11 +228,13 @@ fn read_content(path: &Path, name: &str) -> Result<Content, Failure> {
     if !is_small_file || ![".json", ".csv", ".txt", "paid"].iter().any(|it| name.contains(it)) {
         return Ok(Content::Unrelated);
     }
+
     let text = file::read_any_encoding(path, FILE_BYTES_MAX, "the file")?.to_ascii_lowercase();
     // The output of `rewards --csv` is no payout.
     if !text.contains("reward_address") || text.starts_with("name,address,") {
         return Ok(Content::Unrelated);
     }
+
     Ok(match serde_json::from_str(&text) {
         Ok(Details { schema: Some(_), file: None, .. }) => Content::Unrelated,
         Ok(Details { from, to, network_id, .. }) if from <= to => {

@@ -88,15 +88,18 @@ impl PayoutDirectory {
             Failure::new(Exit::Failed, "old_node", "the node is too old for payout files")
                 .action("update it, and start it again")
         })?;
+
         let network = Some(network_id.to_string().chars().take(ID_DIGITS).collect());
         let payout = Payout { from: answer.from, to: answer.to, network };
         self.check_network(&payout)?;
         self.check_parents(&payout)?;
         self.check_continuation(payout.from)?;
+
         let sums = sum_by_address(&answer.rewards)?;
         let details = serde_json::to_string_pretty(&PublishedPayout { network_id, answer });
         let details = details.expect("it is plain data") + "\n";
         let [csv, json] = ["csv", "json"].map(|kind| self.path.join(format!("{payout}.{kind}")));
+
         // The wallet's file comes first, so that after a crash no round counts as paid without it.
         let written = file::replace(&csv, sums.as_bytes(), 0o644)
             .and_then(|()| file::replace(&json, details.as_bytes(), 0o644))
