@@ -90,8 +90,10 @@ impl Devnet {
             }
             false => Runner::start_new(&directory, options, self.run_options(global))?,
         };
+
         let (summary, agreed) = runner.run(self.rounds)?;
         let exit = if agreed { Exit::Done } else { Exit::Failed };
+
         // We catch signals, so Ctrl-C could not end a write of the summary that blocks.
         if !has_room(io::stdout(), BLOCKED_WRITE_TIMEOUT) {
             return Ok(exit);
@@ -110,6 +112,7 @@ impl Devnet {
             (false, true) => Kind::Ledger,
             (false, false) => Kind::Members,
         };
+
         if self.etcd && kind != Kind::Members {
             return Err(Failure::usage("--etcd needs a network whose writes are final at once")
                 .action("leave --coin and --ledger out"));
@@ -118,19 +121,23 @@ impl Devnet {
             return Err(Failure::usage("--coin needs a new board and a founder")
                 .action("give --nodes 2 or more"));
         }
+
         let nodes = self.nodes.unwrap_or(if self.coin { COIN_WEIGHTS.len() as u64 } else { 5 });
         let nodes = u8::try_from(nodes).ok().filter(|nodes| u64::from(*nodes) <= NODES_MAX);
         let nodes = nodes
             .ok_or_else(|| Failure::usage(format!("--nodes: 1 to {NODES_MAX} are possible")))?;
+
         let slot_ms = self.slot.map_or(2_000, |slot| slot.as_millis());
         let slot_seconds = u64::try_from(slot_ms / 1000).unwrap_or(u64::MAX);
         if slot_ms % 1000 != 0 || !(1..=SLOT_SECONDS_MAX).contains(&slot_seconds) {
             return Err(Failure::usage("--slot: expected whole seconds, from 1s to 24h"));
         }
+
         let slots = self.slots.unwrap_or(5);
         let slots = u32::try_from(slots).ok().filter(|slots| *slots <= SLOTS_MAX);
         let slots = slots
             .ok_or_else(|| Failure::usage(format!("--slots: 1 to {SLOTS_MAX} are possible")))?;
+
         Ok(NetworkOptions { nodes, slot_seconds, slots, kind })
     }
 
@@ -165,6 +172,7 @@ impl Devnet {
 fn print(summary: &Summary, agreed: bool, out: &mut Output) -> Result<(), Failure> {
     let Summary { nodes, rounds, forging_slots, blocks, missed, forks, final_tip, .. } = summary;
     out.line("")?;
+
     let counted = rounds.saturating_sub(1);
     let (nodes, rounds) = (format_count(*nodes as u64, "node"), format_count(*rounds, "round"));
     match (blocks * 100).checked_div(*forging_slots) {
@@ -181,6 +189,7 @@ fn print(summary: &Summary, agreed: bool, out: &mut Output) -> Result<(), Failur
             out.line(describe_seals(summary, counted))?;
         }
     }
+
     match final_tip.values().flatten().next() {
         Some(tip) if agreed => {
             let hash = tip.hash;

@@ -22,12 +22,14 @@ pub(super) fn print_contact_and_page(
     if node.config_existed {
         return Ok(());
     }
+
     if contact.is_none() {
         let config = escape_path(&node.config);
         out.line(format_args!(
             "Nobody will tell you when this node fails until you set up alerts on its page, or `contact` in {config}."
         ))?;
     }
+
     if matches!(&node.options.page, PagePort::Http(it) if parse_http_port(it) == Ok(None)) {
         return Ok(());
     }

@@ -66,12 +66,14 @@ fn print(node: &NewNode, network: &Network, out: &mut Output) -> Result<(), Fail
     if let Some(warning) = node.options.contact.as_ref().and_then(contact_warning) {
         out.line(warning)?;
     }
+
     let kept = if node.key_existed { " (was there, kept)" } else { "" };
     out.line(format_args!("configuration  {}", node.config.display()))?;
     out.line(format_args!("key            {}{kept}", node.key.display()))?;
     out.line(format_args!("public key     {}", node.public_key))?;
     out.line(format_args!("address        {}", network.address_of(&node.public_key)))?;
     out.line("")?;
+
     let next = match node.config == Path::new(config::FILE) {
         true => "sudo systemctl start hypernode".to_owned(),
         false => systemd::start_command_text(&node.config),
@@ -99,5 +101,6 @@ fn print(node: &NewNode, network: &Network, out: &mut Output) -> Result<(), Fail
             ))?;
         }
     }
+
     out.line("Keep a copy of the key file where nobody else can read it.")
 }

@@ -76,10 +76,12 @@ impl Invite {
             }
             change = InvitationChange::Revoke { key, until_hour: voucher.until_hour };
         }
+
         let text = api.post("/v1/invitations", &change)?;
         if global.json {
             return out.line(text).map(|()| Exit::Done);
         }
+
         let EndedInvitations { revoked, requests } = api::parse(&text)?;
         out.line(match revoked {
             0 => "This node knows of no open invitation. For one from an older version or database, give its line after --revoke.".to_owned(),
@@ -113,6 +115,7 @@ impl Invite {
         api: &ApiClient,
         out: &mut Output,
     ) -> CommandResult {
+        // The node gets only a public key. The secret behind it goes into the line that we print.
         let secret = secret::random()?;
         let change = InvitationChange::Make { key: one_time_key(&secret).public() };
         let answer: InvitationDocument = match api.post("/v1/invitations", &change) {
@@ -129,6 +132,7 @@ impl Invite {
             }
             answer => api::parse(&answer?)?,
         };
+
         let report =
             answer.complete_with_secret(secret, self.address.clone()).ok_or_else(|| {
                 Failure::new(
@@ -138,10 +142,12 @@ impl Invite {
                 )
                 .action("say it with --address, such as --address 192.168.1.11:6969")
             })?;
+
         if global.json {
             out.json("invite", &report)?;
             return Ok(Exit::Done);
         }
+
         // The line alone goes to standard output, so that it can be piped.
         let now = SystemClock::start().now().wall;
         let left = words(Timestamp::from_secs(report.until).since(now));
@@ -149,6 +155,7 @@ impl Invite {
         out.line(&report.invitation)?;
         out.flush()?;
         print_stderr("your friend types: hypernode join LINE --name NAME");
+
         let hosts: Vec<String> = report.endpoints.iter().map(HostPort::to_string).collect();
         print_stderr(format_args!("your friend must be able to connect to {}", hosts.join(" or ")));
         let StatusDocument { verdict, .. } = api.fetch_json("/v1/status")?;

@@ -101,6 +101,7 @@ impl Join {
         if self.force && self.cold_key.is_none() {
             return Err(Failure::usage("--force goes with --cold-key"));
         }
+
         let not_public = || Failure::usage("--check goes with a join line or a network file");
         let node = match &self.cold_key {
             _ if self.restore.is_some() => self.with_backup(global, out)?,
@@ -117,10 +118,12 @@ impl Join {
                 JoinTarget::Public(network) => self.with_public_network(global, &network, out)?,
             },
         };
+
         self.choose_mailbox(global, &node, out)?;
         if !global.json {
             hints::print_contact_and_page(&node, self.contact.as_ref(), out)?;
         }
+
         if self.no_start {
             if !global.json {
                 out.line(format_args!("Next: {}", systemd::start_command_text(&node.config)))?;
@@ -178,17 +181,20 @@ impl Join {
                 "with --cold-key you keep your name, and need no invitation",
             ));
         }
+
         let file = ColdKeyFile::read(path)?;
         let network = &file.network;
         let node = NewNode::prepare_to_join(self.options(), network.id())?;
         let takeover = if self.force { Takeover::Forced } else { Takeover::UnlessRunning };
         let (standing, ColdAnswer { cold, is_needed, .. }) =
             node.reclaim(&file, self.peer.clone(), takeover)?;
+
         if is_needed && !standing.member {
             print_stderr(
                 "warning: the other voters cannot seal without your old board. Unless it runs and is not the only voter, nothing will happen: then restore its key from a backup",
             );
         }
+
         if global.json || standing.member {
             print_standing(global, standing, out)?;
         } else {
@@ -213,22 +219,27 @@ impl Join {
         if self.name.is_some() {
             print_stderr("the name is not used: a public network knows its members by address");
         }
+
         let node = NewNode::prepare_to_join(self.options(), network.id())?;
         if !self.no_start {
             node.check_port(network)?;
         }
         let outcome = node.join_public(network, self.peer.clone())?;
+
         let updated = matches!(outcome, NodeOutcome::JoinedPublic { updated: true, .. });
         if updated && (self.no_start || !systemd::restart_service(&node.config)) {
             print_stderr("if the node is running, restart it so that it reads the new file");
         }
+
         if global.json {
             out.json("join", &outcome)?;
             return Ok(node);
         }
+
         print_summary(global, network, out)?;
         let address = network.address_of(&node.public_key);
         out.line(format_args!("\nThis node has the address {address}."))?;
+
         let config = hints::config_option(&node);
         out.line(match (node.config_existed, updated) {
             (true, true) => "Its network file is updated.".to_owned(),

@@ -42,6 +42,7 @@ fn ask(out: &mut Output) -> Result<Option<MailboxChoice>, Failure> {
             out.line("It stays off until you run `hypernode reconnect --mailbox on`.")?;
             return Ok(None);
         }
+
         let answer = match answer.trim() {
             "" | "y" | "Y" => "on",
             "n" | "N" => "off",

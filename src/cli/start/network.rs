@@ -195,6 +195,7 @@ impl Check {
         let text = network_file::read(&file)?;
         let (errors, mut warnings) = review::find_errors_and_warnings(&text);
         let network = Definition::parse(&text).ok();
+
         let mut notes = Vec::new();
         if let Some(network) = &network {
             let (risks, ledger_notes) = self.check_ledger(network, &file)?;
@@ -202,16 +203,19 @@ impl Check {
             warnings.extend(risks.into_iter().map(|it| Finding::from_risk(&lines, it)));
             notes = [launch_check::notes(network), ledger_notes].concat();
         }
+
         let exit = match errors.is_empty() {
             false => Exit::Configuration,
             true if self.strict && !warnings.is_empty() => Exit::Failed,
             true => Exit::Done,
         };
+
         if global.json {
             let (valid, id) = (errors.is_empty(), network.map(|it| it.id().to_string()));
             out.json("network.check", &Verdict { file, valid, id, errors, warnings, notes })?;
             return Ok(exit);
         }
+
         let (name, style) = (file.display(), out.style());
         errors.iter().try_for_each(|it| it.print(&file, style.bad("error"), out))?;
         warnings.iter().try_for_each(|it| it.print(&file, style.warn("warning"), out))?;
@@ -301,6 +305,7 @@ fn print(network: &Definition, out: &mut Output) -> Result<(), Failure> {
     if let Some(profile) = network.profile {
         out.line(format_args!("kind         {}", profile.name()))?;
     }
+
     let source = match network.source {
         Source::Members => "the founders, and whom the members admit",
         Source::Ledger => "the PoW ledger",
@@ -316,6 +321,7 @@ fn print(network: &Definition, out: &mut Output) -> Result<(), Failure> {
         let endpoint = founder.endpoint.map_or_else(String::new, |it| format!("  {it}"));
         out.line(format_args!("founder      {address}  weight {weight}{name}{endpoint}"))?;
     }
+
     for reader in network.readers() {
         out.line(format_args!("reader       {reader}"))?;
     }
@@ -328,16 +334,19 @@ fn print(network: &Definition, out: &mut Output) -> Result<(), Failure> {
             "trust list   {number}; `hypernode network trust` shows the node's newest"
         ))?;
     }
+
     Coin::of(network).iter().try_for_each(|coin| out.line(format_args!("coin         {coin}")))?;
     if let Some(command) = network.register_command() {
         out.verbatim(format_args!("to register  {command}"))?;
     }
+
     for row in network.checkpoints.iter().map(checkpoint_row) {
         let ListedRow { index, round, height, block, id, electorate } = row;
         let brings = electorate.map_or(String::new(), |count| format!("  brings {count} voters"));
         out.line(format_args!("checkpoint   {index}  {id}{brings}"))?;
         out.line(format_args!("             round {round}, block {height} {block}"))?;
     }
+
     let tables = [
         ("constants", toml::to_string(&network.constants)),
         ("parameters", toml::to_string(&network.parameters)),
@@ -347,6 +356,7 @@ fn print(network: &Definition, out: &mut Output) -> Result<(), Failure> {
         out.line(format_args!("\n[{name}]"))?;
         out.text(table.expect("they are plain data"))?;
     }
+
     if network.source == Source::Ledger {
         out.line("\n[ledger]")?;
         out.text(toml::to_string(&network.ledger).expect("they are plain data"))?;
@@ -376,9 +386,11 @@ impl Checkpoint {
             }
             path += &format!("&{setting}");
         }
+
         if global.json {
             return api.fetch_and_print(&path, out);
         }
+
         let listing: ListingDocument = api.fetch_json(&path)?;
         let ListingDocument { index, id, electorate, toml, .. } = listing;
         let voters = electorate.len();

@@ -73,6 +73,7 @@ impl Run {
             }
             None => self.run_plainly(global),
         }?;
+
         match (after, again) {
             (AfterStop::Exit, _) => Ok(Exit::Done),
             (AfterStop::Restart, None) => Ok(Exit::Later),
@@ -113,6 +114,7 @@ impl Run {
         start_log(settings.log.general)?;
         settings.log.apply();
         warn_of_notes(&layers);
+
         let built = env!("HYPERNODE_BUILT").parse().expect("build.rs writes a number");
         let launch = Launch {
             store: Some(kv_store_command(&layers, &settings)),
@@ -135,6 +137,7 @@ impl Run {
         if is_packaged && std::env::vars_os().any(|(name, _)| name == "NOTIFY_SOCKET") {
             return None;
         }
+
         let mut command = Command::new(std::env::current_exe().unwrap_or("hypernode".into()));
         command.arg("run").args(self.rescue.then_some("--rescue"));
         let limit = self.record_limit.map(|bytes| format!("{}MiB", bytes.div_ceil(1 << 20)));

@@ -67,6 +67,7 @@ impl Setup {
         if self.page_only && (shapes_node || self.dir.is_some()) {
             return Err(Failure::usage("--page-only goes with --http and --clock only"));
         }
+
         let (config, data_dir) = config_and_data_dir(self.dir.as_deref())?;
         let (layers, http) = self.layers(&config)?;
         let port =
@@ -78,6 +79,7 @@ impl Setup {
             is_clock_local: self.clock == Some(ClockSource::Local),
             commands: (!self.page_only).then(|| self.command_arguments(http)),
         };
+
         // A node that has lost its configuration has its own page, and must not be set up anew.
         let ending =
             if rescue::has_lost_configuration(&config) { Ending::NodeExists } else { page.run()? };

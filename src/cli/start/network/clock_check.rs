@@ -40,6 +40,7 @@ fn ask(out: &mut Output) -> Result<ClockSource, Failure> {
     if wait_for_time_server(0) {
         return Ok(ClockSource::Synchronised);
     }
+
     out.line("No time server has set the clock of this machine. Nothing is made yet. What now?")?;
     out.line("  wait   until one has; `sudo timedatectl set-ntp true` switches it on")?;
     out.line("  local  do without one, and keep the members' clocks right yourself")?;
@@ -56,6 +57,7 @@ fn ask(out: &mut Output) -> Result<ClockSource, Failure> {
             _ => out.line("Type wait or local.")?,
         }
     }
+
     print_stderr("waiting for a time server; Ctrl-C ends this, and leaves no files");
     while !wait_for_time_server(u32::MAX) {}
     Ok(ClockSource::Synchronised)

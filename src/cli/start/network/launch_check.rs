@@ -70,15 +70,19 @@ pub(super) fn notes(network: &Network) -> Vec<String> {
                 .to_owned(),
         );
     }
+
     if !applies_to(network) {
         return notes;
     }
+
+    // A seal needs more than two thirds of the weight, so it needs any founder that has a third.
     let weights = network.founders.iter().map(|founder| u64::from(founder.weight));
     if 3 * weights.clone().max().unwrap_or(0) >= weights.sum::<u64>() {
         notes.push(
             "until more members vote, the outage of one founder can stop the seals".to_owned(),
         );
     }
+
     let is_ipv4 = |host: &HostPort| host.endpoint().is_some_and(|it| it.ip.is_ipv4());
     if begins_with_todays_rules(network) && join_line::hosts(network).iter().all(is_ipv4) {
         notes.push(
@@ -86,6 +90,7 @@ pub(super) fn notes(network: &Network) -> Vec<String> {
                 .to_owned(),
         );
     }
+
     let has_only_command = network.register_command().is_some() && Coin::of(network).is_none();
     if has_only_command && begins_with_todays_rules(network) {
         notes.push(
@@ -94,6 +99,7 @@ pub(super) fn notes(network: &Network) -> Vec<String> {
                 .to_owned(),
         );
     }
+
     for (count, noun, power) in [
         (
             network.readers().len(),
@@ -155,6 +161,7 @@ fn check_voters(network: &Network) -> Vec<Risk> {
         let action = "begin with at least three founders, in different places";
         risks.push(Risk::new("few_founders", "founders", message, action));
     }
+
     if needed > 1 && needed as usize + 1 >= founders {
         let message = format!(
             "a member needs up to {needed} others to forge, so at first one outage stops all blocks"
@@ -162,6 +169,7 @@ fn check_voters(network: &Network) -> Vec<Risk> {
         let action = format!("set it to 1, or begin with {} founders", needed + 2);
         risks.push(Risk::new("forge_peers", "constants.forge_peers_min", message, action));
     }
+
     let round_ms = network.clock.round_ms();
     let voting_ms = round_ms * u64::from(network.parameters.voting_rounds);
     if voting_ms < ADVISED_VOTING_MS_MIN {
@@ -183,7 +191,8 @@ fn check_endpoints(network: &Network) -> Vec<Risk> {
             Some(ip) if !is_public(ip) => {
                 ("endpoint_private", format!("is at {ip}, which strangers cannot reach"))
             }
-            // Such a network takes any IP, but many homes can dial only IPv4.
+            // Under today's rules, IPv6 and shared addresses can be registered. But many homes can
+            // dial only IPv4.
             Some(ip) if begins_with_todays_rules(network) => match ip.is_ipv6() {
                 true => (
                     "endpoint_ipv6",
@@ -200,6 +209,7 @@ fn check_endpoints(network: &Network) -> Vec<Risk> {
             ),
             Some(_) => return None,
         };
+
         let message = format!("{} {problem}", founder_title(network, founder));
         let action = "set `endpoint` to a public IPv4 address of its own, with the port";
         Some(Risk { item: Some(item), ..Risk::new(code, "founders.endpoint", message, action) })
@@ -208,7 +218,9 @@ fn check_endpoints(network: &Network) -> Vec<Risk> {
 }
 
 fn check_readers(network: &Network) -> Vec<Risk> {
+    // A file of the older form names its readers in comments, which begin with this label.
     let label = if begins_with_todays_rules(network) { "readers" } else { "Ledger reader" };
+
     let readers = network.readers();
     let too_few = match readers.len() {
         0 => Some((
@@ -234,6 +246,7 @@ fn check_readers(network: &Network) -> Vec<Risk> {
         }
     };
     let mut risks = Vec::from_iter(too_few.map(|(code, why)| Risk::new(code, label, why, action)));
+
     for (item, reader) in readers.iter().enumerate() {
         let host = &reader.host;
         let is_misnamed = network.founders.iter().any(|it| {
@@ -258,7 +271,9 @@ fn check_readers(network: &Network) -> Vec<Risk> {
 }
 
 fn check_restart_keys(network: &Network) -> Vec<Risk> {
+    // A file of the older form names its restart keys in comments, which begin with this label.
     let label = if begins_with_todays_rules(network) { "restart_keys" } else { "Restart key" };
+
     let too_few = match network.restart_keys().len() {
         0 => Some((
             "no_restart_keys",
@@ -283,6 +298,7 @@ fn check_restart_keys(network: &Network) -> Vec<Risk> {
         }
     };
     let mut risks = Vec::from_iter(too_few.map(|(code, why)| Risk::new(code, label, why, action)));
+
     for key in network.restart_keys() {
         if network.founders.iter().any(|founder| founder.public_key == *key)
             || network.readers().iter().any(|reader| reader.key == *key)

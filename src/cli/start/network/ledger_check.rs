@@ -66,6 +66,7 @@ pub(super) fn find_risks_and_notes(
         shell_quote(network_file),
         shell_quote(path)
     );
+
     let mut risks = check_progress(network, &ledger, now);
     risks.extend(check_block_time(network, ledger.block_ms));
     for (item, founder) in network.founders.iter().enumerate() {
@@ -87,8 +88,10 @@ fn read(network: &Network, path: &Path) -> Result<Ledger, Risk> {
             fault.action(),
         )
     };
+
     let (mut file, mut progress) = (LedgerFile::new(path), Progress::new());
     let mut follower = LedgerFollower::new(Rc::new(network.clone()));
+    // `times` says when each of the newest blocks was mined, by height.
     let (mut times, mut tries) = (BTreeMap::new(), 0);
     while !follower.is_current() {
         let news = file.read(follower.tip(), PROGRESS_INTERVAL);
@@ -104,11 +107,14 @@ fn read(network: &Network, path: &Path) -> Result<Ledger, Risk> {
             LedgerNews::Fault(fault) => return Err(unreadable(fault)),
             LedgerNews::Anew | LedgerNews::Gone { .. } => {}
         }
+
         follower.receive(&news);
         let tip = follower.tip().map_or(0, |tip| tip.height);
+        // This also drops the blocks above the tip, which have been rolled back.
         times.retain(|height, _| tip.checked_sub(*height).is_some_and(|age| age < SAMPLE_BLOCKS));
         progress.show(format_args!("reading the ledger: block {tip} "));
     }
+
     if let Some((height, what)) = follower.damage() {
         return Err(unreadable(&LedgerFault::Damaged(format!("from block {height} on: {what}"))));
     }
@@ -118,6 +124,7 @@ fn read(network: &Network, path: &Path) -> Result<Ledger, Risk> {
         let action = "wait for the PoW node; a program that writes the ledger must give each block a reward row";
         return Err(Risk::new("ledger_empty", "ledger", message, action));
     };
+
     let mut registered = Vec::from_iter(follower.registry().by_owner().copied());
     registered.compact_sort_by_key(|entry| entry.address);
     Ok(Ledger {
@@ -153,6 +160,7 @@ fn check_progress(network: &Network, ledger: &Ledger, now: Timestamp) -> Vec<Ris
         let action = "check this machine's clock, and that the ledger's times are Unix seconds";
         risks.push(Risk::new("ledger_ahead", "ledger", message, action));
     }
+
     let first = network.ledger.first_height;
     if first > height + 1 {
         let wait = words((first - height).saturating_mul(ledger.block_ms));
@@ -162,6 +170,7 @@ fn check_progress(network: &Network, ledger: &Ledger, now: Timestamp) -> Vec<Ris
         let action = format!("lower it to {height}, or let nobody register before block {first}");
         risks.push(Risk::new("first_height_ahead", "ledger.first_height", message, action));
     }
+
     if now >= launch_time(network) {
         let began = date::format_to_second(launch_time(network));
         let message = format!(
@@ -179,6 +188,7 @@ fn check_block_time(network: &Network, block_ms: u64) -> Vec<Risk> {
     let mut risks = Vec::new();
     let pace = format!("with a block every {}", words(block_ms));
     let (clock, rules) = (network.clock, &network.ledger);
+
     let blocks_per_round = clock.slot_ms * u64::from(clock.slots) / block_ms;
     if blocks_per_round < ADVISED_BLOCKS_PER_ROUND_MIN {
         let message = format!(
@@ -193,6 +203,7 @@ fn check_block_time(network: &Network, block_ms: u64) -> Vec<Risk> {
         let action = format!("keep rounds below {}", words(BLOCKS_PER_ROUND_MAX * block_ms));
         risks.push(Risk::new("round_long", "slot_seconds", message, action));
     }
+
     let advised = ADVISED_DEPTH_MIN.max(ADVISED_DEPTH_MS_MIN.div_ceil(block_ms.max(1000)));
     if rules.depth < advised {
         let message = format!(
@@ -205,6 +216,7 @@ fn check_block_time(network: &Network, block_ms: u64) -> Vec<Risk> {
             format!("set it to at least {advised}"),
         ));
     }
+
     let delay_ms = (rules.depth + rules.step).saturating_mul(block_ms);
     if delay_ms > ADVISED_DELAY_MS_MAX {
         let message = format!(
@@ -238,6 +250,7 @@ fn check_founder(
         );
         return Some(Risk::new("founder_unregistered", "founders", message, action));
     };
+
     if let Some(listed) = founder.endpoint.filter(|it| it.ip.is_ipv4() && *it != entry.endpoint()) {
         let message = format!("{who} is registered at {}, not at {listed}", entry.endpoint());
         let action = format!(
@@ -245,6 +258,9 @@ fn check_founder(
         );
         return Some(Risk::new("founder_differs", "founders.endpoint", message, action));
     }
+
+    // Nodes count the ledger without its newest `depth` blocks, and only in whole steps. So the
+    // registration counts once the ledger has the height `needed`.
     let (rules, launch) = (&network.ledger, launch_time(network));
     let needed = entry.since.next_multiple_of(rules.step) + rules.depth;
     let wait_ms = needed.saturating_sub(ledger.height).saturating_mul(ledger.block_ms);

@@ -168,11 +168,13 @@ impl New {
             }
         }
         self.ledger = self.ledger.as_deref().map(absolute).transpose()?;
+
         let listen = self.listen.unwrap_or(wildcard_endpoint(PORT));
         // The network is first validated with a dummy key, so that a wrong argument leaves no files
         // behind.
         self.build_network(member, PublicKey([0; 32]), listen)?;
         NewNode::refuse_if_configured(self.dir.as_deref())?;
+
         self.clock = Some(clock_check::choose(self.clock, !global.json, out)?);
         let mut node = NewNode::prepare_unconfigured(NodeOptions {
             dir: self.dir.clone(),
@@ -182,12 +184,17 @@ impl New {
             contact: self.contact.clone(),
             ledger: self.ledger.clone(),
         })?;
+
         let may_ask = self.profile == Some(Profile::Friends) && !self.is_public() && !global.json;
         mailbox_question::save_choice(&node, self.mailbox.as_ref(), may_ask, out)?;
-        // The clock may have been set while we waited for it.
+
+        // The network is built anew with the real key. Its origin is computed again too, since the
+        // clock may have been set while we waited for it.
         let network = self.build_network(member, node.public_key, listen)?;
-        // `network check` may advise edits to a public network before it starts.
+        // A public network that we do not start is only a draft, since `network check` may advise
+        // edits that change its id.
         let outcome = node.found(&network, member, self.is_public() && self.no_start)?;
+
         if global.json {
             let document = NewNetworkDocument {
                 outcome,
@@ -200,6 +207,7 @@ impl New {
         } else {
             self.print(&network, member, &node, out)?;
         }
+
         hints::warn_about_ledger(&node);
         if self.no_start { Ok(Exit::Done) } else { launch::start(&node.config, out) }
     }
@@ -254,12 +262,14 @@ impl New {
             ),
             None => format!("A round takes {round}; at its end it is sealed."),
         })?;
+
         out.line(format_args!("Your key is {}.", node.key.display()))?;
         out.line(match self.members.is_empty() {
             true => "Keep a copy of it: in a network of up to three boards, only yours can let others in.",
             false => "Keep a copy of it.",
         })?;
         hints::print_contact_and_page(node, self.contact.as_ref(), out)?;
+
         let config = match &self.dir {
             Some(_) => format!(" --config {}", shell_quote(&node.config)),
             None => String::new(),
@@ -284,6 +294,7 @@ impl New {
         let own = Founder { public_key, name: Some(member), weight: 1, endpoint };
         let founders = [&[own], &self.members[..]].concat();
         let founders = toml::to_string(&List { founders }).expect("they are plain data");
+
         let clock = match self.clock {
             Some(ClockSource::Synchronised) | None => "synchronised",
             Some(ClockSource::Local) => "local",
@@ -295,6 +306,8 @@ impl New {
             true => ("ledger", self.public_tables()),
             false => ("members", String::new()),
         };
+
+        // The network is parsed from text, so that it passes the same checks as any network file.
         let text = format!(
             "name = {}\norigin = {origin}\nslot_seconds = {slot_seconds}\nslots = {slots}\nseal_slots = 1\n\
              source = \"{source}\"\n[constants]\nclock = \"{clock}\"\nprefix = {}\n{tables}{founders}",
@@ -302,6 +315,7 @@ impl New {
             self.prefix.unwrap_or(Constants::default().prefix),
         );
         let mut network = Network::parse(&text).map_err(|error| invalid_network(&error))?;
+
         if let Some(profile) = self.profile {
             network = with_todays_rules(&network, profile).map_err(|it| invalid_network(&it))?;
         }

@@ -95,12 +95,14 @@ impl Restart {
         if self.file.as_deref().is_some_and(keeper::holds_list) {
             return self.reunite(global, out);
         }
+
         let mut document = match FILE.read(self.file.as_deref())? {
             Some(document) => self.check(global, document)?,
             None => match self.draft(global) {
                 Err(failure) if failure.has_code("needs_list") => return self.reunite(global, out),
                 Err(failure) if failure.has_code("not_stalled") && !self.key.is_empty() => {
-                    // A keeper can so try a key before it is needed.
+                    // No restart is needed. The given keys are checked all the same, so that a
+                    // keeper can try a key in advance.
                     let trust: TrustDocument = global.client()?.fetch_json("/v1/trust")?;
                     let network = FILE.parse_network(&trust.network)?;
                     return keys.among(network.restart_keys(), &network).and(Err(failure));
@@ -115,6 +117,7 @@ impl Restart {
         for key in keys.among(network.restart_keys(), &network)? {
             document.restart.sign(key, &network);
         }
+
         let missing_signatures = document.restart.missing_signatures(&network);
         let network_file = match missing_signatures {
             0 => self.submit(global, &document)?,
@@ -138,6 +141,7 @@ impl Restart {
             missing_signatures,
             network_file,
         };
+
         match global.json {
             true => out.json("network.restart", &report)?,
             false => self.print(&report, &network, out)?,
@@ -174,6 +178,7 @@ impl Restart {
         if !given.restart.is_intact(&network) {
             return Err(FILE.changed());
         }
+
         let order = self.order(Some(&given.restart));
         let answer = keeper::ask_own_node::<RestartDocument>(global, "/v1/restart/check", &order)?;
         let Some(checked) = answer else {
@@ -182,6 +187,7 @@ impl Restart {
             )?;
             return Ok(RestartDocument { votes: None, undone_seals: None, ..given });
         };
+
         if !given.restart.is_intact(&FILE.own_network(&checked.network, &network)?) {
             let message = "this restart was signed under another trust list than the node's";
             return Err(Failure::new(Exit::Failed, "outdated", message)
@@ -196,6 +202,7 @@ impl Restart {
         FILE.note_new_file(self.file.as_deref());
         let (node, order) = (global.client()?, self.order(None));
         let document: RestartDocument = api::parse(&node.post("/v1/restart", &order)?)?;
+
         let clock = FILE.parse_network(&document.network)?.clock;
         let forging_ms = u64::from(clock.slots) * clock.slot_ms;
         let elapsed_ms = node.status()?.time.since(clock.origin) % clock.round_ms();
@@ -203,6 +210,7 @@ impl Restart {
         if left_ms == 0 || left_ms > 3 * clock.slot_ms || self.key.is_empty() {
             return Ok(document);
         }
+
         if self.file.is_none() {
             self.check_network_file(&document.restart)?;
         }
@@ -229,6 +237,7 @@ impl Restart {
         if !is_written {
             self.check_network_file(&document.restart)?;
         }
+
         let order = self.order(Some(&document.restart));
         let answer = global.client().and_then(|node| node.post("/v1/restart", &order));
         let is_signing_file = self.file.is_some() && !self.key.is_empty();
@@ -236,6 +245,7 @@ impl Restart {
             Err(failure) if is_signing_file && failure.is_not_running() => return Ok(None),
             answer => answer?,
         };
+
         if is_written {
             return Ok(Some(path));
         }
@@ -280,6 +290,7 @@ impl Restart {
         out.line(format_args!(
             "It seals all rounds up to {round} with their rewards, and drops later blocks."
         ))?;
+
         if let Some(seals) = report.undone_seals.map(|it| format_count(it, "seal")) {
             out.line(format_args!(
                 "It undoes {seals} of other members. Their boards halt, and offer to fetch the chain again."
@@ -296,9 +307,11 @@ impl Restart {
                 }
             }
         }
+
         if report.needs_heaviest_voter {
             out.line("Until more members vote, seals stop again if the heaviest voter fails.")?;
         }
+
         match (&report.network_file, &self.file) {
             (Some(path), _) => out.line(format_args!(
                 "It is sent, and all nodes follow by themselves. Once another node shows new seals, publish {} as the new network file: proofs, imports and nodes before version 0.4 need it.",

@@ -182,10 +182,12 @@ fn warnings(network: &Network, text: &str) -> Vec<Finding> {
     let mut warn = |key: &str, item: Option<usize>, message: String| {
         found.push(finding(&lines, key, item, message));
     };
+
     let founders = network.founders.len();
     if founders == 0 {
         warn("name", None, "no founders: nobody can forge the first block".to_owned());
     }
+
     if (1..PLAUSIBLE_ORIGIN_MS_MIN).contains(&network.clock.origin.0) {
         let read = date::format_to_second(network.clock.origin);
         warn(
@@ -196,9 +198,11 @@ fn warnings(network: &Network, text: &str) -> Vec<Finding> {
             ),
         );
     }
+
     if network.clock.slot_ms < ADVISED_SLOT_MS_MIN && network.profile != Some(Profile::Programs) {
         warn("slot_seconds", None, "short for boards: 2 or more are advised".to_owned());
     }
+
     let is_loopback = |founder: &Founder| founder.endpoint.map(|it| it.ip.is_loopback());
     let has = |kind| network.founders.iter().any(|it| is_loopback(it) == Some(kind));
     let is_mixed = has(true) && has(false);
@@ -213,11 +217,13 @@ fn warnings(network: &Network, text: &str) -> Vec<Finding> {
             warn("founders.endpoint", item, why);
         }
     }
+
     let constants = &network.constants;
     if founders > 0 && constants.senders_min as usize > founders {
         let why = format!("nobody can forge: there are {founders} founders");
         warn("constants.senders_min", None, why);
     }
+
     for (key, least) in [
         ("constants.messages_min", constants.messages_min),
         ("constants.senders_min", constants.senders_min),
@@ -228,12 +234,14 @@ fn warnings(network: &Network, text: &str) -> Vec<Finding> {
             warn(key, None, why.to_owned());
         }
     }
+
     let is_apart = network.founders.iter().any(|founder| is_loopback(founder) == Some(false));
     if constants.clock == ClockSource::Local && is_apart {
         let why = "with \"local\", nodes sign without a time server, and miss their slots when \
             their clocks drift apart; set it to \"synchronised\" before the network begins";
         warn("constants.clock", None, why.to_owned());
     }
+
     found.extend(
         launch_check::find_risks(network).into_iter().map(|it| Finding::from_risk(&lines, it)),
     );

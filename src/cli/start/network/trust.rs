@@ -162,6 +162,7 @@ impl Trust {
             let text = "with --may-halt, nobody checks the restarts that this list adds: each node that has sealed without one halts";
             report.warnings.push(text.to_owned());
         }
+
         if is_checked && !self.force && !self.no_visit {
             report.warnings.extend(new_readers::visit(&report.list, &network)?);
         }
@@ -240,11 +241,14 @@ impl Trust {
                      make the file by running this without --key",
                 ));
             }
+
             let mut draft: TrustDocument = global.client()?.fetch_json("/v1/trust")?;
             let network = FILE.parse_network(&draft.network)?;
             return self.edit(&mut draft.next.list, &network).map(|()| draft);
         };
-        // The next keeper may repeat the first one's whole command.
+
+        // The next keeper may repeat the first one's whole command. So changes are allowed beside a
+        // file, if they give the list that it holds.
         let network = FILE.parse_network(&given.network)?;
         let mut wanted = TrustList::after(&network);
         wanted.restarts.clone_from(&given.next.list.restarts);
@@ -271,12 +275,14 @@ impl Trust {
         if self.only_shows(purpose) {
             return Ok((given, true));
         }
+
         let route = self.route(purpose, "/v1/trust/check");
         let answer = keeper::ask_own_node::<TrustDocument>(global, &route, &given.next)?;
         let Some(own) = answer else {
             FILE.go_on_unchecked(self.unchecked || self.key.is_empty())?;
             return Ok((given, false));
         };
+
         FILE.own_network(&own.network, &network)?;
         let TrustDocument { network, elsewhere, .. } = own;
         Ok((TrustDocument { network, rival: own.rival.or(given.rival), elsewhere, ..given }, true))

@@ -114,6 +114,7 @@ impl New {
         ))?;
         out.line(format_args!("Your key is {}. Keep a copy of it.", node.key.display()))?;
         hints::print_contact_and_page(node, self.contact.as_ref(), out)?;
+
         let file = &node.network_file();
         let path = shell_quote(file);
         let ledger = self.ledger.as_ref().map_or("FILE".to_owned(), shell_quote);
@@ -130,9 +131,11 @@ impl New {
         out.line(format_args!(
             "4. Publish the line by which holders join: hypernode network line {path}\n"
         ))?;
+
         for warning in review::find_errors_and_warnings(&network.to_toml()).1 {
             warning.print(file, "warning", out)?;
         }
+
         if self.ledger.is_none() {
             let config = node.config.display();
             out.line(format_args!(

@@ -17,22 +17,26 @@ impl Trust {
 
     pub(super) fn edit(&self, list: &mut TrustList, network: &Network) -> Result<(), Failure> {
         self.remove.iter().try_for_each(|text| remove(list, text.trim(), network))?;
+
         for reader in &self.add_reader {
             list.readers.retain(|it| it.key != reader.key);
             list.readers.push(reader.clone());
         }
+
         for text in &self.add_key {
             list.restart_keys.push(parse_key(text).ok_or_else(|| {
                 Failure::usage(format!("--add-key: {text:?} is no public key"))
                     .action("`hypernode key show FILE` prints its 64 hex digits")
             })?);
         }
+
         for text in &self.add_host {
             let host = HostPort::typed(text)
                 .map_err(|why| Failure::usage(format!("--add-host: {why}")))?;
             list.hosts.retain(|it| *it != host);
             list.hosts.push(host);
         }
+
         list.restarts.extend(&self.restart);
         Ok(())
     }
