@@ -111,12 +111,14 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
         print_stderr("hypernode: arguments are text in UTF-8");
         return Exit::Usage;
     };
+
     let arguments = join_printed_times(expand_home(arguments));
     let mut words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     // People expect these options to work, although `version` is a command here.
     if let Some(first @ &mut ("--version" | "-V")) = words.first_mut() {
         *first = "version";
     }
+
     let mut out = Output::stdout();
     if matches!(
         words[..],
@@ -125,18 +127,22 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
         let printed = out.line(tools::help::full_text()).and_then(|()| out.flush());
         return printed.map_or_else(|it| report_failure(&it, false, &mut out), |()| Exit::Done);
     }
+
+    // The line is read before argh sees it, and again after each step that changes its words.
     let mut line = CommandLine::read(Arguments::get_args_info(), &words);
     let fallback = Fallback::choose(&line);
     if fallback == Some(Fallback::Devnet) {
         words = [&["--config", fallback::DEVNET_NODE], &words[..]].concat();
         line = CommandLine::read(Arguments::get_args_info(), &words);
     }
+
     let names = member_names::read(&line, out.is_terminal());
     if !line.wants_json {
         out.write_for_people(names.clone());
     }
     let words = member_names::replace_by_addresses(&words, &line, &names);
     let line = CommandLine::read(Arguments::get_args_info(), &words);
+
     let parse = |words: &[&str]| Arguments::from_args(&["hypernode"], words);
     // The words are reordered only if argh does not accept them as typed.
     let parsed = parse(&words).or_else(|early| match early.status {
@@ -144,12 +150,14 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
         Ok(()) | Err(()) => parse(&line.words_in_argh_order()),
     });
     let parsed = parsed.and_then(|it| Ok((it.command, GlobalOptions::parse(&line.global)?)));
+
     let (json, outcome) = match parsed {
         Ok((command, global)) => {
             let json = line.wants_json || matches!(command, Command::Follow(_));
             if let Some(fallback) = fallback {
                 print_stderr(fallback.notice());
             }
+
             let outcome =
                 migrate::refuse_old_files(&line).and_then(|()| command.run(&global, &mut out));
             let outcome = outcome.map_err(|failure| fallback::point_to_devnet(failure, &line));
@@ -159,6 +167,7 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
         }
         Err(early) => (line.wants_json, help_or_usage_error(&early, &line, &mut out)),
     };
+
     // What was written before a failure is data too.
     let outcome = outcome.and_then(|exit| out.flush().map(|()| exit));
     outcome.unwrap_or_else(|failure| report_failure(&failure, json, &mut out))
@@ -170,10 +179,12 @@ fn expand_home(mut arguments: Vec<String>) -> Vec<String> {
     if !words.iter().any(|word| word.contains("~/")) {
         return arguments;
     }
+
     let is_text = matches!(
         CommandLine::read(Arguments::get_args_info(), &words).command_words()[..],
         ["write"] | ["kv", _]
     );
+
     let names_node = |word: &str| word.starts_with("--config") || word.starts_with("--api");
     for at in 0..arguments.len() {
         if !is_text
@@ -215,6 +226,7 @@ fn help_or_usage_error(
     out: &mut Output,
 ) -> CommandResult {
     let (text, command) = (early.output.trim_end(), line.command_words());
+    // argh also exits early for `--help`, and then its status is `Ok`.
     if early.status.is_ok() {
         let text = match command.is_empty() {
             true => tools::help::SHORT_TEXT.to_owned(),
@@ -222,6 +234,7 @@ fn help_or_usage_error(
         };
         return out.line(text).map(|()| Exit::Done);
     }
+
     let help = match command.first() {
         Some(&"write") if text.contains("argument: -") => {
             "put -- before a text that begins with a dash: hypernode write -- -5.3".to_owned()
@@ -235,6 +248,7 @@ fn help_or_usage_error(
     };
     let unknown = text.strip_prefix("Unrecognized argument: ");
     let help = unknown.and_then(|word| suggest_for_unknown_word(word, line)).unwrap_or(help);
+
     let message = match command.is_empty() && line.last_argument().is_none() {
         true => "expected a command".to_owned(),
         false => reword_usage_error(text),

@@ -35,17 +35,21 @@ impl<'a> CommandLine<'a> {
     pub(crate) fn read(program: CommandInfoWithArgs, words: &[&'a str]) -> CommandLine<'a> {
         let mut levels = Vec::new();
         let mut level = CommandLevel::new(None, program);
+        // The global options, which get their place at the end, when all commands are known.
         let mut movable = Vec::new();
         let mut words = words.iter().copied().peekable();
+
         while let Some(word) = words.next() {
             let (name, joined) = word.split_once('=').map_or((word, None), |(a, b)| (a, Some(b)));
             let is_movable = global_options::ALL.iter().any(|it| it.long == name);
+            // `None` unless this is a known option, with a value exactly if it takes one.
             let option = match (level.takes_value(name), joined) {
                 (Some(true), Some("")) => None,
                 (Some(true), _) => joined.or_else(|| words.next()).map(|it| (name, Some(it))),
                 (Some(false), None) => Some((name, None)),
                 (Some(false), Some(_)) | (None, _) => None,
             };
+
             if let Some(option) = option {
                 if is_movable { &mut movable } else { &mut level.options }.push(option);
             } else if is_movable && joined.is_none() && !level.declares(name) {
@@ -73,8 +77,12 @@ impl<'a> CommandLine<'a> {
             }
         }
         levels.push(level);
+
         let wants_json = movable.contains(&("--json", None));
-        // Where a command word is missing or mistyped, that is what argh is to complain about.
+
+        // An option that no command takes goes to the last one, so that argh refuses it. But if a
+        // command word is missing or mistyped, the option is dropped, so that argh reports that
+        // word instead.
         let last = Some(levels.len() - 1).filter(|last| levels[*last].info.commands.is_empty());
         let mut line = CommandLine { levels, global: Vec::new(), wants_json };
         for option in movable {

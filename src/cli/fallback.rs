@@ -35,12 +35,14 @@ impl Fallback {
         if !line.declares("--config") || naming.iter().any(|it| line.has(it)) {
             return None;
         }
+
         let user = rustix::process::geteuid().as_raw();
         let fallback = match line.command_words()[..] {
             _ if may_ask_devnet(line) && has_trusted_devnet(Path::new("."), user) => Self::Devnet,
             ["run" | "check"] | ["archive" | "db" | "sign-state", _] => Self::Main,
             _ => return None,
         };
+
         let layers = Layers::read(None).ok().filter(|it| it.file.is_none())?;
         let is_set = |key| layers.raw.get(key).is_some();
         // A node needs no file: it may run by the environment, or by the defaults.

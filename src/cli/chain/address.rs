@@ -56,10 +56,12 @@ impl Address {
         {
             return self.query_node(global, out);
         }
+
         if self.network.is_none() && global.api.is_some() {
             return Err(Failure::usage("a public key or --check needs a network, not --api")
                 .action("name it with --network or --config"));
         }
+
         let network = global.network(self.network.as_deref())?;
         let (address, verdict) = match (&self.subject, &self.check) {
             (Some(key), None) => (address_of_key(key, &network)?, None),
@@ -69,6 +71,7 @@ impl Address {
                 return Err(Failure::usage(message));
             }
         };
+
         let report = AddressReport { network: network.name, address };
         out.report(global.json, "address", &report, verdict.unwrap_or(&report.address))
     }
@@ -77,6 +80,7 @@ impl Address {
         let Some(address) = &self.subject else {
             return Err(Failure::usage("expected a name, an address, a public key or --check"));
         };
+
         let address = &address.trim().replace('…', "...");
         if !address
             .replace("...", "")
@@ -86,6 +90,7 @@ impl Address {
             return Err(Failure::new(Exit::Usage, "character", "this is neither name nor address")
                 .action("an address has letters and digits only"));
         }
+
         let account = fetch_account(&global.client()?, address, self.from)?;
         match global.json {
             true => out.json("account", &account)?,
@@ -149,6 +154,7 @@ fn print(account: &AccountDocument, out: &mut Output) -> Result<(), Failure> {
     if let Some(name) = account.name {
         out.line(format_args!("name        {name}"))?;
     }
+
     let standing = match (&account.registered, account.active, account.penalised) {
         (None, _, _) if account.votes => {
             "not registered any more, and still needed: keep it running until it votes no more"
@@ -168,11 +174,13 @@ fn print(account: &AccountDocument, out: &mut Output) -> Result<(), Failure> {
             out.line(format_args!("since       block {} of the PoW ledger", hn.since))?;
         }
     }
+
     let (from, to) = (account.searched.from, account.searched.to);
     let (blocks, messages) = (account.blocks.len(), account.messages.len());
     out.line(format_args!(
         "chain       {blocks} blocks forged, {messages} messages sent in blocks {from} to {to}"
     ))?;
+
     let mut table = Table::new(&[">height", "what", ">round", "id"]);
     let mut rows: Vec<(Height, [String; 3])> = Vec::new();
     for block in &account.blocks {
@@ -184,10 +192,12 @@ fn print(account: &AccountDocument, out: &mut Output) -> Result<(), Failure> {
         let cells = [message.kind.clone(), message.round.to_string(), message.id.to_string()];
         rows.push((sent.height.unwrap_or_default(), cells));
     }
+
     rows.compact_sort_by_key(|(height, _)| *height);
     for (height, [what, round, id]) in rows {
         table.add_row(vec![height.to_string(), what, round, id]);
     }
+
     if blocks + messages > 0 {
         out.line("")?;
         out.table(&table)?;

@@ -60,8 +60,10 @@ impl Block {
         if global.json {
             return api.fetch_and_print(&path, out);
         }
+
         let block: BlockDocument = api.fetch_json(&path)?;
         print_header(&block.header, out)?;
+
         out.line(format_args!("messages       {}", block.messages.len()))?;
         if !block.messages.is_empty() {
             let mut table = Table::new(&["id", "kind", ">round", "sender"]);
@@ -85,10 +87,12 @@ impl Blocks {
         if global.json {
             return api.fetch_and_print(&path, out);
         }
+
         let answer: BlocksDocument = match self.count.filter(|it| *it > BLOCKS_PER_REQUEST) {
             Some(count) => fetch_many_blocks(&api, self.height, count)?,
             None => api.fetch_json(&path)?,
         };
+
         let mut table = Table::new(&[">height", ">round", ">slot", "hash", ">messages", "forger"]);
         for BlockDocument { header, messages } in answer.blocks {
             table.add_row(vec![
@@ -100,6 +104,7 @@ impl Blocks {
                 forger(&header, out).unwrap_or_else(|| "genesis".to_owned()),
             ]);
         }
+
         out.table(&table)?;
         if let Some(next) = answer.next {
             out.line(format!("These blocks are large. For the rest: hypernode blocks {next}"))?;
@@ -128,11 +133,13 @@ fn fetch_many_blocks(
     if count > BLOCKS_LISTED_MAX {
         return Err(Failure::usage(format!("--count can be {BLOCKS_LISTED_MAX} at most")));
     }
+
     let status = api.status()?;
     let (above_tip, lowest) =
         (status.tip.point.height.0 + 1, status.kept.map_or(1, |it| it.first_height.0));
     let mut start = first.unwrap_or(above_tip.saturating_sub(count).max(lowest));
     let (end, mut blocks) = (start.saturating_add(count).min(above_tip), Vec::new());
+
     while start < end {
         let path =
             with_range_query("/v1/blocks", Some(start), Some(BLOCKS_PER_REQUEST.min(end - start)));

@@ -51,6 +51,7 @@ impl Clock {
             Failure::new(Exit::Failed, "before_origin", message)
                 .action("ask for a later time with --at")
         })?;
+
         let ends = clock.end_of(round, slot);
         let report = ClockReport {
             network: network.name,
@@ -60,6 +61,7 @@ impl Clock {
             starts_at: clock.start_of(round, slot).0 / 1000,
             ends_at: ends.0 / 1000,
         };
+
         let kind = if report.seal_slot { "seal" } else { "forging" };
         let left = words(ends.since(time));
         let text = format!(

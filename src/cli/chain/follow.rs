@@ -55,6 +55,7 @@ impl Follow {
             None => api.status()?.tip.point.height.next(),
         };
         let mut printed = PrintedBlocks { points: Vec::new(), next };
+
         // No signal handler is installed, so Ctrl-C works even while the output is blocked.
         let mut is_gone = false;
         loop {

@@ -82,6 +82,7 @@ impl Answer {
             let (masternodes, observers) = tips.entry(tip).or_default();
             *(if peer.masternode { masternodes } else { observers }) += 1;
         }
+
         let mut all = Vec::new();
         for (point, (masternodes, observers)) in tips.into_iter().rev() {
             let place = match point.height {
@@ -97,6 +98,7 @@ impl Answer {
             let (height, hash, ours) = (point.height, point.hash.to_string(), point == own);
             all.push(Tip { height, hash, place, ours, masternodes, observers });
         }
+
         let forks = all.iter().filter(|tip| tip.place == Place::Fork).count();
         let unknown = peers.iter().filter(|peer| peer.tip.is_none()).count();
         Ok(Answer { chains: 1 + forks, tips: all, unknown })
@@ -116,6 +118,7 @@ impl Answer {
             let hash = hash.chars().take(16).collect();
             table.add_row(vec![height.to_string(), hash, masternodes, observers, place.to_owned()]);
         }
+
         let mut text = format_count(self.chains as u64, "chain");
         if self.unknown > 0 {
             let peers = format_count(self.unknown as u64, "peer");

@@ -75,6 +75,7 @@ impl Ping {
             let message = format!("--count is 1 to {PING_COUNT_MAX}");
             return Err(Failure::usage(message));
         }
+
         let network = match (&self.network, &global.config) {
             (Some(_), Some(_)) => {
                 let message = "--network and --config exclude each other";
@@ -86,6 +87,7 @@ impl Ping {
             Failure::new(Exit::Usage, "endpoint", format!("{} is no HOST:PORT", self.node))
                 .action(error.to_string())
         })?;
+
         let ping = async |client: &mut PeerClient<'_>| {
             let replies = send_pings(client, count).await?;
             Ok(Answer::new(&network, client.endpoint, &client.hello, &replies))
@@ -160,6 +162,7 @@ impl Answer {
             }
             _ => unknown(),
         };
+
         let lines = [
             ("node", format!("{} on {}", self.endpoint, network.name)),
             ("version", self.version.clone()),

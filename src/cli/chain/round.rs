@@ -40,8 +40,10 @@ impl Round {
         if global.json {
             return api.fetch_and_print(&path, out);
         }
+
         let document: RoundWithOutcomes = api.fetch_json(&path)?;
         let status: StatusDocument = api.fetch_json("/v1/status")?;
+
         let now = status.status.map_or(document.ends_at, |status| status.time);
         let why_no_seal = match reasons::why_no_seal(&status.verdict) {
             _ if now >= document.ends_at => None,
@@ -58,8 +60,10 @@ impl Round {
             format_to_second(document.starts_at),
             format_to_second(document.ends_at)
         ))?;
+
         let text = slots_table(&document, out);
         out.line(text)?;
+
         for turn in document.all_slots().filter_map(describe_own_failure) {
             out.line(turn)?;
         }
@@ -141,6 +145,7 @@ fn slots_table(document: &RoundWithOutcomes, out: &Output) -> String {
             SlotOutcome::Now => "now",
             SlotOutcome::ToCome => "to come",
         };
+
         table.add_row(vec![
             slot.facts.slot.to_string(),
             juror
@@ -153,6 +158,7 @@ fn slots_table(document: &RoundWithOutcomes, out: &Output) -> String {
             slot_notes(slot),
         ]);
     }
+
     table.render_to_width(out.columns())
 }
 

@@ -34,6 +34,7 @@ impl Seal {
         if global.json {
             return api.fetch_and_print(&path, out);
         }
+
         let seal: SealDocument = api.fetch_json(&path)?;
         let mut put = |name: &str, value: &str| out.line(format_args!("{name:<9} {value}"));
         put("seal", &seal.index.to_string())?;
@@ -48,11 +49,13 @@ impl Seal {
                 put("quick", &format!("the voters vouch for {}", date::format_to_second(time)))?
             }
         }
+
         put("decided", &describe_decision(&seal))?;
         if seal.index > 0 {
             put("registry", changed_label(seal.registry_changed))?;
             put("voters", changed_label(seal.voters_changed))?;
         }
+
         out.line("")?;
         out.table(&voters_table(&seal, out))?;
         Ok(Exit::Done)
@@ -92,6 +95,7 @@ fn voters_table(seal: &SealDocument, out: &Output) -> Table {
     for VoterDocument { address, name, weight, .. } in &seal.next_voters {
         rows.entry((*name, address)).or_default()[2] = weight.to_string();
     }
+
     let mut table = Table::new(&["voter", ">weight", "signed", ">next weight"]);
     for ((name, address), [weight, signed, next]) in rows {
         table.add_row(vec![out.member(name, address), weight, signed, next]);

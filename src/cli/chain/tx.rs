@@ -51,13 +51,18 @@ impl Tx {
         if self.trace && self.from.is_some() {
             return Err(Failure::usage("--trace searches no blocks, so it takes no --from"));
         }
+
         let api = global.client()?;
+        // If only the start of an id is given, the node's first answer has the whole one.
         if self.id.parse::<Hash>().is_err() {
             self.id = self.search(&api, self.from.map(Height), Height(0))?.id.to_string();
         }
         if self.trace {
             return self.print_trace(global, &api, out);
         }
+
+        // Without --from, the first search covers only the newest blocks. Older ones follow in
+        // steps.
         let mut answer = self.search(&api, self.from.map(Height), Height(u64::MAX))?;
         let (top, mut progress) = (answer.searched.to, Progress::new());
         while answer.found.is_none() && self.from.is_none() && answer.searched.from > Height(1) {
@@ -69,6 +74,7 @@ impl Tx {
             answer = self.search(&api, Some(Height(end.0.saturating_sub(step))), end)?;
         }
         drop(progress);
+
         let Some(found) = &answer.found else {
             let (id, start) = (&self.id, answer.searched.from);
             let message =
@@ -85,6 +91,7 @@ impl Tx {
             };
             return Err(Failure::new(Exit::Failed, "not_found", message).action(action));
         };
+
         if global.json {
             out.json("message", &answer)?;
         } else {
@@ -106,9 +113,11 @@ impl Tx {
                 "it traces only the newest messages since its start; try without --trace",
             ));
         };
+
         if global.json {
             return out.json("trace", &traced).map(|()| Exit::Done);
         }
+
         for TraceStep { at, step, height } in traced.trace {
             let block = height.unwrap_or_default();
             let what = match step {

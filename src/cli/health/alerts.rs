@@ -24,6 +24,8 @@ pub(crate) fn describe(status: &NodeStatus) -> Vec<Finding> {
         let advice = "correct `contact` in the configuration, and restart the node";
         return vec![Finding::warning(SUBJECT, format!("your contact cannot work: {why}"), advice)];
     }
+
+    // A board that has vanished can send nothing, so that alert depends on the other members.
     let mut findings = vec![match alerts.contact.as_ref().map(why_not_public) {
         None => {
             let text = "nobody would tell you when something is wrong: no contact is set";
@@ -38,6 +40,8 @@ pub(crate) fn describe(status: &NodeStatus) -> Vec<Finding> {
         Some(_) if alerts.watchers.is_empty() => explain_no_watchers(status, alerts),
         Some(_) => Finding::good(SUBJECT, describe_watchers(status, alerts)),
     }];
+
+    // While the board runs, it reports its troubles itself.
     if let Some(error) = &alerts.error {
         let text = format!("this board cannot send a message: {error}");
         let advice = "see `journalctl -u hypernode-watch`, or without the package the node's log";
@@ -48,6 +52,7 @@ pub(crate) fn describe(status: &NodeStatus) -> Vec<Finding> {
         let text = "nobody would tell you about troubles of this node: it sends no messages";
         findings.push(Finding::note(SUBJECT, text).with_action(START_WATCH_COMMAND));
     }
+
     if let Some(until) = alerts.muted_until.map(date::format_to_second) {
         let muted = Finding::note(SUBJECT, format!("nobody writes to you until {until}"));
         findings.push(muted.with_action("`hypernode watch --mute 0s` ends that"));
@@ -72,9 +77,11 @@ fn describe_watchers(status: &NodeStatus, alerts: &AlertStatus) -> String {
 fn explain_no_watchers(status: &NodeStatus, alerts: &AlertStatus) -> Finding {
     let note = |why: &str| Finding::note(SUBJECT, format!("{NOBODY_TELLS}: {why}"));
     let warning = |why: &str| Finding { level: Level::Warning, ..note(why) };
+
     let (is_public, unable) = (status.ledger.is_some(), alerts.cannot_send.join(", "));
     let none_found = "no member that sends messages was found yet";
     let is_mail = alerts.contact.as_ref().is_some_and(|it| it.web_host().is_none());
+
     if is_public && !status.masternode {
         note("others watch it only while it is registered")
     } else if is_public && !unable.is_empty() {

@@ -69,6 +69,7 @@ impl Check {
                 out.line(finding.line(style))?;
             }
         }
+
         Ok(match level {
             Level::Note | Level::Good => Exit::Done,
             Level::Warning => Exit::Failed,
@@ -82,6 +83,7 @@ fn run_checks(global: &GlobalOptions, status: &Result<StatusDocument, Failure>) 
         Ok(config) => config,
         Err(failure) => return vec![Finding::from_failure("configuration", &failure)],
     };
+
     let tokens = if config.requires_token { "; require_token is on" } else { "" };
     let mut findings = vec![match config.network.founders.is_empty() {
         false => Finding::good("configuration", format!("network {}{tokens}", config.network.name)),
@@ -91,6 +93,7 @@ fn run_checks(global: &GlobalOptions, status: &Result<StatusDocument, Failure>) 
             "name the file of a network that has founders",
         ),
     }];
+
     let away = status.iter().flat_map(|it| &it.away).map(beside::away_sentence).collect();
     let holder = status.as_ref().ok().and_then(|it| it.holder.as_ref());
     findings.extend(machine::check(&config, status));

@@ -100,12 +100,15 @@ impl Duties {
             (why_unsigned(&schedule.status), idle_ms_until_next_beat(&schedule.status));
         let is_unsure = may_draw_change(&schedule.status);
         let Report { forged, missed, mut recent, .. } = schedule.status.duties;
+
         let turns = schedule.turns;
+        // A node up to 0.4.0 does not list the slots that it has missed while it was stopped.
         if turns.is_none() {
             recent.extend(schedule.rounds.iter().flat_map(missed_while_stopped));
         }
         recent.compact_sort_by_key(|duty| (duty.round, duty.slot));
         recent.dedup_by_key(|duty| (duty.round, duty.slot));
+
         let answer =
             Answer { masternode, will_forge, forged, missed, recent, why_unsigned, idle_ms, turns };
         let most = if self.all || !out.is_terminal() { usize::MAX } else { SHOWN_OF_A_KIND };
@@ -249,10 +252,12 @@ impl Answer {
                 }
             });
         }
+
         lines.extend(
             self.idle_ms.map(|ms| format!("idle        the next beat is in {}", words(ms))),
         );
         lines.extend(self.why_unsigned.as_ref().map(|why| style.warn(wrap(why, COLUMNS))));
+
         let duties = Report {
             next: None,
             forged: self.forged,
@@ -260,6 +265,7 @@ impl Answer {
             recent: self.recent.clone(),
         };
         lines.push(format!("since start  {}", describe_counts(&duties, self.turns.as_ref())));
+
         let past = list_turns(&duties, self.turns.as_ref(), (most, COLUMNS), style);
         let left_out = self.recent.len().saturating_sub(past.len())
             + self.will_forge.len().saturating_sub(most);

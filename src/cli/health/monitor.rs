@@ -92,6 +92,7 @@ fn list(
     if global.json {
         return out.line(text);
     }
+
     let all: MonitorsDocument = api::parse(&text)?;
     if list.csv {
         return out.verbatim(tables::monitors_csv(&all.monitors));
@@ -100,12 +101,14 @@ fn list(
         print_stderr("there are no monitors: `hypernode monitor add NAME TARGET` adds one");
         return Ok(());
     }
+
     out.table(&tables::monitors_table(&all.monitors))?;
     let troubled = all.monitors.iter().filter(|it| it.own && it.reason.is_some());
     let sentences: Vec<String> = troubled.map(describe::state_sentence).collect();
     if !sentences.is_empty() {
         out.line(format_args!("\n{}", sentences.join("\n")))?;
     }
+
     out.flush()?;
     if all.monitors.iter().any(|it| it.own && !it.definition.paused) {
         warn_of_missing_setup(&all, true);
@@ -125,13 +128,16 @@ fn show(
     if global.json {
         return out.line(text);
     }
+
     let monitor: MonitorDocument = api::parse(&text)?;
     if show.csv {
         return out.verbatim(tables::incidents_csv(&monitor.summary));
     }
+
     out.line(describe::headline(&monitor, SystemClock::start().now().wall))?;
     print_job_call(global, api, &monitor, out)?;
     out.line(format_args!("\n{}", describe::details(&monitor)))?;
+
     let (homes, incidents) = (&monitor.homes, &monitor.summary.incidents);
     if !homes.is_empty() {
         out.line(format_args!("\n{}", tables::homes_table(homes).render_to_width(out.columns())))?;
@@ -152,14 +158,17 @@ fn send(
     request: &MonitorRequest,
     out: &mut Output,
 ) -> Result<(), Failure> {
+    // A new target can cost a monitor its headers. To warn of that, we must look before the change.
     let may_drop_headers = request.action == MonitorAction::Change && request.target.is_some();
     let had_headers = may_drop_headers
         && api.fetch_json(&monitor_path(&request.name)).is_ok_and(|it| has_headers(&it));
+
     let mut text = retry_while_starting(|| api.post("/v1/monitors", request))?;
     let is_removed = request.action == MonitorAction::Remove;
     if !is_removed {
         text = wait_for_results(api, text)?;
     }
+
     if global.json {
         return out.line(text);
     }
@@ -167,6 +176,7 @@ fn send(
     if is_removed {
         return out.line(format_args!("{} is removed.", monitor.summary.name));
     }
+
     let is_added = request.action == MonitorAction::Add;
     if !is_added || monitor.ping_path.is_none() {
         out.line(describe::headline(&monitor, SystemClock::start().now().wall))?;
@@ -175,19 +185,23 @@ fn send(
         print_job_call(global, api, &monitor, out)?;
     }
     out.flush()?;
+
     if request.target.is_some() || request.headers.is_some() {
         print_target_notes(&monitor);
     }
     request.target.as_deref().and_then(port_only_note).into_iter().for_each(print_stderr);
+
     let has_new_times = request.cron.is_some() || request.maintenance.is_some();
     if let (true, None, Some(zone)) =
         (has_new_times, &request.time_zone, &monitor.definition.timing.time_zone)
     {
         print_stderr(format_args!("its times are in {zone}; --time-zone sets another zone"));
     }
+
     if had_headers && !has_headers(&monitor) {
         print_stderr("its headers are dropped, since they were for another target");
     }
+
     if let Some(all) = is_added.then(|| api.fetch_json(BRIEF_LIST_PATH).ok()).flatten() {
         // A job is added without a wait, so the node may still be starting its prober.
         warn_of_missing_setup(&all, !monitor.definition.is_job());
@@ -222,11 +236,13 @@ fn import(
         None => file::read_stdin(FILE_BYTES_MAX)?,
         Some(path) => toml_text::read(path, FILE_BYTES_MAX, FILE_NOUN)?,
     };
+
     let request = MonitorImportRequest { text, remove_others: import.remove_others };
     let answer =
         retry_while_starting(|| api.post(FILE_PATH, &request)).map_err(explain_missing_route)?;
     let mut done: MonitorImportDocument = api::parse(&answer)?;
     finish_postponed(api, &request, &mut done)?;
+
     out.report(global.json, "monitor-import", &done, &describe::import_report(&done.monitors))?;
     out.flush()?;
     if let Ok(all) = api.fetch_json(BRIEF_LIST_PATH) {
@@ -248,6 +264,7 @@ fn finish_postponed(
         if postponed.is_empty() {
             return Ok(());
         }
+
         if std::mem::replace(&mut announced, postponed.len()) != postponed.len() {
             print_stderr(format_args!("waiting for this member's quota, with {announced} to go"));
         }
@@ -256,6 +273,7 @@ fn finish_postponed(
             Err(failure) if failure.has_code("quota") => continue,
             answer => api::parse(&answer?)?,
         };
+
         for old in postponed {
             match next.monitors.iter().find(|new| new.name == old.name) {
                 Some(new) => old.clone_from(new),

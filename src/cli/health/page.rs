@@ -69,11 +69,13 @@ impl Page {
             Some(layers) => TokenStore::File(TokenFile::in_dir(&layers.data_dir()), layers.into()),
             None => TokenStore::via_api_or_file(global)?,
         };
+
         let is_url =
             |url: &str| ["http://", "https://"].iter().any(|it| url.trim().starts_with(it));
         if !self.url.as_deref().is_none_or(is_url) {
             return Err(Failure::usage("--url begins with https:// or http://"));
         }
+
         let known = store.list()?;
         let at = known.http.ok_or_else(|| {
             Failure::new(
@@ -83,9 +85,11 @@ impl Page {
             )
             .action(NO_HTTP_PORT_ADVICE)
         })?;
+
         if self.reset_password {
             return self.open_claim(global, at, out);
         }
+
         let number = |name: &str| name.strip_prefix(LINK_NAME_PREFIX)?.parse::<u32>().ok();
         let links: Vec<u32> = known.tokens.iter().filter_map(|token| number(&token.name)).collect();
         let next = links.iter().max().map_or(1, |last| u64::from(*last) + 1);
@@ -96,12 +100,14 @@ impl Page {
                 "the oldest link, {LINK_NAME_PREFIX}{oldest}, no longer works"
             ));
         }
+
         // A browser does not send what follows the #, so no log has the token.
         let link = format!("{}/#token={}", self.base_url(at), made.token);
         let report = PageReport { link, name: made.known.name, write: made.known.write };
         if global.json {
             return out.json("page", &report).map(|()| Exit::Done);
         }
+
         if matches!(store, TokenStore::File(..)) && waiting_setup(global)?.is_none() {
             print_stderr(
                 "the node is not running: the link works once it runs or waits for a repair",
@@ -115,6 +121,7 @@ impl Page {
             "keep it secret; `hypernode token revoke {}` ends it",
             report.name
         ));
+
         let code = QrCode::encode_text(&report.link, QrCodeEcc::Low).ok();
         code.iter().flat_map(qr_lines).try_for_each(|row| out.verbatim(row))?;
         out.line(report.link).map(|()| Exit::Done)
@@ -126,10 +133,12 @@ impl Page {
         if global.api.is_some() || self.read_only {
             return Err(Failure::usage("--reset-password goes with neither --api nor --read-only"));
         }
+
         let waiting = waiting_setup(global)?;
         let data_dir = waiting.map_or_else(|| Layers::read(global.config()), Ok)?.data_dir();
         let opened = LoginFile::in_dir(&data_dir).open_claim();
         opened.map_err(|error| file::write_failure(&data_dir, &error))?;
+
         let link = format!("{}/", self.base_url(at));
         if global.json {
             return out.json("page.reset", &ResetReport { link }).map(|()| Exit::Done);
@@ -184,6 +193,7 @@ fn waiting_setup(global: &GlobalOptions) -> Result<Option<Layers>, Failure> {
     if files.iter().any(|file| file.exists()) {
         return Ok(None);
     }
+
     let mut waiting = files.iter().filter_map(|file| {
         let data_dir = match file == installed {
             true => settings::DATA_DIR.into(),
@@ -192,6 +202,7 @@ fn waiting_setup(global: &GlobalOptions) -> Result<Option<Layers>, Failure> {
         Some((file, setup::address(&data_dir)?, data_dir))
     });
     let Some((file, at, data_dir)) = waiting.next() else { return Ok(None) };
+
     let mut raw = Raw::default();
     raw.set_by_flag("setup", SettingKey::Http, Some(at.to_string()));
     raw.set_by_flag("setup", SettingKey::DataDir, Some(data_dir.to_string_lossy().into_owned()));

@@ -35,8 +35,10 @@ impl Peers {
         if global.json {
             return api.fetch_and_print("/v1/peers", out);
         }
+
         let WithReachability::<PeersDocument> { document: answer, reach } =
             api.fetch_json("/v1/peers")?;
+
         let titles = [
             "peer", "", "who", ">height", "tip", "version", ">ms", ">clock", ">owes", ">early",
             ">since",
@@ -49,6 +51,7 @@ impl Peers {
             ">owes" | ">early" => has_counters,
             _ => true,
         });
+
         let has_peers = !answer.peers.is_empty();
         let mut table = Table::new(&only_shown(titles, shown));
         for peer in answer.peers {
@@ -62,6 +65,7 @@ impl Peers {
                 Some(relayed) => format!("via {}", plain(&relayed.through)),
                 None => if peer.dialled { "out" } else { "in" }.to_owned(),
             };
+
             let row = [
                 peer.endpoint,
                 way,
@@ -77,6 +81,7 @@ impl Peers {
             ];
             table.add_row(only_shown(row, shown));
         }
+
         out.table(&table)?;
         if has_peers {
             out.line(format_args!("\n{}", out.style().dim(LEGEND)))?;
@@ -84,6 +89,7 @@ impl Peers {
                 out.line(out.style().dim(COUNTERS_LEGEND))?;
             }
         }
+
         if !answer.unreached.is_empty() {
             out.line(format_args!("\n{}", describe_unreached(&answer.unreached, out)))?;
         }
@@ -125,10 +131,12 @@ fn print_ended(list: &[EndedPeer], shows_all: bool, out: &mut Output) -> Result<
             end.message.clone(),
         ]);
     }
+
     if shown > 0 {
         out.line("")?;
         out.table(&table)?;
     }
+
     match list.len() - shown {
         0 => Ok(()),
         more => {

@@ -47,6 +47,7 @@ impl Reconnect {
         if self.line && !self.pasted.is_empty() {
             return Err(Failure::usage("--line prints your own line; leave it out to paste one"));
         }
+
         let change = ReconnectChange {
             mailbox: self.mailbox,
             name: self.name,
@@ -57,6 +58,7 @@ impl Reconnect {
             true => global.client()?.fetch_text(PATH)?,
             false => global.client()?.post(PATH, &change)?,
         };
+
         if global.json {
             out.line(answer.trim_end())?;
         } else {
@@ -83,6 +85,7 @@ fn describe(document: ReconnectDocument) -> Vec<String> {
             "This node dials {member} at {hosts}. `hypernode peers` shows the result."
         )];
     }
+
     let mut lines = Vec::from_iter(warning.map(|text| format!("warning  {text}")));
     if !missing.is_empty() {
         let advice = "if they run, the member with the open port sends the others a --line";

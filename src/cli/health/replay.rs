@@ -54,18 +54,21 @@ impl Replay {
         });
         drop(progress);
         ran.map_err(|error| unreadable(&error, replay.events))?;
+
         for file in &replay.cut_off {
             print_stderr(format_args!(
                 "{} is cut off; what came after is missing",
                 escape_path(file)
             ));
         }
+
         let (facts, at) = replay.facts().ok_or_else(|| {
             let message =
                 format!("there is no whole recording in {}", escape_path(&self.recording));
             Failure::new(Exit::Missing, "recording", message)
                 .action("`hypernode run --record DIRECTORY` makes files such as 000001.recording")
         })?;
+
         let end = format_to_millisecond(at);
         if self.until.is_some_and(|it| it < at) {
             return Err(Failure::usage(format!("the recording begins later, at {end}")));
@@ -74,6 +77,7 @@ impl Replay {
         if was_to_stop && !has_stopped && replay.difference.is_none() {
             print_stderr(format_args!("the recording ends before that, at {end}"));
         }
+
         let status = StatusDocument::of_core(judge(&facts), Some(facts.status));
         let recording::Replay {
             events,
@@ -83,6 +87,7 @@ impl Replay {
             difference,
             ..
         } = replay;
+
         if global.json {
             let answer = json!({
                 "events": events, "unchecked": unchecked_events, "starts": core_starts, "recorded_ms": recorded_ms,
@@ -93,6 +98,7 @@ impl Replay {
             let mut lines = Lines::new(out.style());
             add_status(&mut lines, &status);
             out.line(lines.render())?;
+
             let (all, time) = (format_count(events, "event"), format_precise(recorded_ms));
             let starts = format_count(core_starts, "start");
             out.line(format_args!("\nreplayed {all} ({time}, {starts}), up to {end}"))?;
@@ -102,6 +108,7 @@ impl Replay {
                     .map_or_else(|| describe_match(unchecked_events), describe_difference),
             )?;
         }
+
         Ok(if difference.is_some() { Exit::Failed } else { Exit::Done })
     }
 }

@@ -171,11 +171,13 @@ fn render(
         Exit::Unreachable if failure.is_not_running() => failure.with_exit(Exit::NotRunning),
         _ => failure,
     })?;
+
     let mut answer: StatusDocument = api::parse(&text)?;
     let exit = exit_code_for(answer.verdict.health);
     if global.json {
         return Ok((text, exit));
     }
+
     let mut lines = Lines { names: out.names().clone(), ..Lines::new(out.style()) };
     answer.verdict.reasons.retain(|it| !REASONS_WITH_OWN_LINES.contains(&it.code.as_str()));
     if let (Some(document), Some(status)) = (&answer.holder, &answer.status) {
@@ -188,6 +190,7 @@ fn render(
         lines.move_up();
     }
     beside::add_extra_status(&mut lines, &answer, monitor::summarise_own(api));
+
     Ok((if is_short { screen::render(&answer, &lines) } else { lines.render() }, exit))
 }
 
@@ -214,11 +217,14 @@ fn exit_code_for(health: Health) -> Exit {
 pub(super) fn add_status(lines: &mut Lines, answer: &StatusDocument) {
     let style = lines.style;
     add_health(lines, &answer.verdict);
-    // A holder's registration stays above the health.
+    // The holder's answers and the health stay at the top. Problems that are moved up later come
+    // below them.
     lines.paragraphs.iter_mut().for_each(|it| it.is_first = true);
+
     let Some(report) = &answer.status else { return };
     lines.put("node", describe_identity(report, style));
     lines.put("now", round_and_slot(report));
+
     let tip = report.tip;
     let hash = tip.point.hash.0.short();
     let place = match (tip.round, tip.slot) {
@@ -227,6 +233,7 @@ pub(super) fn add_status(lines: &mut Lines, answer: &StatusDocument) {
     };
     let height = style.bold(format_args!("height {}", tip.point.height));
     lines.put("tip", format!("{height} {hash}  {place}"));
+
     lines.put("seal", describe_seal(&report.seal, seal_age(report) >= Some(2)));
     if let Some(quick) = report.seal.quick {
         lines.put("", format!("quick seal {}, height {}", quick.index, quick.height));
@@ -238,14 +245,17 @@ pub(super) fn add_status(lines: &mut Lines, answer: &StatusDocument) {
             voters.map(|(name, address)| lines.member(name, address)).collect();
         describe_missing_voters(open, &voters).iter().for_each(|text| lines.add("", text, false));
     }
+
     if let Some(rules) = &report.rules {
         let beats_ms = beat_interval_ms(report);
-        // A network that began with today's rules has never had others.
+        // A network that began with today's rules has never had others, so only their effects are
+        // worth a line.
         match answer.switch.as_ref().is_some_and(|it| it.height.is_some_and(|it| it.0 == 0)) {
             true => lines.add("records", &rules::describe_effects(rules, beats_ms), true),
             false => lines.add("rules", &rules::describe(rules, beats_ms), true),
         }
     }
+
     let ledger = report.ledger.as_ref().map(|ledger| ledger::lines(ledger, style));
     for (at, line) in ledger.unwrap_or_default().into_iter().enumerate() {
         lines.put(if at == 0 { "ledger" } else { "" }, line);
@@ -253,8 +263,10 @@ pub(super) fn add_status(lines: &mut Lines, answer: &StatusDocument) {
     if report.sync.behind {
         lines.put("sync", describe_sync(&report.sync));
     }
+
     add_duties(lines, report, answer.turns.as_ref());
     add_connections(lines, report);
+
     let pool = report.mempool;
     let messages = format_count(u64::from(pool.messages), "message");
     lines.put("mempool", format!("{messages}, {}", format_count(pool.bytes, "byte")));
@@ -263,6 +275,7 @@ pub(super) fn add_status(lines: &mut Lines, answer: &StatusDocument) {
     }
     lines.put("clock", describe_clock(&report.clock, style));
     add_alerts(lines, report);
+
     if report.refused_signature > 0 {
         let refused = format_count(report.refused_signature, "conflicting signature");
         lines.put("signing", style.warn(format_args!("{refused} refused")));
@@ -279,6 +292,7 @@ pub(super) fn add_status(lines: &mut Lines, answer: &StatusDocument) {
         lines.put("evidence", style.warn(text));
         lines.move_up();
     }
+
     let writes = describe_daily_disk_writes(answer.bytes_written, answer.process_ms);
     lines.put("uptime", words(report.uptime_ms) + &writes);
 }
@@ -307,6 +321,7 @@ fn add_connections(lines: &mut Lines, report: &NodeStatus) {
         );
         lines.add("", &text, true);
     }
+
     for member in reach::notable_unreached(report) {
         let who = lines.member(member.name, &member.address);
         let why = reach::unreached_reasons(member).join("; ");
@@ -315,6 +330,7 @@ fn add_connections(lines: &mut Lines, report: &NodeStatus) {
     for why in report.unreached_peers.iter().map(reach::describe_host_failure) {
         lines.add("unreached", &format!("in `peers`: {why}"), false);
     }
+
     for port in &report.ports {
         lines.add("port", &reach::describe_port(port), true);
     }
@@ -475,6 +491,7 @@ fn describe_clock(clock: &ClockStatus, style: Style) -> String {
         (false, Some(_)) => "not synchronised",
         (false, None) => "this network needs no time server",
     };
+
     match clock.peers_offset_ms {
         Some(offset) => {
             let sign = if offset < 0 { '-' } else { '+' };

@@ -98,18 +98,21 @@ impl Watch {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         if self.tell {
             let Err(error) = sender::tell(self.check_program) else { return Ok(Exit::Done) };
-            // The `watch` that has started us shows this line in `status`.
+            // We are the child of another `watch`, which passes this line on to `status`.
             print_stderr(error.why);
             return Ok(if error.needs_contact { Exit::Configuration } else { Exit::Failed });
         }
+
         let api = self.client(global)?;
         if self.mute.is_some() && self.test {
             return Err(Failure::usage("--mute and --test exclude each other"));
         }
+
         let settings = [&self.contact, &self.second_contact, &self.time_zone, &self.board_name];
         if settings.iter().any(|it| it.is_some()) {
             return self.change_settings(&api, global.json, out);
         }
+
         if self.fallback {
             self.become_fallback(global, &api)?;
         }
@@ -119,6 +122,7 @@ impl Watch {
         if self.test {
             return request_test_alert(&api, global.json, out);
         }
+
         let sender = match &self.on_change {
             Some(path) => Some(Sender::with_program(path, self.check_program)?),
             None => (self.send || self.fallback).then(Sender::built_in),
@@ -129,6 +133,7 @@ impl Watch {
             service.load_contacts(config.as_deref());
         }
         service.start_probing(self.client(global)?)?;
+
         service.run(api, config, &mut |message| {
             if self.fallback {
                 // Standard error is the node's log.
@@ -152,6 +157,7 @@ impl Watch {
                 "set contacts, the time zone and the name in a command of their own",
             ));
         }
+
         let mut change = serde_json::json!({
             "contact": self.contact,
             "second_contact": self.second_contact,
@@ -161,10 +167,12 @@ impl Watch {
         if let Some(name) = &self.board_name {
             change["board_name"] = name.as_str().into();
         }
+
         let text = api.post("/v1/settings", &change)?;
         if json {
             return out.line(text).map(|()| Exit::Done);
         }
+
         let settings: serde_json::Value = api::parse(&text)?;
         for (label, key) in [("contact", "contact"), ("second contact", "second_contact")] {
             let note = settings[format!("{key}_note")].as_str().map(|it| format!(" ({it})"));
@@ -223,9 +231,11 @@ fn request_test_alert(api: &ApiClient, json: bool, out: &mut Output) -> CommandR
         return Err(Failure::new(Exit::Configuration, "no_contact", message)
             .action("set a contact on the page, or with `hypernode watch --contact ADDRESS`"));
     };
+
     let status = api.status()?;
     let own = title(status.name, &status.address);
     let is_sending = status.alerts.is_some_and(|alerts| alerts.is_sending);
+    // The board sends the test itself if others may not write to the contact, or if it is alone.
     if !contact.is_public() || is_sending && watchers.is_empty() && status.peers.masternodes == 0 {
         if !is_sending {
             let message = "only this board may write to your contact, and it sends no messages";
@@ -241,12 +251,14 @@ fn request_test_alert(api: &ApiClient, json: bool, out: &mut Output) -> CommandR
              or with the package after `sudo systemctl enable --now hypernode-watch`",
         ));
     }
+
     let begun = now();
     let order = WatchOrder { test: true, ..WatchOrder::default() };
     let mut text = api.post("/v1/watch", &order)?;
     let (who, seconds) =
         (watchers.join(", "), POLL_INTERVAL.as_secs() * u64::from(TEST_ALERT_POLLS_MAX));
     print_stderr(format_args!("asked {who} for a test message; waiting up to {seconds} s"));
+
     for _ in 0..TEST_ALERT_POLLS_MAX {
         let answer: WatchDocument = api::parse(&text)?;
         if let Some(sent) = answer.last_test.filter(|sent| sent.at >= Timestamp::from_secs(begun)) {
@@ -265,9 +277,11 @@ fn request_test_alert(api: &ApiClient, json: bool, out: &mut Output) -> CommandR
             }
             return Ok(Exit::Done);
         }
+
         sleep(POLL_INTERVAL);
         text = api.fetch_text("/v1/watch")?;
     }
+
     let message = format!("{} could not send a message to {contact}", watchers.join(", "));
     Err(Failure::new(Exit::Failed, "not_sent", message)
         .action("look at the contact; on the boards of these members `journalctl -u hypernode-watch` says why"))

@@ -29,6 +29,7 @@ fn parse_with_env(
     // archive stays in use.
     let has_head = |dir: &str| Path::new(dir).join(HEAD_OBJECT_NAME).is_file();
     let url = if has_head(url) && !has_head(url.trim()) { url } else { url.trim() };
+
     let (scheme, rest) = url.split_once("://").unwrap_or(("file", url));
     match scheme.to_ascii_lowercase().as_str() {
         "s3" => parse_bucket(rest, endpoint, environment).map(ObjectStore::S3),
@@ -66,6 +67,7 @@ fn parse_bucket(
                 .action("set it in the environment; sudo passes it on only with -E")
         })
     };
+
     let parts: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
     let Some((name, prefix)) = parts.split_first().filter(|(name, _)| is_word(name)) else {
         return Err(Failure::usage("s3:// is followed by the name of a bucket: letters, digits, and . - _")
@@ -74,12 +76,14 @@ fn parse_bucket(
     if parts.iter().any(|part| matches!(*part, "." | "..")) {
         return Err(Failure::usage("a prefix has no . or .. between its slashes"));
     }
+
     let region =
         first(&["AWS_REGION", "AWS_DEFAULT_REGION"]).unwrap_or(DEFAULT_S3_REGION.to_owned());
     if !is_word(&region) {
         return Err(Failure::new(Exit::Configuration, "configuration", "AWS_REGION is no region")
             .action(format!("write one such as {DEFAULT_S3_REGION}")));
     }
+
     Ok(Bucket {
         endpoint: endpoint
             .or_else(|| first(&["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]))

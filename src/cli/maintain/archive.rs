@@ -133,9 +133,12 @@ impl Push {
         let size = size.ok_or_else(|| {
             Failure::usage(format!("--object-kib: 1 to {OBJECT_KIB_MAX} are possible"))
         })?;
+
+        // A wrong URL does not end the command yet, so that it is recorded as a failed push.
         let (url, place) = (self.url.trim(), archive_url::parse(&self.url, self.endpoint));
         let node = Node::read(global.config());
         let node = node.map_err(|failure| place.as_ref().err().cloned().unwrap_or(failure))?;
+
         let (data_dir, now) = (&node.config.data_dir, || SystemClock::start().now().wall.0 / 1000);
         // An error is ignored here, because `record_end` will fail too and is reported.
         let _ = ArchiveState::record_start(data_dir, now());
@@ -145,12 +148,14 @@ impl Push {
             "the result of this push",
             ArchiveState::record_end(data_dir, now(), error),
         );
+
         let pushed = pushed?;
         if global.json {
             out.json("archive.push", &pushed)?;
         } else {
             print(url, &pushed, out)?;
         }
+
         if let Some(error) = pushed.cleanup_error {
             print_stderr(format_args!(
                 "old snapshots could not be deleted: {}",

@@ -140,6 +140,7 @@ fn show(out: &mut Output, json: bool, file: Option<&Path>) -> CommandResult {
         out.json("config.show", &ShownConfig { file, files, settings })?;
         return Ok(Exit::Done);
     }
+
     let is_narrow = out.is_narrow();
     let mut table = Table::new(&["key", "value", "from"][..if is_narrow { 2 } else { 3 }]);
     for key in SettingKey::all() {
@@ -152,6 +153,7 @@ fn show(out: &mut Output, json: bool, file: Option<&Path>) -> CommandResult {
         });
     }
     out.line(table.render())?;
+
     for file in layers.raw.files() {
         out.line(format_args!("read {}", file.display()))?;
     }
@@ -162,6 +164,7 @@ fn check(out: &mut Output, json: bool, file: Option<&Path>) -> CommandResult {
     let layers = Layers::read_leniently(file)?;
     let faults = layers.faults();
     let exit = if faults.is_empty() { Exit::Done } else { Exit::Configuration };
+
     if json {
         let verdict = Verdict {
             file: layers.file.as_deref(),
@@ -172,6 +175,7 @@ fn check(out: &mut Output, json: bool, file: Option<&Path>) -> CommandResult {
         out.json("config.check", &verdict)?;
         return Ok(exit);
     }
+
     let error = out.style().bad("error");
     for fault in &faults {
         out.line(format_args!("{}: {error}: {}; {}", fault.source, fault.message(), fault.action))?;
@@ -179,6 +183,7 @@ fn check(out: &mut Output, json: bool, file: Option<&Path>) -> CommandResult {
     if !faults.is_empty() {
         return Ok(exit);
     }
+
     for file in layers.raw.files() {
         out.line(format_args!("{}: valid", file.display()))?;
     }

@@ -203,11 +203,13 @@ impl InspectedDb {
                 (config.data_dir, Some(config.network.id()))
             }
         };
+
         if dir.is_file() || !file::exists(&dir.join("chain/data.mdb"))? {
             let message = format!("there is no database in {}", dir.display());
             let action = missing_database_advice(&dir);
             return Err(Failure::new(Exit::Missing, "database_missing", message).action(action));
         }
+
         let (mut progress, mut shown) = (Progress::new(), None);
         let found = inspect(&dir, network, depth, &mut |done, all| {
             let percent = done.saturating_mul(100) / all.max(1);
@@ -266,6 +268,7 @@ impl InspectedDb {
             let key = key.as_ref().map_or(String::new(), |key| format!(", {key}"));
             out.line(format_args!("{error}: {table}{key}: {message}"))?;
         }
+
         if !verdict.valid {
             let more = verdict.error_count - verdict.errors.len();
             if more > 0 {
@@ -275,7 +278,7 @@ impl InspectedDb {
                 return out.line(format_args!(
                     "only the journal in {dir} is damaged; leave the database where it is and start the node: \
                      it fetches what it lacks from the other members, if there are any. Check the disk too."
-));
+                ));
             }
             return out.line(format_args!(
                 "the database in {dir} is damaged, or is not the one that was meant; move only its folder `chain` away \
@@ -283,6 +286,7 @@ impl InspectedDb {
                  instead. Leave the sign state where it is."
             ));
         }
+
         let (entries, height) = (verdict.entries, verdict.height);
         let sealed =
             verdict.sealed_height.map_or("nothing".to_owned(), |height| height.to_string());
@@ -312,6 +316,7 @@ fn print(report: &DatabaseReport, out: &mut Output) -> Result<(), Failure> {
     }
     out.table(&table)?;
     out.line("")?;
+
     let mebibytes =
         |bytes: u64| format!("{}.{:02} MiB", bytes >> 20, ((bytes & 0xf_ffff) * 100) >> 20);
     let network = report.network.map_or("unknown".to_owned(), |id| id.to_string());
@@ -321,6 +326,7 @@ fn print(report: &DatabaseReport, out: &mut Output) -> Result<(), Failure> {
     };
     let closed =
         if report.closed_in_order { "in order" } else { "not in order: the node checks the end" };
+
     for (name, value) in [
         ("network", network),
         ("height", report.height.to_string()),
@@ -333,6 +339,7 @@ fn print(report: &DatabaseReport, out: &mut Output) -> Result<(), Failure> {
     ] {
         out.line(format_args!("{name:<10}  {value}"))?;
     }
+
     if report.damaged {
         out.line("damaged: `hypernode db check` says what is wrong")?;
     }
@@ -360,8 +367,11 @@ impl Export {
             };
             return Err(Failure::usage(why).action("name a file: hypernode db export FILE"));
         }
+
         let node = Node::read(global.config())?;
+        // The private part is tied to this node's key: an import takes it only with the same key.
         let owner = if self.private { node.key()? } else { None };
+
         let Some(path) = path else {
             let done = node.with_database_snapshot("standard output", |source| {
                 export(source, owner, io::stdout(), &mut progress_printer("exported"))
@@ -373,16 +383,19 @@ impl Export {
             warn_of_missing_snapshots(&done.spaces_lacking_snapshot);
             return Ok(Exit::Done);
         };
+
         disks::check_mounted(&node.config.data_dir, path)
             .map_err(|error| failure(&escape_path(path), error))?;
         file::check_creatable(path, "export")?;
         let (done, bytes) = node.with_database_snapshot(&escape_path(path), |source| {
+            // The file gets its name only when it is complete.
             let mut draft = Draft::create_beside(path)?;
             let done = export(source, owner, draft.file(), &mut progress_printer("exported"))?;
             let bytes = draft.file().metadata()?.len();
             draft.persist_noclobber(path)?;
             Ok((done, bytes))
         })?;
+
         let Checkpoint { index: seal, height, .. } = done.sealed;
         let missing_snapshots = &done.spaces_lacking_snapshot;
         let report = Exported { file: path, bytes, seal, height, missing_snapshots };
@@ -416,6 +429,7 @@ impl Import {
             return Err(Failure::usage("that is a directory")
                 .action("an archive is for `hypernode archive restore`"));
         }
+
         let name = path.map_or("standard input".to_owned(), escape_path);
         let node = Node::read(global.config())?;
         let filled = node.restore_database(&name, self.replace, |target, progress| match path {

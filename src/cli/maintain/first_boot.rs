@@ -35,6 +35,7 @@ impl FirstBoot {
         if self.join {
             return join::run(&self.file, |text| out.text(text));
         }
+
         let preseed = Preseed { file: self.file.clone(), is_dry_run: self.check };
         let Some(mistakes) = preseed.run()? else {
             print_stderr(format_args!(
@@ -43,6 +44,7 @@ impl FirstBoot {
             ));
             return Ok(Exit::Done);
         };
+
         mistakes.iter().try_for_each(|mistake| out.line(mistake))?;
         if mistakes.is_empty() {
             out.line(if self.check { "The file is right." } else { "The board is set up." })?;

@@ -68,6 +68,7 @@ impl Show {
             }
             text => text?,
         };
+
         if global.json {
             out.line(text)?;
             return Ok(Exit::Done);
@@ -91,12 +92,14 @@ impl Clear {
         let store = Store::open(data_dir(&config)?, config.network.id(), config.bounds().map_bytes);
         let mut store = store.map_err(store_failure)?;
         let document = read_halt_document(store.reader())?;
+
         // This also clears a halt record that cannot be decoded.
         store.persist(&halt::clear()).map_err(store_failure)?;
         // A database that was not closed cleanly must stay so, or the node would not check it.
         if store.was_clean() {
             store.close().map_err(store_failure)?;
         }
+
         if global.json {
             out.line(to_json(&document))?;
         } else if document.unreadable {
@@ -114,6 +117,7 @@ fn print(evidence: &Evidence, out: &mut Output) -> Result<(), Failure> {
     out.line(format_args!("halted: {} ({})", evidence.message, evidence.code))?;
     let ago = words(SystemClock::start().now().wall.since(evidence.at));
     out.line(format_args!("{:<12} {}, {ago} ago", "at", format_to_second(evidence.at)))?;
+
     let checkpoint = |name: &str, of: &Checkpoint| {
         let Checkpoint { index, round, height, block, state, .. } = of;
         let place = format!("seal {index}, round {round}, height {height}");
@@ -130,6 +134,7 @@ fn print(evidence: &Evidence, out: &mut Output) -> Result<(), Failure> {
     if let Some(state) = &evidence.state {
         out.line(format_args!("{:<12} {state}", "our state"))?;
     }
+
     out.line("The node forges and votes no more. `halt show --json` has all the evidence: give it to the operators of")?;
     out.line("the other members before you do anything. What to do: docs/operating.md#halt")
 }

@@ -101,6 +101,8 @@ struct NetworkAddress {
 
 impl Key {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        // The subcommands fill these in for the report at the end: the configuration, and the
+        // network that --network names.
         let (mut layers, mut named) = (None, None);
         let mut key_path = |file: Option<PathBuf>| match file {
             Some(file) => {
@@ -109,6 +111,7 @@ impl Key {
             }
             None => Layers::read(global.config()).map(|it| layers.insert(it).key()),
         };
+
         let (command, file, key) = match self.action {
             Action::New(New { file }) => {
                 let file = key_path(file)?;
@@ -145,19 +148,23 @@ impl Key {
                 ("key.import", file, key)
             }
         };
+
         // A founder makes the key before the network file exists, so a missing one is no error.
         let layers = layers.filter(|it| it.raw.get(SettingKey::Network).is_some());
         let own = layers.filter(|_| named.is_none()).and_then(|it| it.network().ok());
         let networks = named.map_or_else(|| vec![Network::main(), Network::test()], |it| vec![it]);
+
         let public_key = key.public();
         let on =
             |it: Network| NetworkAddress { address: it.address_of(&public_key), network: it.name };
         let addresses = networks.into_iter().map(on).collect();
         let report = KeyReport { file, public_key, addresses, own: own.map(on) };
+
         if global.json {
             out.json(command, &report)?;
             return Ok(Exit::Done);
         }
+
         out.line(format_args!("key file    {}", report.file.display()))?;
         out.line(format_args!("public key  {}", report.public_key))?;
         for NetworkAddress { network, address } in

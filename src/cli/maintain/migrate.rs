@@ -65,12 +65,14 @@ pub(crate) fn refuse_old_files(line: &CommandLine<'_>) -> Result<(), Failure> {
         return Ok(());
     }
     let Some((old, config)) = find_old_format_path(line) else { return Ok(()) };
+
     let message = format!("{} is from the early version with database format 1", old.display());
     let config = config.map_or("FILE".to_owned(), shell_quote);
     let action = format!("stop the node, and run `hypernode db migrate --config {config}`");
     // For `check`, 2 says that something is critical.
     let exit = if command == ["check"] { Exit::Usage } else { Exit::Configuration };
     let failure = Failure::new(exit, "old_format", message).action(action);
+
     // These commands read no file whose format has changed, so they only warn.
     if matches!(command[..], ["key", ..] | ["config", "show"]) {
         print_stderr(failure.line());
@@ -83,15 +85,18 @@ pub(crate) fn refuse_old_files(line: &CommandLine<'_>) -> Result<(), Failure> {
 fn find_old_format_path(line: &CommandLine<'_>) -> Option<(PathBuf, Option<PathBuf>)> {
     let command = line.command_words();
     let path = |option: &str| line.value(option).map(PathBuf::from);
+
     if let Some(dir) = path("--data-dir") {
         return chain::is_old(&dir).then_some((dir, None));
     }
+
     let is_checked = matches!(command[..], ["network", "check" | "line"]);
     let checked = line.last_argument().filter(|_| is_checked).map(PathBuf::from);
     if let Some(file) = path("--network").or(checked) {
         let is_built_in = ["main", "test"].map(Path::new).contains(&file.as_path());
         return (!is_built_in && network::is_old(&file)).then_some((file, None));
     }
+
     if command == ["devnet"] && line.has("--keep") {
         let dir = path("--dir").unwrap_or_else(|| "devnet".into());
         let configs = (1..).map(|number| dir.join(format!("node-{number}")).join(CONFIG_FILE_NAME));
@@ -99,21 +104,25 @@ fn find_old_format_path(line: &CommandLine<'_>) -> Option<(PathBuf, Option<PathB
             .take_while(|it| it.is_file())
             .find_map(|it| find_old_path_in_config(Some(&it)));
     }
+
     if let Some(socket) = path("--api") {
         // A node that has a directory of its own keeps its socket beside its configuration.
         let layers = Layers::read(Some(&socket.with_file_name(CONFIG_FILE_NAME))).ok()?;
         let is_its_own = layers.api_socket().ok()?.file_name() == socket.file_name();
         return is_its_own.then(|| find_old_file(&layers)).flatten();
     }
+
     // With a file of its own, `key` reads no configuration.
     if command.first() == Some(&"key") && line.last_argument().is_some() {
         return None;
     }
+
     let config = path("--config");
     // With a ledger of its own, `registry` works without the installed node.
     if command.first() == Some(&"registry") && line.has("--ledger") && config.is_none() {
         return None;
     }
+
     // What comes through a pipe can be read only once.
     let is_plain = config.as_ref().is_none_or(|path| path.is_file() || path.is_dir());
     (line.declares("--config") && is_plain)

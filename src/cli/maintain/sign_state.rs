@@ -143,6 +143,7 @@ fn export(out: &mut Output, retire: bool, config: Option<&Path>) -> CommandResul
     let key = secret::read(&config.key)?.public();
     let opened = SignStateFile::open_held(&config.sign_dir, config.network.id(), key);
     let mut guard = opened.map_err(export_failure)?;
+
     let state = guard.state();
     if let ProtectionState::Unproven(reason) = state.protection {
         // An unproven state must not be exported: after the import it would look complete.
@@ -152,9 +153,11 @@ fn export(out: &mut Output, retire: bool, config: Option<&Path>) -> CommandResul
             );
         }
     }
+
     let document = Document::new(&config.network, key, &state);
     if retire {
-        // A retired state counts as complete when it is exported again.
+        // A state that is marked `Retired` can be exported again, and then counts as complete. One
+        // that was still listening is not complete, so it is marked `Missing`.
         let protection = ProtectionState::Unproven(match state.protection {
             ProtectionState::New | ProtectionState::Waiting => UnprovenReason::Missing,
             _ => UnprovenReason::Retired,
@@ -165,6 +168,7 @@ fn export(out: &mut Output, retire: bool, config: Option<&Path>) -> CommandResul
             "this node signs nothing any more, until `hypernode sign-state import` or `wait`",
         );
     }
+
     out.line(document.to_json())?;
     Ok(Exit::Done)
 }
@@ -180,6 +184,7 @@ fn import(
         Some(path) => file::read(path, IMPORT_BYTES_MAX, "export")?,
         None => file::read_stdin(IMPORT_BYTES_MAX)?,
     };
+
     let key = secret::read(&config.key)?.public();
     let brought = Document::parse(&text)
         .and_then(|document| document.state(&config.network, key))
@@ -188,6 +193,7 @@ fn import(
                 .action("nothing was changed; export again where this key was used last")
         })?;
     refuse_future_signatures(&brought, &config.network)?;
+
     let mut guard = SignStateFile::open(&config.sign_dir, config.network.id(), key)
         .map_err(sign_state_failure)?;
     let merged = guard.state().try_merged(&brought).map_err(|error| {
@@ -195,12 +201,15 @@ fn import(
             .with_cause(&*error)
             .action("this key has signed twice: keep all its nodes down and find out which")
     })?;
+
+    // If neither state is known to be complete, the node must listen before it signs.
     let state =
         match [guard.state().protection, brought.protection].contains(&ProtectionState::Proven) {
             true => sign::SignState { protection: ProtectionState::Proven, ..merged },
             false => merged.waiting(),
         };
     guard.record(SignRecord::Correction(state)).map_err(sign_state_failure)?;
+
     let look = Look { network_id: config.network.id(), public_key: key, state: guard.state() };
     show(out, json, &look, &config.network)
 }
@@ -214,9 +223,11 @@ fn refuse_future_signatures(state: &sign::SignState, network: &Network) -> Resul
     // allowed because clocks differ.
     let rounds = network.clock.at(now).map_or(0, |(round, _)| round.0 + 1) + 1;
     let seals_max = rounds.saturating_mul(network.clock.round_ms() + 1);
+
     // A key whose clock was ahead has signed far slots, too. But its sign state knows that the
     // slots before them are free.
     let is_taken = |ms| network.clock.at(now.plus(ms)).is_some_and(|at| !state.is_free(at.0, at.1));
+
     let why = match state.vote {
         Some(VoteRecord { index, .. }) if index > seals_max => format!(
             "it has a vote on seal {index}, and by this machine's clock the network is too young for so many seals"
@@ -229,6 +240,7 @@ fn refuse_future_signatures(state: &sign::SignState, network: &Network) -> Resul
         }
         _ => return Ok(()),
     };
+
     Err(bad_export(&why).action(
         "nothing was changed; if the clock is behind, set it; otherwise export again, or use `hypernode sign-state wait`",
     ))
@@ -253,6 +265,7 @@ fn show(out: &mut Output, json: bool, look: &Look, network: &Network) -> Command
         out.line(document.to_json())?;
         return Ok(Exit::Done);
     }
+
     let name = if *network_id == network.id() { &network.name } else { "another network" };
     out.line(format_args!("key       {public_key}"))?;
     out.line(format_args!("network   {name} ({network_id})"))?;
@@ -271,7 +284,6 @@ fn show(out: &mut Output, json: bool, look: &Look, network: &Network) -> Command
         }
     }
     let protection = state.protection;
-
     out.line(format_args!("state     {}: {protection}", document::word(protection)))?;
     if let ProtectionState::Unproven(reason) = protection {
         out.line(format_args!("          nothing is signed: {}", advice(reason)))?;

@@ -96,6 +96,7 @@ pub(crate) enum TokenStore {
 impl Token {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let store = TokenStore::via_api_or_file(global)?;
+
         match (&self.action, global.json) {
             (Action::New(New { write: true, write_data: true, .. }), _) => {
                 return Err(Failure::usage("--write and --write-data exclude each other")
@@ -107,6 +108,7 @@ impl Token {
             (Action::New(New { name, write, write_data, .. }), false) => {
                 let has_port = store.list()?.http.is_some() || has_etcd_port(global);
                 let made = store.add(name, *write, *write_data)?;
+
                 if !has_port {
                     print_stderr(format_args!(
                         "this node has no HTTP port yet: {NO_HTTP_PORT_ADVICE}"
@@ -119,6 +121,7 @@ impl Token {
                         "to use it at other members too, ask their owners to run: hypernode token accept {name} {hash}{flag}"
                     ));
                 }
+
                 let may = rights(&made.known);
                 print_stderr(format_args!(
                     "the token {name} may {may}. Keep it secret; it is shown only now:"

@@ -130,6 +130,7 @@ impl Node {
         mount::check(sign_dir, data_dir).map_err(|error| {
             Failure::from_run_error("nothing is imported", &RunError::Unmounted(error))
         })?;
+
         let target = RestoreTarget {
             network: Rc::clone(network),
             data_dir,
@@ -139,10 +140,15 @@ impl Node {
             may_replace,
             now: SystemClock::start().now(),
         };
+
         let loaded = load(&target, &mut progress_printer("checked"));
         let loaded = loaded.map_err(|error| failure(source, error))?;
+
+        // A vote on the seal right after the copy's newest is normal. A later vote shows that the
+        // copy lacks seals which this node once had.
         let vote = SignStateFile::look(sign_dir).ok().and_then(|look| look.state.vote);
         let voted_on = vote.map(|vote| vote.index).filter(|index| *index > loaded.sealed.index + 1);
+
         Ok(Filled {
             seal: loaded.sealed.index,
             height: loaded.sealed.height,
@@ -160,6 +166,7 @@ impl Filled {
         if json {
             return out.json(schema, self).map(|()| Exit::Done);
         }
+
         let Filled { seal, height, first_height, .. } = self;
         out.line(format_args!(
             "The database is checked and in place: seal {seal}, height {height}. Start the node."
@@ -169,6 +176,7 @@ impl Filled {
                 "Below height {first_height} it lacks some blocks, but no records except old calls of programs."
             ))?;
         }
+
         if let Some(path) = &self.replaced {
             out.line(format_args!(
                 "The old database is now {}; delete it when the node runs.",
@@ -181,6 +189,7 @@ impl Filled {
                 escape_path(path)
             ))?;
         }
+
         out.flush()?;
         if !self.missing_snapshots.is_empty() {
             print_stderr(format_args!(
@@ -224,6 +233,7 @@ pub(crate) fn progress_printer(verb: &'static str) -> impl FnMut(Height, Height)
 /// Converts an archive error into a failure with advice. `place` names the export or archive.
 pub(crate) fn failure(place: &str, error: ArchiveError) -> Failure {
     let refused = |code, why: String, action| unusable_backup_failure(place, code, &why, action);
+
     match error {
         ArchiveError::Store(error) => store_failure(error),
         ArchiveError::Export(error) => export_failure(error),

@@ -235,6 +235,7 @@ impl Check {
             out.json("update.check", &report(&found, is_newer, None))?;
             return Ok(Exit::Done);
         }
+
         if let Some(moved) = &found.offer.moved {
             out.line(format_args!("the publishers have moved to {}", moved.to.source))?;
         }
@@ -242,6 +243,7 @@ impl Check {
             out.line(found.up_to_date_message())?;
             return Ok(Exit::Done);
         }
+
         let urgent = match found.offer.release.urgency {
             Urgency::Normal => "",
             Urgency::Security => ", which fixes a security fault",
@@ -249,6 +251,7 @@ impl Check {
         let (new, this) = (found.offer.release.version, found.machine.version);
         out.line(format_args!("there is hypernode {new}{urgent}; this is {this}"))?;
         out.flush()?;
+
         if let Some(rejected) =
             Memory::read().unwrap_or_default().rejected.filter(|it| it.version == new)
         {
@@ -336,6 +339,7 @@ fn status_text(report: &status::UpdaterReport) -> String {
     };
     let mut lines =
         vec![("installed", installed), ("running", running), ("updates", policy_text(report))];
+
     if let Some(Trial { version, before, step, count, awaits_vote, .. }) = &report.trial {
         lines.push(("trial", match step {
             Step::Install => format!("hypernode {version} is being installed"),
@@ -346,6 +350,7 @@ fn status_text(report: &status::UpdaterReport) -> String {
             Step::Compare => format!("hypernode {before} is back: the node is watched with it, check {count} of about {HEALTH_CHECKS_MAX}"),
         }));
     }
+
     if report.policy.is_some() {
         lines.push((
             "fetched",
@@ -358,6 +363,7 @@ fn status_text(report: &status::UpdaterReport) -> String {
     if let Some(source) = report.moved_to.as_ref() {
         lines.push(("moved", format!("the publishers are now at {source}")));
     }
+
     let waiting = report.waiting.as_ref().filter(|_| report.trial.is_none());
     if let Some((version, why)) = waiting.and_then(|it| it.if_newer_than(report.installed)) {
         lines.push(("waiting", format!("hypernode {version}: {why}")));
@@ -365,6 +371,7 @@ fn status_text(report: &status::UpdaterReport) -> String {
     if let Some(Rejected { version, why, .. }) = &report.rejected {
         lines.push(("rejected", format!("hypernode {version}: {why}")));
     }
+
     if let Some(problem) = &report.problem {
         lines.push(("problem", problem.message().to_owned()));
         lines.extend(problem.advice().map(|it| ("", it.to_owned())));
@@ -378,6 +385,7 @@ fn status_text(report: &status::UpdaterReport) -> String {
             ),
         ));
     }
+
     let lines: Vec<String> = lines.iter().map(|(name, text)| format!("{name:<10}{text}")).collect();
     lines.join("\n")
 }

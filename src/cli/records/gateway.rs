@@ -65,6 +65,7 @@ impl Gateway {
         let at =
             at.ok_or_else(|| Failure::usage("--listen: write IP:PORT, such as 127.0.0.1:2379"))?;
         let guard = client_guard(at.ip, self.require_token)?;
+
         let nodes = parse_servers(
             "--nodes",
             &self.nodes,
@@ -75,8 +76,10 @@ impl Gateway {
             .map(|it| parse_servers("--coordinator", &it, None))
             .transpose()?
             .unwrap_or_default();
+
         start_log(log::LevelFilter::Info)?;
         let port = Some(listen(at)?);
+
         let options =
             Options { dir: self.dir.clone(), nodes, space: self.space.clone(), coordinator };
         let stopped = |error: Error| {
@@ -93,6 +96,9 @@ impl Gateway {
             false => hypernode_gateway::Gateway::open(options),
         };
         let gateway = gateway.map_err(stopped)?;
+
+        // If all members refuse us, the user has to act. If they are only away, the gateway can
+        // start.
         match smol::block_on(gateway.check()) {
             Err(Error::Stopped(message)) => {
                 return Err(Failure::new(Exit::Permission, "refused", format!("each node refuses: {message}")).action(format!(
@@ -104,6 +110,7 @@ impl Gateway {
             }
             Err(_) | Ok(()) => {}
         }
+
         let (cluster_id, member_id) = (etcd_id(&self.space), etcd_id(&at.to_string()));
         let service = Service {
             space: Box::new(gateway),
@@ -113,6 +120,7 @@ impl Gateway {
             name: "gateway".to_owned(),
             space_name: self.space,
         };
+
         log::info!("the gateway answers at http://{at}");
         let (listeners, limits) =
             (Listeners { port, socket: None }, client_limits(MemoryClass::of_machine()));
@@ -147,6 +155,7 @@ fn parse_servers(option: &str, urls: &str, tokens: Option<&str>) -> Result<Vec<S
             .map(str::to_owned)
             .collect::<Vec<_>>()
     };
+
     let (urls, tokens) = (items(urls), items(tokens.unwrap_or_default()));
     if urls.is_empty() {
         return Err(Failure::usage(format!(
@@ -157,6 +166,7 @@ fn parse_servers(option: &str, urls: &str, tokens: Option<&str>) -> Result<Vec<S
         return Err(Failure::usage(format!("{option} names {} nodes, and {TOKEN_ENV_VAR} holds the tokens of {}", urls.len(), tokens.len()))
             .action("give one token that all have accepted, or one of each, in the same order and separated by commas"));
     }
+
     let server = |(at, url): (usize, &String)| {
         let url = if url.contains("://") { url.clone() } else { format!("http://{url}") };
         api::parse_remote(option, &url, tokens.get(at).or(tokens.first()).cloned())

@@ -197,6 +197,7 @@ impl List {
                 stale,
             ];
             let page = client.get("", &options)?;
+
             for key in page["keys"].as_array().into_iter().flatten() {
                 match global.json {
                     true => all.push(key.clone()),
@@ -207,12 +208,14 @@ impl List {
                     ))?,
                 }
             }
+
             at = at.or(page["revision"].as_u64());
             from = ["next", "next_base64"].map(|name| page[name].as_str().map(str::to_owned));
             if from == [None, None] {
                 break;
             }
         }
+
         if global.json {
             out.json("keys", &json!({ "revision": at, "count": all.len(), "keys": all }))?;
         }
@@ -243,6 +246,7 @@ impl Watch {
                 }
                 answer => answer?,
             };
+
             for change in answer["changes"].as_array().into_iter().flatten() {
                 let (revision, key) = (&change["revision"], format_field(change, "key"));
                 match change["deleted"] == true {
@@ -254,6 +258,7 @@ impl Watch {
                     ))?,
                 }
             }
+
             out.flush()?;
             (from, is_there) = (answer["next"].as_u64(), Some(true));
         }
@@ -278,6 +283,7 @@ impl Put {
         if self.value.is_none() && io::stdin().is_terminal() {
             print_stderr("type the value, and end it with Ctrl-D");
         }
+
         let too_long = || {
             let message = format!("the value has more than {VALUE_BYTES_MAX} bytes");
             Failure::new(Exit::Failed, "too_long", message).action("spread it over several keys")
@@ -291,6 +297,7 @@ impl Put {
             .ok()
             .filter(|_| value.len() <= VALUE_BYTES_MAX)
             .ok_or_else(too_long)?;
+
         let done = client.for_write_of(value.len()).post(
             "/put",
             &json!({ "key": self.key, "value_base64": value, "if_revision": self.if_revision }),

@@ -39,6 +39,7 @@ impl WriteRequest<'_> {
         if !answer.as_ref().is_err_and(|failure| failure.has_code("unreachable")) {
             return answer;
         }
+
         let should_retry = |failure: &Failure| match clock.now().mono.0 {
             ..RETRY_UNANSWERED_FOR_MS => is_temporary(failure),
             // A node that answers other requests lets this one wait for the quota.
@@ -52,6 +53,7 @@ impl WriteRequest<'_> {
             sleep(POLL_INTERVAL_MAX);
             answer = self.post();
         }
+
         answer.map_err(|failure| match is_temporary(&failure) {
             true => failure.action(
                 "it may have accepted the text: look at `hypernode read` before you write it again",
@@ -87,9 +89,11 @@ impl WriteRequest<'_> {
         let (mut said_gone, mut said_stuck) = (false, false);
         while !record.sealed {
             let accepted = format!("record {} is accepted, and not sealed yet", record.number);
-            // A quick seal comes within milliseconds.
+
+            // A quick seal comes within milliseconds, so the pauses begin short and then grow.
             let waited = Duration::from_millis(clock.now().mono.0);
             sleep((waited / 8).clamp(POLL_INTERVAL_MAX / 100, POLL_INTERVAL_MAX));
+
             match self.poll(record.number) {
                 Ok((found, why_no_seal)) => {
                     (record, last_answer) = (found, clock.now().mono.0);
@@ -101,6 +105,7 @@ impl WriteRequest<'_> {
                         ));
                     }
                 }
+                // The node may be restarting. It has the record on its disk, so we go on waiting.
                 Err(failure)
                     if is_temporary(&failure)
                         && clock.now().mono.0 < last_answer + NODE_RESTART_WAIT_MS =>
@@ -117,6 +122,7 @@ impl WriteRequest<'_> {
                         "do not write it anew: the same text with `hypernode write --number {}` goes on waiting",
                         record.number
                     );
+
                     let failure = failure.after(&accepted);
                     return Err(if is_temporary(&failure) {
                         failure.action(action)

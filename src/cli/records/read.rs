@@ -105,6 +105,7 @@ impl Read {
                 )));
             }
         }
+
         let mut cursor = match (self.from, self.last) {
             (Some(_), Some(_)) => {
                 return Err(Failure::usage("--from and --last exclude each other"));
@@ -112,6 +113,7 @@ impl Read {
             (Some(from), None) => Cursor::at(Height(from)),
             (None, _) => self.start_cursor(global, &api)?,
         };
+
         let mut is_gone = false;
         let has_older = self.from.is_none()
             && (cursor.records_to_skip > 0
@@ -119,7 +121,9 @@ impl Read {
         if has_older && !global.json {
             print_stderr("there are older records: --from 1 shows them all");
         }
+
         loop {
+            // `Ok(true)` means that more blocks can be read at once.
             match self.print_page(global, &api, &mut cursor, out) {
                 Ok(true) => is_gone = false,
                 Ok(false) if !self.follow => {
@@ -252,8 +256,10 @@ impl Read {
         let RecordsPage { document: mut answer, hidden_topics, .. } =
             self.fetch_filtered_page(global, api, "from", cursor.next)?;
         cursor.report_hidden_topics(hidden_topics.unwrap_or_default());
+
         let skip = std::mem::take(&mut cursor.records_to_skip).min(answer.records.len());
         answer.records.drain(..skip);
+
         let end = if self.follow { answer.follow_from } else { answer.searched.to.next() };
         for record in answer.records.into_iter().filter(|record| record.sealed || !self.follow) {
             cursor.has_printed = true;
@@ -264,6 +270,7 @@ impl Read {
             }
         }
         out.flush()?;
+
         let has_more = answer.searched.next == Some(end);
         cursor.next = end;
         Ok(has_more)

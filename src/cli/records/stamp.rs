@@ -73,6 +73,7 @@ impl Stamp {
                 return Err(Failure::usage("name a file, or a proof with --renew"));
             }
         };
+
         let header = &proof.header.header;
         if global.json {
             let (timestamp, height) = (header.timestamp.0, header.height);
@@ -97,10 +98,12 @@ impl Stamp {
         if file.exists() && place.as_ref().is_err_and(|failure| !failure.has_code("exists")) {
             place.clone()?;
         }
+
         let new = stamp_record_for_file(file)?;
         place.map_err(|failure| {
             if failure.has_code("exists") { proof_exists_failure(&path, &new) } else { failure }
         })?;
+
         let order = WriteRequest { api, new: &new, key: &new.content };
         let record = order.submit()?;
         if !record.sealed && api.why_no_seal().is_none() {
@@ -110,6 +113,7 @@ impl Stamp {
             failure.action("give the same command again: it goes on with the same record")
         };
         let record = order.wait_for_seal(record).map_err(again)?;
+
         let (Some(height), Some(id)) = (record.height, record.id) else {
             return Err(Failure::new(Exit::Later, "not_ready", "the record has no block"));
         };

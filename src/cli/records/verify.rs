@@ -43,10 +43,13 @@ impl Verify {
             Ok(_) => failure.action("name the file first, and then its proof"),
             Err(_) => failure,
         })?;
+
         let due = stamp::stamp_record_for_file(&self.file)?;
         let proven = proof.check(&network, &Verifier::default()).map_err(|error| {
             let message = format!("{} proves nothing", path.display());
             let failure = Failure::new(Exit::Failed, "not_proven", message).with_cause(&error);
+            // The proof and the network file may start from different checkpoints. The advice
+            // depends on which of the two is older.
             let start = |root: &Root| root.listed.as_ref().map(|(checkpoint, _)| checkpoint.index);
             match (error == ProofError::OtherRoot, start(&proof.root) < start(&Root::of(&network)))
             {
@@ -59,14 +62,17 @@ impl Verify {
                 (false, _) => failure,
             }
         })?;
+
         if !due.is_proven_by(&proven) {
             let file = self.file.display();
             let message = format!("the proof is of another file than {file}, or that was changed");
             return Err(Failure::new(Exit::Failed, "other_file", message));
         }
+
         if global.json {
             return out.json("verified", &Verified::new(&network, &proven)).map(|()| Exit::Done);
         }
+
         let address = network.address_of(&proven.writer).to_string();
         let seal = match proven.signed {
             None => "a seal that the network file lists".to_owned(),
@@ -79,6 +85,7 @@ impl Verify {
             let (date, slot) = (date::format_to_second(time), words(network.clock.slot_ms));
             out.line(format_args!("By their own clocks, the members vouch that it existed on {date}, give or take {slot}."))?;
         }
+
         let (index, id) = (proven.seal.index, proven.seal.id());
         out.line(format_args!(
             "Old keys may have been stolen since. To be sure, ask a member whom you trust what `hypernode seal {index}` shows: the id must be {id}"

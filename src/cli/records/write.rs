@@ -50,12 +50,15 @@ impl Write {
         let api = global.client()?;
         let content = if self.text.is_empty() { read_stdin_text()? } else { self.text.join(" ") };
         let new = NewRecord { topic: self.topic, content, number: self.number };
+
+        // By this random key the node recognises a retry, and so writes the record only once.
         let order =
             WriteRequest { api: &api, new: &new, key: &hex::encode(&secret::random::<16>()?) };
         let record = match self.wait {
             true => order.wait_for_seal(order.submit_when_ready()?)?,
             false => order.submit()?,
         };
+
         let number = record.number;
         if is_program_topic(&new.topic) && !global.json {
             let topic = &new.topic;
@@ -63,6 +66,7 @@ impl Write {
                 "such topics are for programs: `hypernode read` shows it only with --topic {topic}"
             ));
         }
+
         if global.json {
             out.json("record", &record)?;
         } else if record.sealed {
@@ -85,12 +89,14 @@ fn read_stdin_text() -> Result<String, Failure> {
     if io::stdin().is_terminal() {
         print_stderr("type the text, and end it with Ctrl-D");
     }
+
     let too_long = || {
         let message = format!("the text has more than {LONG_CONTENT_MAX} bytes");
         Failure::new(Exit::Failed, "too_long", message).action("write it in several records")
     };
     let bytes = file::read_stdin_bytes(STDIN_BYTES_MAX)
         .map_err(|it| if it.has_code("too_long") { too_long() } else { it })?;
+
     if text_encoding::is_compressed(&bytes) {
         let failure = Failure::new(Exit::Usage, "input", "standard input is compressed");
         return Err(failure.action("unpack it first, such as with `zcat`; write bytes in base64"));
@@ -100,6 +106,7 @@ fn read_stdin_text() -> Result<String, Failure> {
             "convert it, such as with `iconv -f windows-1252`; write bytes in hex or base64",
         )
     })?;
+
     let text = text.replace("\r\n", "\n");
     let text = text.strip_suffix(['\n', '\r']).unwrap_or(&text);
     if text.len() > LONG_CONTENT_MAX { Err(too_long()) } else { Ok(text.to_owned()) }

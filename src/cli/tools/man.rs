@@ -63,8 +63,10 @@ impl Man {
 fn main_page(entries: &[CommandEntry]) -> String {
     let (program, commands) = entries.split_first().expect("the program itself comes first");
     let mut page = Page::new("hypernode", &title(program));
+
     page.section("SYNOPSIS");
     page.add_command_line("hypernode COMMAND [ARGUMENTS]");
+
     page.section("DESCRIPTION");
     page.paragraph(program.info.description);
     page.paragraph(
@@ -76,6 +78,7 @@ fn main_page(entries: &[CommandEntry]) -> String {
         "`--config`, `--api` and `--json` may stand anywhere. Without `--config` a command reads the installed \
          configuration, or else `hypernode.toml` in the present directory. Most commands then try a devnet there.",
     );
+
     page.section("COMMANDS");
     page.verbatim(&help::overview());
     for group in &GROUPS {
@@ -84,13 +87,16 @@ fn main_page(entries: &[CommandEntry]) -> String {
             .into_iter()
             .for_each(|entry| add_command_details(&mut page, entry));
     }
+
     page.section("CONFIGURATION");
     page.paragraph("Every key, with what is built in:");
     page.verbatim(EXAMPLE);
+
     page.section("FILES");
     for (path, what) in FILES {
         page.add_definition(path, what);
     }
+
     page.section("ENVIRONMENT");
     page.add_definition(
         "HYPERNODE_*",
@@ -99,7 +105,9 @@ fn main_page(entries: &[CommandEntry]) -> String {
     );
     page.add_definition("HYPERNODE_TOKEN", "The token for `--api http://HOST:PORT`.");
     page.add_definition("NO_COLOR", "When it is set and not empty, nothing is coloured.");
+
     add_exit_codes(&mut page);
+
     page.section("EXAMPLES");
     for (command, what) in EXAMPLES {
         page.add_definition(command, what);
@@ -116,6 +124,7 @@ fn command_page(entries: &[CommandEntry], name: &str) -> Result<String, Failure>
         return Err(Failure::usage(format!("there is no command {name:?}"))
             .action(format!("name one of {known}")));
     };
+
     let mut page = Page::new(&format!("hypernode-{name}"), &title(first));
     page.section("COMMANDS");
     for entry in own {

@@ -175,9 +175,11 @@ impl PowLedger {
             }
             Action::Rollback(Rollback { blocks, file }) => (roll_back(&file, blocks), file),
         };
+
         let report = ledger
             .and_then(|it| Ok(LedgerSummary { height: it.height()?, waiting: it.waiting()? }))
             .map_err(|error| ledger_failure(&file, &error))?;
+
         let mut text = format!("{}: block {}", file.display(), report.height);
         if report.waiting > 0 {
             text +=

@@ -45,6 +45,7 @@ fn health_page() -> String {
          `status` and the page say what to do.\n\n\
          | code | health | alert | when |\n|---|---|---|---|\n"
     );
+
     for ReasonKind { code, health, meaning, is_urgent, .. } in ReasonKind::all() {
         assert!(!meaning.is_empty(), "the row of {code} does not say when it is given");
         let reason = Reason::new(code, "");
@@ -56,6 +57,7 @@ fn health_page() -> String {
             (true, true) if *is_urgent => format!("`{event}`, at once"),
             (true, true) => format!("`{event}`{wait}"),
         };
+
         match (is_for_maintainers(code), patience_rounds(code)) {
             (false, 0) => {}
             (false, 1) => alert += ". Coins: after a round",
@@ -63,6 +65,7 @@ fn health_page() -> String {
             (true, 0) => alert += ". Coins: only to readers",
             (true, rounds) => alert += &format!(". Coins: only to readers, after {rounds} rounds"),
         }
+
         writeln!(page, "| `{code}` | {} | {alert} | {meaning} |", health.name()).unwrap();
     }
     page

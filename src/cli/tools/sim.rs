@@ -147,11 +147,13 @@ impl Sim {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let mut printer =
             Printer { json: global.json, clock: SystemClock::start(), shrink: None, out };
+
         if self.coin && (self.recovery || self.switch || self.retries || self.closed_ports) {
             return Err(Failure::usage(
                 "--coin draws its own network; give only one kind of simulation",
             ));
         }
+
         if self.recovery {
             let is_shaped = self.nodes.or(self.rounds).is_some() || self.faults.is_some();
             if is_shaped || self.switch || self.retries || self.closed_ports {
@@ -159,12 +161,14 @@ impl Sim {
             }
             return run_recovery(&self.seed, printer);
         }
+
         if self.switch && self.closed_ports {
             return Err(Failure::usage("--switch draws its own routers; leave --closed-ports out"));
         }
         if self.retries && (self.switch || self.closed_ports || self.faults.is_some()) {
             return Err(Failure::usage("--retries goes only with --seed, --nodes and --rounds"));
         }
+
         let mut options = match self.drawn {
             _ if self.coin => draw_coin_options(self.seed),
             _ if self.retries => Options::drawn_for_retries(self.seed),
@@ -176,12 +180,14 @@ impl Sim {
         let rounds = check_at_most("rounds", self.rounds, ROUNDS_MAX)?;
         options.nodes = nodes.unwrap_or(options.nodes);
         options.rounds = rounds.unwrap_or(options.rounds);
+
         if self.retries {
             let run = hypernode_sim::run_retries(&options);
             printer.line(&list(run.counts.clone().into_iter().collect()))?;
             let details = Details::Retries(&run.counts);
             return printer.finish(&run.report, Some(details), &run.command());
         }
+
         if self.closed_ports {
             if self.faults.is_some() {
                 return Err(Failure::usage(
@@ -190,6 +196,7 @@ impl Sim {
             }
             return run_closed_ports(&options.seed, nodes, rounds, printer);
         }
+
         options.faults = self.faults.unwrap_or(options.faults);
         if self.switch {
             return run_switch(&options, printer);
@@ -197,6 +204,7 @@ impl Sim {
         if self.coin {
             return run_coin(&options, printer);
         }
+
         printer.shrink = Some(hypernode_sim::shrink);
         printer.finish(&hypernode_sim::run(&options), None, &options.command())
     }
@@ -245,6 +253,7 @@ fn run_closed_ports(
             format!("--nodes: with --closed-ports, 2 to {CLOSED_PORTS_NODES_MAX} are possible");
         return Err(Failure::usage(message));
     }
+
     let run = hypernode_sim::run_closed_ports(seed, nodes, rounds);
     let summary = ClosedPortsSummary {
         for_friends: run.uses_friends_preset,
@@ -253,6 +262,7 @@ fn run_closed_ports(
         outages_checked: run.outages_requiring_alert,
         messages: run.mails.len(),
     };
+
     let rules = if summary.for_friends { "a network for friends" } else { "a network of rules 1" };
     printer.line(&format!("{rules}, behind these routers: {}", summary.routers.join(", ")))?;
     printer.line(&format!(
@@ -261,9 +271,11 @@ fn run_closed_ports(
         summary.outages_checked,
         format_count(summary.messages as u64, "message"),
     ))?;
+
     run.outages.iter().try_for_each(|outage| printer.line(&format!("  {outage}")))?;
     let mut alerts = run.mails.iter().filter(|mail| mail.to == mail.subject_host);
     alerts.try_for_each(|mail| printer.line(&format!("  {mail}")))?;
+
     printer.finish(&run.report, Some(Details::ClosedPorts(summary)), &run.command())
 }
 
@@ -295,6 +307,7 @@ impl Printer<'_> {
             true => self.out.json("sim", &summarise(report, details, elapsed_ms))?,
             false => print_report(report, elapsed_ms, self.out)?,
         }
+
         if report.violations.is_empty() {
             return Ok(Exit::Done);
         }
@@ -353,6 +366,7 @@ fn print_report(report: &Report, elapsed_ms: u64, out: &mut Output) -> Result<()
     out.line(format_args!("{} {:?}: {network}", style.bold("seed"), options.seed))?;
     let faults = report.faults().into_iter().map(|(kind, count)| (kind.name(), count.into()));
     out.line(format_args!("faults ({}): {}", options.faults, list(faults.collect())))?;
+
     let missed = report.missed.iter().map(|(why, count)| (*why, *count));
     out.line(format_args!(
         "slots of honest nodes: {} filled, missed: {}",
@@ -365,6 +379,7 @@ fn print_report(report: &Report, elapsed_ms: u64, out: &mut Output) -> Result<()
         format_count(report.views, "view"),
         report.byzantine_votes.equivocations,
     ))?;
+
     if report.prunings + report.jumps > 0 {
         let (prunings, jumps) =
             (format_count(report.prunings, "time"), format_count(report.jumps, "jump"));
@@ -378,12 +393,14 @@ fn print_report(report: &Report, elapsed_ms: u64, out: &mut Output) -> Result<()
         );
         out.line(style.warn(broken))?;
     }
+
     let refused = report.refused.iter().map(|(code, count)| (*code, *count));
     out.line(format_args!(
         "blocks refused: {}; two for one slot seen {} times",
         list(refused.collect()),
         report.two_blocks
     ))?;
+
     out.line(format_args!(
         "{} in {}.{:03} s, {} in the chain, {} sent a node",
         format_count(report.events, "event"),
@@ -393,6 +410,7 @@ fn print_report(report: &Report, elapsed_ms: u64, out: &mut Output) -> Result<()
         format_count(report.traffic.bytes_sent() / u64::from(options.nodes), "byte"),
     ))?;
     out.line(format_args!("trace hash: {}", report.trace_hash))?;
+
     if report.violations.is_empty() {
         return out.line(style.good("no violation"));
     }

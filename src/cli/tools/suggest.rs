@@ -90,6 +90,7 @@ pub(crate) fn suggest(command: &[&str], word: &str) -> Option<String> {
     let entries = tree::entries();
     let entry = entries.iter().find(|it| it.words == command)?;
     let typed = word.trim_start_matches('-').split('=').next()?.to_lowercase();
+
     let subcommands = || {
         let names = similar(&typed, &entry.subcommand_names());
         ask(names.into_iter().map(|name| command_line(&[command, &[name]].concat())).collect())
@@ -101,12 +102,14 @@ pub(crate) fn suggest(command: &[&str], word: &str) -> Option<String> {
         let names = similar(&typed, &Vec::from_iter(BTreeSet::from_iter(flags)));
         ask(names.iter().map(|name| format!("--{name}")).filter(|it| it != word).collect())
     };
+
     if word.starts_with('-') {
         return options().or_else(subcommands);
     }
     if !command.is_empty() {
         return subcommands().or_else(options);
     }
+
     let guessed = Vec::from_iter(GUESSES.iter().flat_map(|(names, _)| names.split(' ')));
     advice_for_guess(&typed)
         .or_else(|| nested_commands(&entries, &typed))

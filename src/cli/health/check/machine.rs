@@ -51,6 +51,7 @@ pub(crate) fn check(config: &Settings, status: &Result<StatusDocument, Failure>)
     findings.extend(check_memory(config));
     findings.extend(check_open_files_limit(status));
     findings.push(check_clock(config.network.constants.clock));
+
     // A running node occupies its own port, so the port is tested only when it is stopped.
     if !is_running(status) {
         findings.push(check_port_is_free(config.listen));
@@ -58,6 +59,7 @@ pub(crate) fn check(config: &Settings, status: &Result<StatusDocument, Failure>)
     if config.network.source == Source::Ledger {
         findings.push(check_ledger(config.ledger.as_deref(), config.network.clock.round_ms()));
     }
+
     findings.extend(sensors::check(Path::new(SYSFS_PATH)));
     findings.extend(check_os_support());
     findings.extend(check_publishers());
@@ -124,6 +126,7 @@ fn check_directory(subject: &'static str, path: &Path, user: InvokingUser) -> Fi
         true => Ok(access(path, all)?),
         false => Err(ErrorKind::NotADirectory.into()),
     });
+
     match found {
         Ok(()) => match file_permissions::stranger(path)
             .or_else(|| file_permissions::stranger(&path.join("chain")))
@@ -248,6 +251,7 @@ fn check_ledger(path: Option<&Path>, round_ms: u64) -> Finding {
     let Some(path) = path else {
         return Finding::note("ledger", "none is configured: the node relies on readers and seals");
     };
+
     let (mut file, shown) = (LedgerFile::new(path), path.display());
     let newest = match file.read(None, LEDGER_READ_TIME) {
         LedgerNews::Fault(fault) => Err(fault),
@@ -255,6 +259,7 @@ fn check_ledger(path: Option<&Path>, round_ms: u64) -> Finding {
             file.newest_block()
         }
     };
+
     let action = "check that the PoW node runs and is in sync";
     match newest {
         Err(LedgerFault::Locked) => Finding::good("ledger", "it is being written"),

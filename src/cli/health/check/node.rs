@@ -43,6 +43,7 @@ pub(crate) fn check(status: &Result<StatusDocument, Failure>, is_ready: bool) ->
         }
         Err(failure) => return vec![Finding::from_failure("node", failure)],
     };
+
     let mut findings = health_findings(document);
     if let Some(status) = &document.status {
         findings.extend(open_ports(status));
@@ -98,6 +99,7 @@ fn health_findings(document: &StatusDocument) -> Vec<Finding> {
     };
     let is_repeated =
         |code: &str| REASONS_WITH_OWN_LINES.contains(&code) || CHECKED_REASONS.contains(&code);
+
     let reasons =
         document.verdict.reasons.iter().filter(|it| !is_repeated(&it.code)).map(|reason| {
             let message = match reason.health {
@@ -107,6 +109,7 @@ fn health_findings(document: &StatusDocument) -> Vec<Finding> {
             Finding { subject: "node", level: level(reason), message, action: None }
         });
     let mut findings: Vec<Finding> = reasons.collect();
+
     if let (Health::Healthy, Some(status)) = (document.verdict.health, &document.status) {
         let (height, seal) = (status.tip.point.height, status.seal.newest_index());
         findings.push(Finding::good("node", format!("healthy: height {height}, seal {seal}")));

@@ -139,6 +139,7 @@ macro_rules! with_settings {
                     return Err(Failure::usage("--job and --every exclude each other")
                         .action("give the job's period to --job"));
                 }
+
                 Ok(MonitorRequest {
                     action,
                     name: self.name.trim().to_owned(),

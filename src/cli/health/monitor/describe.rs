@@ -29,6 +29,7 @@ pub(super) fn headline(monitor: &MonitorDocument, now: Timestamp) -> String {
         }
         return text;
     }
+
     for home in monitor.homes.iter().filter(|home| home.state == MonitorState::Down) {
         text += &format!(" It fails from {}{}.", home.member, after_colon(home.reason.as_deref()));
     }
@@ -72,6 +73,7 @@ pub(super) fn details(monitor: &MonitorDocument) -> String {
     let MonitorDocument { summary, definition, .. } = monitor;
     let every = format_period(definition.every_seconds);
     let timeout = format_period(definition.timeout_seconds);
+
     let mut lines = vec![("member", summary.member.clone())];
     if definition.is_job() {
         let cron = definition.timing.cron.as_ref();
@@ -85,9 +87,11 @@ pub(super) fn details(monitor: &MonitorDocument) -> String {
         lines.push(("target", monitor.target.clone()));
         lines.push(("probed", format!("every {every}, with a timeout of {timeout}{only}")));
     }
+
     lines.extend(check_settings(&definition.check));
     lines.extend(timing_settings(&definition.timing));
     lines.push(("status page", if definition.public { "shown" } else { "not shown" }.to_owned()));
+
     for (label, periods) in [("24 hours", &summary.hours), ("30 days", &summary.days)] {
         lines.extend(percent_up(periods).map(|percent| (label, format!("{percent} % up"))));
     }
@@ -95,9 +99,11 @@ pub(super) fn details(monitor: &MonitorDocument) -> String {
         let marks: String = probes.iter().map(|it| if it.1 { '+' } else { 'x' }).collect();
         lines.push(("last results", format!("{marks} (+ up, x down)")));
     }
+
     if !monitor.sealed {
         lines.push(("last change", "applies, but is not sealed yet".to_owned()));
     }
+
     let lines = lines.iter().map(|(label, text)| format!("{label:<12} {}", plain(text)));
     lines.collect::<Vec<_>>().join("\n")
 }
@@ -156,6 +162,7 @@ fn check_settings(check: &Check) -> Vec<(&'static str, String)> {
             lines.extend(absent.clone().map(|keyword| ("absent", keyword)));
             lines.extend(json.as_ref().map(|value| ("JSON value", value.to_string())));
             lines.extend(has_headers.then(|| ("headers", "set, and kept secret".to_owned())));
+
             if url.starts_with("https:") {
                 let trust = if *insecure { "any is accepted" } else { "checked" };
                 let warning = match u64::from(*certificate_days) {
@@ -181,6 +188,7 @@ fn check_settings(check: &Check) -> Vec<(&'static str, String)> {
 pub(super) fn count_own(all: &MonitorsDocument) -> Option<(String, bool)> {
     let own = || all.monitors.iter().filter(|it| it.own).map(|it| &it.summary);
     own().next()?;
+
     let mut parts = Vec::new();
     for state in [MonitorState::Down, MonitorState::Up, MonitorState::Unknown, MonitorState::Paused]
     {
@@ -193,6 +201,7 @@ pub(super) fn count_own(all: &MonitorsDocument) -> Option<(String, bool)> {
             (_, count) => parts.push(format!("{count} {}", state.name())),
         }
     }
+
     let lacks_prober = !all.is_probing && own().any(|it| it.state != MonitorState::Paused);
     let note = if lacks_prober { "; nothing probes on this board" } else { "" };
     let is_well = !lacks_prober && own().all(|it| it.state != MonitorState::Down);

@@ -48,6 +48,7 @@ fn describe_key_space(space: &SpaceDocument) -> (String, bool) {
         (Phase::Starting, None) => format!("{topic} is starting, at block {height}"),
         (Phase::Running, _) => format!("{topic} runs, {}", format_bytes(space.bytes)),
     }];
+
     if let Some(root) = &space.root {
         let root_start = plain(root.hash.get(..8).unwrap_or_default());
         parts.push(format!(
@@ -65,6 +66,7 @@ fn describe_key_space(space: &SpaceDocument) -> (String, bool) {
     parts.extend(
         space.recovered_at.map(|at| format!("its state differed at block {at}, and was dropped")),
     );
+
     let differs = space.root.as_ref().is_some_and(|it| !it.differ.is_empty());
     (parts.join("; "), space.phase == Phase::Running && !differs)
 }

@@ -35,6 +35,7 @@ pub(crate) fn show(
     if json {
         return api.fetch_and_print(&path, out);
     }
+
     let HistoryDocument { hours: rows, .. } = api.fetch_json(&path)?;
     if rows.is_empty() {
         print_stderr(
@@ -42,10 +43,13 @@ pub(crate) fn show(
         );
         return Ok(Exit::Done);
     }
+
+    // `step` is the time that one row covers, and `shown` is the length of the row's date.
     let (step, shown) = match hours > HOURLY_ROWS_MAX {
         true => (DAY_HOURS * HOUR_MS, "2026-12-17".len()),
         false => (HOUR_MS, "2026-12-17 14:00".len()),
     };
+
     let mut heads = vec![
         "UTC",
         ">ran",
@@ -61,10 +65,12 @@ pub(crate) fn show(
     let hidden = if is_short { DISK_COLUMNS } else { 0..0 };
     heads.drain(hidden.clone());
     let mut table = Table::new(&heads);
+
     for group in rows.chunk_by(|one, next| one.at.0 / step == next.at.0 / step) {
         let mut row =
             HistoryRow { at: Timestamp(group[0].at.0 / step * step), ..HistoryRow::default() };
         group.iter().for_each(|hour| row.merge_next_period(hour));
+
         let size = |bytes| if bytes == 0 { "-".to_owned() } else { megabytes(bytes) };
         let mut cells = vec![
             date::format_to_second(row.at).chars().take(shown).collect(),
@@ -81,6 +87,7 @@ pub(crate) fn show(
         cells.drain(hidden.clone());
         table.add_row(cells);
     }
+
     out.table(&table).map(|()| Exit::Done)
 }
 

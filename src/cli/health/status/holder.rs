@@ -29,6 +29,7 @@ pub(super) fn add_holder(
     if registration.voting || turn.every_ms.is_some() || registration.stage == Stage::Active {
         lines.add("turn", &turn.message, true);
     }
+
     for (name, period) in document.shares.periods() {
         if period.rounds + period.missed_rounds > 0 {
             lines.add(name, &period.message, period.missed_rounds == 0);
@@ -40,6 +41,7 @@ pub(super) fn add_holder(
         document.shares.last_payout.iter().for_each(|it| lines.add("last pay", &it.message, true));
         document.shares.next_payout.iter().for_each(|it| lines.add("pay plan", &it.message, true));
     }
+
     lines.add("coin", &ledger.message, ledger.fresh == Some(true));
     lines.add("trust", &registry.trust_text(), true);
     for trouble in registry.stuck_text().into_iter().chain(registry.reader_troubles()) {
@@ -89,9 +91,12 @@ pub(crate) fn add_registration(
     now: Timestamp,
     config: Option<&Path>,
 ) {
+    // `coin` is set on Bitcoin's relatives. There the collateral is an output, and each weight has
+    // a transaction of its own.
     let (holder, coin) =
         (&document.status, document.wallet.as_ref().filter(|it| it.coin.is_some()));
     let (registration, style) = (&holder.registration, lines.style);
+
     let title = plain(&registration.title);
     let title = match registration.stage {
         Stage::Active => style.good(title),
@@ -101,6 +106,7 @@ pub(crate) fn add_registration(
     lines.put("standing", title);
     lines.add("", &registration.message, true);
     registration.data.iter().for_each(|data| lines.add_unwrapped("was sent", data));
+
     if let Some(next) = &registration.next {
         let when = match registration.next_at.map(|at| at.since(now)) {
             Some(wait_ms @ 1_000..) => &format!(" Expect that in about {}.", words(wait_ms)),
@@ -109,12 +115,15 @@ pub(crate) fn add_registration(
         };
         lines.add("next", &format!("{next}{when}"), true);
     }
-    // Beside a new transaction, the addresses of an ended registration would mislead.
+
+    // The addresses of an ended registration are left out, since the holder could take them for
+    // those of the new transaction below.
     if let Some(entry) = registration.entry.as_ref().filter(|_| registration.stage != Stage::Ended)
     {
         lines.add_unwrapped(if coin.is_some() { "output" } else { "owner" }, &entry.owner);
         lines.add_unwrapped("reward to", &entry.reward);
     }
+
     let change = document.change.as_ref().filter(|it| !it.is_done);
     if let Some(transaction) =
         holder.transaction.as_ref().filter(|_| is_plain_registration(document))
@@ -127,6 +136,7 @@ pub(crate) fn add_registration(
         document.link.iter().for_each(|link| lines.add_unwrapped("or link", link));
         lines.add_verdict(transaction, config);
     }
+
     holder.warnings.iter().for_each(|warning| lines.add("warning", &warning.text(), false));
     change.iter().for_each(|it| lines.add_change(it));
 }

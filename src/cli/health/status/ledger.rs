@@ -13,6 +13,7 @@ pub(crate) fn lines(ledger: &LedgerStatus, style: Style) -> Vec<String> {
         (Some(round), Some(height)) => format!("; known for round {round}, up to block {height}"),
         _ => "; for the next round not known yet".to_owned(),
     };
+
     let first = match ledger.state {
         LedgerState::None => {
             "this node needs no copy of its own: it relies on those who read one".to_owned()
@@ -25,6 +26,7 @@ pub(crate) fn lines(ledger: &LedgerStatus, style: Style) -> Vec<String> {
             style.warn(format_args!("{message}; {action}"))
         }
     };
+
     let mismatch = ledger.proposed.map(|mismatch| match mismatch {
         RegistryMismatch::NotYetKnown => {
             style.warn("a registry was proposed that is not known here yet: our ledger is late")

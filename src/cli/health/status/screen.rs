@@ -57,6 +57,7 @@ pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
         &format!("{}, running for {}", answer.version, words(answer.process_ms)),
         true,
     );
+
     let daily = daily.paragraphs.iter().map(|it| cut(&it.text, ANSWER_ROWS_MAX));
     let daily = daily.collect::<Vec<_>>().join("\n");
 
@@ -68,12 +69,14 @@ pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
     // The last line takes a row too.
     let spare_rows = ROWS.saturating_sub(screen.len() + rows(&daily) + 1);
     let (room, mut left_out) = (Cell::new(spare_rows), 0);
+    // Returns the text if it fits into the rows that are left. Otherwise counts it as left out.
     let mut fit = |text: String| {
         let rest = room.get().checked_sub(rows(&text));
         room.set(rest.unwrap_or(room.get()));
         left_out += u64::from(rest.is_none());
         rest.map(|_| text)
     };
+
     let mut reasons: Vec<_> = answer.verdict.reasons.iter().collect();
     reasons.compact_sort_by_key(|it| (it.health != health, it.health == Health::Healthy));
     for reason in reasons {
@@ -82,6 +85,7 @@ pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
             lines.map(|it| format!("{:10}{}", "", paint(reason.health, &it, style))).collect();
         screen.extend(fit(cut(&lines.join("\n"), spare_rows)));
     }
+
     screen.push(daily);
     // The first warning is about money, and the notes after it would mislead without it. So it is
     // shown even if the top of the screen then scrolls away.
@@ -90,6 +94,7 @@ pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
         screen.extend(notes.next().inspect(|it| room.set(room.get().saturating_sub(rows(it)))));
     }
     screen.extend(notes.filter_map(fit));
+
     screen.push(match left_out {
         0 => style.dim("`hypernode status --all` shows the rest."),
         count => style.warn(format_args!(
@@ -143,6 +148,7 @@ fn add_turns(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus) {
     if !report.masternode && report.duties.recent.is_empty() {
         return;
     }
+
     let turn = answer.holder.as_ref().map(|it| &it.status.turn);
     let next = report.duties.next.filter(|_| turn.is_none_or(|it| it.at.is_some()));
     let text = match (next, turn.and_then(|it| it.every_ms)) {
@@ -161,6 +167,7 @@ fn add_turns(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus) {
         (None, None) => "none in this round or the next".to_owned(),
     };
     lines.add("next turn", &text, true);
+
     let counts = describe_counts(&report.duties, answer.turns.as_ref());
     lines.add("turns", &format!("since start: {counts}"), true);
     if let Some(text) = answer.turns.as_ref().and_then(|it| it.describe_last_failure(report.time)) {
@@ -196,8 +203,10 @@ fn add_network(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus) 
     if report.sync.behind {
         lines.add("", &describe_sync(&report.sync), true);
     }
+
     let is_overdue = seal_age(report) >= Some(2);
     lines.add("seal", &describe_seal(&report.seal, is_overdue), !is_overdue);
+
     let members = report.peers.masternodes;
     let others = (report.peers.dialled + report.peers.accepted).saturating_sub(members);
     let peers = [(members, "member"), (others, "other node")].into_iter().filter(|it| it.0 > 0);
@@ -206,6 +215,7 @@ fn add_network(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus) 
         true => lines.put("peers", "no other node is connected"),
         false => lines.put("peers", format!("connected with {}", peers.join(" and "))),
     }
+
     match &answer.away[..] {
         [] => {}
         [one] => lines.add("away", &super::beside::away_sentence(one), false),

@@ -48,7 +48,8 @@ impl Cold {
     /// Makes the file before it writes the order, so that the same command goes on after an
     /// interruption.
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        // The node comes first: without a configuration, the network would be a built-in one.
+        // The node is asked first, so that a missing one is reported. Without a configuration, the
+        // steps below would take a built-in network.
         let api = global.client()?;
         let members: MembersDocument = api.fetch_json("/v1/members")?;
         let layers = Layers::read(global.config())?;
@@ -57,29 +58,38 @@ impl Cold {
             return Err(failed("ballot", "on this network the PoW ledger says who is registered")
                 .action("your PoW key is your cold key: register a new board with it"));
         }
+
         let board = secret::read(&layers.key())?;
         let present = own_cold_key(&members)?;
         let old = self.old.as_deref().map(ColdKeyFile::read).transpose()?.map(|it| it.key);
+
         let key = match self.existing_key(&network, &members, old.as_ref())? {
+            // An earlier run has finished, so there is nothing to order.
             Some(kept) if present.is_some_and(|it| it.public_key == kept.public()) => kept,
             kept => {
                 let old = old_key_and_order_number(present, old)?;
                 let peers = [&members.others[..], &layers.settings()?.peers].concat();
                 let create = || ColdKeyFile::create(&self.file, &network, &peers).map(|it| it.key);
                 let (new, id) = (kept.map_or_else(create, Ok)?, network.id());
+
+                // The board's key can name only the first cold key. Each later one needs the
+                // signature of the cold key before it.
                 let order = match &old {
                     None => ColdOrder::sign(Role::Board, 1, [&new, &board], &id),
                     Some((old, last)) => ColdOrder::sign(Role::Cold, last + 1, [old, &new], &id),
                 };
+
                 let unused = format!("the key in {} does not count", escape_path(&self.file));
                 submit_order_and_wait(&api, &order, new.public(), &network)
                     .map_err(|it| it.after(&unused))?;
                 new
             }
         };
+
         if let Some(warning) = members.cold_key_warning() {
             print_stderr(format_args!("warning: {warning}: back up your key, too"));
         }
+
         if global.json {
             out.json("key.cold", &ColdKeyReport { file: &self.file, public_key: key.public() })?;
         } else {
@@ -102,12 +112,14 @@ impl Cold {
         if !file::exists(&self.file)? {
             return Ok(None);
         }
+
         let taken = |what: &str| {
             failed("exists", format!("{} exists, and {what}", escape_path(&self.file)))
                 .action("choose another name")
         };
         let kept = ColdKeyFile::read(&self.file)
             .map_err(|it| if it.has_code("key_format") { taken("is no cold key") } else { it })?;
+
         let key = kept.key.public();
         let mut others = known.members.iter().filter(|it| it.address != known.own);
         if kept.network.id() != network.id() {
@@ -146,17 +158,20 @@ fn submit_order_and_wait(
 ) -> Result<(), Failure> {
     let record = NewRecord { topic: TOPIC.to_owned(), content: order.to_text(), number: None };
     api.post("/v1/records", &record).map_err(|it| it.action(RETRY_ADVICE))?;
+
     let (clock, round_ms) = (SystemClock::start(), network.clock.round_ms());
     print_stderr(format_args!(
         "the key counts when its round is sealed; a round takes {}",
         words(round_ms)
     ));
+
     loop {
         match own_cold_key(&api.fetch_json("/v1/members")?)? {
             Some(it) if it.public_key == key => return Ok(()),
             Some(it) if it.orders >= order.number => return Err(cold_key_mismatch_failure(&it)),
             Some(_) | None => {}
         }
+
         let is_late = clock.now().mono.0 > SEAL_WAIT_ROUNDS_MAX * round_ms;
         if let Some(why) = api.why_no_seal().or(is_late.then(|| "no seal has brought it".into())) {
             let message = format!("it is not sealed: {why}");

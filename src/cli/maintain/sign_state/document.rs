@@ -102,10 +102,12 @@ impl Document {
         if self.vote.is_some_and(|vote| vote.lock.is_some_and(|lock| lock.view > vote.view)) {
             return Err("its lock is of a later view than its vote".to_owned());
         }
+
         let newest = self.block.map(|block| (block.round, block.slot));
         let gaps = Gaps::read(self.unknown_until, &self.gaps, newest)
             .ok_or("its gaps are not between the slots that it has signed")?;
         let (block, vote, heartbeat) = (self.block, self.vote, self.heartbeat);
+
         // A node that was still listening may not have known all that its key has signed.
         let is_complete = ![ProtectionState::New, ProtectionState::Waiting]
             .map(word)

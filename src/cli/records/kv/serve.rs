@@ -61,12 +61,14 @@ impl Serve {
     pub(crate) fn run(self, global: &GlobalOptions) -> CommandResult {
         let at = value::parse_etcd_listen(&self.listen)
             .map_err(|why| Failure::usage(format!("--listen: {why}")))?;
+
         let layers = Layers::read(global.config())?;
         parent::exit_with_parent(&layers)?;
         let config = layers.settings()?;
         start_log(config.log.general)?;
         // If memory runs out, the kernel should kill this process rather than the node.
         let _ = std::fs::write("/proc/self/oom_score_adj", "500");
+
         let status = ApiClient::from_options(Some(&config.api_socket), None)?.status();
         let status = status.map_err(|it| {
             if it.is_not_running() {
@@ -75,6 +77,7 @@ impl Serve {
                 it
             }
         })?;
+
         let port = at.map(listen).transpose()?;
         let topic = hypernode_runner::topic(Store::NAME, &self.space).map_err(Failure::usage)?;
         let dir = hypernode_runner::directory(&config.data_dir, &topic);
@@ -92,6 +95,7 @@ impl Serve {
         })?;
         let socket = hypernode_runner::http::listen_in(&dir)
             .map_err(|error| failed(&error, "look at its disk"))?;
+
         let tokens = TokenFile::in_dir(&config.data_dir);
         let trusts_loopback = !config.requires_token;
         let compact_after = self.compact_after.unwrap_or(config.compact_after);
@@ -106,6 +110,7 @@ impl Serve {
             name: status.name.map_or(status.address, |name| name.to_string()),
             space_name: self.space,
         };
+
         let clients = at
             .map(|at| format!(", and answers the clients of etcd at http://{at}"))
             .unwrap_or_default();
@@ -113,6 +118,7 @@ impl Serve {
         if !trusts_loopback {
             log::info!("require_token is on: the store's port asks every client for a token");
         }
+
         let listeners = Listeners { port, socket: Some(socket) };
         let serving = serve_with_limits(listeners, service, client_limits(config.memory));
         let stopped = async {

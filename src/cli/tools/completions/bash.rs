@@ -39,6 +39,7 @@ complete -F _hypernode hypernode
 pub(crate) fn script(entries: &[CommandEntry]) -> String {
     let commands: Vec<String> = entries[1..].iter().map(CommandEntry::path).collect();
     let (mut values, mut choices) = (String::new(), String::new());
+
     for entry in entries {
         let place = entry.path();
         let mut options = Vec::new();
@@ -49,6 +50,7 @@ pub(crate) fn script(entries: &[CommandEntry]) -> String {
                 values += &format!("        \"{place} {}\") {set}options=\"\" ;;\n", flag.long);
             }
         }
+
         let words = entry.subcommand_names().join(" ");
         let words = match words.as_str() {
             "" => value_completion_code(entry.first_positional_kind()),
@@ -57,6 +59,7 @@ pub(crate) fn script(entries: &[CommandEntry]) -> String {
         let options = options.join(" ");
         choices += &format!("                \"{place}\") {words}options=\"{options}\" ;;\n");
     }
+
     SCRIPT
         .replace("@COMMANDS@", &commands.join("|\\\n            "))
         .replace("@VALUES@", &values)

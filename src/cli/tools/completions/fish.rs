@@ -30,23 +30,29 @@ complete -c hypernode -f
 pub(crate) fn script(entries: &[CommandEntry]) -> String {
     let mut text = HEAD.to_owned();
     let mut line = |line: String| writeln!(text, "{line}").expect("a string takes all text");
+
     for entry in entries {
         let words = entry.words.join(" ");
+        // A group must match exactly, or its completions would be offered after its subcommands
+        // too.
         let group = !entry.info.commands.is_empty();
         let is = if group { "is" } else { "begins" };
         let head = format!(
             "complete -c hypernode -n {}",
             quote(format!("__hypernode_{is} {words}").trim())
         );
+
         for command in &entry.info.commands {
             let description = quote(&one_line_description(command.command.description));
             line(format!("{head} -a {} -d {description}", command.name));
         }
+
         if let Some(takes) =
             value_completion_flags(entry.first_positional_kind()).filter(|_| !group)
         {
             line(format!("{head} {takes}"));
         }
+
         for flag in entry.options() {
             let name = flag.long.trim_start_matches('-');
             let description = quote(&one_line_description(flag.description));

@@ -35,6 +35,7 @@ fi
 pub(crate) fn script(entries: &[CommandEntry]) -> String {
     let commands: Vec<String> = entries[1..].iter().map(CommandEntry::path).collect();
     let (mut values, mut choices) = (String::new(), String::new());
+
     for entry in entries {
         let place = entry.path();
         for flag in entry.options() {
@@ -48,6 +49,7 @@ pub(crate) fn script(entries: &[CommandEntry]) -> String {
                 values += &format!("        (\"{place} {}\") {act}return ;;\n", flag.long);
             }
         }
+
         let pairs = entry.info.commands.iter();
         let pairs =
             pairs.map(|command| described_choice(command.name, command.command.description));
@@ -58,11 +60,13 @@ pub(crate) fn script(entries: &[CommandEntry]) -> String {
                 format!("commands=({}); _describe command commands; ", pairs.join(" "))
             }
         };
+
         let options: Vec<String> =
             entry.options().map(|flag| described_choice(flag.long, flag.description)).collect();
         let options = options.join(" ");
         choices += &format!("        (\"{place}\") options=({options}); {act};;\n");
     }
+
     SCRIPT
         .replace("@COMMANDS@", &commands.join("|\\\n            "))
         .replace("@VALUES@", &values)
