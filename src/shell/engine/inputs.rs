@@ -7,7 +7,6 @@ use std::collections::VecDeque;
 use std::mem::discriminant;
 
 use hypernode_core::contract::event::step::Input;
-use hypernode_core::types::codec;
 
 /// A queue with at most one input about each subject, which is its bound.
 #[derive(Default)]
@@ -29,11 +28,13 @@ impl InputQueue {
 
     /// Queues a setting unless it is in force already, and keeps it for later cores.
     pub(super) fn set(&mut self, setting: Input) {
-        if self.settings.iter().all(|it| codec::encode(it) != codec::encode(&setting)) {
-            self.unset(&setting);
-            self.settings.push(setting.clone());
-            self.push(setting);
+        if self.settings.iter().any(|it| is_same_setting(it, &setting)) {
+            return;
         }
+
+        self.unset(&setting);
+        self.settings.push(setting.clone());
+        self.push(setting);
     }
 
     /// Forgets the setting of this kind.
@@ -52,6 +53,17 @@ impl InputQueue {
     }
 }
 
+/// `Input` has no `PartialEq`. A kind that is not listed here counts as changed, so the core gets it
+/// again each time that it is set.
+fn is_same_setting(one: &Input, other: &Input) -> bool {
+    match (one, other) {
+        (Input::Readers(a), Input::Readers(b)) => a == b,
+        (Input::Registration(a), Input::Registration(b)) => a == b,
+        (Input::RestoredKey(a), Input::RestoredKey(b)) => a == b,
+        _ => false,
+    }
+}
+
 fn is_same_subject(one: &Input, other: &Input) -> bool {
     match (one, other) {
         (Input::MemberMoved { member: a, .. }, Input::MemberMoved { member: b, .. }) => a == b,
@@ -67,6 +79,7 @@ mod tests {
     use std::rc::Rc;
 
     use hypernode_core::contract::event::PeerId;
+    use hypernode_core::contract::event::step::{IntendedRegistration, RestoredKey};
     use hypernode_core::types::extension::ExtensionMessage;
     use hypernode_core::types::key::PublicKey;
 
@@ -85,6 +98,35 @@ mod tests {
         queue.start_over(9);
         let expected = [Input::LastRecordNumber(9), setting, moved(2), moved(1)];
         assert_eq!(format!("{:?}", queue.waiting), format!("{expected:?}"));
+    }
+
+    #[test]
+    fn setting_is_queued_again_only_if_it_has_changed() {
+        let key = |seal| Input::RestoredKey(RestoredKey::new(seal, None));
+        let registration = Input::Registration(IntendedRegistration::default());
+        let mut queue = InputQueue::default();
+
+        for (setting, is_new) in [
+            (key(1), true),
+            (registration.clone(), true),
+            (key(1), false),
+            (registration, false),
+            (key(2), true),
+        ] {
+            queue.set(setting);
+            assert_eq!(queue.pop().is_some(), is_new);
+        }
+    }
+
+    #[test]
+    fn input_without_an_encoding_can_be_set() {
+        let message = Rc::new(ExtensionMessage::Mailbox(vec![1]));
+        let mut queue = InputQueue::default();
+
+        queue.set(Input::Readers(Vec::new()));
+        queue.set(Input::Received { peer: PeerId(0), message, bytes: 0 });
+
+        assert_eq!(queue.waiting.len(), 2);
     }
 
     #[test]
