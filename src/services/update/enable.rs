@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::settings::{self, Settings};
-use super::status;
+use super::{source, status};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::{file, toml_text};
@@ -54,11 +54,11 @@ fn packaged_settings(path: &Path) -> Result<String, Failure> {
             .action(settings::SEE_MANUAL_ADVICE));
     }
     Settings::read(Some(path))?;
-    // A web address without its scheme would pass as a directory, and no card would ever update.
+
     let written: toml::Table = toml::from_str(&text).unwrap_or_default();
-    let source = written.get("source").and_then(toml::Value::as_str).unwrap_or_default();
-    if !source.starts_with('/') && !source.contains("://") {
-        let message = format!("{}: source must begin with https:// or /", path.display());
+    let address = written.get("source").and_then(toml::Value::as_str).unwrap_or_default();
+    if let Err(why) = source::check_absolute(address) {
+        let message = format!("{}: {why}", path.display());
         return Err(Failure::new(Exit::Configuration, "configuration", message));
     }
     Ok(format!("{HEADER}{}\n", lines.join("\n")))

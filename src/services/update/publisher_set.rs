@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use toml::de::DeTable;
 
 use super::settings::Settings;
+use super::source;
 
 /// The part of the settings that a bridge changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,10 +69,7 @@ impl Move {
         if self.to.is_same_as(&self.from) {
             return Err("the new publishers are the old ones".to_owned());
         }
-        // A web address without its scheme would pass as a directory.
-        if !self.to.source.starts_with('/') && !self.to.source.contains("://") {
-            return Err("source must begin with https:// or /".to_owned());
-        }
+        source::check_absolute(&self.to.source)?;
         Settings::parse(&toml::to_string(&self.to).expect("plain data")).map(|_| ())
     }
 }

@@ -109,6 +109,15 @@ impl Source {
     }
 }
 
+/// Checks a source that publishers give to other machines. A web address without its scheme would
+/// pass as a directory, and no card would ever update.
+pub(super) fn check_absolute(source: &str) -> Result<(), String> {
+    if !source.starts_with('/') && !source.contains("://") {
+        return Err("source must begin with https:// or /".to_owned());
+    }
+    Ok(())
+}
+
 /// Opens a plain file. A pipe would make us wait for ever, and to open a device can do anything.
 fn open(path: &Path) -> io::Result<File> {
     let is_file = |it: std::fs::Metadata| match it.is_file() {
