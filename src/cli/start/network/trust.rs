@@ -184,12 +184,10 @@ impl Trust {
 
         if global.json {
             out.json("network.trust", &report)?;
-        } else if purpose != Purpose::Change {
-            text::print_reunion(&report, &network, self.file.as_deref(), out)?;
-        } else if !self.only_shows(purpose) {
-            text::print_change(&report, &network, self.file.as_deref(), out)?;
-        } else {
+        } else if self.only_shows(purpose) {
             text::print_in_force(&report, &network, out)?;
+        } else {
+            text::print_new_list(&report, &network, purpose, self.file.as_deref(), out)?;
         }
         Ok(Exit::Done)
     }

@@ -6,7 +6,7 @@ use hypernode_core::internal::network::begins_with_todays_rules;
 use hypernode_core::internal::trust::TrustList;
 use hypernode_core::types::network::Network;
 
-use super::TrustReport;
+use super::{Purpose, TrustReport};
 use crate::base::failure::Failure;
 use crate::base::text::output::{Output, escape_path, print_stderr, shell_quote};
 use crate::cli::start::network::launch_check::find_trust_risks;
@@ -37,31 +37,42 @@ pub(super) fn print_in_force(
     print_rows(report, network, out)
 }
 
-pub(super) fn print_change(
+/// Prints a new list. Then says that it is sent, or how it gets its other signatures.
+pub(super) fn print_new_list(
     report: &TrustReport,
     network: &Network,
+    purpose: Purpose,
     file: Option<&Path>,
     out: &mut Output,
 ) -> Result<(), Failure> {
-    let TrustReport { list, id, .. } = report;
-    out.line(format_args!("Trust list {} of {}. Its id is\n{id}", list.number, network.name))?;
-    print_rows(report, network, out)?;
-    if let Some(path) = &report.network_file {
+    let is_change = purpose == Purpose::Change;
+    if is_change {
+        let TrustReport { list, id, .. } = report;
+        out.line(format_args!("Trust list {} of {}. Its id is\n{id}", list.number, network.name))?;
+        print_rows(report, network, out)?;
+    } else {
+        print_reunion(report, network, out)?;
+    }
+
+    let Some(path) = &report.network_file else {
+        let command = if is_change { "trust" } else { "restart" };
+        return print_next_signature(report, command, file, out);
+    };
+
+    let path = escape_path(path);
+    if is_change {
         return out.line(format_args!(
-            "It is sent, and all nodes follow by themselves.\nPublish {} and the join line that `hypernode invite` prints.",
-            escape_path(path)
+            "It is sent, and all nodes follow by themselves.\nPublish {path} and the join line that `hypernode invite` prints."
         ));
     }
-    print_next_signature(report, "trust", file, out)
+    out.line(format_args!(
+        "It is sent. The nodes on the winning chain go on by themselves, and the others alert their owners. Publish {path} as the new network file.\n\
+         If no seal comes within two rounds, run `hypernode network restart` once more, beside the node that has drafted this list."
+    ))
 }
 
 /// What `network restart` prints when the nodes are divided, and need a list.
-pub(super) fn print_reunion(
-    report: &TrustReport,
-    network: &Network,
-    file: Option<&Path>,
-    out: &mut Output,
-) -> Result<(), Failure> {
+fn print_reunion(report: &TrustReport, network: &Network, out: &mut Output) -> Result<(), Failure> {
     let TrustReport { list, id, .. } = report;
     out.line(format_args!(
         "The nodes of {} are divided. Trust list {} makes one chain win: it keeps the restarts on that chain, and voids all others. Its id is\n{id}",
@@ -85,20 +96,10 @@ pub(super) fn print_reunion(
     // A file from another keeper may hold more than a node's draft.
     let unchanged = TrustList { restarts: list.restarts.clone(), ..TrustList::after(network) };
     if *list == unchanged {
-        print_warnings(report, out)?;
-    } else {
-        out.line("It also changes whom the nodes trust:")?;
-        print_rows(report, network, out)?;
+        return print_warnings(report, out);
     }
-
-    let Some(path) = &report.network_file else {
-        return print_next_signature(report, "restart", file, out);
-    };
-    out.line(format_args!(
-        "It is sent. The nodes on the winning chain go on by themselves, and the others alert their owners. Publish {} as the new network file.\n\
-         If no seal comes within two rounds, run `hypernode network restart` once more, beside the node that has drafted this list.",
-        escape_path(path)
-    ))
+    out.line("It also changes whom the nodes trust:")?;
+    print_rows(report, network, out)
 }
 
 /// Says how a list that is not sent gets its other signatures, with this `network` command.
