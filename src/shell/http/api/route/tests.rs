@@ -3,6 +3,8 @@
 //! The table decides which operations the file has, and their summaries, security and parameters.
 //! Their descriptions, `$ref`s and examples are written by hand in the file, and are kept.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 
 use super::*;
@@ -98,6 +100,23 @@ fn openapi_file_has_the_routes_of_the_table() {
         return std::fs::write(path, text).unwrap();
     }
     assert!(paths == file["paths"], "openapi.json is stale: run BLESS=1 cargo test --lib openapi");
+}
+
+/// Generators of clients name their functions by the id, and group them by the tag.
+#[test]
+fn each_operation_has_a_tag_and_an_id_of_its_own() {
+    let text = std::fs::read_to_string(format!("{REFERENCE}/openapi.json")).unwrap();
+    let file: Value = serde_json::from_str(&text).unwrap();
+
+    let mut ids = BTreeSet::new();
+    for (path, operations) in file["paths"].as_object().unwrap() {
+        for (method, operation) in operations.as_object().unwrap() {
+            let id = operation["operationId"].as_str().unwrap();
+            assert!(!id.is_empty(), "write an operationId for {method} {path} into openapi.json");
+            assert!(ids.insert(id), "two operations have the id {id}");
+            assert!(operation["tags"][0].is_string(), "{id} has no tag");
+        }
+    }
 }
 
 #[test]
