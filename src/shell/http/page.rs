@@ -99,6 +99,16 @@ fn frame(name: &str, title: &str, styles: &str, fallback: &str) -> String {
     html.replace("$name", name).replace("$title", title).replace("$fallback", fallback)
 }
 
+/// Where to send a browser that asks for a page with a slash at the end. The page cannot be served
+/// there, because its links are relative. So is the result, since a proxy may have added a prefix.
+pub(crate) fn find_redirect(path: &str) -> Option<&'static str> {
+    match path {
+        "/status/" => Some("../status"),
+        "/masternodes/" => Some("../masternodes"),
+        _ => None,
+    }
+}
+
 /// The media type and the text of the file at a path.
 pub(crate) fn file(path: &str) -> Option<(&'static str, &'static str)> {
     let name = match path {

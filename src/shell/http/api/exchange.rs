@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use hyper::body::{Body, Bytes, Incoming};
 use hyper::header::{
-    ALLOW, CONTENT_ENCODING, HeaderMap, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE,
+    ALLOW, CONTENT_ENCODING, HeaderMap, HeaderValue, LOCATION, RETRY_AFTER, WWW_AUTHENTICATE,
 };
 use hyper::{Method, Request, StatusCode};
 use hypernode_core::types::clock::Monotonic;
@@ -67,6 +67,8 @@ enum Reply {
     /// The status, the media type and the complete body.
     Whole(StatusCode, &'static str, Bytes),
     Stream(Box<RecordStream>),
+    /// The address at which the page is.
+    Redirect(&'static str),
 }
 
 /// Answers one request on a stream, and closes it. `may_send` is asked whether there is memory for
@@ -124,6 +126,7 @@ impl HttpExchange<'_> {
                 hand_over.try_send(*records).unwrap_or_default();
                 smol::future::pending().await
             }
+            Ok(Reply::Redirect(location)) => redirect_response(location),
             Err(error) => error_response(&error),
         };
 
@@ -149,6 +152,9 @@ impl HttpExchange<'_> {
         let (needed, route) = route::find(&service.apps, &head.method, head.uri.path());
         let client = self.listener.authorize(service, &head, needed)?;
         // An unknown path is reported only to a client that has passed the access check.
+        if let Some(location) = page::find_redirect(head.uri.path()) {
+            return Ok(Reply::Redirect(location));
+        }
         let route = route?;
 
         service.refresh_stale_health_problems(handle.now().mono);
@@ -203,20 +209,23 @@ impl HttpExchange<'_> {
                 }
                 return Ok(Reply::Whole(status, media_type, answer));
             }
-            Handler::PageFile => {
-                if route.path == page::PUBLIC_LIST_PATH {
-                    public_list::require_on(service)?;
-                }
-                let file = self.throttle(|| page::file(head.uri.path())).await;
-                let (media_type, text) = file.expect("the route matches only files that exist");
-                return Ok(Reply::Whole(StatusCode::OK, media_type, text.into()));
-            }
+            Handler::PageFile => return self.serve_page_file(head.uri.path()).await,
         };
 
         if !head.method.is_safe() {
             handle.request_tick();
         }
         Ok(Reply::Whole(status, route.media_type, body.into()))
+    }
+
+    async fn serve_page_file(&self, path: &str) -> Result<Reply, ApiError> {
+        if path == page::PUBLIC_LIST_PATH {
+            public_list::require_on(self.service)?;
+        }
+
+        let file = self.throttle(|| page::file(path)).await;
+        let (media_type, text) = file.expect("the route matches only files that exist");
+        Ok(Reply::Whole(StatusCode::OK, media_type, text.into()))
     }
 
     /// Runs a read: at once for the socket, and in turn with other clients for the port.
@@ -382,6 +391,12 @@ pub(crate) fn error_response(error: &ApiError) -> FullResponse {
     if error.status == StatusCode::UNAUTHORIZED {
         headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
     }
+    response
+}
+
+fn redirect_response(location: &'static str) -> FullResponse {
+    let mut response = response(StatusCode::MOVED_PERMANENTLY, "text/plain", Bytes::new());
+    response.headers_mut().insert(LOCATION, HeaderValue::from_static(location));
     response
 }
 
