@@ -101,7 +101,7 @@ impl RoundDocument {
         now: Timestamp,
         round: Round,
     ) -> RoundDocument {
-        let judged = RoundWithOutcomes::describe(db, (node, network), now, round);
+        let judged = RoundWithOutcomes::describe(db, node, network, now, round);
         RoundDocument {
             round,
             starts_at: judged.starts_at,

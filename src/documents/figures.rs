@@ -1,7 +1,7 @@
 //! Statistics of each member over a period of rounds: presence, blocks and test results.
 
 use super::wallet::AddressBook;
-use std::cell::{LazyCell, OnceCell, RefCell};
+use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 
 use hypernode_core::contract::pruned;
@@ -115,57 +115,61 @@ impl PeriodDocument {
     /// addresses.
     pub(crate) fn read(
         db: &dyn Reader,
-        (network, ledger): (&Network, &Registry),
-        (asked_from, to): (Round, Round),
+        network: &Network,
+        ledger: &Registry,
+        asked_from: Round,
+        asked_to: Round,
         departures: &mut Departures,
     ) -> Option<PeriodDocument> {
-        let (from, last, before, _) = read_counters(db, network, asked_from, to)?;
-        let has_both_ends = leavers::is_sealed_with(db, to, last)
+        let (from, to, before, _) = read_counters(db, network, asked_from, asked_to)?;
+        let has_both_ends = leavers::is_sealed_with(db, asked_to, to)
             && (asked_from <= network.first_round
                 || leavers::is_sealed_with(db, asked_from.previous(), from.previous()));
-        let exact = departures.read_period(db, network, (from, last), &before);
-        let by_days = exact.is_none() || !has_both_ends || pruned::is_round_below(db, from);
-        let period =
-            exact.or_else(|| leavers::of_pruned_period(db, network, (from, last), &before))?;
-        let Figures { rounds, members } = period.figures;
-        // Founders have no reward address until the first registry is sealed, however early they
-        // have registered. Those rounds go to their address in that registry, and no later one.
-        let first_registry =
-            LazyCell::new(|| leavers::first_sealed_registry(db).unwrap_or_default());
-        let find_reward = |entry: &Registered| {
-            if network.source != Source::Ledger || entry.since > 0 {
-                return reward_address(network, entry);
-            }
-            reward_address(network, leavers::find_entry(&first_registry, &entry.address)?)
-        };
-        let counted = CountedRounds::new(db, network, (from, last), rounds);
-        let document = |figures: &MemberFigures, entry: Option<&Registered>, until: Round| {
-            let reward = entry.and_then(find_reward);
-            FigureDocument {
-                name: entry.and_then(|entry| entry.name),
-                reward: reward.map(|reward| ledger.text_of(&reward)),
-                ..FigureDocument::new(figures, counted.of_member(figures, until))
-            }
-        };
-        let present = members.iter().map(|it| (it, last));
-        let former = period.leavers.iter().map(|it| (&it.figures, it.until));
-        let rounds_as_member = add_up_memberships(
-            present.chain(former).map(|(it, until)| (it, counted.of_member(it, until))),
-        );
 
-        let members = members.iter().map(|it| document(it, period.entries.get(&it.address), last));
-        let left = period.leavers.iter();
-        let left =
-            left.map(|Leaver { entry, figures, until }| document(figures, Some(entry), *until));
-        let figures = FiguresDocument { from, to: last, rounds, members: members.collect() };
+        let exact = departures.read_period(db, network, (from, to), &before);
+        let by_days = exact.is_none() || !has_both_ends || pruned::is_round_below(db, from);
+        let period = match exact {
+            Some(period) => period,
+            None => leavers::of_pruned_period(db, network, (from, to), &before)?,
+        };
+
+        let rounds = period.figures.rounds;
+        let counted = CountedRounds::new(db, network, (from, to), rounds);
+        let rewards = RewardAddresses { db, network, ledger, first_registry: OnceCell::new() };
+
+        let mut memberships = Vec::new();
+        let mut members = Vec::new();
+        for figures in &period.figures.members {
+            let of_rounds = counted.of_member(figures, to);
+            memberships.push((figures, of_rounds));
+
+            let mut member = FigureDocument::new(figures, of_rounds);
+            if let Some(entry) = period.entries.get(&figures.address) {
+                member.name = entry.name;
+                member.reward = rewards.find(entry);
+            }
+            members.push(member);
+        }
+
+        let mut left = Vec::new();
+        for Leaver { entry, figures, until } in &period.leavers {
+            let of_rounds = counted.of_member(figures, *until);
+            memberships.push((figures, of_rounds));
+            left.push(FigureDocument {
+                name: entry.name,
+                reward: rewards.find(entry),
+                ..FigureDocument::new(figures, of_rounds)
+            });
+        }
+
         Some(PeriodDocument {
-            figures,
-            left: left.collect(),
+            figures: FiguresDocument { from, to, rounds, members },
+            left,
             by_days,
             network_id: Some(network.id()),
             has_only_hex_addresses: network.address_forms() == AddressForms::Hex,
             coin_addresses: None,
-            rounds_as_member,
+            rounds_as_member: add_up_memberships(memberships.into_iter()),
         })
     }
 
@@ -197,6 +201,36 @@ impl PeriodDocument {
             payees.values_mut().filter(|it| it.reward.is_none()).for_each(|it| it.shares = 0);
         }
         payees.into_values().collect()
+    }
+}
+
+/// Finds the address that gets the rewards of a member.
+struct RewardAddresses<'a> {
+    db: &'a dyn Reader,
+    network: &'a Network,
+    ledger: &'a Registry,
+    /// It is read only if the period has a founder without a registration.
+    first_registry: OnceCell<Vec<Registered>>,
+}
+
+impl RewardAddresses<'_> {
+    fn find(&self, entry: &Registered) -> Option<String> {
+        // Founders have no reward address until the first registry is sealed, however early they
+        // have registered. Those rounds go to their address in that registry, and no later one.
+        let is_founder = self.network.source == Source::Ledger && entry.since == 0;
+        let entry = if is_founder {
+            leavers::find_entry(self.first_registry(), &entry.address)?
+        } else {
+            entry
+        };
+
+        let address = reward_address(self.network, entry)?;
+        Some(self.ledger.text_of(&address))
+    }
+
+    fn first_registry(&self) -> &[Registered] {
+        self.first_registry
+            .get_or_init(|| leavers::first_sealed_registry(self.db).unwrap_or_default())
     }
 }
 

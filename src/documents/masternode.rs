@@ -23,7 +23,7 @@ use super::payout::PayoutDocument;
 use super::payout_list::IncomeDocument;
 use super::payout_plan::NextPayoutDocument;
 use super::wallet::{UNKNOWN_PAYEE, WalletDocument, describe_large_payees, wallet_text};
-use super::{FigureDocument, PeriodDocument, TurnsDocument, bis_link};
+use super::{FiguresDocument, PeriodDocument, TurnsDocument, bis_link};
 use crate::units::date::format_in_words;
 use crate::units::number::format_count;
 
@@ -90,7 +90,7 @@ pub(crate) struct SharesDocument {
 }
 
 /// What this node has earned and missed in some rounds, counted as `rewards` does.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct PeriodShare {
     pub from: Round,
     pub to: Round,
@@ -125,7 +125,8 @@ pub(crate) struct LedgerDocument {
 impl MasternodeDocument {
     /// Puts the holder's answers together. `shares` has reward addresses as the registry holds them.
     pub(crate) fn new(
-        (node, network): (&Node, &Network),
+        node: &Node,
+        network: &Network,
         status: HolderStatus,
         given: GivenDocument,
         mut shares: SharesDocument,
@@ -137,7 +138,7 @@ impl MasternodeDocument {
         for shown in shares.today.iter_mut().chain(&mut shares.week).flat_map(|it| &mut it.paid_to)
         {
             if let Some(address) = PowAddress::from_shown(shown) {
-                let text = wallet_text((network, ledger), &address, &guesses);
+                let text = wallet_text(network, ledger, &address, &guesses);
                 *shown = text.unwrap_or_else(|| UNKNOWN_PAYEE.to_owned());
             }
         }
@@ -149,7 +150,7 @@ impl MasternodeDocument {
         let leave = status.leave.as_ref().map(|it| bis_link(&it.from, &it.operation, &it.data));
 
         MasternodeDocument {
-            wallet: WalletDocument::new(network, (&node.address(), &status), reward),
+            wallet: WalletDocument::new(network, &node.address(), &status, reward),
             large_payees: describe_large_payees(network, &node.sealed_state().registry, ledger),
             link: register.or(leave),
             change: None,
@@ -158,6 +159,12 @@ impl MasternodeDocument {
             given,
             shares,
         }
+    }
+
+    /// How to register on one of Bitcoin's relatives. There the collateral is an output, and each
+    /// weight has a transaction of its own. `None` unless the network file names its coin.
+    pub(crate) fn coin_wallet(&self) -> Option<&WalletDocument> {
+        self.wallet.as_ref().filter(|it| it.coin.is_some())
     }
 
     /// Adds what the sealed chain says about the node's last turns.
@@ -184,12 +191,13 @@ impl SharesDocument {
     /// since they change between seals.
     pub(crate) fn read(
         db: &dyn Reader,
-        (node, network): (&Node, &Network),
+        node: &Node,
+        network: &Network,
         day: u64,
         departures: &mut Departures,
     ) -> Self {
         let mut since = |first_day: u64| {
-            let (period, is_whole) = read_days(db, (node, network), first_day..=day, departures)?;
+            let (period, is_whole) = read_days(db, node, network, first_day..=day, departures)?;
             let mut share = PeriodShare::new(period, &node.address().to_string());
             if !is_whole {
                 let start = format_in_words(network.clock.start_of(share.from, Slot(0)));
@@ -198,7 +206,7 @@ impl SharesDocument {
             Some(share)
         };
         let (today, week) = (since(day), since(day.saturating_sub(6)));
-        let last_payout = PayoutDocument::read(db, (node, network), departures);
+        let last_payout = PayoutDocument::read(db, node, network, departures);
         SharesDocument { today, week, last_payout, next_payout: None, income: None }
     }
 
@@ -218,62 +226,78 @@ impl SharesDocument {
 /// day. A node that has jumped to a recent seal has none from before that.
 pub(super) fn read_days(
     db: &dyn Reader,
-    (node, network): (&Node, &Network),
+    node: &Node,
+    network: &Network,
     days: RangeInclusive<u64>,
     departures: &mut Departures,
 ) -> Option<(PeriodDocument, bool)> {
-    let (state, ledger) = (node.sealed_state(), node.ledger().registry());
+    let state = node.sealed_state();
     let start_of =
         |day: u64| network.clock.first_round_from(Timestamp(day * DAY_MS)).max(network.first_round);
     let first = start_of(*days.start());
     let joined = state.figures.of(&node.address()).map(|it| it.since.next());
     let starts: BTreeSet<Round> = days.map(start_of).chain(joined).collect_tree();
-    starts.range(first..).take_while(|from| **from <= state.round).find_map(|from| {
-        let period = PeriodDocument::read(db, (network, ledger), (*from, state.round), departures)?;
-        (period.figures.from <= state.round).then_some((period, *from == first))
-    })
+
+    let ledger = node.ledger().registry();
+    for &from in starts.range(first..) {
+        if from > state.round {
+            break;
+        }
+        let Some(period) = PeriodDocument::read(db, network, ledger, from, state.round, departures)
+        else {
+            continue;
+        };
+        if period.figures.from <= state.round {
+            return Some((period, from == first));
+        }
+    }
+    None
 }
 
 impl PeriodShare {
     fn new(period: PeriodDocument, address: &str) -> PeriodShare {
-        let (from, to) = (period.figures.from, period.figures.to);
+        let FiguresDocument { from, to, .. } = period.figures;
         let rounds_as_member = period.rounds_as_member.get(address).copied().unwrap_or(0);
-        let payees = period.into_payees();
-        let own = |count: fn(&FigureDocument) -> u64| -> u64 {
-            payees.iter().filter(|it| it.address == address).map(count).sum()
-        };
 
-        let (shares, all_shares) = (own(|it| it.shares), payees.iter().map(|it| it.shares).sum());
-        let percent = (1e5 * shares as f64 / u64::max(all_shares, 1) as f64).round() / 1e3;
-        let (rounds, blocks) = (own(|it| it.rounds), own(|it| it.blocks));
-        let missed_rounds = rounds_as_member.saturating_sub(rounds);
-        let missed_slots = own(|it| it.slots).saturating_sub(blocks);
-        let paid = payees.iter().filter(|it| it.address == address && it.shares > 0);
-
-        let (all_rounds, all_slots) = (rounds + missed_rounds, blocks + missed_slots);
-        let earned = format!("{percent} % of the rewards ({shares} of {all_shares} shares).");
-        let message = match missed_rounds + missed_slots {
-            _ if all_rounds == 0 => "No shares, since it was not active.".to_owned(),
-            0 => format!("{earned} {NOTHING_MISSED}"),
-            _ => format!(
-                "{earned} It missed {missed_rounds} of {all_rounds} rounds, and {missed_slots} of \
-                 {all_slots} turns."
-            ),
-        };
-
-        PeriodShare {
-            from,
-            to,
-            shares,
-            all_shares,
-            percent,
-            rounds,
-            missed_rounds,
-            blocks,
-            missed_slots,
-            failed_turns: 0,
-            paid_to: paid.filter_map(|it| it.reward.clone()).collect(),
-            message,
+        let mut share = PeriodShare { from, to, ..PeriodShare::default() };
+        let mut slots: u64 = 0;
+        for payee in period.into_payees() {
+            share.all_shares += payee.shares;
+            if payee.address != address {
+                continue;
+            }
+            share.shares += payee.shares;
+            share.rounds += payee.rounds;
+            share.blocks += payee.blocks;
+            slots += payee.slots;
+            if payee.shares > 0 {
+                share.paid_to.extend(payee.reward);
+            }
         }
+
+        share.percent = (1e5 * share.shares as f64 / share.all_shares.max(1) as f64).round() / 1e3;
+        share.missed_rounds = rounds_as_member.saturating_sub(share.rounds);
+        share.missed_slots = slots.saturating_sub(share.blocks);
+        share.message = share.describe();
+        share
+    }
+
+    fn describe(&self) -> String {
+        let PeriodShare { shares, all_shares, percent, missed_rounds, missed_slots, .. } = *self;
+        let all_rounds = self.rounds + missed_rounds;
+        if all_rounds == 0 {
+            return "No shares, since it was not active.".to_owned();
+        }
+
+        let earned = format!("{percent} % of the rewards ({shares} of {all_shares} shares).");
+        if missed_rounds == 0 && missed_slots == 0 {
+            return format!("{earned} {NOTHING_MISSED}");
+        }
+
+        let all_slots = self.blocks + missed_slots;
+        format!(
+            "{earned} It missed {missed_rounds} of {all_rounds} rounds, and {missed_slots} of \
+             {all_slots} turns."
+        )
     }
 }

@@ -148,11 +148,7 @@ impl MemberOrder {
 
 impl MemberList {
     /// All members in the order of the registry, without their figures.
-    pub(crate) fn new(
-        (node, network): (&Node, &Network),
-        follow: &[String],
-        now: Now,
-    ) -> MemberList {
+    pub(crate) fn new(node: &Node, network: &Network, follow: &[String], now: Now) -> MemberList {
         let all = MembersDocument::new(node, network, now);
 
         let voted = all.decisions.iter().filter(|it| it.kind == "admit");
@@ -216,7 +212,8 @@ impl MemberList {
     pub(crate) fn add_figures(
         &mut self,
         db: &dyn Reader,
-        (node, network): (&Node, &Network),
+        node: &Node,
+        network: &Network,
         line: &HomeLine,
         now: Now,
     ) {

@@ -9,10 +9,10 @@ use hypernode_core::node::Node;
 use hypernode_core::rules::beats::Beats;
 use hypernode_core::rules::decisions::{Ballots, Decided, Tally, tally};
 use hypernode_core::rules::quorum::is_two_thirds;
-use hypernode_core::rules::sealed::SealedState;
+use hypernode_core::rules::sealed::{Heard, SealedState};
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::Registered;
-use hypernode_core::types::clock::{Now, Round};
+use hypernode_core::types::clock::{Now, Round, Timestamp};
 use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::host_port::HostPort;
@@ -296,41 +296,28 @@ fn member_document(
     node: &Node,
     network: &Network,
 ) -> MemberDocument {
-    let (state, presence) = (node.sealed_state(), node.presence());
+    let state = node.sealed_state();
     let heard = state.heard.binary_search_by_key(&hn.address, |heard| heard.address);
     let heard = heard.ok().map(|at| &state.heard[at]);
     let address = hn.address.to_string();
     let is_connected = versions.contains_key(&address);
+
+    let since = match heard {
+        Some(heard) => find_absence(heard, is_connected, node, network),
+        None => find_absence_of_newcomer(&hn.address, node, network),
+    };
+
     let was_in_a_block = state.figures.of(&hn.address).is_some_and(|it| it.rounds > 0);
-
-    // Among friends, this node soon misses whoever is not connected. Among strangers it does not.
-    let is_out_of_sight = network.source == Source::Ledger && !is_connected;
-    // After a power cut, the next heartbeat of a public network may be sealed only in an hour.
-    let is_own_board = network.source == Source::Ledger && hn.address == node.address();
-
-    let end_of = |round: Round| network.clock.end_of_forging(round);
-    // Connections show an absence sooner than blocks, unless it began before this node started.
-    let since = heard.filter(|_| !is_own_board).and_then(|heard| {
-        let (last, key) = (end_of(heard.last_round), &heard.public_key);
-        let is_silent =
-            Beats::of(state, network).from(heard.last_round.next()).0 + ONLINE_WINDOW_ROUNDS - 1
-                <= state.round.0;
-        // A sign of life counts as long as a block would, or while the connection lasts.
-        let lately = end_of(Round(state.round.0.saturating_sub(ONLINE_WINDOW_ROUNDS - 1)));
-        let is_seen =
-            presence.seen_at(key).is_some_and(|at| at > last && (is_connected || at > lately));
-        presence
-            .not_up_since(key)
-            .or(Some(last).filter(|_| is_silent && !is_seen))
-            .or(presence.cut_off().filter(|_| is_out_of_sight))
-    });
-
-    // The sealed state lacks the key of a friend who has not been in a block yet.
-    let is_newcomer = heard.is_none() && network.source == Source::Members;
-    let since = since.or_else(|| {
-        let mut keys = is_newcomer.then(|| presence.known_members())?.map(|(key, _)| key);
-        presence.not_up_since(keys.find(|key| network.address_of(key) == hn.address)?)
-    });
+    let member_state = match heard {
+        _ if state.is_void(&hn.address) => MemberState::Void,
+        _ if since.is_some() => MemberState::Away,
+        // The state drops `heard` for members long away, or removed by a listed checkpoint.
+        None if was_in_a_block => MemberState::Away,
+        None => MemberState::New,
+        // A founder counts as heard from the beginning, even if it never ran.
+        Some(_) if is_out_of_sight(is_connected, network) && !was_in_a_block => MemberState::New,
+        Some(_) => MemberState::Up,
+    };
 
     MemberDocument {
         name: hn.name,
@@ -345,19 +332,67 @@ fn member_document(
         }),
         weight: hn.weight,
         votes: voters.contains(&hn.address),
-        state: match heard {
-            _ if state.is_void(&hn.address) => MemberState::Void,
-            // The state drops `heard` for members long away, or removed by a listed checkpoint.
-            None if was_in_a_block => MemberState::Away,
-            None if since.is_some() => MemberState::Away,
-            None => MemberState::New,
-            // A founder counts as heard from the beginning, even if it never ran.
-            Some(_) if since.is_none() && is_out_of_sight && !was_in_a_block => MemberState::New,
-            Some(_) if since.is_none() => MemberState::Up,
-            Some(_) => MemberState::Away,
-        },
+        state: member_state,
         since: since.map(|since| since.0 / 1000),
     }
+}
+
+/// Since when a member that the chain has heard of is away. `None` if it is up.
+fn find_absence(
+    heard: &Heard,
+    is_connected: bool,
+    node: &Node,
+    network: &Network,
+) -> Option<Timestamp> {
+    // After a power cut, the next heartbeat of a public network may be sealed only in an hour.
+    if network.source == Source::Ledger && heard.address == node.address() {
+        return None;
+    }
+
+    // Connections show an absence sooner than blocks, unless it began before this node started.
+    let presence = node.presence();
+    if let Some(since) = presence.not_up_since(&heard.public_key) {
+        return Some(since);
+    }
+
+    let state = node.sealed_state();
+    let next_beat = Beats::of(state, network).from(heard.last_round.next());
+    let is_silent = next_beat.0 + ONLINE_WINDOW_ROUNDS - 1 <= state.round.0;
+
+    // A sign of life counts as long as a block would, or while the connection lasts.
+    let heard_at = network.clock.end_of_forging(heard.last_round);
+    let window_start = Round(state.round.0.saturating_sub(ONLINE_WINDOW_ROUNDS - 1));
+    let lately = network.clock.end_of_forging(window_start);
+    let is_seen = match presence.seen_at(&heard.public_key) {
+        Some(at) => at > heard_at && (is_connected || at > lately),
+        None => false,
+    };
+    if is_silent && !is_seen {
+        return Some(heard_at);
+    }
+
+    if is_out_of_sight(is_connected, network) { presence.cut_off() } else { None }
+}
+
+/// Like [`find_absence`], for a friend who has not been in a block yet. The sealed state lacks the
+/// key of such a member.
+fn find_absence_of_newcomer(
+    address: &Address,
+    node: &Node,
+    network: &Network,
+) -> Option<Timestamp> {
+    if network.source != Source::Members {
+        return None;
+    }
+
+    let presence = node.presence();
+    let (key, _) = presence.known_members().find(|(key, _)| network.address_of(key) == *address)?;
+    presence.not_up_since(key)
+}
+
+/// Among friends, this node soon misses whoever is not connected. Among strangers it does not.
+fn is_out_of_sight(is_connected: bool, network: &Network) -> bool {
+    network.source == Source::Ledger && !is_connected
 }
 
 fn decision_document(

@@ -70,7 +70,8 @@ impl OutagesDocument {
         view: &OutageView<'a>,
         listed: impl Iterator<Item = &'a Registered>,
         state: &SealedState,
-        (since, now): (Timestamp, Now),
+        since: Timestamp,
+        now: Now,
     ) -> OutagesDocument {
         let (histories, now) = (view.histories(now, listed), now.wall);
         let (mut outages, mut undecided, mut members) = (Vec::new(), Vec::new(), Vec::new());

@@ -149,7 +149,8 @@ impl OverviewDocument {
     /// Builds the overview from the node's state and its recent `traffic`.
     pub(crate) fn new(
         db: &dyn Reader,
-        (node, status): (&Node, &NodeStatus),
+        node: &Node,
+        status: &NodeStatus,
         line: &HomeLine,
         now: Now,
         traffic: &[TrafficEvent],
@@ -197,7 +198,7 @@ impl OverviewDocument {
         let signers = voters.iter().flatten().filter(|voter| voter.signed == Some(true));
         let round = status
             .round
-            .map(|round| RoundWithOutcomes::describe(db, (node, network), now.wall, round));
+            .map(|round| RoundWithOutcomes::describe(db, node, network, now.wall, round));
         let seal = &status.seal;
 
         OverviewDocument {

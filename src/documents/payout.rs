@@ -121,12 +121,13 @@ impl PayoutReport {
     pub(super) fn read_payees(
         &self,
         db: &dyn Reader,
-        known: (&Network, &Registry),
+        network: &Network,
+        ledger: &Registry,
         departures: &mut Departures,
     ) -> Option<Vec<FigureDocument>> {
-        let rounds = (self.from, self.to);
-        let period = PeriodDocument::read(db, known, rounds, departures)?;
-        let is_exact = !period.by_days && (period.figures.from, period.figures.to) == rounds;
+        let period = PeriodDocument::read(db, network, ledger, self.from, self.to, departures)?;
+        let is_exact =
+            !period.by_days && period.figures.from == self.from && period.figures.to == self.to;
         is_exact.then(|| period.into_payees())
     }
 
@@ -283,24 +284,18 @@ impl PayoutDocument {
     /// The newest sealed report of a reader about the latest period, if there is one.
     pub(crate) fn read(
         db: &dyn Reader,
-        (node, network): (&Node, &Network),
+        node: &Node,
+        network: &Network,
         departures: &mut Departures,
     ) -> Option<PayoutDocument> {
-        let (newest, address) = (node.sealed_state().round, node.address().to_string());
-        let (report, reported_at) =
-            PayoutReport::read_newest(db, node, RECORDS_PER_READER).into_iter().next()?;
-        let known = (network, node.ledger().registry());
-        let paid = report.read_payees(db, known, departures);
-        let received = paid.and_then(|it| report.received_by(&address, &it));
-        let mut read = |rounds| PeriodDocument::read(db, known, rounds, departures);
-        let own_shares = |period: PeriodDocument| {
-            period.into_payees().iter().filter(|it| it.address == address).map(|it| it.shares).sum()
-        };
-        let shares_since = match report.to < newest {
-            true => read((report.to.next(), newest)).filter(|it| !it.by_days).map(own_shares),
-            false => Some(0),
-        };
-        let received = received.map(|it| coins(it.into()));
+        let reports = PayoutReport::read_newest(db, node, RECORDS_PER_READER);
+        let (report, reported_at) = reports.into_iter().next()?;
+
+        let payees = report.read_payees(db, network, node.ledger().registry(), departures);
+        let units = payees.and_then(|it| report.received_by(&node.address().to_string(), &it));
+        let received = units.map(|it| coins(it.into()));
+
+        let shares_since = read_shares_after(db, node, network, report.to, departures);
         let message = describe(&report, received.as_deref(), shares_since, network);
         Some(PayoutDocument { report, reported_at, received, shares_since, message })
     }
@@ -310,6 +305,29 @@ impl PayoutDocument {
         let received = self.received.insert(coins(units.into()));
         self.message = describe(&self.report, Some(received), self.shares_since, network);
     }
+}
+
+/// This node's shares in the sealed rounds after `paid_until`. `None` without exact figures of them.
+fn read_shares_after(
+    db: &dyn Reader,
+    node: &Node,
+    network: &Network,
+    paid_until: Round,
+    departures: &mut Departures,
+) -> Option<u64> {
+    let newest = node.sealed_state().round;
+    if paid_until >= newest {
+        return Some(0);
+    }
+
+    let ledger = node.ledger().registry();
+    let period = PeriodDocument::read(db, network, ledger, paid_until.next(), newest, departures)?;
+    if period.by_days {
+        return None;
+    }
+
+    let address = node.address().to_string();
+    Some(period.into_payees().iter().filter(|it| it.address == address).map(|it| it.shares).sum())
 }
 
 /// The transactions of a report, if they pay all payees together. On Bismuth each payee has a

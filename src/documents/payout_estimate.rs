@@ -59,9 +59,9 @@ fn read_shares(
     period: &ExpectedPeriod,
     departures: &mut Departures,
 ) -> Option<Portion> {
-    let known = (view.network, view.node.ledger().registry());
-    let rounds = (period.from, view.node.sealed_state().round.min(period.to));
-    let figures = PeriodDocument::read(view.db, known, rounds, departures)?;
+    let ledger = view.node.ledger().registry();
+    let to = view.node.sealed_state().round.min(period.to);
+    let figures = PeriodDocument::read(view.db, view.network, ledger, period.from, to, departures)?;
     if figures.figures.from > period.from.max(view.network.first_round) {
         return None;
     }

@@ -149,8 +149,8 @@ impl HolderView<'_> {
         book: &PayoutBook,
         departures: &mut Departures,
     ) -> OwnPart {
-        let known = (self.network, self.node.ledger().registry());
-        match report.read_payees(self.db, known, departures) {
+        let ledger = self.node.ledger().registry();
+        match report.read_payees(self.db, self.network, ledger, departures) {
             Some(payees) => {
                 let node = self.node.address().to_string();
                 part_by_figures(report, &payees, &node, self.reward)

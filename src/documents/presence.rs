@@ -78,7 +78,8 @@ impl DaysDocument {
     /// Reads the 30 days that end with today.
     pub(crate) fn read(
         db: &dyn Reader,
-        (node, network): (&Node, &Network),
+        node: &Node,
+        network: &Network,
         line: &HomeLine,
         now: Now,
     ) -> DaysDocument {

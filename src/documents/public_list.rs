@@ -180,7 +180,8 @@ impl PublicList {
     /// `earlier` is the list of an older seal, whose payouts need not be worked out again.
     pub(crate) fn read(
         db: &dyn Reader,
-        (node, network): (&Node, &Network),
+        node: &Node,
+        network: &Network,
         departures: &mut Departures,
         earlier: Option<PublicList>,
     ) -> PublicList {
@@ -188,16 +189,16 @@ impl PublicList {
         let round = Some(state.round).filter(|_| seal.index > 0);
         let sealed_at = round.map(|it| network.clock.end_of_forging(it));
         let days = sealed_at.map(|at| (at.0 / DAY_MS + 1).saturating_sub(DAYS)..=at.0 / DAY_MS);
-        let week = days.and_then(|it| read_days(db, (node, network), it, departures));
+        let week = days.and_then(|it| read_days(db, node, network, it, departures));
         let shares_from = week.as_ref().map(|(period, _)| period.figures.from);
         let mut shares: BTreeMap<String, u64> = BTreeMap::new();
         for payee in week.into_iter().flat_map(|(period, _)| period.into_payees()) {
             *shares.entry(payee.address).or_default() += payee.shares;
         }
         let earlier = earlier.map(|it| it.payouts).unwrap_or_default();
-        let payouts = PublicPayouts::read(db, (node, network), departures, earlier);
+        let payouts = PublicPayouts::read(db, node, network, departures, earlier);
 
-        let mut rows = list_members((node, network), &shares);
+        let mut rows = list_members(node, network, &shares);
         rows.compact_sort_by_key(|it| Reverse((it.shares, it.weight)));
         let is_heard = |address| was_heard_lately(node, &address);
         let voters = state.voters.iter().map(|it| (network.address_of(&it.public_key), it.weight));
@@ -305,7 +306,7 @@ impl<'a> Search<'a> {
 }
 
 /// `shares` is by the member's address.
-fn list_members((node, network): (&Node, &Network), shares: &BTreeMap<String, u64>) -> Vec<Row> {
+fn list_members(node: &Node, network: &Network, shares: &BTreeMap<String, u64>) -> Vec<Row> {
     let (state, ledger) = (node.sealed_state(), node.ledger().registry());
     let names = MemberNames::of(network);
     let voters: BTreeSet<_> =
@@ -313,7 +314,7 @@ fn list_members((node, network): (&Node, &Network), shares: &BTreeMap<String, u6
     let row = |entry: &Registered| {
         let (address, hashes) = (entry.address.to_string(), [entry.owner, entry.reward]);
         let [owner, reward] =
-            hashes.map(|it| wallet_text((network, ledger), &it, &[]).filter(|_| entry.since > 0));
+            hashes.map(|it| wallet_text(network, ledger, &it, &[]).filter(|_| entry.since > 0));
         let has_run = state.figures.of(&entry.address).is_some_and(|it| it.rounds > 0);
         Row {
             name: names.name_or_start(entry.name, &address).into(),

@@ -83,7 +83,8 @@ pub(crate) struct PayeeDocument {
 impl PublicPayouts {
     pub(super) fn read(
         db: &dyn Reader,
-        (node, network): (&Node, &Network),
+        node: &Node,
+        network: &Network,
         departures: &mut Departures,
         mut earlier: PublicPayouts,
     ) -> PublicPayouts {
@@ -97,7 +98,7 @@ impl PublicPayouts {
                 continue;
             }
 
-            let payees = report.read_payees(db, (network, node.ledger().registry()), departures);
+            let payees = report.read_payees(db, network, node.ledger().registry(), departures);
             let most_rounds = payees.iter().flatten().map(|it| it.rounds).max();
             payouts.push(WorkedOutPayout {
                 rounds: most_rounds.unwrap_or(report.to.0 - report.from.0 + 1),

@@ -13,7 +13,7 @@ use hypernode_core::node::Node;
 use hypernode_core::rules::plan::Plan;
 use hypernode_core::rules::sealed::Anchor;
 use hypernode_core::types::address::Address;
-use hypernode_core::types::clock::{Height, Round, Slot, Timestamp};
+use hypernode_core::types::clock::{Clock, Height, Round, Slot, Timestamp};
 use hypernode_core::types::hash::BlockHash;
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{Network, TestKind};
@@ -120,6 +120,15 @@ struct ChainBlock {
     stored: StoredHeader,
 }
 
+/// The part of the best chain that lies in one round.
+struct RoundBlocks {
+    /// The height that the round's first block has, or will have.
+    first_height: Height,
+    /// The block before it. `None` if that is genesis, or pruned.
+    before: Option<ChainBlock>,
+    blocks: Vec<ChainBlock>,
+}
+
 /// What the slots of one round are judged by.
 struct SlotContext<'a> {
     db: &'a dyn Reader,
@@ -139,48 +148,43 @@ impl RoundWithOutcomes {
     /// Describes a round at the time `now`, and decides which empty slots were missed.
     pub(crate) fn describe(
         db: &dyn Reader,
-        (node, network): (&Node, &Network),
+        node: &Node,
+        network: &Network,
         now: Timestamp,
         round: Round,
     ) -> RoundWithOutcomes {
-        RoundWithOutcomes::with_causes(
-            db,
-            (&TurnView { node, line: &HomeLine::default() }, network),
-            now,
-            round,
-        )
+        let turns = TurnView { node, line: &HomeLine::default() };
+        RoundWithOutcomes::with_causes(db, &turns, network, now, round)
     }
 
     /// Like `describe`, with the outages that explain the node's own failed turns.
     pub(crate) fn with_causes(
         db: &dyn Reader,
-        (turns, network): (&TurnView<'_>, &Network),
+        turns: &TurnView<'_>,
+        network: &Network,
         now: Timestamp,
         round: Round,
     ) -> RoundWithOutcomes {
-        let (node, clock, draw) = (turns.node, &network.clock, turns.sealed_draw(round));
-        let first = first_height_in_round(db, round);
-        let before = first.0.checked_sub(1).and_then(|height| chain_block(db, Height(height)));
-        let seal = before.as_ref().map(|it| it.stored.header.header.seal);
-        let seal = seal.unwrap_or_else(|| Anchor::genesis(network).seal);
-        let plan = node
-            .plan(&seal, round)
-            .or_else(|| Some(Rc::new(Plan { round, jurors: draw?.0.to_vec(), tests: Vec::new() })));
-
-        let heights = (first.0..).map(Height);
-        let blocks = heights.map_while(|height| chain_block(db, height));
-        let blocks: Vec<ChainBlock> =
-            blocks.take_while(|it| it.stored.header.header.round == round).collect();
-
-        // A juror's block in a forging slot adds weight in a beat, and only then.
-        let by_weight = || {
-            let block = blocks.iter().find(|it| it.is_jurors_first());
-            let block = block.filter(|it| clock.is_forging(it.stored.header.header.slot))?;
-            let weight = before.as_ref().map(|it| it.stored.weight);
-            Some(block.stored.weight > weight.or((first == Height(1)).then_some(0))?)
+        let node = turns.node;
+        let clock = &network.clock;
+        let chain = RoundBlocks::read(db, round);
+        let seal = match &chain.before {
+            Some(block) => block.stored.header.header.seal,
+            None => Anchor::genesis(network).seal,
         };
-        let is_heartbeat_round =
-            node.is_beat(&seal, round).or(draw.map(|it| it.1)).or_else(by_weight);
+
+        // The node no longer has the state of an old seal, but may have kept the round's draw.
+        let mut plan = node.plan(&seal, round);
+        let mut is_beat = node.is_beat(&seal, round);
+        if let Some((jurors, was_beat)) = turns.sealed_draw(round) {
+            if plan.is_none() {
+                plan = Some(Rc::new(Plan { round, jurors: jurors.to_vec(), tests: Vec::new() }));
+            }
+            is_beat.get_or_insert(was_beat);
+        }
+        if is_beat.is_none() {
+            is_beat = chain.is_beat_by_weight(clock);
+        }
 
         let context = SlotContext {
             db,
@@ -190,16 +194,13 @@ impl RoundWithOutcomes {
             round,
             slot_schedule: plan.as_deref(),
             turns,
-            absentee: plan.is_none().then(|| only_absentee(db, round)).flatten(),
-            is_heartbeat_round,
-            blocks: &blocks,
+            absentee: if plan.is_none() { only_absentee(db, round) } else { None },
+            is_heartbeat_round: is_beat,
+            blocks: &chain.blocks,
         };
-
-        let judged = |slots: Range<u32>| slots.map(|slot| context.describe_slot(Slot(slot)));
-        let slots: Vec<SlotWithOutcome> = judged(0..clock.slots).collect();
-        let seal_slots = judged(clock.slots..clock.slots + clock.seal_slots);
-        let seal_slots: Vec<SlotWithOutcome> =
-            seal_slots.filter(SlotWithOutcome::has_juror_or_block).collect();
+        let slots = context.describe_slots(0..clock.slots);
+        let mut seal_slots = context.describe_slots(clock.slots..clock.slots + clock.seal_slots);
+        seal_slots.retain(SlotWithOutcome::has_juror_or_block);
         let missed =
             slots.iter().chain(&seal_slots).filter(|it| it.outcome() == SlotOutcome::Missed);
 
@@ -211,10 +212,10 @@ impl RoundWithOutcomes {
             ends_at: clock.start_of(round.next(), Slot(0)),
             drawn_from: plan.as_ref().map(|_| seal.index),
             sealed: newest.is_some_and(|seal| seal.checkpoint().closes(round)),
-            blocks: saturating_u32(blocks.len()),
+            blocks: saturating_u32(chain.blocks.len()),
             missed: saturating_u32(missed.count()),
-            beat: is_heartbeat_round,
-            is_final: blocks.last().is_some_and(|it| it.point.height <= node.sealed_height()),
+            beat: is_beat,
+            is_final: chain.blocks.last().is_some_and(|it| it.point.height <= node.sealed_height()),
             voting_starts_at: Some(node.voting_starts_at(round)),
             slots,
             seal_slots,
@@ -256,26 +257,54 @@ impl ChainBlock {
     }
 }
 
+impl RoundBlocks {
+    fn read(db: &dyn Reader, round: Round) -> RoundBlocks {
+        let first_height = first_height_in_round(db, round);
+        let before = first_height.0.checked_sub(1).and_then(|it| chain_block(db, Height(it)));
+
+        let from_first = (first_height.0..).map_while(|it| chain_block(db, Height(it)));
+        let blocks = from_first.take_while(|it| it.stored.header.header.round == round).collect();
+        RoundBlocks { first_height, before, blocks }
+    }
+
+    /// A juror's block in a forging slot adds weight in a beat, and only then. `None` if the round
+    /// has no such block, or the weight before it is pruned.
+    fn is_beat_by_weight(&self, clock: &Clock) -> Option<bool> {
+        let block = self.blocks.iter().find(|it| it.is_jurors_first())?;
+        if !clock.is_forging(block.stored.header.header.slot) {
+            return None;
+        }
+
+        let weight_before = match &self.before {
+            Some(before) => before.stored.weight,
+            None if self.first_height == Height(1) => 0,
+            None => return None,
+        };
+        Some(block.stored.weight > weight_before)
+    }
+}
+
 impl SlotContext<'_> {
+    fn describe_slots(&self, slots: Range<u32>) -> Vec<SlotWithOutcome> {
+        slots.map(|slot| self.describe_slot(Slot(slot))).collect()
+    }
+
     fn describe_slot(&self, slot: Slot) -> SlotWithOutcome {
-        let SlotContext { db, node, network, now, round, slot_schedule: plan, .. } = *self;
+        let SlotContext { db, node, network, now, round, .. } = *self;
         let clock = &network.clock;
         let blocks = || self.blocks.iter().filter(|it| it.stored.header.header.slot == slot);
         let block = blocks().find(|it| it.is_jurors_first());
-        let forger = block.map(|it| network.address_of(&it.stored.header.header.forger));
 
         let duty = db.get(Table::Duties, &tables::duty_key(round, slot));
-        let duty = duty.and_then(|bytes| tables::parse(&bytes));
-
-        // If the draw is pruned, our duty record still shows that the slot was ours.
-        let ours = (plan.is_none() && duty.is_some()).then(|| node.address());
-        let absentee = self.absentee.filter(|_| clock.is_forging(slot));
-        let juror =
-            plan.and_then(|plan| plan.juror(slot)).copied().or(forger).or(absentee).or(ours);
+        let mut duty = duty.and_then(|bytes| tables::parse(&bytes));
+        let juror = self.find_juror(slot, block, duty.is_some());
         let own = juror == Some(node.address());
 
         // A node that was cut off may have forged in a slot that the network gave to another.
-        let duty = duty.filter(|it| own || matches!(it, DutyRecord::Forged(_)));
+        if !own && !matches!(duty, Some(DutyRecord::Forged(_))) {
+            duty = None;
+        }
+
         let (state, outcome) = match block {
             Some(_) => (SlotState::Forged, SlotOutcome::Forged),
             None if clock.end_of(round, slot) <= now => {
@@ -285,19 +314,15 @@ impl SlotContext<'_> {
             None => (SlotState::ToCome, SlotOutcome::ToCome),
         };
 
+        if own && outcome == SlotOutcome::Missed && duty.is_none() {
+            duty = Some(DutyRecord::Missed(MissReason::NotRunning));
+        }
         let why = match duty {
             Some(DutyRecord::Missed(why)) => Some(why),
-            Some(DutyRecord::Forged(_)) => None,
-            None => (own && outcome == SlotOutcome::Missed).then_some(MissReason::NotRunning),
+            Some(DutyRecord::Forged(_)) | None => None,
         };
 
-        let tests = plan.and_then(|plan| plan.tests.get(slot.0 as usize)).into_iter().flatten();
-        let tests = tests.map(|test| TestDocument {
-            tester: test.tester.to_string(),
-            tested: test.tested.to_string(),
-            kind: test.kind,
-        });
-
+        let body = block.and_then(|it| tables::body(db, &it.point));
         let facts = SlotDocument {
             slot,
             starts_at: clock.start_of(round, slot),
@@ -307,20 +332,50 @@ impl SlotContext<'_> {
             own,
             height: block.map(|it| it.point.height),
             hash: block.map(|it| it.point.hash),
-            messages: block
-                .and_then(|it| tables::body(db, &it.point))
-                .map(|it| saturating_u32(it.len())),
+            messages: body.map(|it| saturating_u32(it.len())),
             why,
-            tests: tests.collect(),
+            tests: self.list_tests(slot),
         };
         SlotWithOutcome {
             facts,
             outcome: Some(outcome),
-            turn: duty
-                .or(why.map(DutyRecord::Missed))
-                .map(|it| self.turns.judge(db, (round, slot), &it)),
+            turn: duty.map(|it| self.turns.judge(db, (round, slot), &it)),
             further_blocks: saturating_u32(blocks().count() - usize::from(block.is_some())),
         }
+    }
+
+    /// The juror by the draw, or else by the traces that the slot has left.
+    fn find_juror(
+        &self,
+        slot: Slot,
+        block: Option<&ChainBlock>,
+        has_duty_record: bool,
+    ) -> Option<Address> {
+        if let Some(juror) = self.slot_schedule.and_then(|plan| plan.juror(slot)) {
+            return Some(*juror);
+        }
+        if let Some(block) = block {
+            return Some(self.network.address_of(&block.stored.header.header.forger));
+        }
+        if self.absentee.is_some() && self.network.clock.is_forging(slot) {
+            return self.absentee;
+        }
+
+        // If the draw is pruned, our duty record still shows that the slot was ours.
+        if self.slot_schedule.is_none() && has_duty_record {
+            return Some(self.node.address());
+        }
+        None
+    }
+
+    fn list_tests(&self, slot: Slot) -> Vec<TestDocument> {
+        let tests = self.slot_schedule.and_then(|plan| plan.tests.get(slot.0 as usize));
+        let documents = tests.into_iter().flatten().map(|test| TestDocument {
+            tester: test.tester.to_string(),
+            tested: test.tested.to_string(),
+            kind: test.kind,
+        });
+        documents.collect()
     }
 
     /// Classifies a slot that ended without a block. `was_our_duty` means that we had to forge in

@@ -63,7 +63,8 @@ impl WalletDocument {
     /// `None` where wallets send an operation and data.
     pub(crate) fn new(
         network: &Network,
-        (node, holder): (&Address, &HolderStatus),
+        node: &Address,
+        holder: &HolderStatus,
         reward: &str,
     ) -> Option<WalletDocument> {
         let Some(coin) = Coin::of(network) else {
@@ -75,8 +76,8 @@ impl WalletDocument {
         let options = tool_options(coin, line.as_deref().unwrap_or("coin.toml"));
 
         let choice = |weight: u8| {
-            let (transaction, script) =
-                (holder.transaction.as_ref()?, coin.script_of(reward).ok()?);
+            let transaction = holder.transaction.as_ref()?;
+            let script = coin.script_of(reward).ok()?;
             let data = transaction.data.as_ref()?;
             Some(WeightChoice {
                 weight,
@@ -103,7 +104,8 @@ impl WalletDocument {
 impl<'a> AddressBook<'a> {
     /// `None` unless the network names its coin. `typed` is what somebody is looking for.
     pub(crate) fn new(
-        (node, network): (&'a Node, &'a Network),
+        node: &'a Node,
+        network: &'a Network,
         now: Now,
         typed: &str,
     ) -> Option<AddressBook<'a>> {
@@ -131,7 +133,7 @@ pub(crate) fn describe_large_payees(
     ledger: &Registry,
 ) -> Vec<String> {
     let describe = |payee: LargePayee| {
-        let text = wallet_text((network, ledger), &payee.reward, &[]);
+        let text = wallet_text(network, ledger, &payee.reward, &[]);
         payee.describe(
             &text.unwrap_or_else(|| format!("the reward address of {}", payee.first_node)),
         )
@@ -147,7 +149,8 @@ pub(crate) fn read_wallet_text(network: &Network, text: &str) -> Option<PowAddre
 /// An address of the registry as a wallet writes it. The registry may hold only a hash, which can be
 /// turned back only if our ledger or one of the `guesses` has its text.
 pub(crate) fn wallet_text(
-    (network, ledger): (&Network, &Registry),
+    network: &Network,
+    ledger: &Registry,
     address: &PowAddress,
     guesses: &[&str],
 ) -> Option<String> {

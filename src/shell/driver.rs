@@ -292,8 +292,15 @@ impl Driver {
         let listener = listen(settings.listen)?;
         let socket = api::bind(&settings.api_socket).map_err(RunError::Socket)?;
         let clock = Rc::new(SystemClock::start());
-        let own @ (_, _, public_key) = (settings.listen, network.id(), parts.key.public());
-        let discoverer = Discoverer::start_with(executor, &tasks, discovery_options(settings), own);
+        let public_key = parts.key.public();
+        let discoverer = Discoverer::start_with(
+            executor,
+            &tasks,
+            discovery_options(settings),
+            settings.listen,
+            network.id(),
+            public_key,
+        );
 
         service_manager.starting("reading the chain");
         let opened = Engine::open_with(parts, clock.now(), random_seed(), launch.recorder.take());

@@ -323,7 +323,9 @@ impl Engine {
 
         let mut recorder = self.recorder.as_mut().filter(|it| it.stop_reason().is_none());
         if let Some(recorder) = &mut recorder {
-            told.into_iter().for_each(|it| recorder.record_retention(it));
+            if let Some((retention, is_paused)) = told {
+                recorder.record_retention(retention, is_paused);
+            }
             recorder.record_input(now, &input, &requests);
             self.verifier.take_key_results(true);
         }

@@ -185,7 +185,8 @@ pub(super) fn describe_counts(duties: &Report, turns: Option<&TurnsDocument>) ->
 pub(super) fn list_turns(
     duties: &Report,
     turns: Option<&TurnsDocument>,
-    (most, width): (usize, usize),
+    most: usize,
+    width: usize,
     style: Style,
 ) -> Vec<String> {
     let Some(turns) = turns else {
@@ -266,7 +267,7 @@ impl Answer {
         };
         lines.push(format!("since start  {}", describe_counts(&duties, self.turns.as_ref())));
 
-        let past = list_turns(&duties, self.turns.as_ref(), (most, COLUMNS), style);
+        let past = list_turns(&duties, self.turns.as_ref(), most, COLUMNS, style);
         let left_out = self.recent.len().saturating_sub(past.len())
             + self.will_forge.len().saturating_sub(most);
         lines.extend(past);

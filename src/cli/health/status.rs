@@ -181,7 +181,13 @@ fn render(
     let mut lines = Lines { names: out.names().clone(), ..Lines::new(out.style()) };
     answer.verdict.reasons.retain(|it| !REASONS_WITH_OWN_LINES.contains(&it.code.as_str()));
     if let (Some(document), Some(status)) = (&answer.holder, &answer.status) {
-        holder::add_holder(&mut lines, document, status.time, global.config());
+        holder::add_holder(
+            &mut lines,
+            document,
+            answer.verdict.health,
+            status.time,
+            global.config(),
+        );
         holder::remove_repeated_reasons(&document.status, &mut answer.verdict);
     }
     add_status(&mut lines, &answer);
@@ -474,7 +480,7 @@ fn add_duties(lines: &mut Lines, report: &NodeStatus, turns: Option<&TurnsDocume
     };
     lines.put("duties", next);
     lines.put("", format!("since start: {}", describe_counts(duties, turns)));
-    for turn in list_turns(duties, turns, (DUTIES_SHOWN, TEXT_WIDTH), lines.style) {
+    for turn in list_turns(duties, turns, DUTIES_SHOWN, TEXT_WIDTH, lines.style) {
         turn.lines().for_each(|line| lines.put("", line));
     }
 }

@@ -173,7 +173,7 @@ fn push(
     segment_bytes: usize,
 ) -> Result<Pushed, Failure> {
     let data_dir = &node.config.data_dir;
-    let pushed = node.with_database_snapshot(url, |source| {
+    let pushed = node.with_database_snapshot(url, |database, source| {
         if let ObjectStore::Directory(dir) = place {
             disks::check_archive_mounted(data_dir, dir)?;
             warn_if_unwritten(
@@ -181,7 +181,7 @@ fn push(
                 disks::remember_mount_point(data_dir, dir),
             );
         }
-        objects::push(source, (place, segment_bytes), &mut progress_printer("pushed"))
+        objects::push(database, source, place, segment_bytes, &mut progress_printer("pushed"))
     })?;
     let done = format!("the chain is pushed up to seal {}", pushed.seal);
     require_snapshots(url, &pushed.missing_snapshots).map_err(|failure| failure.after(&done))?;

@@ -373,8 +373,8 @@ impl Export {
         let owner = if self.private { node.key()? } else { None };
 
         let Some(path) = path else {
-            let done = node.with_database_snapshot("standard output", |source| {
-                export(source, owner, io::stdout(), &mut progress_printer("exported"))
+            let done = node.with_database_snapshot("standard output", |database, source| {
+                export(database, source, owner, io::stdout(), &mut progress_printer("exported"))
             })?;
             print_stderr(format_args!(
                 "exported up to seal {}, height {}",
@@ -387,14 +387,21 @@ impl Export {
         disks::check_mounted(&node.config.data_dir, path)
             .map_err(|error| failure(&escape_path(path), error))?;
         file::check_creatable(path, "export")?;
-        let (done, bytes) = node.with_database_snapshot(&escape_path(path), |source| {
-            // The file gets its name only when it is complete.
-            let mut draft = Draft::create_beside(path)?;
-            let done = export(source, owner, draft.file(), &mut progress_printer("exported"))?;
-            let bytes = draft.file().metadata()?.len();
-            draft.persist_noclobber(path)?;
-            Ok((done, bytes))
-        })?;
+        let (done, bytes) =
+            node.with_database_snapshot(&escape_path(path), |database, source| {
+                // The file gets its name only when it is complete.
+                let mut draft = Draft::create_beside(path)?;
+                let done = export(
+                    database,
+                    source,
+                    owner,
+                    draft.file(),
+                    &mut progress_printer("exported"),
+                )?;
+                let bytes = draft.file().metadata()?.len();
+                draft.persist_noclobber(path)?;
+                Ok((done, bytes))
+            })?;
 
         let Checkpoint { index: seal, height, .. } = done.sealed;
         let missing_snapshots = &done.spaces_lacking_snapshot;

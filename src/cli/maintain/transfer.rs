@@ -69,7 +69,7 @@ impl Node {
     pub(crate) fn with_database_snapshot<T>(
         &self,
         place: &str,
-        work: impl FnOnce((ReadOnlyStore, &BackupSource<'_>)) -> Result<T, ArchiveError>,
+        work: impl FnOnce(ReadOnlyStore, &BackupSource<'_>) -> Result<T, ArchiveError>,
     ) -> Result<T, Failure> {
         let Settings { network, data_dir, api_socket, .. } = &self.config;
         let fetch_part = |snapshot: &ProgramSnapshot, part, member| {
@@ -82,7 +82,7 @@ impl Node {
         let database = self.database()?;
         let network = &with_stored_restarts(network, &database.reader());
         let source = BackupSource { network, data_dir, fetch_part: &fetch_part };
-        work((database, &source)).map_err(|error| failure(place, error))
+        work(database, &source).map_err(|error| failure(place, error))
     }
 
     fn database(&self) -> Result<ReadOnlyStore, Failure> {

@@ -16,6 +16,7 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::internal::registry::ledger::nodes_without_collateral;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::compact::CompactSort;
+use hypernode_core::types::hash::Hash;
 use hypernode_core::types::name::{Name, title};
 use hypernode_core::types::pow::PowAddress;
 use serde::{Serialize, Serializer};
@@ -114,6 +115,18 @@ pub(crate) enum PeriodBound {
     Time(u64, u64),
 }
 
+/// A sum that is shared, with what is needed to write it to a file and to print it.
+struct Split {
+    answer: Answer,
+    network_id: Option<Hash>,
+    /// How many rounds have counted. If the network `is_quiet`, only beats do.
+    rounds: u64,
+    is_quiet: bool,
+    /// The address of the node that was asked. `None` if it gave no status.
+    own_address: Option<String>,
+    coin_addresses: Option<BTreeMap<String, String>>,
+}
+
 #[derive(Serialize)]
 struct Answer {
     /// The first round that was counted.
@@ -157,76 +170,81 @@ impl Rewards {
             return announce::run_for_plan(&self, rounds, &api, global.json, out);
         }
 
-        let is_percent = self.amount.or(self.per_round).is_none();
-
         // The directory is opened first, since it tells where the next payout begins.
-        let open = |path| PayoutDirectory::open(path, self.from.is_some());
-        let payouts = self.payout.as_deref().map(open).transpose()?;
-        payouts.iter().for_each(PayoutDirectory::warn_of_missing_files);
-
-        let mut period =
-            self.fetch_period(&api, payouts.as_ref().and_then(PayoutDirectory::next_round))?;
-        let FiguresDocument { from, to, rounds, .. } = period.figures;
-        if payouts.is_some() {
-            check_exact(&period, &api)?;
+        let directory = self.open_directory()?;
+        let mut split = self.work_out_split(&api, directory.as_ref())?;
+        if let Some(directory) = directory {
+            split.answer.file = Some(directory.write(split.network_id, &split.answer)?);
         }
-        period.by_days.then(|| print_stderr(PRUNED_WARNING));
+
+        let is_percent = self.amount.is_none() && self.per_round.is_none();
+        if global.json {
+            out.json("rewards", &split.answer)?;
+        } else if self.csv {
+            print_csv(&split.answer.rewards, is_percent, out)?;
+        } else {
+            print_text(split, is_percent, &api, out)?;
+        }
+        Ok(Exit::Done)
+    }
+
+    /// `None` without `--payout`.
+    fn open_directory(&self) -> Result<Option<PayoutDirectory>, Failure> {
+        let Some(path) = &self.payout else { return Ok(None) };
+        let directory = PayoutDirectory::open(path, self.from.is_some())?;
+        directory.warn_of_missing_files();
+        Ok(Some(directory))
+    }
+
+    /// Shares the amount by the node's figures. With a `directory`, the result is to be paid, so
+    /// the figures must be exact, and sellers get nothing.
+    fn work_out_split(
+        &self,
+        api: &ApiClient,
+        directory: Option<&PayoutDirectory>,
+    ) -> Result<Split, Failure> {
+        let is_payout = directory.is_some();
+        let mut period = self.fetch_period(api, directory.and_then(PayoutDirectory::next_round))?;
+        if is_payout {
+            check_exact(&period, api)?;
+        }
+        if period.by_days {
+            print_stderr(PRUNED_WARNING);
+        }
 
         // A period can be empty in two ways. Its rounds were sealed together with earlier ones,
         // which puts `from` above `to`. Or it has no beat, and on a quiet network only beats count.
+        let FiguresDocument { from, to, rounds, .. } = period.figures;
         let status = api.status().ok();
-        let is_quiet = status
-            .as_ref()
-            .is_some_and(|it| it.beats.as_ref().is_some_and(|it| it.beat_rounds > 1));
-        if from > to || is_quiet && rounds == 0 {
+        let beats = status.as_ref().and_then(|it| it.beats);
+        let is_quiet = beats.is_some_and(|it| it.beat_rounds > 1);
+        if from > to || (is_quiet && rounds == 0) {
             return Err(empty_period_failure(from > to, is_quiet));
         }
 
-        let amount = self.per_round.map_or(self.amount, |it| Some(it.saturating_mul(rounds)));
-        let (network_id, amount) = (period.network_id, amount.unwrap_or(DEFAULT_AMOUNT));
+        let amount = match self.per_round {
+            Some(per_round) => per_round.saturating_mul(rounds),
+            None => self.amount.unwrap_or(DEFAULT_AMOUNT),
+        };
+        let sold = if is_payout {
+            find_sold(&period.figures, api).unwrap_or_default()
+        } else {
+            Vec::new()
+        };
+
+        let network_id = period.network_id;
         let coin_addresses = period.coin_addresses.take();
-        let sold =
-            payouts.as_ref().and_then(|_| find_sold(&period.figures, &api)).unwrap_or_default();
         let mut rewards = share(amount, period)?;
         leave_out_sold(&mut rewards, &sold)?;
 
-        let amount = format_amount(amount);
-        let mut answer = Answer { from, to, amount, rewards, sold, file: None };
-        answer.file = payouts.map(|it| it.write(network_id, &answer)).transpose()?;
-
-        if global.json {
-            out.json("rewards", &answer)?;
-        } else if self.csv {
-            print_csv(&answer.rewards, is_percent, out)?;
-        } else {
-            let holder = api.fetch_json::<MasternodeDocument>("/v1/masternode").ok();
-            holder.iter().for_each(|it| name_own_address(&mut answer.rewards, it));
-
-            let period = format_rounds(from, to);
-            let counted = format_count(rounds, if is_quiet { "beat" } else { "round" });
-            let what = match is_percent {
-                false => format!("{} shared", answer.amount),
-                true => "Shares of the rewards".to_owned(),
-            };
-            out.line(format_args!(
-                "{what} for {period} ({counted} with blocks)\n\n{}",
-                render_table(&answer.rewards, coin_addresses.as_ref(), out, is_percent)
-            ))?;
-
-            if let Some(own) = status.filter(|_| is_percent) {
-                let own =
-                    describe_own_share(&answer.rewards, &own.address, coin_addresses.as_ref());
-                out.line(format_args!("\n{own}"))?;
-                holder.iter().try_for_each(|it| print_payouts(it, out))?;
-            }
-
-            if let Some(file) = &answer.file {
-                let (csv, json) = (escape_path(file), escape_path(&file.with_extension("json")));
-                out.line(format_args!("\nWrote {csv}. Pay it with `hypernode-wallet pay`."))?;
-                out.line(format_args!("Wrote {json}. Publish it, so that holders can check it."))?;
-            }
-        }
-        Ok(Exit::Done)
+        Ok(Split {
+            answer: Answer { from, to, amount: format_amount(amount), rewards, sold, file: None },
+            network_id,
+            rounds,
+            is_quiet,
+            own_address: status.map(|it| it.address),
+            coin_addresses,
+        })
     }
 
     fn check_options(&self, global: &GlobalOptions) -> Result<(), Failure> {
@@ -389,6 +407,44 @@ fn share(amount: u64, period: PeriodDocument) -> Result<Vec<Reward>, Failure> {
     rewards.compact_sort_by_key(|reward| (reward.name, reward.address.clone()));
     warn_of_missing_addresses(&mut rewards, may_have_digests);
     Ok(rewards)
+}
+
+fn print_text(
+    split: Split,
+    is_percent: bool,
+    api: &ApiClient,
+    out: &mut Output,
+) -> Result<(), Failure> {
+    let Split { mut answer, rounds, is_quiet, own_address, coin_addresses, .. } = split;
+    let holder = api.fetch_json::<MasternodeDocument>("/v1/masternode").ok();
+    if let Some(holder) = &holder {
+        name_own_address(&mut answer.rewards, holder);
+    }
+
+    let period = format_rounds(answer.from, answer.to);
+    let counted = format_count(rounds, if is_quiet { "beat" } else { "round" });
+    let what =
+        if is_percent { "Shares of the rewards" } else { &format!("{} shared", answer.amount) };
+    let table = render_table(&answer.rewards, coin_addresses.as_ref(), out, is_percent);
+    out.line(format_args!("{what} for {period} ({counted} with blocks)\n\n{table}"))?;
+
+    if is_percent {
+        if let Some(address) = &own_address {
+            let own = describe_own_share(&answer.rewards, address, coin_addresses.as_ref());
+            out.line(format_args!("\n{own}"))?;
+            if let Some(holder) = &holder {
+                print_payouts(holder, out)?;
+            }
+        }
+    }
+
+    if let Some(file) = &answer.file {
+        let csv = escape_path(file);
+        let json = escape_path(&file.with_extension("json"));
+        out.line(format_args!("\nWrote {csv}. Pay it with `hypernode-wallet pay`."))?;
+        out.line(format_args!("Wrote {json}. Publish it, so that holders can check it."))?;
+    }
+    Ok(())
 }
 
 /// A board learns the text of its own `Bis1` address from the readers.

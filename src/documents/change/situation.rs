@@ -250,7 +250,7 @@ impl EntryReader<'_> {
         // The holder's own spelling comes first, since the goal is compared with it.
         let is_it = |text: &&&str| read_wallet_text(self.network, text) == Some(*address);
         let typed = self.texts.iter().find(is_it).map(|it| (*it).to_owned());
-        typed.or_else(|| wallet_text((self.network, self.node.ledger().registry()), address, &[]))
+        typed.or_else(|| wallet_text(self.network, self.node.ledger().registry(), address, &[]))
     }
 
     fn read_own(&self, entry: &Registered) -> Entry {

@@ -30,7 +30,8 @@ struct Header {
 /// Exports a database, with its private rows if their `owner` is given. After an error the output
 /// lacks its final digest, so it cannot be imported.
 pub(crate) fn export(
-    (database, source): (Database, &BackupSource<'_>),
+    database: Database,
+    source: &BackupSource<'_>,
     owner: Option<PublicKey>,
     mut out: impl Write,
     progress: &mut Progress<'_>,

@@ -92,8 +92,10 @@ struct HeadInput {
 
 /// Adds what the archive lacks. A segment ends when it has `segment_bytes` before compression.
 pub(crate) fn push(
-    (database, source): (Database, &BackupSource<'_>),
-    (store, segment_bytes): (&ObjectStore, usize),
+    database: Database,
+    source: &BackupSource<'_>,
+    store: &ObjectStore,
+    segment_bytes: usize,
     progress: &mut Progress<'_>,
 ) -> Result<Pushed, ArchiveError> {
     let network = source.network;

@@ -67,7 +67,9 @@ impl Discoverer {
             executor,
             &JobSupervisor::default(),
             options,
-            (listen, network_id, key),
+            listen,
+            network_id,
+            key,
         )
     }
 
@@ -76,7 +78,9 @@ impl Discoverer {
         executor: &Rc<LocalExecutor<'static>>,
         supervisor: &JobSupervisor,
         options: DiscoveryOptions,
-        (listen, network_id, key): (Endpoint, Hash, PublicKey),
+        listen: Endpoint,
+        network_id: Hash,
+        key: PublicKey,
     ) -> Discoverer {
         let (sender, results) = smol::channel::bounded(QUEUED_RESULTS_MAX);
         let (mut tasks, permanent_port_mapping) = (Vec::new(), Rc::new(Cell::new(None)));

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use hypernode_core::internal::report::health::Verdict;
+use hypernode_core::internal::report::health::{Health, Verdict};
 use hypernode_core::internal::report::holder::{
-    HolderStatus, QuorumState, RegisterTransaction, Stage, Warning,
+    HolderStatus, QuorumState, RegisterTransaction, RegistrationStatus, Stage, Warning,
 };
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::text::plain;
@@ -21,10 +21,16 @@ use crate::units::duration::words;
 pub(super) fn add_holder(
     lines: &mut Lines,
     document: &MasternodeDocument,
+    health: Health,
     now: Timestamp,
     config: Option<&Path>,
 ) {
     let HolderStatus { turn, ledger, quorum, registration, registry, .. } = &document.status;
+    if is_active_but_halted(registration, health) {
+        add_halted_standing(lines);
+    } else {
+        add_standing(lines, registration);
+    }
     add_registration(lines, document, 1, now, config);
     if registration.voting || turn.every_ms.is_some() || registration.stage == Stage::Active {
         lines.add("turn", &turn.message, true);
@@ -82,7 +88,34 @@ pub(super) fn add_earlier_payees(lines: &mut Lines, document: &MasternodeDocumen
     }
 }
 
-/// Adds where the registration stands, and what to send. `weight` counts only where the
+/// Adds where the registration stands.
+pub(crate) fn add_standing(lines: &mut Lines, registration: &RegistrationStatus) {
+    let title = plain(&registration.title);
+    let title = match registration.stage {
+        Stage::Active => lines.style.good(title),
+        Stage::Refused | Stage::Ending | Stage::Ended => lines.style.bad(title),
+        _ => lines.style.warn(title),
+    };
+    lines.put("standing", title);
+    lines.add("", &registration.message, true);
+}
+
+/// Whether the registration is active although the node has halted. The stage comes from the
+/// newest seal, and its words would tell the holder that the node votes.
+pub(super) fn is_active_but_halted(registration: &RegistrationStatus, health: Health) -> bool {
+    registration.stage == Stage::Active && health == Health::Halted
+}
+
+pub(super) fn add_halted_standing(lines: &mut Lines) {
+    lines.put("standing", lines.style.bad("Halted"));
+    lines.add(
+        "",
+        "This node was registered at its last seal, but it no longer votes or forges.",
+        true,
+    );
+}
+
+/// Adds the details of the registration, and what to send. `weight` counts only where the
 /// transaction names it.
 pub(crate) fn add_registration(
     lines: &mut Lines,
@@ -91,21 +124,10 @@ pub(crate) fn add_registration(
     now: Timestamp,
     config: Option<&Path>,
 ) {
-    // `coin` is set on Bitcoin's relatives. There the collateral is an output, and each weight has
-    // a transaction of its own.
-    let (holder, coin) =
-        (&document.status, document.wallet.as_ref().filter(|it| it.coin.is_some()));
-    let (registration, style) = (&holder.registration, lines.style);
-
-    let title = plain(&registration.title);
-    let title = match registration.stage {
-        Stage::Active => style.good(title),
-        Stage::Refused | Stage::Ending | Stage::Ended => style.bad(title),
-        _ => style.warn(title),
-    };
-    lines.put("standing", title);
-    lines.add("", &registration.message, true);
-    registration.data.iter().for_each(|data| lines.add_unwrapped("was sent", data));
+    let HolderStatus { registration, warnings, .. } = &document.status;
+    if let Some(data) = &registration.data {
+        lines.add_unwrapped("was sent", data);
+    }
 
     if let Some(next) = &registration.next {
         let when = match registration.next_at.map(|at| at.since(now)) {
@@ -118,34 +140,54 @@ pub(crate) fn add_registration(
 
     // The addresses of an ended registration are left out, since the holder could take them for
     // those of the new transaction below.
-    if let Some(entry) = registration.entry.as_ref().filter(|_| registration.stage != Stage::Ended)
-    {
-        lines.add_unwrapped(if coin.is_some() { "output" } else { "owner" }, &entry.owner);
-        lines.add_unwrapped("reward to", &entry.reward);
-    }
-
-    let change = document.change.as_ref().filter(|it| !it.is_done);
-    if let Some(transaction) =
-        holder.transaction.as_ref().filter(|_| is_plain_registration(document))
-    {
-        match coin.map(|it| it.choices.iter().find(|it| it.weight == weight)) {
-            Some(Some(choice)) => lines.add_choice(choice),
-            Some(None) => {}
-            None => lines.add_transaction(transaction),
+    if let Some(entry) = &registration.entry {
+        if registration.stage != Stage::Ended {
+            let label = if document.coin_wallet().is_some() { "output" } else { "owner" };
+            lines.add_unwrapped(label, &entry.owner);
+            lines.add_unwrapped("reward to", &entry.reward);
         }
-        document.link.iter().for_each(|link| lines.add_unwrapped("or link", link));
-        lines.add_verdict(transaction, config);
     }
 
-    holder.warnings.iter().for_each(|warning| lines.add("warning", &warning.text(), false));
-    change.iter().for_each(|it| lines.add_change(it));
+    if is_plain_registration(document) {
+        add_what_to_send(lines, document, weight, config);
+    }
+    for warning in warnings {
+        lines.add("warning", &warning.text(), false);
+    }
+    if let Some(change) = find_open_change(document) {
+        lines.add_change(change);
+    }
+}
+
+fn add_what_to_send(
+    lines: &mut Lines,
+    document: &MasternodeDocument,
+    weight: u8,
+    config: Option<&Path>,
+) {
+    let Some(transaction) = &document.status.transaction else { return };
+    if let Some(wallet) = document.coin_wallet() {
+        if let Some(choice) = wallet.choices.iter().find(|it| it.weight == weight) {
+            lines.add_choice(choice);
+        }
+    } else {
+        lines.add_transaction(transaction);
+    }
+
+    if let Some(link) = &document.link {
+        lines.add_unwrapped("or link", link);
+    }
+    lines.add_verdict(transaction, config);
+}
+
+fn find_open_change(document: &MasternodeDocument) -> Option<&ChangeDocument> {
+    document.change.as_ref().filter(|it| !it.is_done)
 }
 
 /// Whether the holder can just register. Otherwise a change says what to send, and in which order.
 fn is_plain_registration(document: &MasternodeDocument) -> bool {
     let has_other_node = document.status.registration.cause.as_deref() == Some("other_node");
-    let change = document.change.as_ref().filter(|it| !it.is_done);
-    !change.is_some_and(|it| it.is_begun || has_other_node)
+    !find_open_change(document).is_some_and(|it| it.is_begun || has_other_node)
 }
 
 /// Removes the reasons that the holder's lines have given already.

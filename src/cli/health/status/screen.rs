@@ -12,7 +12,9 @@ use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::text::plain;
 
-use super::holder::{add_earlier_payees, add_income, present_payee};
+use super::holder::{
+    add_earlier_payees, add_halted_standing, add_income, is_active_but_halted, present_payee,
+};
 use super::{Lines, Paragraph, describe_seal, describe_sync, paint, round_and_slot, wrapped};
 use crate::base::text::wrap::{COLUMNS, width, wrap};
 use crate::cli::health::duties::{describe_counts, may_draw_change};
@@ -134,6 +136,7 @@ fn add_standing(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus)
         .map_or_else(|| report.address.clone(), |it| format!("{it}, {}", report.address));
     lines.add("node", &format!("{who} on {}", report.network), true);
     match answer.holder.as_ref().map(|it| &it.status.registration) {
+        Some(it) if is_active_but_halted(it, answer.verdict.health) => add_halted_standing(lines),
         Some(it) => lines.add(
             "standing",
             &format!("{}. {}", it.title, it.message),
@@ -243,9 +246,31 @@ fn cut(text: &str, rows_max: usize) -> String {
 #[cfg(test)]
 mod tests {
     use hypernode_core::internal::report::health::{Reason, Verdict};
+    use hypernode_core::types::clock::Timestamp;
 
     use super::*;
     use crate::base::text::style::Style;
+    use crate::cli::health::status::holder::add_holder;
+
+    #[test]
+    fn halted_holder_is_not_called_active() {
+        let answers = include_str!("../../../../tests/released/0.6.0/public/answers.jsonl");
+        let line = answers.lines().find(|it| it.contains("? status --config node\"")).unwrap();
+        let line: serde_json::Value = serde_json::from_str(line).unwrap();
+        let mut answer: StatusDocument =
+            serde_json::from_str(&line["answer"][0].to_string()).unwrap();
+
+        for (health, standing) in [(Health::Degraded, "Active"), (Health::Halted, "Halted")] {
+            answer.verdict.health = health;
+            let mut full = Lines::new(Style::for_terminal(false));
+            add_holder(&mut full, answer.holder.as_ref().unwrap(), health, Timestamp(0), None);
+
+            for text in [full.render(), render(&answer, &full)] {
+                assert!(text.contains(&format!("standing  {standing}")), "{text}");
+                assert_eq!(text.contains("Active"), health != Health::Halted, "{text}");
+            }
+        }
+    }
 
     #[test]
     fn first_warning_is_shown_also_if_it_finds_no_room() {

@@ -195,14 +195,16 @@ impl Register {
             report.warnings.push(format!("on this coin, register with: {command} {}", order.data));
         }
 
-        match (self.read(&order, &network), &self.ledger) {
-            (Err((verdict, message)), _) => {
-                (report.code, report.message) = (verdict.code(), message)
+        match self.read(&order, &network) {
+            Ok(registration) => {
+                if let Some(path) = &self.ledger {
+                    report.judge(global, &registration, path, &network, extent)?;
+                }
             }
-            (Ok(registration), Some(path)) => {
-                report.judge(global, &registration, path, &network, extent)?
+            Err(verdict) => {
+                report.code = verdict.code();
+                report.message = self.explain_refusal(verdict, &network);
             }
-            (Ok(_), None) => {}
         }
         Ok(report)
     }
@@ -233,40 +235,55 @@ impl Register {
     }
 
     /// Validates the registration as far as is possible without a ledger.
-    fn read(&self, order: &Order, network: &Network) -> Result<Registration, (Verdict, String)> {
+    fn read(&self, order: &Order, network: &Network) -> Result<Registration, Verdict> {
+        let registration = read_registration(order, network)?;
+
         // The ledger would accept a reward address with a wrong checksum, and the rewards would be
         // lost. So we look for such typos ourselves.
-        let typed = [(Verdict::BadSender, &self.owner), (Verdict::BadReward, &self.reward)];
-        let typo = typed.into_iter().find(|(_, it)| it.as_deref().is_some_and(has_bad_checksum));
-        let typo = typo.map(|(verdict, _)| verdict);
+        match self.find_typo() {
+            Some(verdict) => Err(verdict),
+            None => Ok(registration),
+        }
+    }
 
-        let read = read_registration(order, network);
-        read.and_then(|read| typo.map_or(Ok(read), Err)).map_err(|verdict| {
-            let message = match verdict {
-                _ if typo == Some(verdict) => {
-                    "a Bis1 address is mistyped: its checksum is wrong. Copy it from the wallet"
-                }
-                Verdict::BadData if self.ip.as_ref().is_some_and(|it| it.contains(':')) => {
-                    "it would be refused: --ip takes an IPv4 address alone, and --port the port"
-                }
-                Verdict::BadIp if begins_with_todays_rules(network) => {
-                    "it would be refused: give --ip a public address without a port, or leave it out"
-                }
-                Verdict::BadAddress => &format!(
-                    "no address of a member of network {}: copy it from `hypernode status`, or \
-                     name your network with --network",
-                    network.name
-                ),
-                _ => &format!("it would be refused: {verdict}"),
-            };
+    /// The verdict for the first address that has a wrong checksum.
+    fn find_typo(&self) -> Option<Verdict> {
+        if self.owner.as_deref().is_some_and(has_bad_checksum) {
+            return Some(Verdict::BadSender);
+        }
+        if self.reward.as_deref().is_some_and(has_bad_checksum) {
+            return Some(Verdict::BadReward);
+        }
+        None
+    }
 
-            let option = match verdict {
-                Verdict::BadSender => "--owner: ",
-                Verdict::BadReward => "--reward: ",
-                _ => "",
-            };
-            (verdict, format!("{option}{message}"))
-        })
+    /// Says which option has led to a verdict of [`Self::read`], and how to correct it.
+    fn explain_refusal(&self, verdict: Verdict, network: &Network) -> String {
+        let option = match verdict {
+            Verdict::BadSender => "--owner: ",
+            Verdict::BadReward => "--reward: ",
+            _ => "",
+        };
+
+        let has_colon_in_ip = self.ip.as_ref().is_some_and(|it| it.contains(':'));
+        let message = match verdict {
+            _ if self.find_typo() == Some(verdict) => {
+                "a Bis1 address is mistyped: its checksum is wrong. Copy it from the wallet"
+            }
+            Verdict::BadData if has_colon_in_ip => {
+                "it would be refused: --ip takes an IPv4 address alone, and --port the port"
+            }
+            Verdict::BadIp if begins_with_todays_rules(network) => {
+                "it would be refused: give --ip a public address without a port, or leave it out"
+            }
+            Verdict::BadAddress => &format!(
+                "no address of a member of network {}: copy it from `hypernode status`, or name \
+                 your network with --network",
+                network.name
+            ),
+            _ => &format!("it would be refused: {verdict}"),
+        };
+        format!("{option}{message}")
     }
 }
 

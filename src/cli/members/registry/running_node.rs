@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use hypernode_core::contract::status::LedgerState;
 use hypernode_core::internal::registry::ledger::LedgerExtract;
-use hypernode_core::internal::report::holder::Stage;
+use hypernode_core::internal::report::holder::{HolderStatus, Stage};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::text::plain;
 
@@ -94,23 +94,8 @@ pub(super) fn prepare_registration(
         api.post("/v1/masternode", change).map_err(name_bad_option)?;
     }
 
-    // The node needs a moment to check new values against the ledger. Without a fresh ledger it
-    // cannot check them, so waiting would not help.
-    let mut polls = 0..POLLS_MAX;
-    let (text, document) = loop {
-        let text = api.fetch_text("/v1/masternode")?;
-        let document: MasternodeDocument = api::parse(&text)?;
-        let holder = &document.status;
-        let is_unchecked = holder.transaction.as_ref().is_some_and(|it| it.verdict == "unchecked");
-        if !is_unchecked || holder.ledger.fresh != Some(true) || polls.next().is_none() {
-            break (text, document);
-        }
-        sleep(POLL_PAUSE);
-    };
-
-    let (holder, coin) =
-        (&document.status, document.wallet.as_ref().filter(|it| it.coin.is_some()));
-    if weight.is_some() && coin.is_none() {
+    let (text, document) = fetch_when_checked(api)?;
+    if weight.is_some() && document.coin_wallet().is_none() {
         return Err(Failure::usage("--weight is for a network whose file names its `coin`")
             .action("leave it out"));
     }
@@ -118,39 +103,62 @@ pub(super) fn prepare_registration(
     if global.json {
         out.line(text)?;
     } else {
+        let now = SystemClock::start().now().wall;
         let mut lines = Lines::new(out.style());
-        holder::add_registration(
-            &mut lines,
-            &document,
-            weight.unwrap_or(1),
-            SystemClock::start().now().wall,
-            global.config(),
-        );
+        holder::add_standing(&mut lines, &document.status.registration);
+        holder::add_registration(&mut lines, &document, weight.unwrap_or(1), now, global.config());
         out.line(lines.render().trim_end())?;
+        print_how_to_leave(&document, out)?;
+    }
+    Ok(if is_well(&document.status) { Exit::Done } else { Exit::Failed })
+}
 
-        if let Some(command) = coin.and_then(|it| it.leave_command.as_ref()) {
-            out.line("to leave  spend that output; if your wallet has locked it, run")?;
-            out.verbatim(format_args!("          {}", plain(command)))?;
+/// The holder's answers, as text and parsed. The node needs a moment to check new values against
+/// the ledger. Without a fresh ledger it cannot check them, so waiting would not help.
+fn fetch_when_checked(api: &ApiClient) -> Result<(String, MasternodeDocument), Failure> {
+    let mut pauses = 0;
+    loop {
+        let text = api.fetch_text("/v1/masternode")?;
+        let document: MasternodeDocument = api::parse(&text)?;
+
+        let holder = &document.status;
+        let is_unchecked = holder.transaction.as_ref().is_some_and(|it| it.verdict == "unchecked");
+        let is_checking = is_unchecked && holder.ledger.fresh == Some(true);
+        if !is_checking || pauses == POLLS_MAX {
+            return Ok((text, document));
         }
-        if let Some(leave) = &holder.leave {
-            let [operation, data] = [&leave.operation, &leave.data].map(|it| plain(it));
-            out.line(format_args!("to leave  send {operation} from the owner, with the data"))?;
-            out.verbatim(format_args!("          {data}"))?;
-            if let Some(link) = &document.link {
-                out.line(format_args!("or link   {}", plain(link)))?;
-            }
-        }
+
+        sleep(POLL_PAUSE);
+        pauses += 1;
+    }
+}
+
+fn print_how_to_leave(document: &MasternodeDocument, out: &mut Output) -> Result<(), Failure> {
+    if let Some(command) = document.coin_wallet().and_then(|it| it.leave_command.as_ref()) {
+        out.line("to leave  spend that output; if your wallet has locked it, run")?;
+        out.verbatim(format_args!("          {}", plain(command)))?;
     }
 
-    // A missing owner or reward address is no refusal: the output says how to give it. There is no
-    // transaction while the ledger has a registration of this node.
-    let is_well = match &holder.transaction {
+    if let Some(leave) = &document.status.leave {
+        let operation = plain(&leave.operation);
+        out.line(format_args!("to leave  send {operation} from the owner, with the data"))?;
+        out.verbatim(format_args!("          {}", plain(&leave.data)))?;
+        if let Some(link) = &document.link {
+            out.line(format_args!("or link   {}", plain(link)))?;
+        }
+    }
+    Ok(())
+}
+
+/// A missing owner or reward address is no refusal: the output says how to give it. There is no
+/// transaction while the ledger has a registration of this node.
+fn is_well(holder: &HolderStatus) -> bool {
+    match &holder.transaction {
         Some(transaction) => {
             matches!(&*transaction.verdict, "ok" | "unchecked" | "no_owner" | "no_reward")
         }
         None => !matches!(holder.registration.stage, Stage::Ending | Stage::Ended),
-    };
-    Ok(if is_well { Exit::Done } else { Exit::Failed })
+    }
 }
 
 /// Says which option has the value that the node has refused.

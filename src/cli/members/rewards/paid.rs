@@ -43,6 +43,22 @@ pub(super) struct Payout {
 /// payout's own files are gone.
 pub(super) type Payouts = BTreeMap<Payout, PathBuf>;
 
+/// A payout, and the file that shows it.
+struct Trace {
+    payout: Payout,
+    path: PathBuf,
+}
+
+/// All that a directory and its subfolders say about payouts.
+#[derive(Default)]
+struct Traces {
+    in_records: Vec<Trace>,
+    /// Those in the name or the content of a file.
+    in_files: Vec<Trace>,
+    /// The files that look like a payout, but do not tell its rounds.
+    unclear_files: Vec<PathBuf>,
+}
+
 /// What a payout's `.json` file says about its rounds.
 #[derive(Deserialize)]
 struct Details {
@@ -84,55 +100,103 @@ impl fmt::Display for Payout {
     }
 }
 
-/// Finds all payouts of a directory.
-pub(super) fn find(directory: &Path) -> Result<Payouts, Failure> {
-    // These collect the payouts that files show, those that records list, and the files that look
-    // like a payout but do not tell its rounds.
-    let (mut of_files, mut recorded, mut unclear) = (Vec::new(), Vec::new(), Vec::new());
-    for path in list_entries(directory)? {
-        if path.ends_with(RECORD_NAME) {
-            recorded.extend(read_record(&path)?.into_iter().map(|it| (it, path.clone())));
-            continue;
-        }
+impl Trace {
+    fn is_directly_in(&self, directory: &Path) -> bool {
+        self.path.parent() == Some(directory)
+    }
+}
 
+impl Traces {
+    fn read(directory: &Path) -> Result<Traces, Failure> {
+        let mut traces = Traces::default();
+        for path in list_entries(directory)? {
+            if path.ends_with(RECORD_NAME) {
+                for payout in read_record(&path)? {
+                    traces.in_records.push(Trace { payout, path: path.clone() });
+                }
+            } else {
+                traces.read_file(path)?;
+            }
+        }
+        Ok(traces)
+    }
+
+    fn read_file(&mut self, path: PathBuf) -> Result<(), Failure> {
         let name = path.file_name().unwrap_or_default().to_string_lossy().to_ascii_lowercase();
         let named = Payout::parse(&name);
-        of_files.extend(named.clone().map(|it| (it, path.clone())));
+        if let Some(payout) = &named {
+            self.in_files.push(Trace { payout: payout.clone(), path: path.clone() });
+        }
+
         match read_content(&path, &name)? {
-            Content::Payout(Payout { to, from, network }) => {
-                let network = network.or(named.and_then(|it| it.network));
-                of_files.push((Payout { to, from, network }, path));
+            Content::Payout(mut payout) => {
+                if payout.network.is_none() {
+                    payout.network = named.and_then(|it| it.network);
+                }
+                self.in_files.push(Trace { payout, path });
             }
-            Content::RoundsUnknown if named.is_none() => unclear.push(path),
+            Content::RoundsUnknown if named.is_none() => self.unclear_files.push(path),
             Content::RoundsUnknown | Content::Unrelated => {}
         }
+        Ok(())
     }
 
-    // An unclear file is harmless if the other file of its pair tells the rounds, or if the
-    // directory has a record. Otherwise its rounds might be paid again.
-    let is_at_top = |path: &Path| path.parent() == Some(directory);
-    unclear.retain(|it| of_files.iter().all(|(_, known)| known.file_stem() != it.file_stem()));
-    if let Some(path) = unclear.first().filter(|_| !recorded.iter().any(|it| is_at_top(&it.1))) {
-        let message =
-            format!("{} looks like a payout, but does not tell its rounds", escape_path(path));
-        return Err(Failure::new(Exit::Failed, "payout_unclear", message).action(
-            "give it its name back, payout-ID-FROM-TO; if it is no payout, move it out of the directory",
-        ));
+    /// An unclear file is harmless if the directory has a record, or if the other file of its pair
+    /// tells the rounds. Otherwise its rounds might be paid again.
+    fn check_unclear_files(&self, directory: &Path) -> Result<(), Failure> {
+        let has_record = self.in_records.iter().any(|it| it.is_directly_in(directory));
+        if has_record {
+            return Ok(());
+        }
+
+        for path in &self.unclear_files {
+            let has_pair = self.in_files.iter().any(|it| it.path.file_stem() == path.file_stem());
+            if !has_pair {
+                let shown = escape_path(path);
+                let message = format!("{shown} looks like a payout, but does not tell its rounds");
+                return Err(Failure::new(Exit::Failed, "payout_unclear", message).action(
+                    "give it its name back, payout-ID-FROM-TO; if it is no payout, move it out of \
+                     the directory",
+                ));
+            }
+        }
+        Ok(())
     }
 
-    // The files come last: in the result, a payout's own file then replaces the record as its path.
-    let mut traces = [recorded, of_files].concat();
+    /// A subfolder may hold the payouts of another network, which do not count. Those at the top
+    /// tell which network is ours.
+    fn into_own_payouts(self, directory: &Path) -> Payouts {
+        // The files come last, so that a payout's own file replaces the record as its path.
+        let mut traces = self.in_records;
+        traces.extend(self.in_files);
 
-    // A subfolder may hold the payouts of another network, which do not count. Those at the top
-    // tell which network is ours.
-    let own = traces.iter().filter(|it| is_at_top(&it.1)).find_map(|it| it.0.network.clone());
-    traces.retain(|(it, path)| {
-        is_at_top(path) || own.is_none() || it.network.is_none() || it.network == own
-    });
+        let own_network = traces
+            .iter()
+            .filter(|it| it.is_directly_in(directory))
+            .find_map(|it| it.payout.network.clone());
 
-    let mut payouts = Payouts::new();
-    payouts.extend(traces);
-    check_overlap(&payouts).map(|()| payouts)
+        let mut payouts = Payouts::new();
+        for trace in traces {
+            let is_foreign = match (&own_network, &trace.payout.network) {
+                (Some(own), Some(network)) => own != network,
+                (None, _) | (_, None) => false,
+            };
+            if trace.is_directly_in(directory) || !is_foreign {
+                payouts.insert(trace.payout, trace.path);
+            }
+        }
+        payouts
+    }
+}
+
+/// Finds all payouts of a directory.
+pub(super) fn find(directory: &Path) -> Result<Payouts, Failure> {
+    let traces = Traces::read(directory)?;
+    traces.check_unclear_files(directory)?;
+
+    let payouts = traces.into_own_payouts(directory);
+    check_overlap(&payouts)?;
+    Ok(payouts)
 }
 
 /// Reads the payouts in a record.

@@ -65,27 +65,27 @@ impl Changes {
 
     /// All changes in the order of their keys.
     pub(super) fn iter(&self) -> impl Iterator<Item = Change<'_>> {
-        self.rows.iter().map(as_change)
+        self.rows.iter().map(|(key, stored)| (key.as_slice(), stored.as_deref()))
     }
 
     /// The change of this row, if it has one.
     pub(super) fn get(&self, tree_key: &[u8]) -> Option<Change<'_>> {
-        self.rows.get_key_value(tree_key).map(as_change)
+        let (key, stored) = self.rows.get_key_value(tree_key)?;
+        Some((key, stored.as_deref()))
     }
 
     /// The first change at or after a tree key.
     pub(super) fn first_from(&self, tree_key: &[u8]) -> Option<Change<'_>> {
-        self.rows.range::<[u8], _>((Included(tree_key), Unbounded)).next().map(as_change)
+        let (key, stored) = self.rows.range::<[u8], _>((Included(tree_key), Unbounded)).next()?;
+        Some((key, stored.as_deref()))
     }
 
     /// The last change before a tree key.
     pub(super) fn last_before(&self, tree_key: &[u8]) -> Option<Change<'_>> {
-        self.rows.range::<[u8], _>((Unbounded, Excluded(tree_key))).next_back().map(as_change)
+        let (key, stored) =
+            self.rows.range::<[u8], _>((Unbounded, Excluded(tree_key))).next_back()?;
+        Some((key, stored.as_deref()))
     }
-}
-
-fn as_change<'a>((tree_key, stored): (&'a Vec<u8>, &'a Option<Vec<u8>>)) -> Change<'a> {
-    (tree_key, stored.as_deref())
 }
 
 fn row_bytes(key_bytes: usize, stored: &Option<Vec<u8>>) -> usize {

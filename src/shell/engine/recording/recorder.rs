@@ -99,7 +99,7 @@ impl Recorder {
     }
 
     /// Records the retention settings that the core was given.
-    pub(crate) fn record_retention(&mut self, (retention, is_paused): (Retention, bool)) {
+    pub(crate) fn record_retention(&mut self, retention: Retention, is_paused: bool) {
         self.write(&Entry::Retention(retention, is_paused));
     }
 

@@ -134,7 +134,7 @@ pub(crate) fn serve_round(request: &ApiRequest<'_>) -> ApiResult {
     past::require_unpruned_round(&engine, round)?;
     let turns = TurnView { node, line: &engine.line };
     let found =
-        engine.read(|db| RoundWithOutcomes::with_causes(db, (&turns, network), now.wall, round));
+        engine.read(|db| RoundWithOutcomes::with_causes(db, &turns, network, now.wall, round));
     ok("hypernode.round/1", found?)
 }
 
@@ -162,7 +162,7 @@ pub(crate) fn serve_account(request: &ApiRequest<'_>) -> ApiResult {
     let mut account =
         engine.read(|db| AccountDocument::search(db, network, state, &address, from))?;
 
-    let book = AddressBook::new((node, network), request.now(), &typed);
+    let book = AddressBook::new(node, network, request.now(), &typed);
     for shown in account.registered.iter_mut().flat_map(|it| [&mut it.owner, &mut it.reward]) {
         match &book {
             Some(book) => {

@@ -68,10 +68,10 @@ pub(crate) fn serve_member_statistics(request: &ApiRequest<'_>) -> ApiResult {
     // Finding former members means reading old seals, so it is done only on request.
     if request.query.number("left").is_some_and(|left| left > 0) {
         let found = request.service.read_with_departures(&engine, |db, departures| {
-            PeriodDocument::read(db, (network, ledger), (from, to), departures)
+            PeriodDocument::read(db, network, ledger, from, to, departures)
         });
         let mut period = found?.ok_or_else(not_sealed)?;
-        if let Some(book) = AddressBook::new((node, network), request.now(), "") {
+        if let Some(book) = AddressBook::new(node, network, request.now(), "") {
             period.add_coin_addresses(&book);
         }
         return ok("hypernode.figures/1", period);

@@ -31,7 +31,7 @@ pub(crate) struct StatusHistory {
     current_hour: Option<HistoryRow>,
     /// The turns that are in no row yet, by their hour. A turn is judged when its round is sealed,
     /// which can be hours later. They are saved with the current hour, to spare the card.
-    unsaved_turns: BTreeMap<Timestamp, (u64, u64)>,
+    unsaved_turns: BTreeMap<Timestamp, TurnTotals>,
     pub delays: SealDelays,
 }
 
@@ -149,11 +149,12 @@ impl StatusHistory {
         }
         let mut sample = row;
         for (hour, turns) in context.engine.borrow().tally.by_hour.take() {
-            let (unsaved, failed) =
-                (self.unsaved_turns.entry(hour).or_default(), turns.missed + turns.lost);
-            *unsaved = (unsaved.0 + turns.forged, unsaved.1 + failed);
+            let turns = TurnTotals { forged: turns.forged, failed: turns.missed + turns.lost };
+            let unsaved = self.unsaved_turns.entry(hour).or_default();
+            unsaved.forged += turns.forged;
+            unsaved.failed += turns.failed;
             if now.wall.since(hour) < 2 * HOUR_MS {
-                sample = with_turns(sample, (turns.forged, failed));
+                sample = with_turns(sample, turns);
             }
         }
         self.recent_samples.push_back(sample);
@@ -195,8 +196,16 @@ impl StatusHistory {
     }
 }
 
-fn with_turns(row: HistoryRow, (forged, missed): (u64, u64)) -> HistoryRow {
-    HistoryRow { forged: row.forged + forged, missed: row.missed + missed, ..row }
+/// The node's turns in one hour.
+#[derive(Clone, Copy, Default)]
+struct TurnTotals {
+    forged: u64,
+    /// Those that were missed or lost.
+    failed: u64,
+}
+
+fn with_turns(row: HistoryRow, turns: TurnTotals) -> HistoryRow {
+    HistoryRow { forged: row.forged + turns.forged, missed: row.missed + turns.failed, ..row }
 }
 
 impl Counters {

@@ -179,7 +179,8 @@ impl Login {
     pub(crate) async fn change_password(
         &self,
         visitor: Visitor,
-        (old, new): (&str, &str),
+        old: &str,
+        new: &str,
     ) -> Result<SessionDocument, ApiError> {
         check_new_password(new)?;
         let checked = self.check_password(visitor, old).await?;

@@ -6,17 +6,20 @@ use hypernode_core::contract::event::Request;
 use hypernode_core::internal::Coin;
 use hypernode_core::internal::network::begins_with_todays_rules;
 use hypernode_core::internal::report::holder::HolderStatus;
+use hypernode_core::node::Node;
 use hypernode_core::types::clock::{DAY_MS, Round};
 use hypernode_core::types::network::Source;
 
 use super::ApiError;
 use super::answer::{ApiResult, ask_core, ok};
 use super::request::ApiRequest;
+use super::service::ApiState;
 use crate::documents::change::{ChangeDocument, Situation};
 use crate::documents::{
     GivenChange, GivenDocument, LedgerDocument, MasternodeDocument, SharesDocument,
 };
 use crate::settings::pow_address::{parse_owner, parse_reward};
+use crate::shell::engine::Engine;
 
 pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
     let holder = find_holder(request)?;
@@ -88,27 +91,12 @@ pub(super) fn describe(
     request: &ApiRequest<'_>,
     holder: Option<HolderStatus>,
 ) -> Option<MasternodeDocument> {
-    let (engine, holder) = (request.engine(), holder?);
+    let holder = holder?;
+    let engine = request.engine();
     let node = engine.node().ok()?;
 
-    let (day, mut cache) = (request.now().wall.0 / DAY_MS, request.service.shares.borrow_mut());
-    let key = (node.newest_seal(), day);
-    if cache.as_ref().is_none_or(|(cached, _)| *cached != key) {
-        let shares = request.service.read_with_departures(&engine, |db, departures| {
-            SharesDocument::read(db, (node, engine.network()), day, departures)
-        });
-        *cache = shares.ok().map(|shares| (key, shares));
-    }
-
-    let mut shares = cache.as_ref().map(|(_, shares)| shares.clone()).unwrap_or_default();
-    shares.next_payout = request.service.next_payout(&engine);
-    shares.income = request.service.list_payouts(&engine, None).map(|it| it.income);
-    if let (Some(last), Some(book)) =
-        (&mut shares.last_payout, request.service.payouts.borrow().book())
-    {
-        book.find_received(&last.report)
-            .inspect(|units| last.set_received(*units, engine.network()));
-    }
+    let mut shares = read_cached_shares(request, &engine, node);
+    add_payouts(&mut shares, request.service, &engine);
 
     let settings = &request.handle.settings;
     let given = GivenDocument {
@@ -118,13 +106,47 @@ pub(super) fn describe(
     let goal = engine.change.as_ref();
     let situation = Situation::gather(node, engine.network(), &holder, &given.intended, goal, None);
 
-    let mut document = MasternodeDocument::new((node, engine.network()), holder, given, shares);
+    let mut document = MasternodeDocument::new(node, engine.network(), holder, given, shares);
     document.change = ChangeDocument::find(&situation, goal);
     document.old_boards = situation.old_boards;
     if let Some(turns) = engine.turns(request.now().wall) {
         document.add_turns(&turns, request.now().wall);
     }
     Some(document)
+}
+
+/// Reads the shares only after a new seal, or on a new day. They are empty if the read fails.
+fn read_cached_shares(request: &ApiRequest<'_>, engine: &Engine, node: &Node) -> SharesDocument {
+    let day = request.now().wall.0 / DAY_MS;
+    let key = (node.newest_seal(), day);
+    let mut cache = request.service.shares.borrow_mut();
+    if let Some((cached_key, shares)) = cache.as_ref() {
+        if *cached_key == key {
+            return shares.clone();
+        }
+    }
+
+    let read = request.service.read_with_departures(engine, |db, departures| {
+        SharesDocument::read(db, node, engine.network(), day, departures)
+    });
+    let Ok(shares) = read else {
+        *cache = None;
+        return SharesDocument::default();
+    };
+    *cache = Some((key, shares.clone()));
+    shares
+}
+
+/// Adds what the plan and the book of payouts say, which can change between seals.
+fn add_payouts(shares: &mut SharesDocument, service: &ApiState, engine: &Engine) {
+    shares.next_payout = service.next_payout(engine);
+    shares.income = service.list_payouts(engine, None).map(|it| it.income);
+
+    let Some(last) = &mut shares.last_payout else { return };
+    let payouts = service.payouts.borrow();
+    if let Some(units) = payouts.book().and_then(|book| book.find_received(&last.report)) {
+        last.set_received(units, engine.network());
+    }
 }
 
 /// Where the IP `is_hint`, it may be IPv6. The registry holds such an address as 0.0.0.0.

@@ -34,12 +34,13 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
     let engine = request.engine();
     let node = engine.node()?;
     let now = request.now();
-    let known = (node, engine.network());
-    let mut members = MemberList::new(known, &request.handle.settings.in_force().follow, now);
+    let network = engine.network();
+    let mut members =
+        MemberList::new(node, network, &request.handle.settings.in_force().follow, now);
     if request.query.number("figures") != Some(0) {
-        engine.read(|db| members.add_figures(db, known, &engine.line, now))?;
+        engine.read(|db| members.add_figures(db, node, network, &engine.line, now))?;
     }
-    if let Some(book) = AddressBook::new(known, now, &query.search) {
+    if let Some(book) = AddressBook::new(node, network, now, &query.search) {
         members.use_coin_addresses(&book);
     }
     members.select(&query);
@@ -76,7 +77,7 @@ pub(crate) fn outages(request: &ApiRequest<'_>) -> ApiResult {
     let wanted = lookup::member_option(request)?.map(find).transpose()?;
     let members = state.members().filter(|it| wanted.is_none_or(|one| one.address == it.address));
     let view = OutageView::new(node, &engine.line);
-    ok("hypernode.outages/1", OutagesDocument::new(&view, members, state, (since, now)))
+    ok("hypernode.outages/1", OutagesDocument::new(&view, members, state, since, now))
 }
 
 /// Answers with the state of our line, and the recent verdicts.

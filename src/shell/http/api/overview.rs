@@ -90,7 +90,8 @@ pub(crate) fn serve_overview(request: &ApiRequest<'_>) -> ApiResult {
         engine.read(|db| {
             OverviewDocument::new(
                 db,
-                (node, &facts.status),
+                node,
+                &facts.status,
                 &engine.line,
                 now,
                 &traffic.events_after(after),
@@ -149,8 +150,7 @@ pub(crate) fn serve_overview(request: &ApiRequest<'_>) -> ApiResult {
 pub(crate) fn serve_daily_uptime(request: &ApiRequest<'_>) -> ApiResult {
     let (engine, now) = (request.engine(), request.now());
     let node = engine.node().map_err(redact_storage_error)?;
-    let days =
-        engine.read(|db| DaysDocument::read(db, (node, engine.network()), &engine.line, now));
+    let days = engine.read(|db| DaysDocument::read(db, node, engine.network(), &engine.line, now));
     ok("hypernode.days/1", days.map_err(redact_storage_error)?)
 }
 

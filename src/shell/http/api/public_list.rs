@@ -39,7 +39,7 @@ pub(crate) fn serve(request: &ApiRequest<'_>) -> ApiResult {
         earlier => request
             .service
             .read_with_departures(&engine, |db, departures| {
-                PublicList::read(db, (node, engine.network()), departures, earlier)
+                PublicList::read(db, node, engine.network(), departures, earlier)
             })
             .map_err(redact_storage_error)?,
     };

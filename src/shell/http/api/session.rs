@@ -42,6 +42,6 @@ pub(crate) async fn claim(request: &ApiRequest<'_>) -> ApiResult {
 pub(crate) async fn change_password(request: &ApiRequest<'_>) -> ApiResult {
     let PasswordChange { old_password, password } = request.parse_json_body("bad_password")?;
     let login = request.service.login()?;
-    let changed = login.change_password(request.client.visitor, (&old_password, &password));
+    let changed = login.change_password(request.client.visitor, &old_password, &password);
     ok(SESSION_SCHEMA, changed.await?)
 }

@@ -96,7 +96,8 @@ impl PortMapper {
             }
         }
 
-        let lease = Lease::from_answer(before, answer, now(), self.nonce[0]);
+        let (mapping, seconds) = answer;
+        let lease = Lease::from_answer(before, mapping, seconds, now(), self.nonce[0]);
         self.lease = Some(((local, router), lease));
         lease.mapping(now())
     }

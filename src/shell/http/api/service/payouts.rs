@@ -152,7 +152,7 @@ fn find_own_reward(
     let in_ledger = holder.registration.entry.map(|it| it.reward);
     let guesses =
         [&in_ledger, &given.reward, &given.owner].map(|it| it.as_deref().unwrap_or_default());
-    if let Some(text) = wallet_text((network, node.ledger().registry()), &entry.reward, &guesses) {
+    if let Some(text) = wallet_text(network, node.ledger().registry(), &entry.reward, &guesses) {
         tracker.learn_address(entry.reward, &text);
     }
 

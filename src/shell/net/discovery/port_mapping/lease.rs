@@ -38,7 +38,8 @@ impl Lease {
     /// between nodes, so that they do not all renew at once.
     pub(crate) fn from_answer(
         before: Option<Lease>,
-        (answer, seconds): (Mapping, u32),
+        answer: Mapping,
+        seconds: u32,
         now: Instant,
         spread: u8,
     ) -> Lease {
@@ -103,12 +104,12 @@ mod tests {
         let start = super::super::now();
         let at = |seconds: u64| start + Duration::from_secs(seconds);
         let open = Mapping::Granted("9.9.9.9:7000".parse().unwrap());
-        assert_eq!(Lease::from_answer(None, (open, 86_400), start, 0).next_check(), at(15));
-        let held = Some(Lease::from_answer(None, (open, 120), start, 0));
-        for (answer, pause) in [((Mapping::NoAnswer, 0), 30), ((Mapping::Refused, 900), 900)] {
-            let booting = Lease::from_answer(held, answer, at(300), 0);
-            assert_eq!((booting.next_check(), booting.mapping(at(300))), (at(315), answer.0));
-            let given_up = Lease::from_answer(Some(booting), answer, at(720), 0);
+        assert_eq!(Lease::from_answer(None, open, 86_400, start, 0).next_check(), at(15));
+        let held = Some(Lease::from_answer(None, open, 120, start, 0));
+        for (answer, seconds, pause) in [(Mapping::NoAnswer, 0, 30), (Mapping::Refused, 900, 900)] {
+            let booting = Lease::from_answer(held, answer, seconds, at(300), 0);
+            assert_eq!((booting.next_check(), booting.mapping(at(300))), (at(315), answer));
+            let given_up = Lease::from_answer(Some(booting), answer, seconds, at(720), 0);
             assert_eq!(given_up.next_check(), at(720 + pause));
         }
     }
@@ -118,22 +119,20 @@ mod tests {
         let start = super::super::now();
         let at = |seconds: u64| start + Duration::from_secs(seconds);
         let open = Mapping::Granted("9.9.9.9:7000".parse().unwrap());
-        let held = Lease::from_answer(None, (open, 800), start, 0);
+        let held = Lease::from_answer(None, open, 800, start, 0);
         assert_eq!(held.due, at(400));
-        assert!(
-            (at(499)..at(500)).contains(&Lease::from_answer(None, (open, 800), start, 255).due)
-        );
+        assert!((at(499)..at(500)).contains(&Lease::from_answer(None, open, 800, start, 255).due));
 
-        let silent = Lease::from_answer(Some(held), (Mapping::NoAnswer, 0), at(400), 0);
+        let silent = Lease::from_answer(Some(held), Mapping::NoAnswer, 0, at(400), 0);
         assert_eq!((silent.due, silent.mapping(at(400))), (at(600), open));
-        let refused = Lease::from_answer(Some(held), (Mapping::Refused, 1_800), at(400), 0);
+        let refused = Lease::from_answer(Some(held), Mapping::Refused, 1_800, at(400), 0);
         assert_eq!((refused.due, refused.mapping(at(799))), (at(800), open));
         assert_eq!(refused.mapping(at(800)), Mapping::Refused);
 
         for (seconds, pause) in [(0, 30), (900, 900), (u32::MAX, 1_800)] {
-            let again = Lease::from_answer(Some(refused), (Mapping::Refused, seconds), at(800), 0);
+            let again = Lease::from_answer(Some(refused), Mapping::Refused, seconds, at(800), 0);
             assert_eq!(again.due, at(800 + pause));
         }
-        assert_eq!(Lease::from_answer(None, (open, 1), start, 0).due, at(4));
+        assert_eq!(Lease::from_answer(None, open, 1, start, 0).due, at(4));
     }
 }
