@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use hyper::body::{Body, Bytes, Incoming};
 use hyper::header::{
-    ALLOW, CONTENT_ENCODING, HeaderMap, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE,
+    ALLOW, CONTENT_ENCODING, HeaderMap, HeaderValue, LOCATION, RETRY_AFTER, WWW_AUTHENTICATE,
 };
 use hyper::{Method, Request, StatusCode};
 use hypernode_core::types::clock::Monotonic;
@@ -67,6 +67,8 @@ enum Reply {
     /// The status, the media type and the complete body.
     Whole(StatusCode, &'static str, Bytes),
     Stream(Box<RecordStream>),
+    /// The address at which the page is.
+    Redirect(&'static str),
 }
 
 /// Answers one request on a stream, and closes it. `may_send` is asked whether there is memory for
@@ -82,6 +84,7 @@ pub(crate) async fn serve_connection(
     let exchange =
         HttpExchange { service, handle, listener, connection, deadline: Cell::default() };
     exchange.close_after(CONNECTION_TIMEOUT_MS);
+
     let serving = async {
         // The future is boxed, so that its memory is free while a stream runs.
         if let Some(records) = Box::pin(exchange.serve(&mut stream, may_send)).await {
@@ -123,8 +126,10 @@ impl HttpExchange<'_> {
                 hand_over.try_send(*records).unwrap_or_default();
                 smol::future::pending().await
             }
+            Ok(Reply::Redirect(location)) => redirect_response(location),
             Err(error) => error_response(&error),
         };
+
         let answered = async {
             let serving = server::serve_http1(
                 stream,
@@ -146,8 +151,14 @@ impl HttpExchange<'_> {
         let (head, incoming) = request.into_parts();
         let (needed, route) = route::find(&service.apps, &head.method, head.uri.path());
         let client = self.listener.authorize(service, &head, needed)?;
+        // An unknown path is reported only to a client that has passed the access check.
+        if let Some(location) = page::find_redirect(head.uri.path()) {
+            return Ok(Reply::Redirect(location));
+        }
         let route = route?;
+
         service.refresh_stale_health_problems(handle.now().mono);
+
         let header = |name: &str| head.headers.get(name).map(HeaderValue::as_bytes);
         let request = |body: Bytes| -> Result<ApiRequest<'_>, ApiError> {
             if !body.is_empty() {
@@ -165,6 +176,7 @@ impl HttpExchange<'_> {
         let short_request = async |body| {
             request(if is_post { read_body(body, BODY_BYTES_MAX).await? } else { Bytes::new() })
         };
+
         // hyper leaves the body out of the answer to a HEAD.
         let (status, body) = match route.handler {
             Handler::Sync(handler) if is_post => handler(&short_request(incoming).await?)?,
@@ -197,19 +209,23 @@ impl HttpExchange<'_> {
                 }
                 return Ok(Reply::Whole(status, media_type, answer));
             }
-            Handler::PageFile => {
-                if route.path == page::PUBLIC_LIST_PATH {
-                    public_list::require_on(service)?;
-                }
-                let file = self.throttle(|| page::file(head.uri.path())).await;
-                let (media_type, text) = file.expect("the route matches only files that exist");
-                return Ok(Reply::Whole(StatusCode::OK, media_type, text.into()));
-            }
+            Handler::PageFile => return self.serve_page_file(head.uri.path()).await,
         };
+
         if !head.method.is_safe() {
             handle.request_tick();
         }
         Ok(Reply::Whole(status, route.media_type, body.into()))
+    }
+
+    async fn serve_page_file(&self, path: &str) -> Result<Reply, ApiError> {
+        if path == page::PUBLIC_LIST_PATH {
+            public_list::require_on(self.service)?;
+        }
+
+        let file = self.throttle(|| page::file(path)).await;
+        let (media_type, text) = file.expect("the route matches only files that exist");
+        Ok(Reply::Whole(StatusCode::OK, media_type, text.into()))
     }
 
     /// Runs a read: at once for the socket, and in turn with other clients for the port.
@@ -231,6 +247,7 @@ impl HttpExchange<'_> {
         key: Option<&[u8]>,
     ) -> ApiResult {
         let HttpExchange { service, handle, connection, .. } = *self;
+
         connection.is_request_queued.set(true);
         let queued = async {
             // The requests that have the permits may be waiting for the quota.
@@ -243,10 +260,12 @@ impl HttpExchange<'_> {
             acquire_long_body_permit(&incoming, &service.long_body_permits).or(queued).await;
         connection.is_request_queued.set(false);
         self.close_after(CONNECTION_TIMEOUT_MS);
+
         let request = request(read_body(incoming, LONG_BODY_BYTES_MAX).await?)?;
         if !writing::should_wait_for_seal(&request.query)? {
             return self.write_within_quota(&request, key).await?.answer(&handle.context);
         }
+
         let wait_ms = writing::seal_wait_ms(&handle.context);
         self.keep_open_for(wait_ms)?;
         let accepted = self.write_within_quota(&request, key).await?;
@@ -299,11 +318,13 @@ impl HttpExchange<'_> {
             ("connection", "close"),
             ("x-accel-buffering", "no"),
         ];
+
         let mut piece = b"HTTP/1.1 200 OK\r\n".to_vec();
         for (name, value) in SECURITY_HEADERS.into_iter().chain(own) {
             piece.extend(format!("{name}: {value}\r\n").bytes());
         }
         piece.extend(b"\r\n");
+
         let writing = async {
             loop {
                 self.close_after(stream::CLIENT_STALL_TIMEOUT_MS);
@@ -370,6 +391,12 @@ pub(crate) fn error_response(error: &ApiError) -> FullResponse {
     if error.status == StatusCode::UNAUTHORIZED {
         headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
     }
+    response
+}
+
+fn redirect_response(location: &'static str) -> FullResponse {
+    let mut response = response(StatusCode::MOVED_PERMANENTLY, "text/plain", Bytes::new());
+    response.headers_mut().insert(LOCATION, HeaderValue::from_static(location));
     response
 }
 

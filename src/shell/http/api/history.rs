@@ -31,7 +31,7 @@ pub(crate) struct StatusHistory {
     current_hour: Option<HistoryRow>,
     /// The turns that are in no row yet, by their hour. A turn is judged when its round is sealed,
     /// which can be hours later. They are saved with the current hour, to spare the card.
-    unsaved_turns: BTreeMap<Timestamp, (u64, u64)>,
+    unsaved_turns: BTreeMap<Timestamp, TurnTotals>,
     pub delays: SealDelays,
 }
 
@@ -131,6 +131,7 @@ impl StatusHistory {
         let (now, last) = (context.clock.now(), self.last);
         let (verdict, facts) = &*context.engine.borrow().judge_recently(now);
         let status = facts.as_ref().map(|it| &it.status);
+
         self.last = Counters::now(now.mono, self.delays);
         let mut row = self.last.since(&last);
         row.at = Timestamp(now.wall.0.saturating_sub(now.mono.since(last.at)));
@@ -142,19 +143,22 @@ impl StatusHistory {
         if verdict.health == Health::Healthy {
             row.healthy_seconds = row.seconds;
         }
+
         if self.recent_samples.len() == RECENT_SAMPLES_MAX {
             self.recent_samples.pop_front();
         }
         let mut sample = row;
         for (hour, turns) in context.engine.borrow().tally.by_hour.take() {
-            let (unsaved, failed) =
-                (self.unsaved_turns.entry(hour).or_default(), turns.missed + turns.lost);
-            *unsaved = (unsaved.0 + turns.forged, unsaved.1 + failed);
+            let turns = TurnTotals { forged: turns.forged, failed: turns.missed + turns.lost };
+            let unsaved = self.unsaved_turns.entry(hour).or_default();
+            unsaved.forged += turns.forged;
+            unsaved.failed += turns.failed;
             if now.wall.since(hour) < 2 * HOUR_MS {
-                sample = with_turns(sample, (turns.forged, failed));
+                sample = with_turns(sample, turns);
             }
         }
         self.recent_samples.push_back(sample);
+
         // With a wrong clock the row would take the place of another hour.
         if status.is_none_or(|it| it.clock.trusted) {
             self.add_to_hour(&row, Timestamp(now.wall.0 / HOUR_MS * HOUR_MS));
@@ -192,8 +196,16 @@ impl StatusHistory {
     }
 }
 
-fn with_turns(row: HistoryRow, (forged, missed): (u64, u64)) -> HistoryRow {
-    HistoryRow { forged: row.forged + forged, missed: row.missed + missed, ..row }
+/// The node's turns in one hour.
+#[derive(Clone, Copy, Default)]
+struct TurnTotals {
+    forged: u64,
+    /// Those that were missed or lost.
+    failed: u64,
+}
+
+fn with_turns(row: HistoryRow, turns: TurnTotals) -> HistoryRow {
+    HistoryRow { forged: row.forged + turns.forged, missed: row.missed + turns.failed, ..row }
 }
 
 impl Counters {
