@@ -145,6 +145,7 @@ impl OpenInstance {
         let (may_vote, gossip) = (own.is_some(), VoteGossip::new(index, own));
         let own = own.and_then(|own| electorate.position(&own));
         let slot_ms = chain.network().clock.slot_ms;
+
         let mut open = OpenInstance {
             index,
             signed,
@@ -177,6 +178,7 @@ impl OpenInstance {
             polling: None,
             electorate,
         };
+
         let stored = db.get(Table::Prepared, &tables::index_key(index));
         let stored: Option<Quorum> = stored.and_then(|bytes| tables::parse(&bytes));
         if let Some(quorum) = &stored {
@@ -184,6 +186,7 @@ impl OpenInstance {
         }
         let held = stored.as_ref().map(|quorum| Rc::new(Agreement::of(quorum)));
         open.highest_prepare_quorum = stored;
+
         let record = signed.filter(|record| record.index == index);
         if let (Some(record), Some(own)) = (record, own) {
             let (instance, outputs) =
@@ -231,6 +234,7 @@ impl OpenInstance {
             SignatureCheck::Forged => return outcomes.push(ConsensusOutcome::Ban(checked.from)),
             SignatureCheck::OtherElectorate => return,
         }
+
         match checked.item {
             ConsensusItem::Vote(vote) => {
                 let Some(indexed) = IndexedVote::of(&vote, &self.electorate) else { return };
@@ -272,14 +276,16 @@ impl OpenInstance {
         {
             return;
         }
+
         let was_held = self.instance.holds(&indexed);
-        let known = self.checkpoints.len();
+        let checkpoints_before = self.checkpoints.len();
         self.remember_checkpoint(proposal.checkpoint);
-        let quorum = proposal.prepared.as_ref();
-        let prepared = quorum.map(|quorum| {
+        let mut prepared = None;
+        if let Some(quorum) = &proposal.prepared {
             self.update_prepare_quorum(quorum);
-            Rc::new(Agreement::of(quorum))
-        });
+            prepared = Some(Rc::new(Agreement::of(quorum)));
+        }
+
         let verdict =
             self.verdict_on(ctx, inputs, &proposal.checkpoint, indexed.view, prepared.is_some());
         self.feed_input(ctx.now, Input::Proposal { vote: indexed, prepared, verdict }, outcomes);
@@ -288,30 +294,49 @@ impl OpenInstance {
             // others of this view, or one of the same proposer for a later view. A Byzantine voter
             // can sign such proposals without end. So we do not pass them on, and forget their
             // checkpoints again, before any other has to make room for them.
-            self.checkpoints.truncate(known);
+            self.checkpoints.truncate(checkpoints_before);
             return;
         }
-        let before = self.proposals.get(&indexed.view);
-        // The proposer does not sign the prepare quorum in its proposal, so a peer that passes it
-        // on can remove the quorum. If we get the whole proposal later, it takes the place of the
-        // other.
-        let is_fuller = before.is_some_and(|before| {
-            let same = before.checkpoint == proposal.checkpoint;
-            same && before.prepared.is_none() && proposal.prepared.is_some()
-        });
-        if before.is_none() || is_fuller {
-            self.proposals.insert(indexed.view, proposal.clone());
-            if self.proposals.len() > STORED_PROPOSALS_MAX {
-                self.proposals.pop_last();
-            }
+
+        let adds_quorum = self.adds_quorum_to_stored(&proposal);
+        if adds_quorum || !self.proposals.contains_key(&indexed.view) {
+            self.store_proposal(proposal.clone());
         }
-        if !was_held || is_fuller {
-            let peers = match self.proposers_forge {
-                true => self.members_out_of_reach(inputs, Some((from, proposal.vote.voter))),
-                false => connected_members(inputs, Some(from)),
-            };
-            ctx.out.broadcast(peers, Message::Proposal(Box::new(proposal)));
+        if adds_quorum || !was_held {
+            self.pass_on_proposal(ctx, inputs, from, proposal);
         }
+    }
+
+    /// Whether we have stored this proposal, but without the prepare quorum that it has now. The
+    /// proposer does not sign the quorum, so a peer that passes the proposal on can remove it.
+    fn adds_quorum_to_stored(&self, proposal: &Proposal) -> bool {
+        let Some(stored) = self.proposals.get(&proposal.vote.view) else { return false };
+        stored.checkpoint == proposal.checkpoint
+            && stored.prepared.is_none()
+            && proposal.prepared.is_some()
+    }
+
+    /// Stores the proposal of a view. If there are too many, that of the highest view is evicted.
+    fn store_proposal(&mut self, proposal: Proposal) {
+        self.proposals.insert(proposal.vote.view, proposal);
+        if self.proposals.len() > STORED_PROPOSALS_MAX {
+            self.proposals.pop_last();
+        }
+    }
+
+    fn pass_on_proposal(
+        &self,
+        ctx: &mut EventContext,
+        inputs: &VoterInputs,
+        from: PeerId,
+        proposal: Proposal,
+    ) {
+        let peers = if self.proposers_forge {
+            self.members_out_of_reach(inputs, Some((from, proposal.vote.voter)))
+        } else {
+            connected_members(inputs, Some(from))
+        };
+        ctx.out.broadcast(peers, Message::Proposal(Box::new(proposal)));
     }
 
     /// The members to which we pass on what others have signed, without the peer that has `sent` it
@@ -339,15 +364,18 @@ impl OpenInstance {
         while self.checkpoints.len() > CACHED_CHECKPOINTS_MAX {
             self.checkpoints.pop_front();
         }
+
         if self.certificate.is_some() {
             // The voting is over, and the algorithm ignores all further votes. Only `decided` has
             // something left to do.
             return;
         }
+
         self.proposers_forge = inputs.chain.proposers_forge_at(ctx.now.wall);
         if self.start_for_record_at(inputs, timing).is_some_and(|at| at <= ctx.now.mono) {
             self.feed_input(ctx.now, Input::Start, outcomes);
         }
+
         let cache_key = self.current_cache_key(ctx.now, inputs);
         // What we think of a proposal can change with our chain, a finished round or the PoW ledger
         // (`VerdictCacheKey`). It can also change while the state of our own candidate is being
@@ -360,6 +388,7 @@ impl OpenInstance {
             }
             self.recheck_proposals(ctx, inputs, outcomes);
         }
+
         self.fire_timeouts(ctx.now, inputs, timing, outcomes);
         // A time-out may have moved us into a late view, where other proposals are acceptable.
         let later = self.current_cache_key(ctx.now, inputs);
@@ -368,6 +397,7 @@ impl OpenInstance {
         {
             self.recheck_proposals(ctx, inputs, outcomes);
         }
+
         self.offer_candidate(ctx, inputs, outcomes);
         self.pass_on_proposed_block(ctx, inputs);
     }
@@ -654,6 +684,7 @@ impl OpenInstance {
     ) -> Option<OpenSeal> {
         let view = self.instance.view()?;
         let open_ms = now.since(self.started?);
+
         // While the voting goes on, some votes are always on their way, so we name only voters that
         // have been silent for a whole view. But when too many have left in the middle of a view,
         // that view never ends. Then we name those whose vote it lacks.
@@ -663,6 +694,7 @@ impl OpenInstance {
         let voter = |position: &u16| self.electorate.voter(*position);
         let missing = turnout.missing.iter().filter_map(voter).take(MISSING_VOTERS_SHOWN_MAX);
         let (missing, missing_names) = missing.map(|voter| names.of(&voter.public_key)).unzip();
+
         // Under rules 2 the first views end at once if their proposer is away, which delays nobody.
         let late_view = if rules.late_views_seal_one_block() { FIRST_SINGLE_BLOCK_VIEW } else { 1 };
         Some(OpenSeal {

@@ -164,26 +164,21 @@ impl ProposalCheck {
         cache_key: &VerdictCacheKey,
         inputs: ProposalCheckInputs,
     ) -> Option<SealCandidate> {
-        let ProposalCheckInputs { chain, db, .. } = inputs;
-        if let Some((held, candidate)) = &self.candidate {
-            if held == cache_key && !self.is_computing_state {
+        if let Some((cached_for, candidate)) = &self.candidate {
+            if cached_for == cache_key && !self.is_computing_state {
                 return *candidate;
             }
         }
+
         self.is_computing_state = false;
         let found = if cache_key.is_late_view {
             self.late_view_candidate(cache_key, inputs)
+        } else if let Some((round, point)) = last_block_to_seal(cache_key, inputs) {
+            self.round_seal_candidate(round, point, inputs)
         } else {
-            // Skip a sealed round: finding its last block walks through the whole current round.
-            let open =
-                cache_key.last_finished_round.filter(|it| !chain.seals().adopted().closes(*it));
-            let last = open.and_then(|it| chain.last_before(it.next(), db));
-            let last = last.and_then(|it| Some((it.at?.0, it.point)));
-            match last.filter(|(round, _)| !chain.seals().adopted().closes(*round)) {
-                Some((round, point)) => self.round_seal_candidate(round, point, inputs),
-                None => quick::early_view_candidate(cache_key, inputs),
-            }
+            quick::early_view_candidate(cache_key, inputs)
         };
+
         self.candidate = Some((*cache_key, found));
         found
     }
@@ -230,8 +225,10 @@ impl ProposalCheck {
         if let Some(known) = self.computed.iter().find(is_same) {
             return Some(known.checkpoint);
         }
+
         let state = chain.state_with(point, renewed, db)?;
         let checkpoint = state.checkpoint(index, point.height, point.hash);
+
         if self.computed.len() == CACHED_STATES_MAX {
             self.computed.pop_front();
         }
@@ -289,6 +286,7 @@ impl ProposalCheck {
         {
             return Verdict::Wrong;
         }
+
         if !is_quick
             && cache_key.last_finished_round.is_none_or(|finished| checkpoint.round > finished)
         {
@@ -299,6 +297,7 @@ impl ProposalCheck {
             let soon = end <= now.wall.plus(CLOCK_SKEW_MS_MAX);
             return if soon { Verdict::Unknown } else { Verdict::Wrong };
         }
+
         let point = checkpoint.point();
         if chain.entry(&point.hash).is_some_and(|entry| entry.point != point) {
             return Verdict::Wrong;
@@ -311,6 +310,7 @@ impl ProposalCheck {
         if is_quick {
             return self.quick_seal_verdict(checkpoint, proposer, cache_key, inputs);
         }
+
         // Nothing is wrong with the block. Whether the proposal is right we can say only by our own
         // candidate. If that is still being computed, it may turn out to be the same, so we wait.
         // If we have none, there is nothing to wait for.
@@ -321,6 +321,7 @@ impl ProposalCheck {
         let Some(ours) = ours else {
             return if self.is_computing_state { Verdict::Unknown } else { Verdict::Sound };
         };
+
         let is_ours = ours.present == *checkpoint || ours.with_new_registry == Some(*checkpoint);
         let of_our_block = ours.present.point() == point;
         if of_our_block {
@@ -332,6 +333,29 @@ impl ProposalCheck {
         }
         if is_ours { Verdict::Acceptable } else { Verdict::Sound }
     }
+}
+
+/// The last block of our best chain in the finished rounds, with its round. `None` if that round is
+/// sealed.
+fn last_block_to_seal(
+    cache_key: &VerdictCacheKey,
+    inputs: ProposalCheckInputs,
+) -> Option<(Round, Point)> {
+    let ProposalCheckInputs { chain, db, .. } = inputs;
+    let adopted = chain.seals().adopted();
+
+    // Skip a sealed round: finding its last block walks through the whole current round.
+    let finished = cache_key.last_finished_round?;
+    if adopted.closes(finished) {
+        return None;
+    }
+
+    let last = chain.last_before(finished.next(), db)?;
+    let (round, _) = last.at?;
+    if adopted.closes(round) {
+        return None;
+    }
+    Some((round, last.point))
 }
 
 /// The last round whose forging slots are all over.

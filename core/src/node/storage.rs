@@ -24,6 +24,7 @@ use crate::types::clock::{Height, Monotonic, Now};
 use crate::types::message::Message;
 use crate::types::message::past::{OldBlock, PastAnswer, PastQuestion};
 use crate::types::network::Network;
+use crate::types::network::trusted::is_reader;
 use crate::types::seal::Seal;
 
 /// Owns pruning, the jump, the fetching of older blocks, and the index of records.
@@ -138,8 +139,9 @@ impl Storage {
         // After a jump all records are fetched, and a node that has evicted some has no room.
         let lacks_room = self.evicted_below.is_some();
         // A jump loses the members' figures, which a reader needs to pay them.
-        let is_reader = replica.network.readers().iter().any(|it| it.key == replica.key.public());
-        let avoids_jumps = self.pruner.retention().keep == Keep::All || lacks_room || is_reader;
+        let avoids_jumps = self.pruner.retention().keep == Keep::All
+            || lacks_room
+            || is_reader(&replica.network, &replica.key.public());
 
         let landing = self.jump.tick(ctx, replica.blocks.chain(), &mut replica.peers, avoids_jumps);
         let Some(landing) = landing
@@ -147,16 +149,19 @@ impl Storage {
         else {
             return false;
         };
+
         if let Some(certificate) =
             landing.conflicting_certificate(&ctx.db, replica.blocks.chain().sealed())
         {
             replica.blocks.halt_on_other_history(ctx, certificate.clone());
             return false;
         }
+
         landing.store(&mut ctx.db, replica.blocks.chain().sealed(), &self.record_index);
         if !replica.blocks.reopen(ctx, &replica.verifier) {
             return false;
         }
+
         self.backfill = Backfill::open(&replica.network, &ctx.db);
         self.older_seal_fetcher = None;
         self.evicted_below = None;
@@ -173,17 +178,20 @@ impl Storage {
         reserve: DiskReserve,
     ) {
         self.settle_eviction(ctx, replica);
+
         // Old blocks must not take the room that the node needs to go on voting.
         self.backfill
             .set_paused(reserve >= DiskReserve::HalfUsed && self.evictor.is_disk_outgrown());
         self.backfill.set_archive(self.pruner.retention().keep == Keep::All, &ctx.db);
         let (chain, index) = (replica.blocks.chain(), &mut self.record_index);
         self.backfill.tick(ctx, &replica.network, chain.sealed(), &mut replica.peers, index);
+
         let has_pruned = self.pruner.tick(ctx, chain, &replica.peers, versions, index);
         let has_all_seals = self.fetch_older_seals(ctx, replica);
         if has_pruned || has_all_seals {
             self.announce_history_floor(ctx, replica);
         }
+
         self.record_index.set_paused(self.backfill.lacks_records());
         let sealed = replica.blocks.chain().sealed();
         self.record_index.tick(&mut ctx.db, &replica.network, sealed, ctx.now.mono);
@@ -200,10 +208,12 @@ impl Storage {
         message: &'a Message,
         bytes: u32,
     ) -> &'a [OldBlock] {
+        // The jump, eviction and backfill all send such requests, so each is offered the answer.
         if self.jump.receive(ctx.now.mono, from, request, message, &mut replica.peers) {
             replica.peers.answered(from, true, bytes);
             return &[];
         }
+
         let past = if let Message::Past { answer, .. } = message { Some(&**answer) } else { None };
         let page = if let Some(PastAnswer::Blocks { blocks, next }) = past {
             Some((&blocks[..], *next))
@@ -214,6 +224,7 @@ impl Storage {
             replica.peers.answered(from, true, bytes);
             return &[];
         }
+
         match self.backfill.receive(ctx, from, request, page, &replica.network, &mut replica.peers)
         {
             PageOutcome::Unasked => {}

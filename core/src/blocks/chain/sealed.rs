@@ -61,27 +61,44 @@ impl CachedStateBuilder {
         db: &dyn Reader,
     ) -> Option<()> {
         if !self.builder.is_in_round(header.round) {
-            let (round, parent) = (header.round, chain.store.parent_of(header, db)?.as_parent());
-            let anchors =
-                [chain.store.tip_at(&point, db)?.anchor, parent.anchor_of(round.previous())];
-            let plan = chain.seals.plans().at(&anchors[0], round)?;
-            let plan_before = chain.seals.plans().at(&anchors[1], round.previous())?;
-            let [present, before] = anchors.map(|anchor| chain.seals.beats_at(&anchor));
-            // After a restart `parent.seal` is its checkpoint, and not the seal in the header.
-            let named = match parent.at {
-                Some(_) => chain.store.header_at(&parent.point, db)?.header.seal,
-                None => parent.seal,
-            };
-            self.builder.begin_round_with_beats(
-                BlockBeats { round, present, before },
-                EarlierSeals { named, anchor: parent.anchor },
-                &chain.network,
-                &plan,
-                plan_before,
-            );
+            self.begin_round(chain, point, header, db)?;
         }
+
         self.builder.apply(&chain.network, &point.hash, header, messages);
         self.last_applied = point;
+        Some(())
+    }
+
+    /// Gives the builder the plans and beats of the round that this block begins, and those of the
+    /// round before.
+    fn begin_round(
+        &mut self,
+        chain: &Chain,
+        point: Point,
+        header: &Header,
+        db: &dyn Reader,
+    ) -> Option<()> {
+        let round = header.round;
+        let parent = chain.store.parent_of(header, db)?.as_parent();
+        let anchor = chain.store.tip_at(&point, db)?.anchor;
+        let anchor_before = parent.anchor_of(round.previous());
+
+        let plan = chain.seals.plans().at(&anchor, round)?;
+        let plan_before = chain.seals.plans().at(&anchor_before, round.previous())?;
+        let beats = BlockBeats {
+            round,
+            present: chain.seals.beats_at(&anchor),
+            before: chain.seals.beats_at(&anchor_before),
+        };
+
+        // After a restart `parent.seal` is its checkpoint, and not the seal in the header.
+        let named = match parent.at {
+            Some(_) => chain.store.header_at(&parent.point, db)?.header.seal,
+            None => parent.seal,
+        };
+        let earlier = EarlierSeals { named, anchor: parent.anchor };
+
+        self.builder.begin_round_with_beats(beats, earlier, &chain.network, &plan, plan_before);
         Some(())
     }
 }
@@ -185,6 +202,7 @@ impl Chain {
         let blocks = height.0.checked_sub(self.sealed().checkpoint.height.0)?;
         let calls = blocks.div_ceil(BLOCKS_READ_PER_CALL_MAX as u64);
         let mut state = (0..calls).find_map(|_| self.state_at(&point, db))?;
+
         let seen = state.heard.iter().filter(|member| stays(member));
         let voter = |member: &Heard| {
             let weight = state.member(&member.address)?.weight;
@@ -194,11 +212,13 @@ impl Chain {
         if voters.is_empty() {
             return None;
         }
+
         let mut parameters = self.sealed().state.parameters;
         // A network file cannot hold the larger share of rules 2.
         parameters.record_bytes = parameters.record_bytes.min(RECORD_QUOTA_CEILING);
         settings.iter().for_each(|(parameter, value)| parameters.set(*parameter, *value));
         let parameters = (!settings.is_empty()).then_some(parameters);
+
         state.bring((&voters, parameters), &self.sealed().state, &self.network);
         let checkpoint = state.checkpoint(self.seals.adopted().index + 1, height, hash);
         let listed = Listed { checkpoint, voters: Some(voters), parameters };
@@ -215,10 +235,12 @@ impl Chain {
         if point.height <= self.sealed().checkpoint.height {
             return None;
         }
+
         let path = self.path_to(point, db)?;
         let on_way = |block: &Point| {
             path.contains(block) || block.height <= path.fork.height && self.is_main(block, db)
         };
+
         let mut cached = self.cached_builder.borrow_mut();
         let can_continue = cached.builder.before().seal == self.sealed().seal
             && cached.last_applied.height <= point.height
@@ -226,6 +248,7 @@ impl Chain {
         if !can_continue {
             *cached = CachedStateBuilder::new(self.sealed().clone());
         }
+
         for _ in 0..BLOCKS_READ_PER_CALL_MAX {
             if cached.last_applied == *point {
                 break;
@@ -239,6 +262,7 @@ impl Chain {
             let (header, messages) = self.store.read_block(&next, db)?;
             cached.apply(self, next, &header.header, &messages, db)?;
         }
+
         (cached.last_applied == *point).then(|| cached.builder.build(&self.network, renewed))
     }
 

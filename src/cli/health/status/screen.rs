@@ -12,7 +12,9 @@ use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::text::plain;
 
-use super::holder::{add_earlier_payees, add_income, present_payee};
+use super::holder::{
+    add_earlier_payees, add_halted_standing, add_income, is_active_but_halted, present_payee,
+};
 use super::{Lines, Paragraph, describe_seal, describe_sync, paint, round_and_slot, wrapped};
 use crate::base::text::wrap::{COLUMNS, width, wrap};
 use crate::cli::health::duties::{describe_counts, may_draw_change};
@@ -57,6 +59,7 @@ pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
         &format!("{}, running for {}", answer.version, words(answer.process_ms)),
         true,
     );
+
     let daily = daily.paragraphs.iter().map(|it| cut(&it.text, ANSWER_ROWS_MAX));
     let daily = daily.collect::<Vec<_>>().join("\n");
 
@@ -68,12 +71,14 @@ pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
     // The last line takes a row too.
     let spare_rows = ROWS.saturating_sub(screen.len() + rows(&daily) + 1);
     let (room, mut left_out) = (Cell::new(spare_rows), 0);
+    // Returns the text if it fits into the rows that are left. Otherwise counts it as left out.
     let mut fit = |text: String| {
         let rest = room.get().checked_sub(rows(&text));
         room.set(rest.unwrap_or(room.get()));
         left_out += u64::from(rest.is_none());
         rest.map(|_| text)
     };
+
     let mut reasons: Vec<_> = answer.verdict.reasons.iter().collect();
     reasons.compact_sort_by_key(|it| (it.health != health, it.health == Health::Healthy));
     for reason in reasons {
@@ -82,6 +87,7 @@ pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
             lines.map(|it| format!("{:10}{}", "", paint(reason.health, &it, style))).collect();
         screen.extend(fit(cut(&lines.join("\n"), spare_rows)));
     }
+
     screen.push(daily);
     // The first warning is about money, and the notes after it would mislead without it. So it is
     // shown even if the top of the screen then scrolls away.
@@ -90,6 +96,7 @@ pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
         screen.extend(notes.next().inspect(|it| room.set(room.get().saturating_sub(rows(it)))));
     }
     screen.extend(notes.filter_map(fit));
+
     screen.push(match left_out {
         0 => style.dim("`hypernode status --all` shows the rest."),
         count => style.warn(format_args!(
@@ -129,6 +136,7 @@ fn add_standing(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus)
         .map_or_else(|| report.address.clone(), |it| format!("{it}, {}", report.address));
     lines.add("node", &format!("{who} on {}", report.network), true);
     match answer.holder.as_ref().map(|it| &it.status.registration) {
+        Some(it) if is_active_but_halted(it, answer.verdict.health) => add_halted_standing(lines),
         Some(it) => lines.add(
             "standing",
             &format!("{}. {}", it.title, it.message),
@@ -143,6 +151,7 @@ fn add_turns(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus) {
     if !report.masternode && report.duties.recent.is_empty() {
         return;
     }
+
     let turn = answer.holder.as_ref().map(|it| &it.status.turn);
     let next = report.duties.next.filter(|_| turn.is_none_or(|it| it.at.is_some()));
     let text = match (next, turn.and_then(|it| it.every_ms)) {
@@ -161,6 +170,7 @@ fn add_turns(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus) {
         (None, None) => "none in this round or the next".to_owned(),
     };
     lines.add("next turn", &text, true);
+
     let counts = describe_counts(&report.duties, answer.turns.as_ref());
     lines.add("turns", &format!("since start: {counts}"), true);
     if let Some(text) = answer.turns.as_ref().and_then(|it| it.describe_last_failure(report.time)) {
@@ -196,8 +206,10 @@ fn add_network(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus) 
     if report.sync.behind {
         lines.add("", &describe_sync(&report.sync), true);
     }
+
     let is_overdue = seal_age(report) >= Some(2);
     lines.add("seal", &describe_seal(&report.seal, is_overdue), !is_overdue);
+
     let members = report.peers.masternodes;
     let others = (report.peers.dialled + report.peers.accepted).saturating_sub(members);
     let peers = [(members, "member"), (others, "other node")].into_iter().filter(|it| it.0 > 0);
@@ -206,6 +218,7 @@ fn add_network(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus) 
         true => lines.put("peers", "no other node is connected"),
         false => lines.put("peers", format!("connected with {}", peers.join(" and "))),
     }
+
     match &answer.away[..] {
         [] => {}
         [one] => lines.add("away", &super::beside::away_sentence(one), false),
@@ -233,9 +246,31 @@ fn cut(text: &str, rows_max: usize) -> String {
 #[cfg(test)]
 mod tests {
     use hypernode_core::internal::report::health::{Reason, Verdict};
+    use hypernode_core::types::clock::Timestamp;
 
     use super::*;
     use crate::base::text::style::Style;
+    use crate::cli::health::status::holder::add_holder;
+
+    #[test]
+    fn halted_holder_is_not_called_active() {
+        let answers = include_str!("../../../../tests/released/0.6.0/public/answers.jsonl");
+        let line = answers.lines().find(|it| it.contains("? status --config node\"")).unwrap();
+        let line: serde_json::Value = serde_json::from_str(line).unwrap();
+        let mut answer: StatusDocument =
+            serde_json::from_str(&line["answer"][0].to_string()).unwrap();
+
+        for (health, standing) in [(Health::Degraded, "Active"), (Health::Halted, "Halted")] {
+            answer.verdict.health = health;
+            let mut full = Lines::new(Style::for_terminal(false));
+            add_holder(&mut full, answer.holder.as_ref().unwrap(), health, Timestamp(0), None);
+
+            for text in [full.render(), render(&answer, &full)] {
+                assert!(text.contains(&format!("standing  {standing}")), "{text}");
+                assert_eq!(text.contains("Active"), health != Health::Halted, "{text}");
+            }
+        }
+    }
 
     #[test]
     fn first_warning_is_shown_also_if_it_finds_no_room() {
