@@ -38,6 +38,7 @@ mod outgoing_votes;
 mod proposal_check;
 pub mod proposals;
 mod rate_limit;
+mod serving;
 #[cfg(test)]
 mod tests;
 mod timing;
@@ -63,12 +64,12 @@ use crate::rules::sealed::SealedState;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Monotonic, Now};
 use crate::types::key::{PublicKey, SecretKey, Verifier};
-use crate::types::message::{Message, VOTES_MAX};
 use crate::types::network::Network;
 use crate::types::point::Point;
 use crate::types::seal::{Proposal, Quorum, Vote};
 use crate::types::sign::{ProtectionState, SignState, VoteRecord};
 
+pub(crate) use serving::VoteRequest;
 pub use verification_queue::VERIFICATION_QUEUE_BYTES;
 
 use instance::timeout_ms;
@@ -136,6 +137,8 @@ pub(crate) struct Consensus {
     last_decision_delay_ms: Option<(u64, u64)>,
     /// How many requests for votes we have answered. It rotates the votes of a truncated answer.
     vote_requests_served: usize,
+    /// The newest certificate, once a peer has asked for its commits.
+    served_certificate: Option<Quorum>,
     /// The database has no prepare quorum of an index below this one.
     quorums_deleted_below: u64,
     due: Monotonic,
@@ -156,6 +159,7 @@ impl Consensus {
             next_instance_indices: 0..0,
             last_decision_delay_ms: None,
             vote_requests_served: 0,
+            served_certificate: None,
             quorums_deleted_below: 0,
             due: Monotonic(0),
         }
@@ -232,35 +236,6 @@ impl Consensus {
             self.verification_queue.push(from, ConsensusItem::Prepared(Box::new(quorum.clone())));
             self.wake();
         }
-    }
-
-    /// Answers a peer that is in this view and asks for the votes that it lacks. It gets as many as
-    /// fit into one message, the proposal of its view, and our highest prepare quorum if that is of
-    /// another view, because these votes do not show it.
-    pub(crate) fn serve_votes(
-        &mut self,
-        ctx: &mut EventContext,
-        to: PeerId,
-        index: u64,
-        view: u32,
-        prepares: &[u8],
-        commits: &[u8],
-    ) {
-        let Some(open) = self.open.as_mut().filter(|open| open.index == index) else { return };
-        let mut votes = open.votes_peer_lacks(view, prepares, commits);
-        // Too many for one message. Each answer contains other votes than the one before: if
-        // everybody got the same ones, these might weigh less than a third of all, which is not
-        // enough to follow the others into a later view.
-        if votes.len() > VOTES_MAX {
-            let start = self.vote_requests_served.wrapping_mul(VOTES_MAX) % votes.len();
-            votes.rotate_left(start);
-            votes.truncate(VOTES_MAX);
-        }
-        self.vote_requests_served = self.vote_requests_served.wrapping_add(1);
-        if !votes.is_empty() {
-            ctx.out.send(to, Message::Votes(votes));
-        }
-        open.serve_proposal_and_quorum(ctx, to, view);
     }
 
     /// Sends our latest votes in the open instance to a member that has just connected.
@@ -387,6 +362,7 @@ impl Consensus {
     /// Records how long after the last forging slot of its round a seal was decided.
     pub(crate) fn record_decision(&mut self, index: u64, delay_ms: u64) {
         self.last_decision_delay_ms = Some((index, delay_ms));
+        self.open.iter_mut().for_each(OpenInstance::forget_states);
         self.wake();
     }
 

@@ -11,6 +11,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 
 use crate::blocks::chain::{Chain, ChainTip};
+use crate::contract::event::step::Output;
 use crate::contract::event::{Effect, Outbox, PeerId};
 use crate::contract::event_context::{EventContext, SignatureBudget};
 use crate::contract::limits::Limits;
@@ -27,11 +28,12 @@ use crate::types::block::{Block, messages_root};
 use crate::types::checkpoint::{Checkpoint, Registered, Voter};
 use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};
 use crate::types::endpoint::Endpoint;
+use crate::types::extension::compact::CompactMessage;
 use crate::types::hash::{BlockHash, Hash};
 use crate::types::header::Header;
 use crate::types::key::{PublicKey, SecretKey, Signature, Verifier};
 use crate::types::message::{ByeReason, Hello, Message};
-use crate::types::network::Network;
+use crate::types::network::{Network, Source};
 use crate::types::rng::Rng;
 use crate::types::seal::{Quorum, Seal, Step, Vote};
 use crate::types::sign::SignState;
@@ -122,6 +124,13 @@ pub(crate) fn network(founders: u8, edits: &[(&str, &str)]) -> Rc<Network> {
         text += &format!("\n[[founders]]\npublic_key = \"{key}\"\nendpoint = \"{endpoint}\"\n");
     }
     Rc::new(Network::parse(&text).expect("the network is valid"))
+}
+
+/// The same as a coin's network, whose ledger nobody has read.
+pub(crate) fn coin_network(founders: u8, edits: &[(&str, &str)]) -> Rc<Network> {
+    let mut network = Rc::unwrap_or_clone(network(founders, edits));
+    network.source = Source::Ledger;
+    Rc::new(network)
 }
 
 /// The setup of the node with this key on this disk. Its verifier knows no signature yet.
@@ -349,6 +358,17 @@ pub(crate) fn closed(ctx: &mut EventContext) -> Vec<(PeerId, ByeReason)> {
         if let Effect::Close { peer, reason } = effect { Some((peer, reason)) } else { None }
     });
     closed.collect()
+}
+
+/// Empties the outbox, and returns the compact messages that were sent with their recipients.
+pub(crate) fn sent_compact(ctx: &mut EventContext) -> Vec<(PeerId, CompactMessage)> {
+    let mut all = Vec::new();
+    for output in ctx.out.take_outputs(Batch::default()) {
+        let Output::Send { peers, message } = output else { continue };
+        let Some(message) = CompactMessage::from_frame(&message) else { continue };
+        all.extend(peers.into_iter().map(|peer| (peer, message.clone())));
+    }
+    all
 }
 
 /// Empties the outbox, and returns the messages that were sent with their recipients.

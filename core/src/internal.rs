@@ -33,6 +33,10 @@ pub fn set_voters_for_polling(node: &mut crate::node::Node, voters: usize) {
     node.set_voters_for_polling(voters);
 }
 
+pub mod compact {
+    pub use crate::types::extension::compact::*;
+}
+
 pub mod homes {
     pub use crate::homes::*;
 }

@@ -38,6 +38,7 @@
 
 mod availability;
 mod blocks;
+mod compact;
 mod connections;
 pub(crate) mod division;
 pub(crate) mod facts;
@@ -184,6 +185,8 @@ impl Node {
             return Vec::new();
         }
 
+        let input = self.expand(input);
+
         // A routine input needs no `settle` if it leaves the fingerprint as it is
         // (`node/routine.rs`).
         let before = (is_quiet && self.is_routine(&input)).then(|| self.routine_fingerprint(now));
@@ -276,7 +279,7 @@ impl Node {
     /// The earliest time at which a part has work.
     fn due(&self, now: Now) -> Monotonic {
         let replica = &self.replica;
-        let seals_wait_until = self.storage.seal_fetch_paused_until(replica, now);
+        let seals_wait_until = self.seal_fetch_paused_until(now);
         let parts = [
             Some(replica.blocks.due(now, seals_wait_until)),
             self.storage.due(replica, now.mono),
@@ -292,6 +295,12 @@ impl Node {
         parts.into_iter().flatten().fold(replica.peers.due(), Monotonic::min).max(now.mono)
     }
 
+    /// Until when no seals are fetched, because a jump or the voting may make that unnecessary.
+    fn seal_fetch_paused_until(&self, now: Now) -> Option<Monotonic> {
+        let jump = self.storage.seal_fetch_paused_until(&self.replica, now);
+        jump.or(self.signing.consensus().awaits_commits_until(now.mono))
+    }
+
     /// Checks the headers and seals that peers have sent, and moves on to the best chain.
     fn settle_blocks(&mut self, ctx: &mut EventContext) {
         self.replica.blocks.check_headers(ctx, &mut self.replica.peers);
@@ -304,7 +313,7 @@ impl Node {
 
         self.reserve.settle(ctx, &mut self.replica, self.storage.record_index());
         self.replica.blocks.check_seals(ctx, &mut self.replica.peers);
-        if self.storage.seal_fetch_paused_until(&self.replica, ctx.now).is_none() {
+        if self.seal_fetch_paused_until(ctx.now).is_none() {
             self.replica.blocks.fetch_seals(ctx, &mut self.replica.peers);
         }
 
@@ -381,6 +390,11 @@ impl Node {
     /// Sends peers what is new, opens and closes connections, and tells the parts which peers are
     /// gone.
     fn settle_peers(&mut self, ctx: &mut EventContext) {
+        self.replica.peers.set_lacks_watcher(self.availability.watchers().lacks_watcher());
+        for peer in self.replica.peers.visits_to_end() {
+            self.end_visit(ctx, peer);
+        }
+
         let Node { replica, storage, signing, connections, availability, members, .. } = self;
         self.joining.settle(ctx, replica, signing, availability, members);
         replica.blocks.exchange_with_peers(ctx, &mut replica.peers);
@@ -462,16 +476,28 @@ impl Node {
     /// Tells a peer that has proven its key where our chain begins and ends. A member also gets the
     /// ids of waiting messages, addresses, our votes and a life sign. A stranger's greeting must
     /// stay short, because it does not wait for the budget.
-    fn greet(&mut self, ctx: &mut EventContext, peer: PeerId) {
-        if let Some(peer) = self.replica.peers.get(peer) {
-            self.trust.greet(ctx, peer);
+    fn greet(&mut self, ctx: &mut EventContext, id: PeerId) {
+        let Some(peer) = self.replica.peers.get(id) else { return };
+
+        // Even a visit shows whom each side trusts, so a restart reaches boards that are cut off.
+        self.trust.greet(ctx, peer);
+        if peer.is_visit {
+            return;
         }
-        ctx.out.send(peer, Message::Floor(self.storage.history_floor().height));
+
+        ctx.out.send(id, Message::Floor(self.storage.history_floor().height));
         self.replica.blocks.greet(ctx, &self.replica.peers, peer);
-        if let Some(member) = self.replica.peers.get(peer).filter(|peer| peer.masternode) {
-            self.send_addresses_and_joins(ctx, member);
-            self.signing.greet(ctx, peer);
-            self.availability.greet(ctx, &self.replica, peer);
+        if peer.masternode {
+            self.send_addresses_and_joins(ctx, peer);
+            self.signing.greet(ctx, id);
+            self.availability.greet(ctx, &self.replica, id);
+        }
+    }
+
+    /// Greets the other side of a visit as a peer, if the connection is a visit.
+    fn end_visit(&mut self, ctx: &mut EventContext, peer: PeerId) {
+        if self.replica.peers.end_visit(peer) {
+            self.greet(ctx, peer);
         }
     }
 

@@ -32,7 +32,7 @@ use hypernode_core::types::point::Point;
 use hypernode_core::types::sign::{BlockRecord, ProtectionState};
 use hypernode_core::types::tx::{Body, Tx, TxKey};
 
-use super::host::Host;
+use super::host::{Host, unpack_votes};
 use super::oracle::Oracle;
 use super::participants::Participants;
 use chain::HeldBlocks;
@@ -208,12 +208,15 @@ impl InvariantChecker {
         &mut self,
         time: u64,
         index: usize,
-        host: &Host,
+        hosts: &[Host],
         message: &ExtensionMessage,
     ) {
         if let ExtensionMessage::Records(list) = message {
-            self.check_records_flushed(time, index, host, list);
+            self.check_records_flushed(time, index, &hosts[index], list);
             list.iter().for_each(|tx| self.on_tx_sent(time, tx));
+        }
+        for vote in unpack_votes(&hosts[index], message).unwrap_or_default() {
+            self.on_vote_sent(time, index, hosts, &vote);
         }
     }
 

@@ -7,12 +7,14 @@ use hypernode_core::contract::event::step::{Input, Output};
 use hypernode_core::contract::note::Note;
 use hypernode_core::contract::pruned::Floor;
 use hypernode_core::contract::tables::{self, Table};
+use hypernode_core::internal::compact::{CompactMessage, VotersTag};
 use hypernode_core::internal::trust::list_number;
 use hypernode_core::node::Node;
 use hypernode_core::node::supervisor::Supervisor;
 use hypernode_core::retention::policy::Retention;
-use hypernode_core::types::checkpoint::Checkpoint;
+use hypernode_core::types::checkpoint::{Checkpoint, voters_digest};
 use hypernode_core::types::endpoint::Endpoint;
+use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::{PublicKey, SecretKey};
@@ -20,6 +22,7 @@ use hypernode_core::types::message::Message;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::point::{Point, SealRef};
 use hypernode_core::types::rng::Rng;
+use hypernode_core::types::seal::Vote;
 use hypernode_core::types::sign::SignRecord;
 
 use super::byzantine::Byzantine;
@@ -293,6 +296,15 @@ pub(crate) fn effects_of(outputs: &[Output]) -> impl Iterator<Item = &Effect> + 
         let Output::Effect(effect) = output else { return None };
         Some(effect)
     })
+}
+
+/// The votes in a frame that a host sends, if they are packed and of its present voters.
+pub(crate) fn unpack_votes(sender: &Host, frame: &ExtensionMessage) -> Option<Vec<Vote>> {
+    let CompactMessage::Votes(packed) = CompactMessage::from_frame(frame)? else { return None };
+    let voters = &sender.node()?.sealed_state().voters;
+
+    let key_at = |position: u16| Some(voters.get(usize::from(position))?.public_key);
+    (packed.voters == VotersTag::of(&voters_digest(voters))).then(|| packed.unpack(key_at))
 }
 
 fn is_forging(effect: &Effect, own: &PublicKey) -> bool {

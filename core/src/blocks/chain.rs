@@ -53,6 +53,7 @@ use crate::contract::tables::{self, Overlay, Reader};
 use crate::finality::newest::NewestSeals;
 use crate::rules::chain::ChainWeight;
 use crate::rules::refusal::Refusal;
+use crate::rules::sealed::SealedState;
 use crate::rules::state::ChainState;
 use crate::rules::validity::{CLOCK_SKEW_MS_MAX, Parent, Rules, check_size};
 use crate::types::block::BlockBody;
@@ -146,7 +147,9 @@ pub struct Chain {
     /// The jurors of the newest sealed rounds, oldest first.
     draws: VecDeque<draws::SealedDraw>,
     /// Builds the state of the next seal, and keeps its progress between calls of `state_with`.
-    cached_builder: RefCell<CachedStateBuilder>,
+    cached_builder: RefCell<Option<CachedStateBuilder>>,
+    /// A checkpoint that has just been decided here, with the state that the voting has computed.
+    decided_state: Option<(Checkpoint, Rc<SealedState>)>,
     last_body_check: RefCell<Option<Rc<body_check::BodyCheck>>>,
     first_headers: FirstHeadersPerSlot,
     /// Counts the headers and bodies added, so that cached results can be invalidated.

@@ -134,6 +134,16 @@ impl Mempool {
         self.keys.contains_key(key)
     }
 
+    /// The id of the message of a key, in the chain or not.
+    pub(crate) fn id_of(&self, key: &TxKey) -> Option<TxId> {
+        self.keys.get(key).copied()
+    }
+
+    /// Whether no block can take a message of this round any more.
+    pub(crate) fn has_expired(&self, round: Round) -> bool {
+        round < self.expired_before
+    }
+
     /// The message of a key, and whether the chain has it.
     pub(crate) fn by_key(&self, key: &TxKey) -> Option<(&Tx, bool)> {
         self.txs.get(self.keys.get(key)?).map(|held| (held.tx.as_ref(), held.in_chain))

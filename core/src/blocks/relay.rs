@@ -10,6 +10,9 @@
 //!    first does not deliver. That is the harder half, because peers can lie: see
 //!    `relay/inbound.rs`.
 //!
+//! On a coin's network the heartbeats of voters are announced and asked for by number instead
+//! (`relay/numbering.rs`).
+//!
 //! A new block travels as its header and the ids of its messages. Most of them are in the mempool
 //! of the receiver already, and it asks for the rest. If they do not come in time, `sync` fetches
 //! the whole body.
@@ -19,11 +22,12 @@
 //! peer that lacks the block asks one of them.
 
 mod inbound;
+mod numbering;
+mod outbound;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::rc::Rc;
 
 use super::mempool::Mempool;
 use crate::contract::event::PeerId;
@@ -35,6 +39,7 @@ use crate::types::block::BODY_BYTES_MAX;
 use crate::types::clock::Monotonic;
 use crate::types::codec;
 use crate::types::compact::CollectTree;
+use crate::types::extension::compact::{Positions, Series};
 use crate::types::hash::{BlockHash, TxId};
 use crate::types::header::SignedHeader;
 use crate::types::message::{IDS_MAX, Message};
@@ -43,6 +48,7 @@ use crate::types::record::LONG_CONTENT_MAX;
 use crate::types::tx::{Body, TX_BYTES_MAX, Tx};
 
 use inbound::TxFetcher;
+use numbering::{Numbering, TxName};
 
 /// The most requests to one peer that may be unanswered at a time (§11).
 pub(crate) const OPEN_REQUESTS_PER_PEER_MAX: usize = 10;
@@ -93,9 +99,10 @@ pub(crate) struct Relay {
     patience: u64,
     /// How long a peer may take to answer before another one is asked.
     answer_timeout_ms: u64,
-    /// For each message of the mempool, the peers known to have it: they need no announcement.
-    holders: BTreeMap<TxId, Vec<PeerId>>,
     unannounced: Vec<TxId>,
+    /// For each message in `unannounced`, the peers known to have it. They are not sent its id.
+    holders: BTreeMap<TxId, Vec<PeerId>>,
+    pub numbering: Numbering,
     /// When the next batch of announcements is sent.
     flush_at: Option<Monotonic>,
     /// Messages that we lack, and whom we have asked for them.
@@ -125,9 +132,7 @@ impl Relay {
 
     /// A message has come into the mempool. It will be announced to all peers that do not have it.
     pub(crate) fn on_accepted(&mut self, now: Monotonic, id: TxId) {
-        for peer in self.tx_fetcher.forget(&id) {
-            self.mark_holder(id, peer);
-        }
+        self.holders.insert(id, self.tx_fetcher.forget(&TxName::Id(id)));
         self.unannounced.push(id);
         self.flush_at.get_or_insert(now.plus(self.announce_delay_ms * self.patience));
     }
@@ -141,20 +146,6 @@ impl Relay {
     pub(crate) fn spend_relayed_push_budget(&mut self, now: Monotonic, bytes: usize) -> bool {
         let cost_ms = (bytes as u64).div_ceil(RELAYED_PUSH_BYTES_PER_MS);
         self.relayed_pushes.try_spend(now.0, cost_ms, RELAYED_PUSH_BURST_MS)
-    }
-
-    /// Tells a peer the ids of all messages in the mempool that are in no block yet, for example
-    /// when it has just connected.
-    pub(crate) fn announce_mempool(
-        &mut self,
-        ctx: &mut EventContext,
-        peer: PeerId,
-        mempool: &Mempool,
-    ) {
-        let ids: Vec<TxId> = mempool.waiting().collect();
-        for batch in ids.chunks(IDS_MAX) {
-            ctx.out.send(peer, Message::Have(batch.to_vec()));
-        }
     }
 
     pub(crate) fn on_disconnected(&mut self, now: Monotonic, peer: PeerId) {
@@ -174,35 +165,91 @@ impl Relay {
         let mut unknown = Vec::new();
         for id in ids {
             if mempool.contains(id) {
-                self.mark_holder(*id, from);
+                self.mark_holder(id, from);
             } else if !self.refused.contains(id) {
-                unknown.push(*id);
+                unknown.push(TxName::Id(*id));
             }
         }
         self.tx_fetcher.on_announced(ctx, from, &unknown, peers);
     }
 
-    /// Handles a peer's answer to our request for messages. False if we did not ask for them.
+    /// The numbers of those announced messages that the mempool lacks and could still take.
+    pub(crate) fn lacking(
+        &self,
+        series: &Series,
+        positions: &Positions,
+        mempool: &Mempool,
+    ) -> Vec<TxName> {
+        if mempool.has_expired(series.round) {
+            return Vec::new();
+        }
+
+        let is_lacking = |position: &u16| {
+            self.numbering.key_at(series, *position).is_some_and(|key| !mempool.contains_key(&key))
+        };
+        positions.iter().filter(is_lacking).map(|it| TxName::Number(*series, it)).collect()
+    }
+
+    /// Asks a peer for messages that it has announced, unless another peer has been asked for them.
+    pub(crate) fn fetch(
+        &mut self,
+        ctx: &mut EventContext,
+        from: PeerId,
+        names: &[TxName],
+        peers: &mut Peers,
+    ) {
+        self.tx_fetcher.on_announced(ctx, from, names, peers);
+    }
+
+    /// The ids of those messages with these numbers that the mempool has.
+    pub(crate) fn ids_of(
+        &self,
+        series: &Series,
+        positions: &Positions,
+        mempool: &Mempool,
+    ) -> Vec<TxId> {
+        let keys = positions.iter().filter_map(|position| self.numbering.key_at(series, position));
+        keys.filter_map(|key| mempool.id_of(&key)).collect()
+    }
+
+    /// Handles a peer's answer to our request for messages, whose ids are given. False if we did not
+    /// ask for them.
     pub(crate) fn on_delivered(
         &mut self,
         ctx: &EventContext,
         from: PeerId,
         ids: &[TxId],
+        list: &[Tx],
         peers: &mut Peers,
     ) -> bool {
-        self.tx_fetcher.on_answer(ctx.now.mono, from, ids, peers)
+        let numbers: Vec<TxName> = list.iter().flat_map(|tx| self.numbering.names_of(tx)).collect();
+        self.tx_fetcher.on_answer(ctx.now.mono, from, ids, &numbers, peers)
     }
 
     /// A message that this peer has delivered was valid, and is in the mempool now.
-    pub(crate) fn on_accepted_from(&mut self, id: TxId, peer: PeerId) {
+    pub(crate) fn on_accepted_from(&mut self, id: TxId, tx: &Tx, peer: PeerId) {
         self.tx_fetcher.credit_valid_delivery(peer);
-        self.mark_holder(id, peer);
+        self.mark_holder(&id, peer);
+        for name in self.numbering.names_of(tx).chain([TxName::Id(id)]) {
+            self.tx_fetcher.forget(&name);
+        }
     }
 
     /// These messages have come, but the node may not verify any more signatures during this event.
     /// They are not kept, and will be asked for again.
-    pub(crate) fn request_again(&mut self, ctx: &EventContext, ids: &[TxId]) {
-        self.tx_fetcher.request_again(ctx.now.mono, ids);
+    pub(crate) fn request_again(&mut self, ctx: &EventContext, ids: &[TxId], list: &[Tx]) {
+        let numbers = list.iter().flat_map(|tx| self.numbering.names_of(tx));
+        for name in numbers.chain(ids.iter().copied().map(TxName::Id)) {
+            self.tx_fetcher.request_again(ctx.now.mono, &name);
+        }
+    }
+
+    /// A peer has delivered a message that was refused. A number does not bind the content as an id
+    /// does, so another peer may have a valid message under the same one.
+    pub(crate) fn on_refused_from(&mut self, now: Monotonic, tx: &Tx, peer: PeerId) {
+        for name in self.numbering.names_of(tx) {
+            self.tx_fetcher.ask_another_peer(now, peer, name);
+        }
     }
 
     /// A delivered message is not for the mempool, but blocks that wait here may hold it all the
@@ -225,7 +272,7 @@ impl Relay {
     /// A delivered message was refused. From now on we ignore announcements of it, unless it was
     /// only too early or the mempool was full.
     pub(crate) fn on_refused(&mut self, id: &TxId, why: Refusal) {
-        self.tx_fetcher.forget(id);
+        self.tx_fetcher.forget(&TxName::Id(*id));
         // Blocks with this message cannot be completed from the mempool any more, so they stop
         // waiting here and are left to `sync`. They are not refused: the mempool has judged the
         // message by our chain, and they may belong to another fork, on which the message is valid.
@@ -238,11 +285,6 @@ impl Relay {
             self.refused.pop_front();
         }
         self.refused.push_back(*id);
-    }
-
-    /// Forgets who has messages that are no longer in the mempool.
-    pub(crate) fn prune_holders(&mut self, mempool: &Mempool) {
-        self.holders.retain(|id, _| mempool.contains(id));
     }
 
     /// Sends announcements that are due, and asks other peers where answers are late.
@@ -341,7 +383,7 @@ impl Relay {
         }
 
         if self.pending.len() < PENDING_BLOCKS_MAX {
-            let unknown: Vec<TxId> = missing.iter().copied().collect();
+            let unknown: Vec<TxName> = missing.iter().copied().map(TxName::Id).collect();
             let deadline = ctx.now.mono.plus(2 * self.answer_timeout_ms);
             let (outside_pool, outside_pool_bytes) = (BTreeMap::new(), 0);
             let pending =
@@ -386,49 +428,10 @@ impl Relay {
         let held = || ids.iter().filter_map(|id| mempool.get(id));
         let most = if held().any(|tx| is_long(tx)) { TX_IDS_PER_REQUEST_MAX } else { IDS_MAX };
         let list: Vec<Tx> = held().take(most).map(|tx| (**tx).clone()).collect();
-        for id in ids.iter().filter(|id| mempool.contains(id)) {
-            self.mark_holder(*id, to);
+        for id in ids {
+            self.mark_holder(id, to);
         }
         ctx.out.send(to, Message::Messages(list));
-    }
-
-    /// Announces the new messages, to each peer only those that it lacks.
-    fn flush_announcements(&mut self, ctx: &mut EventContext, mempool: &Mempool, peers: &Peers) {
-        self.flush_at = None;
-        let mut unannounced = std::mem::take(&mut self.unannounced);
-        // A record that is in a block already has been announced with that block.
-        let is_record = |tx: &Rc<Tx>| matches!(tx.body, Body::Record(_));
-        unannounced.retain(|id| {
-            mempool.get(id).is_some_and(|tx| !is_record(tx) || mempool.waiting_tx(id).is_some())
-        });
-
-        for batch in unannounced.chunks(IDS_MAX) {
-            let holders: Vec<_> = batch.iter().map(|id| self.holders.get(id)).collect();
-            // Most peers lack the same messages, and can be sent the same frame. So peers are
-            // grouped by what they lack: one bit for each message of the batch.
-            let mut groups: BTreeMap<u64, Vec<PeerId>> = BTreeMap::new();
-            for peer in peers.ready() {
-                let lacks = holders.iter().enumerate().fold(0_u64, |lacks, (bit, holders)| {
-                    let holds = holders.is_some_and(|holders| holders.contains(&peer.id));
-                    lacks | u64::from(!holds) << bit
-                });
-                groups.entry(lacks).or_default().push(peer.id);
-            }
-
-            for (lacks, to) in groups.into_iter().filter(|(lacks, _)| *lacks != 0) {
-                let lacking = batch.iter().enumerate().filter(|(bit, _)| lacks >> bit & 1 == 1);
-                let ids = lacking.map(|(_, id)| *id).collect();
-                ctx.out.broadcast(to, Message::Have(ids));
-            }
-        }
-    }
-
-    /// Remembers that a peer has a message of the mempool.
-    pub(crate) fn mark_holder(&mut self, id: TxId, peer: PeerId) {
-        let holders = self.holders.entry(id).or_default();
-        if holders.len() < HOLDERS_PER_TX_MAX && !holders.contains(&peer) {
-            holders.push(peer);
-        }
     }
 }
 

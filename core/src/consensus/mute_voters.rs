@@ -17,6 +17,7 @@ const SEALS_UNTIL_MUTE: u8 = 4;
 /// Counts for each voter the seals at which it was connected, since we last saw a vote of it.
 #[derive(Default)]
 pub(crate) struct MuteVoters {
+    /// Voters whose count is 0 are left out, as nearly all are in a large network.
     seals_since_vote: BTreeMap<PublicKey, u8>,
 }
 
@@ -39,7 +40,8 @@ impl MuteVoters {
             let before = self.seals_since_vote.get(key).copied().unwrap_or(0);
             (*key, before.saturating_add(is_connected(key).into()))
         };
-        self.seals_since_vote = voters.iter().map(count).collect_tree();
+        self.seals_since_vote =
+            voters.iter().map(count).filter(|(_, seals)| *seals > 0).collect_tree();
     }
 }
 

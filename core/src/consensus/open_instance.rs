@@ -56,7 +56,7 @@ use crate::types::message::Message;
 use crate::types::network::Network;
 use crate::types::network::RuleSet;
 use crate::types::point::Point;
-use crate::types::seal::{Proposal, Quorum, Step, Vote};
+use crate::types::seal::{Proposal, Quorum, Step};
 use crate::types::sign::VoteRecord;
 
 use admission::STORED_PROPOSALS_MAX;
@@ -204,12 +204,13 @@ impl OpenInstance {
     }
 
     /// The votes that a peer in this view lacks. The bitmaps say which ones it has.
-    pub(crate) fn votes_peer_lacks(&self, view: u32, prepares: &[u8], commits: &[u8]) -> Vec<Vote> {
-        let votes = self.instance.votes().votes_peer_lacks(view, prepares, commits);
-        votes
-            .into_iter()
-            .filter_map(|indexed| indexed.to_vote(self.index, &self.electorate))
-            .collect()
+    pub(crate) fn votes_peer_lacks(
+        &self,
+        view: u32,
+        prepares: &[u8],
+        commits: &[u8],
+    ) -> Vec<IndexedVote> {
+        self.instance.votes().votes_peer_lacks(view, prepares, commits)
     }
 
     pub(crate) fn highest_prepare_quorum(&self) -> Option<&Quorum> {
@@ -452,6 +453,11 @@ impl OpenInstance {
         let certificate = self.certificate.clone()?;
         let state = self.proposal_check.state_of(&certificate.checkpoint);
         Some(ConsensusOutcome::Decided(certificate, state))
+    }
+
+    /// The node has made a seal of the decision, and needs no state of ours any more.
+    pub(crate) fn forget_states(&mut self) {
+        self.proposal_check.forget_states();
     }
 
     /// Tells the algorithm what we think now of the proposals of this view and later ones.

@@ -108,7 +108,8 @@ struct CachedCheckpoint {
     checkpoint: Checkpoint,
     /// The new registry from the PoW ledger that the checkpoint includes, if any.
     new_registry: Option<Vec<Registered>>,
-    state: Rc<SealedState>,
+    /// `None` once the instance has made its seal.
+    state: Option<Rc<SealedState>>,
 }
 
 impl VerdictCacheKey {
@@ -236,7 +237,7 @@ impl ProposalCheck {
         self.computed.push_back(CachedCheckpoint {
             checkpoint,
             new_registry: renewed,
-            state: Rc::new(state),
+            state: Some(Rc::new(state)),
         });
         Some(checkpoint)
     }
@@ -262,7 +263,12 @@ impl ProposalCheck {
     /// the chain can compute it again from the blocks (`node/blocks/seals.rs`).
     pub(crate) fn state_of(&self, checkpoint: &Checkpoint) -> Option<Rc<SealedState>> {
         let known = self.computed.iter().find(|known| known.checkpoint == *checkpoint);
-        known.map(|known| known.state.clone())
+        known?.state.clone()
+    }
+
+    /// Frees the computed states, so that they do not add to the memory that storing a seal takes.
+    pub(crate) fn forget_states(&mut self) {
+        self.computed.iter_mut().for_each(|known| known.state = None);
     }
 
     /// Why we did not accept the registry that was proposed last, or `None` if we did, or if it was

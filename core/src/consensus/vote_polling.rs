@@ -26,6 +26,8 @@ pub(super) struct VotePolling {
     /// The peer whose answer we await, and when we asked it.
     asked: Option<(PeerId, Monotonic)>,
     requests_without_news: u32,
+    /// Set once a peer has shown that it has decided. Until then we ask for its commits.
+    awaits_commits_until: Option<Monotonic>,
 }
 
 impl VotePolling {
@@ -36,11 +38,24 @@ impl VotePolling {
             due: None,
             asked: None,
             requests_without_news: 0,
+            awaits_commits_until: None,
         }
     }
 
     pub(super) fn due(&self) -> Option<Monotonic> {
         self.due
+    }
+
+    /// A peer has decided. Only the first such peer counts, so nobody can prolong the wait.
+    pub(super) fn await_commits(&mut self, now: Monotonic, until: Monotonic) {
+        if self.awaits_commits_until.is_none() {
+            self.awaits_commits_until = Some(until);
+            self.on_news(now, None);
+        }
+    }
+
+    pub(super) fn awaits_commits_until(&self) -> Option<Monotonic> {
+        self.awaits_commits_until
     }
 
     /// A new vote has come from a peer, or from ourselves if that is `None`.

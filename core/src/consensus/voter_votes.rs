@@ -36,12 +36,13 @@ pub(crate) struct ViewVotes {
 }
 
 /// The votes that are kept of one voter.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct VoterVotes {
     /// The voter's votes in the current view.
     pub current: ViewVotes,
-    /// The voter's votes in its highest view, if that is above the current one.
-    future: Option<(u32, ViewVotes)>,
+    /// The voter's votes in its highest view, if that is above the current one. That is rare, and a
+    /// box keeps the entries of thousands of voters small.
+    future: Option<(u32, Box<ViewVotes>)>,
     /// The voter's latest commit for a block in any view other than `current` and `future`.
     pub last_commit: Option<(u32, Hash, Signature)>,
     /// The highest view in which the voter is known to have signed. It never decreases.
@@ -72,9 +73,9 @@ impl VoterVotes {
         view: u32,
         step: Step,
     ) -> Option<SignedValue> {
-        match (self.future, self.last_commit) {
+        match (&self.future, self.last_commit) {
             _ if now == Some(view) => self.current.get(step),
-            (Some((later, votes)), _) if later == view => votes.get(step),
+            (Some((later, votes)), _) if *later == view => votes.get(step),
             (_, Some((last, value, signature))) if last == view && step == Step::Commit => {
                 Some((Some(value), signature))
             }
@@ -101,8 +102,8 @@ impl VoterVotes {
     ) -> bool {
         match &mut self.future {
             Some((later, votes)) if *later == view => *votes.entry(step) = Some(signed),
-            later if Some(view) > now && later.is_none_or(|(later, _)| later < view) => {
-                let mut votes = ViewVotes::default();
+            later if Some(view) > now && later.as_ref().is_none_or(|(later, _)| *later < view) => {
+                let mut votes = Box::<ViewVotes>::default();
                 *votes.entry(step) = Some(signed);
                 if let Some((left, votes)) = later.replace((view, votes)) {
                     self.update_last_commit(left, votes.commit);
@@ -133,7 +134,7 @@ impl VoterVotes {
         }
         if let Some((later, votes)) = self.future.take_if(|(later, _)| *later <= view) {
             if later == view {
-                self.current = votes;
+                self.current = *votes;
             } else {
                 self.update_last_commit(later, votes.commit);
             }

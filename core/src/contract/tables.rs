@@ -29,7 +29,7 @@ use crate::types::hash::{BlockHash, TxId};
 use crate::types::header::SignedHeader;
 use crate::types::message::space::SnapshotPart;
 use crate::types::point::{Point, SealRef};
-use crate::types::seal::Seal;
+use crate::types::seal::{Quorum, Seal};
 use crate::types::tx::Tx;
 
 /// The longest value that is read: a sealed state. A body is far shorter.
@@ -420,6 +420,11 @@ pub fn body(db: &dyn Reader, point: &Point) -> Option<Vec<Tx>> {
 /// A seal whose certificate we hold, or that the network file lists.
 pub fn seal(db: &dyn Reader, index: u64) -> Option<StoredSeal> {
     parse(&db.get(Table::Seals, &index_key(index))?)
+}
+
+/// The certificate of a seal, without decoding its lists.
+pub(crate) fn certificate(db: &dyn Reader, index: u64) -> Option<Quorum> {
+    codec::decode_start(&db.get(Table::Seals, &index_key(index))?).ok()
 }
 
 /// The checkpoint of a seal, without decoding its signatures and lists.

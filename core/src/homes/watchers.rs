@@ -218,6 +218,11 @@ impl Watchers {
         &self.watched[&self.own_key].request
     }
 
+    /// Whether our owner has a contact to which others may write, and no watcher.
+    pub(crate) fn lacks_watcher(&self) -> bool {
+        self.own_request().contact.is_some() && self.own_request().watchers.is_empty()
+    }
+
     /// The request of a member that has chosen this node as one of its watchers.
     pub fn request_of(&self, member: &PublicKey) -> Option<&Entrusted> {
         let request = &self.watched.get(member)?.request;

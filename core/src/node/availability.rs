@@ -15,7 +15,6 @@ use super::storage::Storage;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::tables::Reader;
-use crate::fetch::fresh;
 use crate::homes::outages::{History, LostConnection, Outages};
 use crate::homes::presence::Presence;
 use crate::homes::watchers::Watchers;
@@ -121,6 +120,10 @@ impl Availability {
 
     pub(super) fn on_disconnected(&mut self, now: Now, peers: &Peers, closed: &ClosedPeer) {
         let ClosedPeer { peer, is_rotated } = closed;
+        if peer.is_visit {
+            return;
+        }
+
         self.presence.on_disconnected(now, peers, closed);
         let loss = member_address_of(peer).map(|member| LostConnection {
             member,
@@ -245,10 +248,10 @@ impl Availability {
     /// a missing voter no time to come back. In a large network we have no connection with most
     /// voters, so there they count until we miss them or their heartbeat.
     pub(super) fn reaches_quorum(&self, replica: &Replica, now: Monotonic) -> bool {
-        let answers = |key: &&PublicKey| self.is_answering(replica, key, now);
         let voters = replica.blocks.certificates().electorate();
-        let keys = voters.voters().iter().map(|voter| &voter.public_key);
-        fresh::is_quorum(voters, keys.filter(answers)) && !self.lacks_online_quorum(replica)
+        let answers = |voter: &&Voter| self.is_answering(replica, &voter.public_key, now);
+        let weight = voters.voters().iter().filter(answers).map(|it| u64::from(it.weight)).sum();
+        voters.is_quorum(weight) && !self.lacks_online_quorum(replica)
     }
 
     /// Whether a member answers now, as far as this node can tell.

@@ -143,7 +143,6 @@ impl Blocks {
         (self.certificates, self.chain) = (certificates, chain);
         self.mempool.reset_to_blocks(&recent);
         self.restore_client_messages(ctx.now, &ctx.db);
-        self.relay.prune_holders(&self.mempool);
         self.sync = Sync::restarted(&self.sync);
         self.membership.find_own_key_in_history(&self.network, &self.chain, &ctx.db);
 
@@ -260,12 +259,12 @@ impl Blocks {
         self.round.replace(round)
     }
 
-    /// Sends a new peer our tip and, if both of us are members, the ids of the messages that wait
-    /// for a block. A stranger could draw half a megabyte of them with each new connection.
-    pub(super) fn greet(&mut self, ctx: &mut EventContext, peers: &Peers, peer: PeerId) {
-        ctx.out.send(peer, Message::Tip(self.own_tip(ctx.now)));
-        if self.is_masternode(peers) && peers.get(peer).is_some_and(|it| it.masternode) {
-            self.relay.announce_mempool(ctx, peer, &self.mempool);
+    /// Sends a new peer our tip, and announces the messages that wait for a block. A peer that may
+    /// know them by number gets them when its own tip has shown that (`on_tip`).
+    pub(super) fn greet(&mut self, ctx: &mut EventContext, peers: &Peers, peer: &Peer) {
+        ctx.out.send(peer.id, Message::Tip(self.own_tip(ctx.now)));
+        if peer.tip.is_some() || !peers.knows_compact_messages(peer) {
+            self.announce_mempool(ctx, peers, peer);
         }
         self.sync.wake();
     }
@@ -354,6 +353,7 @@ impl Blocks {
 
     /// Announces our tip and new messages, and asks for the messages and blocks that we lack.
     pub(super) fn exchange_with_peers(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
+        self.relay.numbering.follow(self.certificates.last(), self.certificates.electorate());
         self.announce_tip(ctx, peers);
         self.relay.tick(ctx, &self.mempool, peers);
         let inputs = sync::SyncInputs { chain: &self.chain, relay: &self.relay };

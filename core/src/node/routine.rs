@@ -9,6 +9,7 @@ use crate::contract::event::Event;
 use crate::contract::event::step::Input;
 use crate::types::clock::{Monotonic, Now};
 use crate::types::extension::ExtensionMessage;
+use crate::types::extension::compact::CompactMessage;
 use crate::types::extension::inquiry::InquiryMessage;
 use crate::types::message::Message;
 use crate::types::watch::WatchMessage;
@@ -16,7 +17,8 @@ use crate::types::watch::WatchMessage;
 impl Node {
     pub(super) fn is_routine(&self, input: &Input) -> bool {
         if let Input::Received { message, .. } = input {
-            return matches!(**message, ExtensionMessage::Inquiry(InquiryMessage::Ask(_)));
+            return CompactMessage::is_have(message)
+                || matches!(**message, ExtensionMessage::Inquiry(InquiryMessage::Ask(_)));
         }
         let Input::Event(Event::Received { message, .. }) = input else { return false };
         match &**message {

@@ -13,6 +13,7 @@ use crate::contract::tables::Reader;
 use crate::fetch::serve;
 use crate::types::contact::Contact;
 use crate::types::extension::ExtensionMessage;
+use crate::types::extension::compact::CompactMessage;
 use crate::types::message::Message;
 use crate::types::message::past::PastQuestion;
 use crate::types::message::space::SpaceMessage;
@@ -27,7 +28,9 @@ impl Node {
                 }
             }
             Input::Received { peer, message, bytes } => {
-                if self.replica.peers.charge_extension_frame(ctx, peer, bytes) {
+                let peers = &mut self.replica.peers;
+                let is_visit = CompactMessage::is_visit(&message) && peers.accept_visit(peer);
+                if !is_visit && peers.charge_extension_frame(ctx, peer, bytes) {
                     self.on_frame(ctx, peer, &Frame::Extension(message), bytes);
                 }
             }
@@ -63,6 +66,10 @@ impl Node {
         message: &ExtensionMessage,
         bytes: u32,
     ) {
+        if let Some(message) = CompactMessage::from_frame(message) {
+            return self.route_compact(ctx, from, &message);
+        }
+
         let Node { replica, availability, .. } = self;
         match message {
             ExtensionMessage::Relay(message) => replica.peers.on_relay_message(ctx, from, message),
@@ -187,11 +194,14 @@ impl Node {
             Message::Tip(tip) => {
                 replica.blocks.on_tip(ctx, &mut replica.peers, from, *tip);
                 storage.on_peer_tip();
+                signing.on_peer_tip(replica, ctx.now.mono, from);
             }
             Message::Floor(height) => {
                 if let Some(peer) = replica.peers.peer_mut(from) {
                     peer.has_blocks_from = Some(*height);
                 }
+                // A greeting begins with this frame.
+                self.end_visit(ctx, from);
             }
             Message::Have(ids) => {
                 replica.blocks.on_messages_announced(ctx, &mut replica.peers, from, ids)

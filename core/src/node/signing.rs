@@ -10,7 +10,7 @@ mod restore;
 
 use super::replica::Replica;
 use super::setup::Setup;
-use crate::consensus::{Consensus, ConsensusOutcome, VoterInputs};
+use crate::consensus::{Consensus, ConsensusOutcome, VoteRequest, VoterInputs};
 use crate::contract::event::PeerId;
 use crate::contract::event::step::{IntendedRegistration, RestoreProgress, RestoredKey};
 use crate::contract::event_context::EventContext;
@@ -427,7 +427,22 @@ impl Signing {
         if let Some(peer) = replica.peers.notes_mut(to) {
             peer.asked_for_votes_on_seal = Some(replica.blocks.chain().certified_index() + 1);
         }
-        self.consensus.serve_votes(ctx, to, *index, *view, prepares, commits);
+
+        let peers = &replica.peers;
+        let takes_packed = peers.get(to).is_some_and(|peer| peers.knows_compact_messages(peer));
+        let request =
+            VoteRequest { from: to, index: *index, view: *view, prepares, commits, takes_packed };
+        self.consensus.serve_votes(ctx, &request, replica.blocks.certificates().last());
+    }
+
+    /// A peer has sent its tip. If that shows the seal on which we vote, it may have the commits that
+    /// we lack.
+    pub(super) fn on_peer_tip(&mut self, replica: &Replica, now: Monotonic, from: PeerId) {
+        let Some(peer) = replica.peers.get(from) else { return };
+        let serves_commits = peer.masternode && replica.peers.knows_compact_messages(peer);
+        if let Some(tip) = peer.tip.filter(|_| serves_commits) {
+            self.consensus.on_peer_decided(now, tip.seal.index);
+        }
     }
 
     /// Passes a peer's votes, proposal or prepare quorum to consensus. Only masternodes vote and

@@ -40,6 +40,8 @@ use crate::types::watch::AHEAD_MS;
 /// The least time between two records of one member. Others ignore one that comes sooner, so nobody
 /// can keep all members busy with records of itself.
 const RECORD_INTERVAL_MIN_MS: u64 = 10_000;
+/// For so long after it was signed, a record may still be on its way to other members.
+const RECORD_NEWS_MS: u64 = 10 * 60_000;
 /// A hint has the three hosts of a record, and a new IPv4 address.
 const HINTED_HOSTS_MAX: usize = 4;
 
@@ -54,7 +56,7 @@ pub struct AddressBook {
     /// Hosts that members have named outside the network (§26). They are not stored or passed on,
     /// and end with the member's next record.
     hints: BTreeMap<Address, Vec<HostPort>>,
-    /// When we accepted each member's last record, by our own clock. The date in the record cannot
+    /// When we accepted a member's last record, if that was just now. The date in the record cannot
     /// be used for this, since the member chooses it.
     record_accepted_at: BTreeMap<PublicKey, Monotonic>,
     /// Members whose new record we have not passed on yet, each with the peer that sent it to us.
@@ -257,11 +259,20 @@ impl AddressBook {
     /// Passes new records on, together, and notes where members are connected. Returns whether a
     /// [`Target`] has changed since the last call.
     pub(crate) fn tick(&mut self, ctx: &mut EventContext, peers: &Peers) -> bool {
-        let unsent = std::mem::take(&mut self.records_to_forward);
+        let now = ctx.now;
+        self.record_accepted_at.retain(|_, at| now.mono < at.plus(RECORD_INTERVAL_MIN_MS));
+
+        let mut unsent = std::mem::take(&mut self.records_to_forward);
         let mut has_changed = !unsent.is_empty();
         if has_changed {
             self.bucket_digests = compute_bucket_digests(&self.entries);
         }
+
+        // Many old records at once mean that we are catching up. Our peers have had them for long.
+        if unsent.len() > RECORDS_MAX {
+            unsent.retain(|key, _| now.wall.since(self.record_signed_at(key)) < RECORD_NEWS_MS);
+        }
+
         for peer in peers.masternodes() {
             let lacking = unsent.iter().filter(|(_, from)| **from != Some(peer.id));
             send(ctx, peer.id, lacking.filter_map(|(key, _)| Some(&self.entries.get(key)?.record)));
@@ -379,6 +390,36 @@ mod tests {
         );
         assert!(!is_taken(RECORD_INTERVAL_MIN_MS + 3, 0));
         assert!(!is_taken(5 * RECORD_INTERVAL_MIN_MS, 50), "an older record is replayed");
+    }
+
+    #[test]
+    fn node_that_catches_up_passes_on_only_the_new_records() {
+        let builder = ChainBuilder::new(fixture::network(40, &[]));
+        let (network, disk) = (&builder.network, Disk::default());
+        let forwarded = |old_records: u8| {
+            let mut ctx = fixture::event_context(network, 0, &disk);
+            let (mut book, mut peers) = (AddressBook::open(network, &disk), builder.peers());
+            assert!(builder.connect(&mut peers, &mut ctx, 2, 2, true));
+
+            for member in 3..=3 + old_records {
+                let age_ms = if member == 3 { 0 } else { RECORD_NEWS_MS };
+                let signed_at = Timestamp(ctx.now.wall.0 - age_ms);
+                let hosts = vec![HostPort::Ip(endpoint(member))];
+                let record =
+                    PeerRecord::sign(&key(member), hosts, signed_at, network, &builder.verifier);
+                book.on_records(&mut ctx, PeerId(3), &[record], &builder.anchor.state, &peers);
+            }
+            book.tick(&mut ctx, &peers);
+
+            let count = |(_, message)| {
+                let Message::Addresses(AddressMessage::Records(list)) = message else { return 0 };
+                list.len()
+            };
+            fixture::sent(&mut ctx).into_iter().map(count).sum::<usize>()
+        };
+
+        assert_eq!(forwarded(5), 6, "a few old ones may have been missed by others, too");
+        assert_eq!(forwarded(35), 1);
     }
 
     #[test]

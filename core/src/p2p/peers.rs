@@ -21,6 +21,7 @@ mod probes;
 mod reliability;
 #[cfg(test)]
 mod tests;
+mod visits;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -43,10 +44,12 @@ use crate::types::key::{PublicKey, SecretKey, Verifier};
 use crate::types::message::{ByeReason, Hello, Message, Tip};
 use crate::types::network::{Network, Source};
 use crate::types::rng::Rng;
-use crate::types::version::{FIRST_THAT_PULLS, FIRST_WITH_UNSET_CLOCKS};
+use crate::types::version::{
+    FIRST_THAT_PULLS, FIRST_WITH_COMPACT_MESSAGES, FIRST_WITH_UNSET_CLOCKS,
+};
 
 use bans::{BAN_MS, Bans};
-use budget::DisconnectedPeerBudgets;
+use budget::{BYTES_PER_BUDGET_UNIT, DisconnectedPeerBudgets};
 use dialler::Dialler;
 use eviction::choose_evicted;
 use mesh::Mesh;
@@ -87,6 +90,8 @@ pub struct Peers {
     patience: Patience,
     /// Whether a third of the members cannot be reached, not even through others.
     is_partitioned: bool,
+    /// Whether our owner wants alerts, and no member has been chosen to send them.
+    lacks_watcher: bool,
     probes: PortProbes,
     mesh: Mesh,
     /// With 8 masternodes on the dial list: the fifth lowest and the fifth highest of their clocks
@@ -140,6 +145,7 @@ impl Peers {
             dialler: Dialler::default(),
             patience: Patience::default(),
             is_partitioned: false,
+            lacks_watcher: false,
             probes: PortProbes::default(),
             mesh: Mesh::default(),
             majority_clock_bounds: (None, None),
@@ -154,6 +160,10 @@ impl Peers {
             next_tick_at: Monotonic(0),
             next_pings_at: Monotonic(0),
         }
+    }
+
+    pub(crate) fn network(&self) -> &Network {
+        &self.network
     }
 
     /// The connection with this id, whether or not the peer has sent its hello.
@@ -177,9 +187,9 @@ impl Peers {
         self.peers.values()
     }
 
-    /// The peers that have proven their keys.
+    /// The peers that have proven their keys, without those that are only visited or visiting (§25).
     pub fn ready(&self) -> impl Iterator<Item = &Peer> {
-        self.peers.values().filter(|peer| peer.is_ready())
+        self.ready_or_visiting().filter(|peer| !peer.is_visit)
     }
 
     /// The peers that have proven that they are members.
@@ -205,6 +215,11 @@ impl Peers {
         self.network.source == Source::Ledger
             && peer.masternode
             && peer.version >= Some(FIRST_THAT_PULLS)
+    }
+
+    /// Whether we and this peer may send each other compact messages (§11).
+    pub(crate) fn knows_compact_messages(&self, peer: &Peer) -> bool {
+        self.network.source == Source::Ledger && peer.version >= Some(FIRST_WITH_COMPACT_MESSAGES)
     }
 
     pub(crate) fn ban_count(&self) -> usize {
@@ -335,6 +350,7 @@ impl Peers {
             return false;
         }
         if dialled {
+            self.begin_visit(ctx, id, hello);
             self.send_hello(ctx, id);
         }
 
@@ -362,7 +378,7 @@ impl Peers {
             && self.dialler.is_endpoint_of_other_target(&peer.endpoint, &hello.key);
         peer.on_dial_list = self.dialler.is_on_dial_list(&hello.key);
 
-        self.change_count += 1;
+        self.change_count += u64::from(!peer.is_visitor());
         self.oldest_version_seen = self.oldest_version_seen.min(hello.version);
         self.ids_by_key.insert(hello.key, id);
         if masternode && peer.relayed.is_none() {
@@ -376,9 +392,11 @@ impl Peers {
         let Some(peer) = self.peers.get_mut(&id) else { return false };
         let endpoint = peer.endpoint;
         // Ping at once, so that the round-trip time and the peer's clock are known from the start.
-        let nonce = self.rng.next_u64();
-        peer.pinged(ctx.now.mono, nonce);
-        ctx.out.send(id, Message::Ping { nonce });
+        if !peer.is_visit {
+            let nonce = self.rng.next_u64();
+            peer.pinged(ctx.now.mono, nonce);
+            ctx.out.send(id, Message::Ping { nonce });
+        }
         ctx.out.note(Note::PeerReady { peer: id, key: hello.key, endpoint });
         true
     }
@@ -500,6 +518,19 @@ impl Peers {
             self.close(ctx, id, ByeReason::Budget);
         }
         is_paid
+    }
+
+    /// Charges a peer as if it had sent so many short frames. Returns what [`Peers::charge`] does.
+    pub(crate) fn charge_frames(
+        &mut self,
+        ctx: &mut EventContext,
+        id: PeerId,
+        count: usize,
+    ) -> bool {
+        match count.checked_sub(1) {
+            Some(further) => self.charge(ctx, id, further as u64 * BYTES_PER_BUDGET_UNIT),
+            None => true,
+        }
     }
 
     /// Remembers the reason that a peer gives before it closes the connection.
@@ -672,7 +703,7 @@ impl Peers {
 
     fn remove_peer(&mut self, now: Monotonic, id: PeerId) -> Option<Peer> {
         let peer = self.peers.remove(&id)?;
-        self.change_count += 1;
+        self.change_count += u64::from(!peer.is_visitor());
         if let Some(key) = peer.key.filter(|_| peer.masternode) {
             self.budgets.save(key, peer.budget, now);
             self.dialler.on_member_lost(&key, now);

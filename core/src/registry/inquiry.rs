@@ -211,7 +211,7 @@ impl Inquiry {
         public.or(own.filter(|_| is_local || self.is_member)).or(seen)
     }
 
-    /// Sends the questions that are expected. It needs no timer, since pings wake the node often
+    /// Sends the questions that are due. It needs no timer, since pings wake the node often
     /// enough. `own_ip` gives the address that we would tell the members.
     pub(crate) fn tick(
         &mut self,
@@ -224,7 +224,7 @@ impl Inquiry {
             return;
         }
 
-        let (now, peer_count) = (ctx.now.mono, peers.ready().count());
+        let (now, peer_count) = (ctx.now.mono, peers.ready_or_visiting().count());
         if now < self.next_tick_at && peer_count == self.peer_count {
             return;
         }
@@ -249,7 +249,7 @@ impl Inquiry {
         self.plan_visit(now, has_fresh_ledger);
         let interval_ms =
             self.network.clock.slot_ms.clamp(ASK_INTERVAL_MIN_MS, ASK_INTERVAL_MAX_MS);
-        for peer in peers.ready().filter(|peer| peer.knows_extensions()) {
+        for peer in peers.ready_or_visiting().filter(|peer| peer.knows_extensions()) {
             if !has_fresh_ledger && self.reader_key(peer).is_some() {
                 self.ask(ctx, peer.id, self.question, interval_ms);
             } else if !is_member && peer.dialled {

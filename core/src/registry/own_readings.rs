@@ -13,6 +13,7 @@ use crate::p2p::peers::Peers;
 use crate::types::checkpoint::{Registered, registry_digest};
 use crate::types::clock::Round;
 use crate::types::extension::ExtensionMessage;
+use crate::types::extension::compact::{CompactMessage, RegistryChanges};
 use crate::types::extension::reading::{
     READING_ROUNDS, REGISTRY_PART_ENTRIES, Reading, ReadingMessage,
 };
@@ -20,6 +21,8 @@ use crate::types::hash::Hash;
 
 /// A registry is charged at this many times its size, since an honest peer rarely needs one.
 const REGISTRY_COST_FACTOR: u64 = 2;
+/// What the comparison of two registries is charged, which is also the most that its result takes.
+const CHANGES_COST_BYTES: u64 = 64 * 1024;
 
 /// Our readings, and who wants to hear of them.
 #[derive(Default)]
@@ -109,6 +112,27 @@ impl OwnReadings {
             rest = later;
         }
         peers.charge(ctx, to, REGISTRY_COST_FACTOR * ctx.out.frame_bytes_from_output(sent_before));
+    }
+
+    /// Sends what turns the registry `old` into the one with this digest. If that is much, or we do not
+    /// hold the old one, the peer gets the whole registry.
+    pub(crate) fn serve_changes(
+        &self,
+        ctx: &mut EventContext,
+        peers: &mut Peers,
+        to: PeerId,
+        digest: Hash,
+        old: Option<&[Registered]>,
+    ) {
+        let Some(new) = self.registry(&digest) else { return };
+        let changes = old.map(|old| RegistryChanges::between(old, new));
+        let Some(changes) = changes.filter(RegistryChanges::fit_into_a_frame) else {
+            return self.serve_registry(ctx, peers, to, digest);
+        };
+
+        let answer = CompactMessage::Changes { registry: digest, changes };
+        ctx.out.send_extension(vec![to], answer.to_frame());
+        peers.charge(ctx, to, CHANGES_COST_BYTES);
     }
 
     pub(crate) fn on_disconnected(&mut self, peer: PeerId) {

@@ -10,8 +10,9 @@
 //! the reader sends each new reading over it.
 //!
 //! A reading holds only the registry's digest, and a registry has up to half a megabyte. If we lack
-//! it, we ask one reader that names it. If that one is slow, we also ask the next, and wait twice as
-//! long. So a hostile reader delays it only a little, and a slow line is not filled with copies.
+//! it, we ask one reader that names it how it differs from our sealed one. If that reader is slow, we
+//! also ask the next, and wait twice as long. So a hostile reader delays it only a little, and a slow
+//! line is not filled with copies.
 //!
 //! Why not believe a third of the voters: one honest voter on a PoW fork would then be enough for
 //! the hostile ones, and among boards there is no such third.
@@ -30,6 +31,7 @@ use crate::p2p::peers::Peers;
 use crate::rules::sealed::Anchor;
 use crate::types::checkpoint::Registered;
 use crate::types::clock::{Monotonic, Round};
+use crate::types::extension::compact::RegistryChanges;
 use crate::types::extension::reading::Reading;
 use crate::types::hash::Hash;
 use crate::types::key::PublicKey;
@@ -128,6 +130,20 @@ impl Readers {
         }
     }
 
+    /// Takes a reader's answer that says how a registry differs from the `sealed` one. If a seal has
+    /// replaced that meanwhile, the result is wrong, and the next reader is asked.
+    pub(crate) fn on_changes(
+        &mut self,
+        from: PeerId,
+        digest: Hash,
+        changes: &RegistryChanges,
+        sealed: &[Registered],
+    ) {
+        if self.readers.iter().any(|it| it.peer() == Some(from) && it.is_sending(digest)) {
+            self.on_registry_part(from, digest, &changes.apply_to(sealed), true);
+        }
+    }
+
     /// Subscribes to readers that have connected, counts the readings, and asks for registries that
     /// neither our own ledger nor our newest seal has.
     pub(crate) fn tick(
@@ -136,7 +152,7 @@ impl Readers {
         peers: &Peers,
         present: Round,
         own: &OwnReadings,
-        (sealed, slot_ms): (&Anchor, u64),
+        sealed: &Anchor,
     ) {
         self.readers.iter_mut().for_each(|reader| reader.track_connection(ctx, peers, present));
         self.count_readings(present);
@@ -155,7 +171,7 @@ impl Readers {
         }
 
         self.readers.iter_mut().for_each(|reader| reader.choose_registry(&missing));
-        self.ask_next_reader(ctx, &peers.own_key(), REGISTRY_WAIT_MS.min(slot_ms / 4));
+        self.ask_next_reader(ctx, peers, sealed.checkpoint.registry);
     }
 
     /// When [`Readers::tick`] has to run again although nothing has happened.
@@ -165,17 +181,22 @@ impl Readers {
 
     /// Asks one reader for a missing registry, if none is sending or those who are have had their
     /// time. The readers take turns, so one that reconnects cannot keep the others from being asked.
-    fn ask_next_reader(&mut self, ctx: &mut EventContext, own: &PublicKey, wait_ms: u64) {
-        let (now, count) = (ctx.now.mono, self.readers.len());
+    fn ask_next_reader(&mut self, ctx: &mut EventContext, peers: &Peers, held: Hash) {
+        let now = ctx.now.mono;
+        let count = self.readers.len();
+        let wait_ms = REGISTRY_WAIT_MS.min(peers.network().clock.slot_ms / 4);
+
         if self.patience_ends_at(wait_ms).is_none_or(|at| at <= now) {
             // Each node begins with a reader of its own, which spreads the load.
-            let first = self.last_asked.map_or(usize::from(own.0[0]), |(last, _)| last + 1);
+            let own = usize::from(peers.own_key().0[0]);
+            let first = self.last_asked.map_or(own, |(last, _)| last + 1);
             let mut turns = (first..first + count).map(|it| it % count);
             if let Some(next) = turns.find(|it| self.readers[*it].may_be_asked()) {
-                self.readers[next].ask_for_registry(ctx);
+                self.readers[next].ask_for_registry(ctx, peers, held);
                 self.last_asked = Some((next, now));
             }
         }
+
         let has_more = self.readers.iter().any(Reader::may_be_asked);
         self.next_request_at = self.patience_ends_at(wait_ms).filter(|_| has_more);
     }
@@ -264,7 +285,7 @@ mod tests {
         });
         let tick = |readers: &mut Readers, second| {
             let own = OwnReadings::default();
-            readers.tick(&mut context(second), &peers, Round(1), &own, (&chain.anchor, 60_000));
+            readers.tick(&mut context(second), &peers, Round(1), &own, &chain.anchor);
             Vec::from_iter(
                 readers.readers.iter().filter(|it| it.is_sending_registry()).flat_map(Reader::peer),
             )
@@ -273,11 +294,13 @@ mod tests {
         (2..=5).for_each(|it| readers.on_readings(&named(it).key, &[reading]));
         assert_eq!([0, 4, 5, 14].map(|it| tick(&mut readers, it).len()), [1, 1, 2, 2]);
         assert_eq!(readers.due(), Some(Monotonic(15_000)));
-        for liar in tick(&mut readers, 14) {
-            readers.on_registry_part(liar, reading.registry, &[], true);
-        }
+        let [liar, other] = tick(&mut readers, 14)[..] else { panic!("two are asked") };
+        readers.on_registry_part(liar, reading.registry, &[], true);
+        readers.on_changes(other, reading.registry, &RegistryChanges::default(), &[]);
         let [third] = tick(&mut readers, 14)[..] else { panic!("the next is asked at once") };
-        readers.on_registry_part(third, reading.registry, &registry, true);
+        let sealed = &chain.anchor.state.registry;
+        let changes = RegistryChanges::between(sealed, &registry);
+        readers.on_changes(third, reading.registry, &changes, sealed);
         assert_eq!((tick(&mut readers, 99), readers.due()), (Vec::new(), None));
         assert!(readers.registry_of(Round(2)).is_some());
     }

@@ -1,7 +1,7 @@
 //! Counts the figures of the members (`figures.rs`) from the blocks since the last seal
 //! (`docs/protocol.md` §16, §17).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use crate::rules::figures::{Figures, MemberFigures};
@@ -9,7 +9,6 @@ use crate::rules::plan::Plan;
 use crate::rules::test_results::{RoundTestReports, TestResult};
 use crate::types::address::Address;
 use crate::types::clock::Round;
-use crate::types::compact::{CollectTree, CompactSort};
 use crate::types::header::Header;
 use crate::types::key::PublicKey;
 use crate::types::network::{Network, TestKind};
@@ -19,7 +18,8 @@ use crate::types::tx::{Body, Tx};
 #[derive(Debug, Clone)]
 pub(crate) struct MemberStatsCounter {
     rounds_counted: u64,
-    members: BTreeMap<Address, MemberFigures>,
+    /// Sorted by address. A tree would take twice the memory.
+    members: Vec<MemberFigures>,
     /// The present round, and who was heard in it.
     round: Round,
     active_this_round: BTreeSet<PublicKey>,
@@ -30,10 +30,9 @@ pub(crate) struct MemberStatsCounter {
 impl MemberStatsCounter {
     /// Starts from the figures of the last seal, whose block is of `round`.
     pub(crate) fn new(last: &Figures, round: Round) -> MemberStatsCounter {
-        let members = last.members.iter().map(|it| (it.address, *it)).collect_tree();
         MemberStatsCounter {
             rounds_counted: last.rounds,
-            members,
+            members: last.members.clone(),
             round,
             active_this_round: BTreeSet::new(),
             test_reports: None,
@@ -101,8 +100,10 @@ impl MemberStatsCounter {
     ) -> Figures {
         let mut all = self.clone();
         all.end_round(network, weight_of);
-        let mut members: Vec<MemberFigures> = members.map(|it| *all.member(it)).collect();
-        members.compact_sort_by_key(|member| member.address);
+
+        let mut addresses: Vec<Address> = members.collect();
+        addresses.sort_unstable();
+        let members = addresses.into_iter().map(|it| all.counted(it)).collect();
         Figures { rounds: all.rounds_counted, members }
     }
 
@@ -134,7 +135,21 @@ impl MemberStatsCounter {
         }
     }
 
+    fn counted(&self, address: Address) -> MemberFigures {
+        match self.members.binary_search_by(|it| it.address.cmp(&address)) {
+            Ok(at) => self.members[at],
+            Err(_) => MemberFigures::new(address, self.round),
+        }
+    }
+
     fn member(&mut self, address: Address) -> &mut MemberFigures {
-        self.members.entry(address).or_insert(MemberFigures::new(address, self.round))
+        let at = match self.members.binary_search_by(|it| it.address.cmp(&address)) {
+            Ok(at) => at,
+            Err(at) => {
+                self.members.insert(at, MemberFigures::new(address, self.round));
+                at
+            }
+        };
+        &mut self.members[at]
     }
 }

@@ -33,7 +33,7 @@ use crate::types::codec::{self, CodecError};
 use crate::types::compact::CompactSort;
 use crate::types::decision::Decision;
 use crate::types::evidence::Offence;
-use crate::types::hash::{BlockHash, Hash, hash};
+use crate::types::hash::{BlockHash, Hash};
 use crate::types::key::PublicKey;
 use crate::types::merkle::GrowingTree;
 use crate::types::name::Name;
@@ -328,7 +328,7 @@ impl SealedState {
 
     /// The hash of the encoded state, as a checkpoint contains it.
     pub fn digest(&self) -> Hash {
-        hash("state", &[&self.to_bytes()])
+        codec::hash_encoded("state", self)
     }
 
     /// The checkpoint that says: after this block the state is this one.

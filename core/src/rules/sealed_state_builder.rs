@@ -125,10 +125,8 @@ impl SealedStateBuilder {
             first_round: None,
             last_seen_rounds: BTreeMap::new(),
             beacon: Beacon::new(&state.beacon),
-            commitments: commitments
-                .map(|it| ((it.round, it.public_key), it.commitment))
-                .collect_tree(),
-            included_message_keys: state.statements.iter().copied().collect_tree(),
+            commitments: commitments.map(|it| ((it.round, it.public_key), it.commitment)).collect(),
+            included_message_keys: state.statements.iter().copied().collect(),
             offences: state.offences.iter().copied().collect_tree(),
             offenders: BTreeSet::new(),
             ballots: state.ballots.iter().map(|it| (it.member, it.choices.clone())).collect_tree(),
@@ -334,6 +332,11 @@ impl SealedStateBuilder {
         let members = state.members().map(|member| member.address);
         let weight_of = weight_lookup(&self.previous_seal, network);
         state.figures = self.figures.current_figures(network, weight_of, members);
+
+        // Several states are held for hours, and each of these lists may have room for twice as many.
+        state.heard.shrink_to_fit();
+        state.commitments.shrink_to_fit();
+        state.statements.shrink_to_fit();
         state
     }
 

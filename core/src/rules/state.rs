@@ -117,14 +117,13 @@ impl ChainState {
     /// round is `present`. The forgers of the round are not needed: no block of this round can
     /// follow the sealed one.
     pub fn from_sealed(state: &SealedState, named: SealRef, present: SealRef) -> ChainState {
+        // `collect` fills the nodes of these two large trees, where single insertions leave half empty.
         let commitments = state.commitments.iter();
         ChainState {
             anchors: Anchors { named, present, before: present },
-            included_message_keys: state.statements.iter().copied().collect_tree(),
+            included_message_keys: state.statements.iter().copied().collect(),
             offences: state.offences.iter().copied().collect_tree(),
-            commitments: commitments
-                .map(|it| ((it.round, it.public_key), it.commitment))
-                .collect_tree(),
+            commitments: commitments.map(|it| ((it.round, it.public_key), it.commitment)).collect(),
             record_usage: Written::after(state.writers.iter().map(|it| (it.public_key, it.last))),
             ..ChainState::new(state.round, named)
         }

@@ -11,8 +11,12 @@ use postcard::ser_flavors::Flavor;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::hash::{Hash, Hasher};
+
 /// The initial size of the encoding buffer. Most values fit, such as a header or a message.
 const INITIAL_CAPACITY: usize = 384;
+/// A hasher gets this many bytes in each call, since single ones would be slow.
+const HASHED_AT_ONCE: usize = 4_096;
 
 /// Why bytes cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,6 +51,13 @@ pub(crate) fn encode_with_prefix<T: Serialize>(head: &[u8], value: &T) -> Vec<u8
     // With room from the start the buffer need not grow, which would cost more than the encoding.
     let mut bytes = ByteCollector(Vec::with_capacity(INITIAL_CAPACITY));
     bytes.0.extend_from_slice(head);
+    postcard::serialize_with_flavor(value, bytes).expect("plain values in memory always encode")
+}
+
+/// The tagged hash of a value's canonical bytes. They are never in memory all at once.
+pub(crate) fn hash_encoded<T: Serialize>(tag: &str, value: &T) -> Hash {
+    let bytes =
+        ByteHasher { hasher: Hasher::new(tag), waiting: Vec::with_capacity(HASHED_AT_ONCE) };
     postcard::serialize_with_flavor(value, bytes).expect("plain values in memory always encode")
 }
 
@@ -92,6 +103,31 @@ impl Flavor for ByteCollector {
     }
 }
 
+/// Hashes encoded bytes as they come.
+struct ByteHasher {
+    hasher: Hasher,
+    waiting: Vec<u8>,
+}
+
+impl Flavor for ByteHasher {
+    type Output = Hash;
+
+    #[inline]
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        if self.waiting.len() == HASHED_AT_ONCE {
+            self.hasher.update(&self.waiting);
+            self.waiting.clear();
+        }
+        self.waiting.push(byte);
+        Ok(())
+    }
+
+    fn finalize(mut self) -> postcard::Result<Hash> {
+        self.hasher.update(&self.waiting);
+        Ok(self.hasher.finish())
+    }
+}
+
 /// Says that the bytes differ. postcard offers no error for that, so it is any of its errors;
 /// `decode` does not look at it.
 const BYTES_DIFFER_ERROR: postcard::Error = postcard::Error::SerializeBufferFull;
@@ -126,7 +162,15 @@ impl<'a> Flavor for ByteComparer<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::hash::{BlockHash, Hash};
+    use crate::types::hash::{BlockHash, hash};
+
+    #[test]
+    fn value_has_the_hash_of_its_bytes_whatever_their_length() {
+        for length in (0..3).chain(HASHED_AT_ONCE - 4..HASHED_AT_ONCE + 2).chain([20_000]) {
+            let value = vec![7_u8; length];
+            assert_eq!(hash_encoded("state", &value), hash("state", &[&encode(&value)]));
+        }
+    }
 
     #[test]
     fn only_canonical_bytes_decode() {

@@ -4,6 +4,7 @@
 //! [`ExtensionMessage`], so a new kind of message travels as bytes (`extension/trust.rs`). Older
 //! nodes skip these frames, so nothing may depend on an answer to one.
 
+pub(crate) mod compact;
 pub mod inquiry;
 pub mod join;
 pub mod outage;
@@ -63,7 +64,8 @@ pub enum ExtensionMessage {
     /// The sender's verdicts about its own line and power (§21). They are for the driver too.
     Line(Vec<u8>),
     /// The URL of the server at which the sender looks for missing members, or nothing (§26). Only
-    /// the driver reads that. On a public network the frame carries trust lists instead (§2).
+    /// the driver reads that. On a public network the frame carries trust lists (§2) and compact
+    /// messages (§11) instead.
     Mailbox(Vec<u8>),
     /// New records of the sender, which it sends to the voters unasked.
     Records(Vec<Tx>),

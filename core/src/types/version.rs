@@ -20,6 +20,8 @@ pub(crate) const FIRST_WITH_TRUST_LISTS: u32 = pack_version("0.5.0");
 pub(crate) const FIRST_WITH_UNSET_CLOCKS: u32 = pack_version("0.5.0");
 /// The first version that asks for long blocks (§11), and for votes among many voters (§10).
 pub(crate) const FIRST_THAT_PULLS: u32 = pack_version("0.6.0");
+/// The first version that knows the messages of `extension/compact.rs` (§11).
+pub(crate) const FIRST_WITH_COMPACT_MESSAGES: u32 = pack_version("0.7.0");
 
 /// Packs `major.minor.patch` into a number. A suffix such as `-beta` is ignored.
 const fn pack_version(text: &str) -> u32 {

@@ -8,6 +8,7 @@
 
 mod closed_crowd;
 mod crowd;
+mod light;
 mod shares;
 mod stage;
 mod trust;

@@ -1,6 +1,8 @@
 //! The driver of each host: events into its node, and its effects carried out, until a crash. The
 //! [`Supervisor`] says in which order, and what follows when a barrier fails.
 
+use std::rc::Rc;
+
 use hypernode_core::contract::event::step::{Input, Output};
 use hypernode_core::contract::event::{Answer, Effect, Event, Fault as PeerFault};
 use hypernode_core::contract::note::Note;
@@ -17,7 +19,7 @@ use hypernode_core::types::sign::{ProtectionState, SignRecord};
 use super::submit::BLOCKING_REQUEST;
 use super::{Task, World};
 use crate::disk::DiskError;
-use crate::host::effects_of;
+use crate::host::{effects_of, unpack_votes};
 use crate::participants::ORIGIN_UNIX_SECONDS;
 use crate::queue::NEVER;
 use crate::script::ObservedEvent;
@@ -158,8 +160,9 @@ impl World {
     /// Lets a host's wrapper or script change the node's effects. Other outputs stay as they are,
     /// and follow the effects.
     fn tamper(&mut self, index: usize, event: &Event, outputs: Vec<Output>) -> Vec<Output> {
+        let outputs = outputs.into_iter().map(|output| self.with_votes_unpacked(index, output));
         let (effects, rest): (Vec<Output>, Vec<Output>) =
-            outputs.into_iter().partition(|output| matches!(output, Output::Effect(_)));
+            outputs.partition(|output| matches!(output, Output::Effect(_)));
         let mut effects: Vec<Effect> =
             effects.into_iter().filter_map(Output::into_effect).collect();
         if let Some(mut wrapper) = self.hosts[index].byzantine.take() {
@@ -176,6 +179,13 @@ impl World {
             self.hosts[index].script = Some(script);
         }
         effects.into_iter().map(Output::Effect).chain(rest).collect()
+    }
+
+    /// Sends packed votes in the older form, which wrappers and scripts can read and withhold.
+    fn with_votes_unpacked(&self, index: usize, output: Output) -> Output {
+        let Output::Send { peers, message } = &output else { return output };
+        let Some(votes) = unpack_votes(&self.hosts[index], message) else { return output };
+        Effect::Send { peers: peers.clone(), message: Rc::new(Message::Votes(votes)) }.into()
     }
 
     pub(super) fn set_timer(&mut self, index: usize) {

@@ -281,7 +281,7 @@ impl World {
             let what = format!("sends a frame of kind {kind} that no peer reads");
             self.checks.blame(self.now, index, what);
         }
-        self.checks.on_extension_sent(self.now, index, &self.hosts[index], &message);
+        self.checks.on_extension_sent(self.now, index, &self.hosts, &message);
         let frame = self.make_traced_frame(index, peers, Content::Extension(message), &bytes);
         for peer in peers {
             self.traffic[index].sent(&frame);

@@ -394,18 +394,13 @@ impl Chain {
             return self.adopt_quick_seal(&seal, db);
         }
 
-        let progress_before = self.state_progress();
-        let Some(state) = self.compute_state_of(&seal, &stored, db) else {
-            // Either there are more blocks than one event may read, or one cannot be read.
-            self.finality.has_adoption_failed = self.state_progress() == progress_before;
-            return false;
+        let state = match self.decided_state.take().filter(|(decided, _)| *decided == seal) {
+            Some((_, state)) => Some(Rc::unwrap_or_clone(state)),
+            None => self.compute_matching_state(&seal, &stored, db),
         };
-
-        let ours = state.checkpoint(seal.index, seal.height, seal.block);
-        if ours != seal {
-            self.finality.record_breach(Breach::State { index: seal.index, ours: ours.state });
-            return false;
-        }
+        let Some(state) = state else { return false };
+        // The builder cannot go on from a new seal, and takes megabytes among thousands of members.
+        self.cached_builder.take();
 
         let is_switch = state.has_rules_2() && !self.sealed().state.has_rules_2();
         if is_switch {
@@ -427,6 +422,29 @@ impl Chain {
             return None;
         }
         tables::seal(db, seal.index)
+    }
+
+    /// The state of the next round seal, if our blocks lead to it. If they lead to another one or
+    /// cannot be read, that is noted.
+    fn compute_matching_state(
+        &mut self,
+        seal: &Checkpoint,
+        stored: &StoredSeal,
+        db: &dyn Reader,
+    ) -> Option<SealedState> {
+        let progress_before = self.state_progress();
+        let Some(state) = self.compute_state_of(seal, stored, db) else {
+            // Either there are more blocks than one event may read, or one cannot be read.
+            self.finality.has_adoption_failed = self.state_progress() == progress_before;
+            return None;
+        };
+
+        let ours = state.checkpoint(seal.index, seal.height, seal.block);
+        if ours != *seal {
+            self.finality.record_breach(Breach::State { index: seal.index, ours: ours.state });
+            return None;
+        }
+        Some(state)
     }
 
     /// The state that follows from our blocks for the next round seal. `None` while that takes more

@@ -58,7 +58,8 @@ impl Chain {
             draws: VecDeque::new(),
             finality: Finality::new(*seals.adopted()),
             last_body_check: RefCell::default(),
-            cached_builder: RefCell::new(CachedStateBuilder::new(anchor)),
+            cached_builder: RefCell::default(),
+            decided_state: None,
             seals,
             network,
             verifier,
@@ -148,7 +149,7 @@ impl Chain {
             }
         }
 
-        self.cached_builder = RefCell::new(cached);
+        self.cached_builder = RefCell::new(Some(cached));
         Ok(())
     }
 

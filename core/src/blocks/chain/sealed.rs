@@ -165,7 +165,14 @@ impl Chain {
     /// The block up to which the next state is computed. If a call of `state_at` gives no result and
     /// does not move this, the state cannot be computed.
     pub(crate) fn state_progress(&self) -> Point {
-        self.cached_builder.borrow().last_applied()
+        let cached = self.cached_builder.borrow();
+        cached.as_ref().map_or(self.sealed().checkpoint.point(), CachedStateBuilder::last_applied)
+    }
+
+    /// Keeps the state from which the voting has computed a decided checkpoint, so that it is not
+    /// built once more when the seal is adopted.
+    pub(crate) fn keep_decided_state(&mut self, checkpoint: Checkpoint, state: Rc<SealedState>) {
+        self.decided_state = Some((checkpoint, state));
     }
 
     /// Makes the checkpoint that operators can list in the network file when so many voters are
@@ -241,13 +248,14 @@ impl Chain {
             path.contains(block) || block.height <= path.fork.height && self.is_main(block, db)
         };
 
+        let can_continue = |cached: &CachedStateBuilder| {
+            cached.builder.before().seal == self.sealed().seal
+                && cached.last_applied.height <= point.height
+                && on_way(&cached.last_applied)
+        };
         let mut cached = self.cached_builder.borrow_mut();
-        let can_continue = cached.builder.before().seal == self.sealed().seal
-            && cached.last_applied.height <= point.height
-            && on_way(&cached.last_applied);
-        if !can_continue {
-            *cached = CachedStateBuilder::new(self.sealed().clone());
-        }
+        cached.take_if(|it| !can_continue(it));
+        let cached = cached.get_or_insert_with(|| CachedStateBuilder::new(self.sealed().clone()));
 
         for _ in 0..BLOCKS_READ_PER_CALL_MAX {
             if cached.last_applied == *point {

@@ -25,11 +25,13 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use super::numbering::TxName;
 use super::{ANNOUNCEMENTS_MAX, OPEN_REQUESTS_PER_PEER_MAX, TX_IDS_PER_REQUEST_MAX};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::p2p::peers::Peers;
 use crate::types::clock::Monotonic;
+use crate::types::extension::compact::{CompactMessage, Positions};
 use crate::types::hash::TxId;
 use crate::types::message::Message;
 
@@ -38,14 +40,14 @@ use crate::types::message::Message;
 pub(crate) struct TxFetcher {
     /// How long a peer may take to answer before another one is asked.
     answer_timeout_ms: u64,
-    messages: BTreeMap<TxId, MissingMessage>,
+    messages: BTreeMap<TxName, MissingMessage>,
     announcing_peers: BTreeMap<PeerId, AnnouncingPeer>,
     /// The sum of `announced.len()` over all sources. At most `ANNOUNCEMENTS_MAX`.
     announcement_count: usize,
     /// Messages for which the next `tick` asks a peer.
-    to_retry: Vec<TxId>,
+    to_retry: Vec<TxName>,
     /// The messages that wait for their `ask_relayed_at`. Invariant: all are in `messages`.
-    awaiting_direct_peer: BTreeSet<TxId>,
+    awaiting_direct_peer: BTreeSet<TxName>,
     /// When `tick` has something to do.
     due: Option<Monotonic>,
 }
@@ -65,19 +67,31 @@ struct MissingMessage {
 /// A peer that has announced something.
 #[derive(Debug, Default)]
 struct AnnouncingPeer {
-    announced: BTreeSet<TxId>,
+    announced: BTreeSet<TxName>,
     /// Unanswered requests, oldest first: answers come in the same order.
     requests: VecDeque<TxRequest>,
     /// How many valid messages the peer has delivered since its last failure.
     delivered_since_failure: u32,
 }
 
-/// Messages that we have asked a peer for at once.
+/// Messages that we have asked a peer for at once. All are named by id, or all by number in one
+/// series.
 #[derive(Debug)]
 struct TxRequest {
-    ids: Vec<TxId>,
+    names: Vec<TxName>,
     late_at: Monotonic,
     is_late: bool,
+}
+
+impl TxRequest {
+    /// Whether an honest peer could answer with the messages that have these ids. The voters may have
+    /// changed since we asked by number, so then we can check only how many there are.
+    fn allows(&self, ids: &[TxId]) -> bool {
+        match self.names.first().and_then(TxName::series) {
+            Some(_) => ids.len() <= self.names.len(),
+            None => ids.iter().all(|id| self.names.contains(&TxName::Id(*id))),
+        }
+    }
 }
 
 impl AnnouncingPeer {
@@ -103,33 +117,35 @@ impl TxFetcher {
         &mut self,
         ctx: &mut EventContext,
         from: PeerId,
-        ids: &[TxId],
+        names: &[TxName],
         peers: &mut Peers,
     ) {
         if peers.get(from).is_none() {
             // The announcement of an early block was deferred, and the peer has since left.
             return;
         }
-        for id in ids {
-            self.add_announcement(from, *id);
+        for name in names {
+            self.add_announcement(from, *name);
         }
-        self.request_txs(ctx, ids, peers);
+        self.request_txs(ctx, names, peers);
     }
 
-    /// A peer answers the oldest request with these messages. False when it was not asked for them:
-    /// no honest node does that.
+    /// A peer answers the oldest request with the messages that have these ids and numbers. False
+    /// when it was not asked for them: no honest node does that.
     pub(crate) fn on_answer(
         &mut self,
         now: Monotonic,
         from: PeerId,
         ids: &[TxId],
+        numbers: &[TxName],
         peers: &mut Peers,
     ) -> bool {
+        // After a wrong answer the request stays, so that `on_disconnected` asks somebody else.
         let Some(source) = self.announcing_peers.get_mut(&from) else { return false };
-        let Some(request) = source.requests.pop_front() else { return false };
-        if ids.iter().any(|id| !request.ids.contains(id)) {
+        if !source.requests.front().is_some_and(|request| request.allows(ids)) {
             return false;
         }
+        let Some(request) = source.requests.pop_front() else { return false };
 
         if let Some(peer) = peers.notes_mut(from) {
             peer.unanswered = count_as_u32(source.requests.len());
@@ -138,18 +154,21 @@ impl TxFetcher {
         // The peer may be asked another request now. Messages that only waited for this are asked
         // for at the next `tick`.
         let messages = &self.messages;
-        let waits = |id: &&TxId| messages.get(*id).is_some_and(|it| it.asked.is_none());
+        let waits = |name: &&TxName| messages.get(*name).is_some_and(|it| it.asked.is_none());
         self.to_retry.extend(source.announced.iter().filter(waits).take(TX_IDS_PER_REQUEST_MAX));
 
         // If the request was late, `tick` has already given up on this peer for its messages.
-        let kept_back = request.ids.iter().copied().filter(|id| !ids.contains(id));
-        let kept_back: Vec<TxId> = kept_back.collect();
+        let mut kept_back = request.names;
+        kept_back.retain(|name| match name {
+            TxName::Id(id) => !ids.contains(id),
+            TxName::Number(..) => !numbers.contains(name),
+        });
         if !request.is_late {
             if !kept_back.is_empty() {
                 source.delivered_since_failure = 0;
             }
-            for id in kept_back {
-                self.mark_undelivered(from, id);
+            for name in kept_back {
+                self.mark_undelivered(from, name);
             }
         }
 
@@ -167,23 +186,29 @@ impl TxFetcher {
         }
     }
 
-    /// These messages have come but could not be checked yet, so they are asked for again.
-    pub(crate) fn request_again(&mut self, now: Monotonic, ids: &[TxId]) {
-        for id in ids {
-            if let Some(missing) = self.messages.get_mut(id) {
-                missing.asked = None;
-                self.to_retry.push(*id);
-                self.due = Some(now);
-            }
+    /// A message has come but could not be checked yet, so it is asked for again.
+    pub(crate) fn request_again(&mut self, now: Monotonic, name: &TxName) {
+        if let Some(missing) = self.messages.get_mut(name) {
+            missing.asked = None;
+            self.to_retry.push(*name);
+            self.due = Some(now);
+        }
+    }
+
+    /// What a peer has delivered under this name was of no use.
+    pub(crate) fn ask_another_peer(&mut self, now: Monotonic, peer: PeerId, name: TxName) {
+        self.mark_undelivered(peer, name);
+        if !self.to_retry.is_empty() {
+            self.due = Some(now);
         }
     }
 
     /// Stops tracking a message that has arrived or is no longer wanted. Returns who has announced it.
-    pub(crate) fn forget(&mut self, id: &TxId) -> Vec<PeerId> {
-        self.awaiting_direct_peer.remove(id);
-        let announcers = self.messages.remove(id).map(|it| it.announcers).unwrap_or_default();
+    pub(crate) fn forget(&mut self, name: &TxName) -> Vec<PeerId> {
+        self.awaiting_direct_peer.remove(name);
+        let announcers = self.messages.remove(name).map(|it| it.announcers).unwrap_or_default();
         for peer in &announcers {
-            if self.announcing_peers.get_mut(peer).is_some_and(|it| it.announced.remove(id)) {
+            if self.announcing_peers.get_mut(peer).is_some_and(|it| it.announced.remove(name)) {
                 self.announcement_count -= 1;
             }
         }
@@ -195,10 +220,10 @@ impl TxFetcher {
         let Some(source) = self.announcing_peers.get(&peer) else { return };
         // Also go through the requests: an announcement may have been dropped for lack of room
         // after the peer was asked.
-        let asked = source.requests.iter().flat_map(|request| &request.ids);
-        let ids: Vec<TxId> = source.announced.iter().chain(asked).copied().collect();
-        for id in ids {
-            self.mark_undelivered(peer, id);
+        let asked = source.requests.iter().flat_map(|request| &request.names);
+        let names: Vec<TxName> = source.announced.iter().chain(asked).copied().collect();
+        for name in names {
+            self.mark_undelivered(peer, name);
         }
         self.announcing_peers.remove(&peer);
         if !self.to_retry.is_empty() {
@@ -218,19 +243,21 @@ impl TxFetcher {
             for request in source.requests.iter_mut().filter(is_due) {
                 request.is_late = true;
                 source.delivered_since_failure = 0;
-                failed.extend(request.ids.iter().map(|id| (*peer, *id)));
+                failed.extend(request.names.iter().map(|name| (*peer, *name)));
             }
             if source.is_stalled() {
-                failed.extend(source.announced.iter().map(|id| (*peer, *id)));
+                failed.extend(source.announced.iter().map(|name| (*peer, *name)));
             }
         }
-        for (peer, id) in failed {
-            self.mark_undelivered(peer, id);
+        for (peer, name) in failed {
+            self.mark_undelivered(peer, name);
         }
 
         let requests = self.announcing_peers.values().flat_map(|source| &source.requests);
         self.due = requests.filter(|it| !it.is_late).map(|it| it.late_at).min();
-        debug_assert!(self.awaiting_direct_peer.iter().all(|id| self.messages.contains_key(id)));
+        debug_assert!(
+            self.awaiting_direct_peer.iter().all(|name| self.messages.contains_key(name))
+        );
 
         let mut to_retry = std::mem::take(&mut self.to_retry);
         to_retry.extend(std::mem::take(&mut self.awaiting_direct_peer));
@@ -239,101 +266,120 @@ impl TxFetcher {
 
     /// Stores an announcement, unless this peer has failed to deliver the message before or owes us
     /// too many answers.
-    fn add_announcement(&mut self, from: PeerId, id: TxId) {
+    fn add_announcement(&mut self, from: PeerId, name: TxName) {
         debug_assert!(self.announcement_count <= ANNOUNCEMENTS_MAX);
         let source = self.announcing_peers.entry(from).or_default();
-        let has_failed = self.messages.get(&id).is_some_and(|it| it.failed.contains(&from));
-        if has_failed || source.is_stalled() || !source.announced.insert(id) {
+        let has_failed = self.messages.get(&name).is_some_and(|it| it.failed.contains(&from));
+        if has_failed || source.is_stalled() || !source.announced.insert(name) {
             return;
         }
         self.announcement_count += 1;
-        self.messages.entry(id).or_default().announcers.push(from);
+        self.messages.entry(name).or_default().announcers.push(from);
         if self.announcement_count > ANNOUNCEMENTS_MAX {
             // Of several peers with equally many announcements the newest connection loses one.
             let most =
                 self.announcing_peers.iter().max_by_key(|(peer, it)| (it.announced.len(), **peer));
             let surplus = most.and_then(|(peer, it)| Some((*peer, *it.announced.last()?)));
-            if let Some((peer, id)) = surplus {
-                self.drop_announcement(peer, &id);
+            if let Some((peer, name)) = surplus {
+                self.drop_announcement(peer, &name);
             }
         }
     }
 
     /// Drops a peer's announcement, and retries elsewhere if that peer was asked for the message.
-    fn mark_undelivered(&mut self, peer: PeerId, id: TxId) {
-        if let Some(missing) = self.messages.get_mut(&id).filter(|it| it.asked == Some(peer)) {
+    fn mark_undelivered(&mut self, peer: PeerId, name: TxName) {
+        if let Some(missing) = self.messages.get_mut(&name).filter(|it| it.asked == Some(peer)) {
             missing.asked = None;
             missing.failed.push(peer);
-            self.to_retry.push(id);
+            self.to_retry.push(name);
         }
-        self.drop_announcement(peer, &id);
+        self.drop_announcement(peer, &name);
     }
 
-    fn drop_announcement(&mut self, peer: PeerId, id: &TxId) {
-        if !self.announcing_peers.get_mut(&peer).is_some_and(|source| source.announced.remove(id)) {
+    fn drop_announcement(&mut self, peer: PeerId, name: &TxName) {
+        if !self.announcing_peers.get_mut(&peer).is_some_and(|source| source.announced.remove(name))
+        {
             return;
         }
         self.announcement_count -= 1;
-        if let Some(missing) = self.messages.get_mut(id) {
+        if let Some(missing) = self.messages.get_mut(name) {
             missing.announcers.retain(|announcer| *announcer != peer);
             if missing.announcers.is_empty() {
-                self.messages.remove(id);
-                self.awaiting_direct_peer.remove(id);
+                self.messages.remove(name);
+                self.awaiting_direct_peer.remove(name);
             }
         }
     }
 
     /// Asks for those of these messages for which no peer is asked yet. If all peers that have a
     /// message owe us too many answers already, it waits until one of them answers.
-    fn request_txs(&mut self, ctx: &mut EventContext, ids: &[TxId], peers: &mut Peers) {
-        let mut requests: BTreeMap<PeerId, Vec<TxId>> = BTreeMap::new();
-        for id in ids {
-            let Some(missing) = self.messages.get_mut(id).filter(|it| it.asked.is_none()) else {
+    fn request_txs(&mut self, ctx: &mut EventContext, names: &[TxName], peers: &mut Peers) {
+        let now = ctx.now.mono;
+        let mut planned = PlannedRequests::default();
+        for name in names {
+            let Some(peer) = self.choose_peer(name, &planned, peers) else { continue };
+            let is_relayed = peers.get(peer).is_some_and(|it| it.relayed.is_some());
+            if is_relayed && self.awaits_direct_peer(now, name) {
                 continue;
-            };
-
-            // Of the peers that may be asked for more, we prefer one without a relay, then the one
-            // that has delivered most since its last failure, then the oldest connection.
-            let sources = &self.announcing_peers;
-            let candidates = missing.announcers.iter().filter_map(|peer| {
-                let (source, is_direct) = (sources.get(peer)?, peers.get(*peer)?.relayed.is_none());
-                let with_this = requests.get(peer).map_or(0, Vec::len) + 1;
-                let owed = source.requests.len() + with_this.div_ceil(TX_IDS_PER_REQUEST_MAX);
-                (owed <= OPEN_REQUESTS_PER_PEER_MAX).then_some((
-                    is_direct,
-                    source.delivered_since_failure,
-                    Reverse(*peer),
-                ))
-            });
-            let Some((is_direct, _, Reverse(peer))) = candidates.max() else { continue };
-
-            if !is_direct {
-                let at = *missing
-                    .ask_relayed_at
-                    .get_or_insert(ctx.now.mono.plus(self.answer_timeout_ms / 2));
-                if ctx.now.mono < at {
-                    self.awaiting_direct_peer.insert(*id);
-                    self.due = Some(self.due.map_or(at, |due| due.min(at)));
-                    continue;
-                }
             }
 
-            missing.asked = Some(peer);
-            requests.entry(peer).or_default().push(*id);
+            self.messages.entry(*name).and_modify(|missing| missing.asked = Some(peer));
+            planned.add(peer, *name);
         }
 
-        let late_at = ctx.now.mono.plus(self.answer_timeout_ms * peers.patience(ctx.now.mono));
-        for (peer, ids) in requests {
+        let late_at = now.plus(self.answer_timeout_ms * peers.patience(now));
+        for (peer, requests) in planned.0 {
             let Some(source) = self.announcing_peers.get_mut(&peer) else { continue };
-            for ids in ids.chunks(TX_IDS_PER_REQUEST_MAX).map(<[TxId]>::to_vec) {
-                ctx.out.send(peer, Message::Want(ids.clone()));
-                source.requests.push_back(TxRequest { ids, late_at, is_late: false });
+            for names in requests {
+                send_request(ctx, peer, &names);
+                source.requests.push_back(TxRequest { names, late_at, is_late: false });
             }
+
             if let Some(peer) = peers.notes_mut(peer) {
                 peer.unanswered = count_as_u32(source.requests.len());
             }
-            self.due = Some(self.due.map_or(late_at, |due| due.min(late_at)));
+            self.wake_at(late_at);
         }
+    }
+
+    /// Whom to ask for a message, unless somebody is asked already. Of the peers that may be asked
+    /// for more, we prefer one without a relay, then the one that has delivered most since its last
+    /// failure, then the oldest connection.
+    fn choose_peer(
+        &self,
+        name: &TxName,
+        planned: &PlannedRequests,
+        peers: &Peers,
+    ) -> Option<PeerId> {
+        let missing = self.messages.get(name).filter(|it| it.asked.is_none())?;
+
+        let rank = |peer: &PeerId| {
+            let source = self.announcing_peers.get(peer)?;
+            let is_direct = peers.get(*peer)?.relayed.is_none();
+            let owed = source.requests.len() + planned.count_with(*peer, name);
+            let rank = (is_direct, source.delivered_since_failure, Reverse(*peer));
+            (owed <= OPEN_REQUESTS_PER_PEER_MAX).then_some(rank)
+        };
+        let (_, _, Reverse(best)) = missing.announcers.iter().filter_map(rank).max()?;
+        Some(best)
+    }
+
+    /// Whether a message that only a peer behind a relay could deliver should wait a little for
+    /// another announcement. If so, `tick` comes back to it.
+    fn awaits_direct_peer(&mut self, now: Monotonic, name: &TxName) -> bool {
+        let Some(missing) = self.messages.get_mut(name) else { return false };
+        let at = *missing.ask_relayed_at.get_or_insert(now.plus(self.answer_timeout_ms / 2));
+        if now >= at {
+            return false;
+        }
+
+        self.awaiting_direct_peer.insert(*name);
+        self.wake_at(at);
+        true
+    }
+
+    fn wake_at(&mut self, at: Monotonic) {
+        self.due = Some(self.due.map_or(at, |due| due.min(at)));
     }
 
     /// The number of messages wanted, and the number of announcements.
@@ -345,6 +391,50 @@ impl TxFetcher {
             self.messages.values().map(|missing| missing.announcers.len()).sum();
         assert_eq!(announcers, announced, "both sides of the table agree");
         (self.messages.len(), announced)
+    }
+}
+
+/// The requests that are about to be sent to each peer.
+#[derive(Default)]
+struct PlannedRequests(BTreeMap<PeerId, Vec<Vec<TxName>>>);
+
+impl PlannedRequests {
+    /// How many requests a peer would get if it were also asked for this message.
+    fn count_with(&self, peer: PeerId, name: &TxName) -> usize {
+        let requests = self.0.get(&peer).map_or(&[][..], Vec::as_slice);
+        let needs_another = !requests.iter().any(|request| has_room_for(request, name));
+        requests.len() + usize::from(needs_another)
+    }
+
+    fn add(&mut self, peer: PeerId, name: TxName) {
+        let requests = self.0.entry(peer).or_default();
+        match requests.iter_mut().find(|request| has_room_for(request, &name)) {
+            Some(request) => request.push(name),
+            None => requests.push(vec![name]),
+        }
+    }
+}
+
+fn has_room_for(request: &[TxName], name: &TxName) -> bool {
+    request.len() < TX_IDS_PER_REQUEST_MAX && request[0].series() == name.series()
+}
+
+fn send_request(ctx: &mut EventContext, peer: PeerId, names: &[TxName]) {
+    let mut ids = Vec::new();
+    let mut positions = Vec::new();
+    for name in names {
+        match name {
+            TxName::Id(id) => ids.push(*id),
+            TxName::Number(_, position) => positions.push(*position),
+        }
+    }
+
+    match names.first().and_then(TxName::series) {
+        Some(series) => {
+            let want = CompactMessage::Want(series, Positions::new(positions));
+            ctx.out.send_extension(vec![peer], want.to_frame());
+        }
+        None => ctx.out.send(peer, Message::Want(ids)),
     }
 }
 

@@ -1,6 +1,10 @@
 //! Each message is asked from one peer at a time, and no peer can keep us from getting the messages
 //! of others.
 
+mod numbered;
+
+use std::rc::Rc;
+
 use super::{
     ANNOUNCEMENTS_MAX, OPEN_REQUESTS_PER_PEER_MAX, REFUSED_TXS_MAX, Relay, TX_IDS_PER_REQUEST_MAX,
 };
@@ -13,10 +17,12 @@ use crate::rules::refusal::Refusal;
 use crate::types::clock::{Height, Monotonic, Round};
 use crate::types::hash::{BlockHash, Hash, TxId, hash};
 use crate::types::message::{IDS_MAX, Message};
+use crate::types::network::Network;
 use crate::types::point::Point;
 use crate::types::tx::Tx;
 
 const SLOT_MS: u64 = 2_000;
+const SHORT_SLOTS: (&str, &str) = ("slot_seconds = 180", "slot_seconds = 2");
 const ANSWER_MS: u64 = 500;
 const BATCH_MS: u64 = 20;
 /// The time of round 5.
@@ -33,8 +39,11 @@ struct Fixture {
 impl Fixture {
     /// A relay with four connections, to the masternodes 2 to 5.
     fn new() -> Fixture {
-        let builder =
-            ChainBuilder::new(fixture::network(9, &[("slot_seconds = 180", "slot_seconds = 2")]));
+        Fixture::on(fixture::network(9, &[SHORT_SLOTS]))
+    }
+
+    fn on(network: Rc<Network>) -> Fixture {
+        let builder = ChainBuilder::new(network);
         let (disk, mut peers) = (Disk::default(), builder.peers());
         for number in 2..=5 {
             let mut ctx = fixture::event_context(&builder.network, START, &disk);
@@ -64,7 +73,7 @@ impl Fixture {
     fn answer(&mut self, ms: u64, from: u64, ids: &[TxId]) -> Option<Vec<(u64, Message)>> {
         let mut is_answer = false;
         let asked = self.at(ms, |relay, ctx, mempool, peers| {
-            is_answer = relay.on_delivered(ctx, PeerId(from), ids, peers);
+            is_answer = relay.on_delivered(ctx, PeerId(from), ids, &[], peers);
             ids.iter().for_each(|id| relay.on_refused(id, Refusal::PoolFull));
             relay.tick(ctx, mempool, peers);
         });
@@ -95,7 +104,7 @@ impl Fixture {
         taken.expect("it is valid");
         self.relay.on_accepted(Monotonic(START + ms), id);
         if let Some(peer) = from {
-            self.relay.mark_holder(id, PeerId(peer));
+            self.relay.on_accepted_from(id, tx, PeerId(peer));
         }
     }
 }
@@ -178,6 +187,9 @@ fn messages_that_nobody_asked_for_are_reported() {
     assert_eq!(test.answer(0, 2, &[id(1)]), None, "once is enough");
     test.have(0, 2, &[id(2)]);
     assert_eq!(test.answer(0, 2, &[id(3)]), None, "something else");
+
+    test.have(0, 3, &[id(2)]);
+    assert_eq!(test.disconnect(1, 2), [want(3, &[id(2)])], "the request is not forgotten");
 }
 
 #[test]
@@ -214,7 +226,7 @@ fn whoever_delivers_is_asked_before_those_who_only_announce() {
     let mut test = Fixture::new();
     test.have(0, 5, &[id(1)]);
     test.answer(0, 5, &[id(1)]);
-    test.relay.on_accepted_from(id(1), PeerId(5));
+    test.relay.tx_fetcher.credit_valid_delivery(PeerId(5));
     // Three announce a message before it can have come to them, and then again and again.
     for announcer in [2, 3, 4, 5, 2, 3, 4] {
         test.have(1, announcer, &[id(2)]);
@@ -229,9 +241,9 @@ fn peer_can_delay_a_message_once_however_much_it_delivers_otherwise() {
         test.have(0, announcer, &[id(1)]);
     }
     let credit = |test: &mut Fixture| {
-        (0..100).for_each(|_| {
-            [2, 3].map(PeerId).into_iter().for_each(|it| test.relay.on_accepted_from(id(2), it))
-        })
+        for peer in [2, 3].repeat(100) {
+            test.relay.tx_fetcher.credit_valid_delivery(PeerId(peer));
+        }
     };
     credit(&mut test);
     assert_eq!(test.tick(ANSWER_MS), [want(3, &[id(1)])]);

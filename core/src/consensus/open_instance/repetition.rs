@@ -32,6 +32,20 @@ impl OpenInstance {
         self.polling = Some(polling);
     }
 
+    /// A peer has decided, and will send the commits that we lack when we ask. Those are of use only
+    /// if we hold the proposal.
+    pub(crate) fn await_commits(&mut self, now: Monotonic) {
+        let until = now.plus(self.base_timeout_ms() / 2);
+        let has_proposal = self.proposal().is_some();
+        if let Some(polling) = self.polling.as_mut().filter(|_| has_proposal) {
+            polling.await_commits(now, until);
+        }
+    }
+
+    pub(crate) fn awaits_commits_until(&self) -> Option<Monotonic> {
+        self.polling.as_ref()?.awaits_commits_until().filter(|_| !self.is_decided())
+    }
+
     /// We have entered a view or cast a vote, so the voting is not stalled.
     pub(super) fn on_own_step(&mut self, now: Monotonic) {
         self.outgoing.schedule_resend(now, self.base_timeout_ms());

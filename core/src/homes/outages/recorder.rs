@@ -3,6 +3,7 @@
 //! The log holds only what was observed. It does not say who is to blame: `review.rs` decides that.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
 
 use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Now, Timestamp};
@@ -33,8 +34,9 @@ const RESUME_AFTER_STOP_MS: u64 = 10_000;
 /// How many ended connections are remembered.
 const LOST_CONNECTIONS_MAX: usize = 64;
 
-/// The current observation of each other member.
-pub(crate) type Observations = BTreeMap<Address, PresenceObservation>;
+/// The current observation of each other member. Whoever passes the same `Rc` again spares the
+/// recorder a pass over all members.
+pub(crate) type Observations = Rc<BTreeMap<Address, PresenceObservation>>;
 
 /// Whether a member is online now, according to `Presence`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,7 +73,9 @@ pub(super) struct OutageRecorder {
     phase: RecorderPhase,
     members: BTreeMap<Address, ObservedMember>,
     /// The observations of the last update.
-    last_sights: Vec<(Address, PresenceObservation)>,
+    last_sights: Option<Observations>,
+    /// Those of them that are absences. Only an absence changes the log as time passes.
+    missing_sights: Vec<(Address, PresenceObservation)>,
     is_any_member_missing: bool,
     /// Recently lost connections, oldest first. There are at most [`LOST_CONNECTIONS_MAX`].
     losses: VecDeque<LostConnection>,
@@ -113,7 +117,8 @@ impl OutageRecorder {
             log: log.unwrap_or_default(),
             phase: RecorderPhase::Opened { at: now, ran_until },
             members: BTreeMap::new(),
-            last_sights: Vec::new(),
+            last_sights: None,
+            missing_sights: Vec::new(),
             is_any_member_missing: false,
             losses: VecDeque::new(),
             last_connected_at: Timestamp(0),
@@ -181,14 +186,44 @@ impl OutageRecorder {
             self.add(updated_at, Some(now.wall), OutageObservation::Unrecorded);
         }
         self.update_own_connection(now, is_connected || sights.is_empty());
-        if !sights.keys().eq(self.last_sights.iter().map(|(member, _)| member)) {
-            self.members.retain(|member, _| sights.contains_key(member));
-            self.last_sights.clear();
+        if self.last_sights.as_ref().is_some_and(|last| Rc::ptr_eq(last, sights)) {
+            for (member, sight) in self.missing_sights.clone() {
+                self.update_member(now, member, sight, is_connected);
+            }
+        } else {
+            self.update_all_members(now, sights, is_connected, updated_at);
         }
-        for (at, (&member, &sight)) in sights.iter().enumerate() {
-            // Only an absence changes the log as time passes.
+
+        // Old entries go only when one is added, so that their age alone causes no write.
+        if self.log.entries.len() != before {
+            self.prune(horizon, sights);
+        }
+        self.compact();
+    }
+
+    /// Takes observations that may differ from those of the update at `updated_at`.
+    fn update_all_members(
+        &mut self,
+        now: Now,
+        sights: &Observations,
+        is_connected: bool,
+        updated_at: Timestamp,
+    ) {
+        let mut last_sights = self.last_sights.replace(sights.clone()).unwrap_or_default();
+        if !sights.keys().eq(last_sights.keys()) {
+            self.members.retain(|member, _| sights.contains_key(member));
+            last_sights = Observations::default();
+        }
+
+        self.missing_sights.clear();
+        let mut before = last_sights.values();
+        for (&member, &sight) in sights.iter() {
             let is_missing = matches!(sight, PresenceObservation::Missing { .. });
-            if is_missing || self.last_sights.get(at).is_none_or(|(_, last)| *last != sight) {
+            if is_missing {
+                self.missing_sights.push((member, sight));
+            }
+
+            if before.next() != Some(&sight) || is_missing {
                 self.members.entry(member).or_insert_with(|| ObservedMember {
                     missing_since: Some(updated_at),
                     ..ObservedMember::default()
@@ -196,13 +231,7 @@ impl OutageRecorder {
                 self.update_member(now, member, sight, is_connected);
             }
         }
-        self.last_sights = sights.iter().map(|(member, sight)| (*member, *sight)).collect();
         self.is_any_member_missing = self.members.values().any(|it| it.missing_since.is_some());
-        // Old entries go only when one is added, so that their age alone causes no write.
-        if self.log.entries.len() != before {
-            self.prune(horizon, sights);
-        }
-        self.compact();
     }
 
     /// If the member's log shows a power cut that was too short for presence, records when we last

@@ -144,7 +144,7 @@ impl Homes {
 
     fn look(&mut self, member: usize) {
         let board = &self.boards[member];
-        let (mut connected, mut sights) = (Vec::new(), Observations::new());
+        let (mut connected, mut sights) = (Vec::new(), BTreeMap::new());
         for other in self.others(member) {
             let (heard, is_open) =
                 board.heard.get(&other).copied().unwrap_or((board.started, false));
@@ -162,7 +162,7 @@ impl Homes {
             );
             connected.extend(is_open.then_some((peer(other), address(other))));
         }
-        let changes = board.changes;
+        let (changes, sights) = (board.changes, Observations::new(sights));
         self.run_event(member, |outages, ctx| {
             if outages.is_update_due(ctx.now.mono, changes) {
                 outages.update(ctx, changes, &connected, &sights, ctx.now.wall);

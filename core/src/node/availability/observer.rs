@@ -3,6 +3,9 @@
 //! That is asked every few seconds, and takes several lookups for each of hundreds of members. So
 //! the answer is kept until something changes from which it follows.
 
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
 use super::should_watch_members;
 use crate::homes::outages::{Observations, PresenceObservation};
 use crate::homes::presence::{Away, Presence};
@@ -87,11 +90,11 @@ impl Facts {
             (!is_crowded || active.is_some() || observed.is_some()).then_some((*address, sight))
         });
 
-        let mut sights: Observations = sights.collect_tree();
+        let mut sights: BTreeMap<Address, PresenceObservation> = sights.collect_tree();
         for member in &self.connected {
             sights.entry(*member).and_modify(|sight| *sight = PresenceObservation::Online);
         }
-        sights
+        Rc::new(sights)
     }
 
     fn presence_of(&self, member: &PublicKey) -> Option<PresenceObservation> {

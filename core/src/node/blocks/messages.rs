@@ -12,10 +12,12 @@ use crate::p2p::peers::{Peer, Peers};
 use crate::rules::refusal::Refusal;
 use crate::types::clock::{Now, Round};
 use crate::types::codec;
+use crate::types::extension::compact::{PackedVotes, Positions, Series};
 use crate::types::extension::{ExtensionMessage, PUSHED_BYTES_MAX, PUSHED_RECORDS_MAX};
 use crate::types::hash::TxId;
-use crate::types::message::ByeReason;
+use crate::types::message::{ByeReason, IDS_MAX};
 use crate::types::network::RuleSet;
+use crate::types::seal::Vote;
 use crate::types::tx::{Body, Tx, TxKey};
 use crate::types::version::FIRST_WITH_EXTENSIONS;
 
@@ -37,6 +39,40 @@ impl Blocks {
         }
     }
 
+    /// Requests those of the messages that a member has announced by number which we lack. The frame
+    /// costs as much as the frames that their ids would have filled.
+    pub(in crate::node) fn on_numbers_announced(
+        &mut self,
+        ctx: &mut EventContext,
+        peers: &mut Peers,
+        from: PeerId,
+        series: &Series,
+        positions: &Positions,
+    ) {
+        let is_member = peers.get(from).is_some_and(|peer| peer.masternode);
+        if is_member && peers.charge_frames(ctx, from, positions.count() / IDS_MAX) {
+            let lacking = self.relay.lacking(series, positions, &self.mempool);
+            self.relay.fetch(ctx, from, &lacking, peers);
+        }
+    }
+
+    /// Tells a member of the messages that wait for a block, if we are one too. A stranger could draw
+    /// half a megabyte with each new connection.
+    pub(super) fn announce_mempool(&self, ctx: &mut EventContext, peers: &Peers, to: &Peer) {
+        if to.masternode && self.is_masternode(peers) {
+            self.relay.announce_mempool(ctx, to, &self.mempool, peers);
+        }
+    }
+
+    /// The ids of those messages with these numbers that the mempool has.
+    pub(in crate::node) fn ids_of(&self, series: &Series, positions: &Positions) -> Vec<TxId> {
+        self.relay.ids_of(series, positions, &self.mempool)
+    }
+
+    pub(in crate::node) fn unpack_votes(&self, votes: &PackedVotes) -> Vec<Vote> {
+        self.relay.numbering.unpack(votes)
+    }
+
     /// Verifies the messages that a peer has delivered, and adds them to the mempool. Those that
     /// exceed this event's budget of signature checks are requested again.
     pub(in crate::node) fn on_messages_delivered(
@@ -48,7 +84,7 @@ impl Blocks {
         bytes: u32,
     ) {
         let ids: Vec<TxId> = list.iter().map(Tx::id).collect();
-        if !self.relay.on_delivered(ctx, from, &ids, peers) {
+        if !self.relay.on_delivered(ctx, from, &ids, list, peers) {
             peers.ban(ctx, from, ByeReason::Protocol);
             return;
         }
@@ -150,12 +186,12 @@ impl Blocks {
 
         for (at, (id, tx)) in ids.iter().copied().zip(list).enumerate() {
             if ctx.budget.left_for(SignatureConsumer::Messages) < tx.signature_count() {
-                self.relay.request_again(ctx, &ids[at..]);
+                self.relay.request_again(ctx, &ids[at..], &list[at..]);
                 return;
             }
 
             match self.accept_message(ctx, peers, id, tx) {
-                Ok(()) => self.relay.on_accepted_from(id, from),
+                Ok(()) => self.relay.on_accepted_from(id, tx, from),
                 Err(why) => {
                     // A record that is valid under rules 2 is not the peer's fault, since our chain
                     // may not have reached those rules yet.
@@ -166,6 +202,7 @@ impl Blocks {
                         self.relay.keep_for_pending_blocks(id, tx);
                     }
                     self.relay.on_refused(&id, why);
+                    self.relay.on_refused_from(ctx.now.mono, tx, from);
                     self.sync.wake();
 
                     if is_provable {
@@ -228,7 +265,6 @@ impl Blocks {
     /// Forgets the messages that are too old for a block of this round.
     pub(in crate::node) fn expire_messages(&mut self, ctx: &mut EventContext, round: Round) {
         self.mempool.expire(round);
-        self.relay.prune_holders(&self.mempool);
         self.submitted_by_clients.retain(|id, of| {
             let keep = of.next() >= round;
             if !keep {

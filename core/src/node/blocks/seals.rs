@@ -71,6 +71,10 @@ impl Blocks {
             return false;
         }
 
+        if let Some(state) = &state {
+            self.chain.keep_decided_state(checkpoint, state.clone());
+        }
+
         let (registry, voters) =
             if (checkpoint.registry, checkpoint.voters) == (before.registry, before.voters) {
                 (None, None)
@@ -78,11 +82,11 @@ impl Blocks {
                 // The seal must contain the registry and the next voters if they have changed. They
                 // are in the state after the block. If we lack the block, we get the whole seal
                 // from peers that have it.
-                let computed = || self.chain.state_at(&checkpoint.point(), &ctx.db).map(Rc::new);
-                let state = state.or_else(computed);
-                let Some(state) = state.filter(|state| state.digest() == checkpoint.state) else {
-                    return false;
+                let computed = || {
+                    let state = self.chain.state_at(&checkpoint.point(), &ctx.db)?;
+                    (state.digest() == checkpoint.state).then(|| Rc::new(state))
                 };
+                let Some(state) = state.or_else(computed) else { return false };
                 (
                     (checkpoint.registry != before.registry).then(|| state.registry.clone()),
                     (checkpoint.voters != before.voters).then(|| state.voters.clone()),

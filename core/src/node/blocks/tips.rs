@@ -75,12 +75,19 @@ impl Blocks {
         from: PeerId,
         tip: Tip,
     ) {
+        let is_first = peers.get(from).is_some_and(|peer| peer.tip.is_none());
         peers.set_tip(from, tip);
         self.sync.on_tip_moved(from);
         self.certificates.on_tip_moved();
+
+        let Some(peer) = peers.get(from) else { return };
+        if is_first && peers.knows_compact_messages(peer) {
+            self.announce_mempool(ctx, peers, peer);
+        }
+
         let is_next = tip.point.height == self.chain.tip().point.height.next()
             && self.chain.entry(&tip.point.hash).is_none();
-        if is_next && peers.get(from).is_some_and(|it| peers.asks_for_announcements(it)) {
+        if is_next && peers.asks_for_announcements(peer) {
             self.relay.ask_for_announcement(ctx, from, tip.point);
         }
     }

@@ -6,12 +6,16 @@
 //!
 //! Those who counted in one round are the substitutes of the next, and the oldest goes whenever a
 //! drawn member answers. So a node seldom searches, and the lottery still renews its peers.
+//!
+//! At a launch only the founders are active, so the readers become everybody's substitutes. They
+//! have enough to do. So a node that keeps one tries some candidates in each round to replace it.
 
 #[cfg(test)]
 mod tests;
 
 use crate::p2p::peers::{Peer, Peers};
 use crate::types::clock::Monotonic;
+use crate::types::compact::CompactSort;
 use crate::types::endpoint::subnet;
 use crate::types::key::PublicKey;
 
@@ -30,6 +34,10 @@ const TRIALS_MAX: usize = 8;
 /// A candidate is given up after this time, even if some of its hosts are untried.
 const TRIAL_MS_MAX: u64 = 60_000;
 
+/// How many candidates are tried in a round to replace readers. With one port in ten open, that
+/// finds three.
+const RELIEF_CANDIDATES_MAX: usize = 32;
+
 /// The substitutes of a node, and its search for more.
 #[derive(Default)]
 pub(super) struct Substitutes {
@@ -40,6 +48,8 @@ pub(super) struct Substitutes {
     pub trials: Vec<(PublicKey, Monotonic)>,
     search: Option<Search>,
     is_crowded: bool,
+    /// Whether this round's candidates for replacing readers have been tried.
+    has_tried_relief: bool,
     /// Whether all candidates have been tried, and too few have answered.
     pub is_exhausted: bool,
 }
@@ -57,7 +67,9 @@ impl Substitutes {
     /// Keeps those who have counted so far. Call it before the peers get a new dial list.
     pub(super) fn begin_round(&mut self, peers: &Peers) {
         self.kept.extend(peers.ready().filter(|it| it.on_dial_list).filter_map(|it| it.key));
-        (self.search, self.is_crowded) = (None, false);
+        self.search = None;
+        self.is_crowded = false;
+        self.has_tried_relief = false;
     }
 
     /// When `tick` has work even if no connection changes.
@@ -89,13 +101,33 @@ impl Substitutes {
             !has_answered && now < *until && !peers.has_tried(key)
         });
 
+        // Readers count as the oldest, so they are the first to go.
+        self.kept.compact_sort_by_key(|key| !is_reader(key, peers));
         let connected = drawn + self.keep_newest(peers, wanted.saturating_sub(drawn));
         let enough = if self.is_crowded { WANTED_WHEN_CROWDED.max(needed) } else { wanted };
-        if connected >= enough.min(wanted) {
-            (self.trials, self.search, self.is_exhausted) = (Vec::new(), None, false);
-        } else {
-            self.search(now, peers, rank);
+        if connected < enough.min(wanted) {
+            return self.search(now, peers, rank);
         }
+
+        self.is_exhausted = false;
+        if self.goes_on_relieving(peers) {
+            self.search(now, peers, rank);
+        } else {
+            self.trials.clear();
+            self.search = None;
+        }
+    }
+
+    /// Whether to search although enough members are connected, because some of them are readers.
+    fn goes_on_relieving(&mut self, peers: &Peers) -> bool {
+        if let Some(search) = self.search.as_mut().filter(|it| it.passes > 0) {
+            let surplus = search.untried.len().saturating_sub(RELIEF_CANDIDATES_MAX);
+            search.untried.drain(..surplus);
+            self.has_tried_relief |= search.untried.is_empty() && self.trials.is_empty();
+        }
+
+        let keeps_reader = self.kept.iter().any(|key| is_reader(key, peers));
+        keeps_reader && !self.is_crowded && !self.has_tried_relief
     }
 
     /// Keeps the `most` newest connected substitutes, one for each subnet, and fills up with lost
@@ -157,4 +189,8 @@ impl Substitutes {
         let next = search.untried.pop().filter(|key| !self.kept.contains(key));
         self.trials.extend(next.map(|key| (key, now.plus(TRIAL_MS_MAX))));
     }
+}
+
+fn is_reader(key: &PublicKey, peers: &Peers) -> bool {
+    peers.network().readers().iter().any(|reader| reader.key == *key)
 }

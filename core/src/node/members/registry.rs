@@ -14,6 +14,7 @@ use crate::registry::own_readings::OwnReadings;
 use crate::registry::readers::Readers;
 use crate::types::checkpoint::{Checkpoint, Registered};
 use crate::types::clock::{Monotonic, Now, Round, Slot};
+use crate::types::extension::compact::RegistryChanges;
 use crate::types::extension::reading::ReadingMessage;
 use crate::types::hash::{Hash, hash};
 use crate::types::network::LedgerReader;
@@ -125,6 +126,35 @@ impl RegistryTracker {
         }
     }
 
+    /// Tells a peer how the `registry` with that digest differs from the one that it holds.
+    pub(in crate::node) fn serve_changes(
+        &self,
+        ctx: &mut EventContext,
+        replica: &mut Replica,
+        to: PeerId,
+        registry: Hash,
+        held: &Hash,
+    ) {
+        let sealed = replica.blocks.chain().sealed();
+        let old = match self.own.registry(held) {
+            Some(read) => Some(read.as_slice()),
+            None if *held == sealed.checkpoint.registry => Some(sealed.state.registry.as_slice()),
+            None => None,
+        };
+        self.own.serve_changes(ctx, &mut replica.peers, to, registry, old);
+    }
+
+    pub(in crate::node) fn on_changes(
+        &mut self,
+        replica: &Replica,
+        from: PeerId,
+        registry: Hash,
+        changes: &RegistryChanges,
+    ) {
+        self.settled = None;
+        self.readers.on_changes(from, registry, changes, &replica.sealed_state().registry);
+    }
+
     pub(in crate::node) fn on_disconnected(&mut self, peer: PeerId) {
         self.own.on_disconnected(peer);
     }
@@ -155,7 +185,7 @@ impl RegistryTracker {
             self.readers.on_readings(&replica.key.public(), &self.own.all());
         }
         let (sealed, slot_ms) = (replica.chain().sealed(), replica.network.clock.slot_ms);
-        self.readers.tick(ctx, &replica.peers, round, &self.own, (sealed, slot_ms));
+        self.readers.tick(ctx, &replica.peers, round, &self.own, sealed);
         self.compare_with_seal(replica.chain().sealed().checkpoint);
 
         if replica.peers.ready().next().is_none() {

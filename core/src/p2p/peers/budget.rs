@@ -22,7 +22,7 @@ const STRANGER_BUDGET_DIVISOR: u64 = 10;
 /// number of seals, not with time.
 const EXTRA_FRAMES_PER_SEAL: u64 = 32;
 /// This many bytes cost as much as one frame, which allows 8 MiB of unrequested data per second.
-const BYTES_PER_BUDGET_UNIT: u64 = 8_192;
+pub(super) const BYTES_PER_BUDGET_UNIT: u64 = 8_192;
 
 /// A token bucket for the frames that one peer sends.
 #[derive(Debug, Clone, Copy)]

@@ -150,7 +150,7 @@ impl Peers {
         // An overload delays heartbeats, which looks like a split. More dials would add to it.
         let is_partitioned = self.is_partitioned && !self.is_overloaded(ctx.now.mono);
         let connections = Connections {
-            members: self.peers.values().filter(|peer| peer.masternode).count(),
+            members: self.masternodes().count(),
             // A member with the only open port cannot dial us when it returns, so we keep trying.
             is_split: is_partitioned || self.is_small_network() && !self.reaches_open_port(),
             is_small_network: self.is_small_network(),
@@ -279,7 +279,7 @@ impl Peers {
 
     /// The peer that has proven this key, whether or not it is a member.
     pub(crate) fn with_key(&self, key: &PublicKey) -> Option<&Peer> {
-        self.peers.get(self.ids_by_key.get(key)?)
+        self.connection_with(key).filter(|peer| !peer.is_visit)
     }
 
     pub(crate) fn own_key(&self) -> PublicKey {

@@ -158,6 +158,16 @@ impl Dialler {
         self.targets().find(|target| target.key == *key)
     }
 
+    pub(crate) fn is_visited_reader(&self, key: &PublicKey) -> bool {
+        self.readers.iter().any(|target| target.key == *key)
+    }
+
+    /// Whether a node is a target for another reason than that we visit it as a reader.
+    pub(crate) fn is_wanted_as_peer(&self, key: &PublicKey) -> bool {
+        let members = self.list.iter().chain(&self.test_partners).chain(&self.extra_targets);
+        members.chain(&self.substitutes).chain(&self.candidates).any(|target| target.key == *key)
+    }
+
     /// The endpoints at which we look for a target.
     pub(crate) fn endpoints_of(&self, key: &PublicKey) -> impl Iterator<Item = Endpoint> {
         self.target(key).into_iter().flat_map(|target| self.endpoints(&target.hosts))

@@ -284,7 +284,7 @@ impl Peers {
     fn announce_port(&mut self, ctx: &mut EventContext) {
         let Some(is_open) = self.mesh.is_port_open else { return };
         let mut untold = Vec::new();
-        for peer in self.peers.values_mut().filter(|peer| peer.masternode) {
+        for peer in self.peers.values_mut().filter(|peer| peer.masternode && !peer.is_visit) {
             if peer.ports.is_ours_open.replace(is_open) != Some(is_open) {
                 untold.push(peer.id);
             }

@@ -60,6 +60,8 @@ pub struct Peer {
     pub on_dial_list: bool,
     /// Whether the peer counts in place of a member of the dial list that does not answer.
     pub(crate) is_substitute: bool,
+    /// Whether the connection only serves a board's questions to a reader (`visits.rs`).
+    pub(crate) is_visit: bool,
     /// Our IP address, as the peer reports it.
     pub sees_us_at: Option<IpAddr>,
     /// Whom the peer says that it trusts.
@@ -142,6 +144,7 @@ impl Peer {
             dials_us: false,
             on_dial_list: false,
             is_substitute: false,
+            is_visit: false,
             sees_us_at: None,
             trust: None,
             void_restart: None,
@@ -167,6 +170,11 @@ impl Peer {
     /// Whether the peer has proven its key.
     pub fn is_ready(&self) -> bool {
         self.key.is_some()
+    }
+
+    /// Whether the peer visits us. No other part of the node has to react when it comes or goes.
+    pub(super) fn is_visitor(&self) -> bool {
+        self.is_visit && !self.dialled
     }
 
     /// The peer's own endpoint. `None` if the connection is relayed.

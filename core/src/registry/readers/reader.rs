@@ -10,6 +10,7 @@ use crate::registry::own_readings::send;
 use crate::rules::registry::WEIGHT_MAX;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered, registry_digest};
 use crate::types::clock::{Monotonic, Round};
+use crate::types::extension::compact::CompactMessage;
 use crate::types::extension::reading::{Reading, ReadingMessage};
 use crate::types::hash::Hash;
 use crate::types::network::LedgerReader;
@@ -58,7 +59,7 @@ impl Reader {
 
     /// Subscribes on each new connection with the reader, and notes that the contact lasts.
     pub(super) fn track_connection(&mut self, ctx: &mut EventContext, peers: &Peers, round: Round) {
-        let peer = peers.with_key(&self.named.key).map(|peer| peer.id);
+        let peer = peers.connection_with(&self.named.key).map(|peer| peer.id);
         if peer != self.peer() {
             send(ctx, Vec::from_iter(peer), ReadingMessage::Subscribe);
             let new = |peer| Subscription {
@@ -99,11 +100,26 @@ impl Reader {
         }
     }
 
-    pub(super) fn ask_for_registry(&mut self, ctx: &mut EventContext) {
+    /// Asks for the wanted registry. A reader that can is asked only how it differs from `held`.
+    pub(super) fn ask_for_registry(&mut self, ctx: &mut EventContext, peers: &Peers, held: Hash) {
         let Some(subscription) = &mut self.subscription else { return };
         let Some(digest) = subscription.wanted else { return };
-        (subscription.is_asked, subscription.entries) = (true, Some(Vec::new()));
-        send(ctx, vec![subscription.peer], ReadingMessage::WantRegistry(digest));
+        subscription.is_asked = true;
+        subscription.entries = Some(Vec::new());
+
+        let to = vec![subscription.peer];
+        if peers.get(subscription.peer).is_some_and(|it| peers.knows_compact_messages(it)) {
+            let request = CompactMessage::WantChanges { registry: digest, since: held };
+            ctx.out.send_extension(to, request.to_frame());
+        } else {
+            send(ctx, to, ReadingMessage::WantRegistry(digest));
+        }
+    }
+
+    /// Whether we have asked for the registry with this digest, and its end has not come.
+    pub(super) fn is_sending(&self, digest: Hash) -> bool {
+        self.is_sending_registry()
+            && self.subscription.as_ref().is_some_and(|it| it.wanted == Some(digest))
     }
 
     /// Collects a part of the registry that we have asked for. Returns the registry when it is

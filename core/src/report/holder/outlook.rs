@@ -13,7 +13,6 @@ use crate::rules::voters;
 use crate::types::address::Address;
 use crate::types::checkpoint::Voter;
 use crate::types::clock::{Round, Slot, Timestamp, words};
-use crate::types::compact::CollectTree;
 use crate::types::key::PublicKey;
 
 /// The margin is thin when less than this part of the voters' weight may still fail.
@@ -296,7 +295,8 @@ impl HolderInputs<'_> {
             true => it.address == self.address || presence.is_there(&it.public_key),
             false => it.last_round >= since && has_run(&it.address),
         });
-        heard.map(|it| it.public_key).filter(|key| !presence.is_down(key)).collect_tree()
+        // Among thousands, sorting them first is several times as fast as inserting each.
+        heard.map(|it| it.public_key).filter(|key| !presence.is_down(key)).collect()
     }
 }
 

@@ -24,7 +24,7 @@ const BOARD_SLOWDOWN: u64 = 8;
 const STARVED_SLOWDOWN: u64 = 7_000;
 
 /// A network in which all vote. The first `open` hosts have an open port.
-fn launch(seed: &str, members: usize, open: usize, forge_peers_min: u32) -> Stage {
+pub(super) fn launch(seed: &str, members: usize, open: usize, forge_peers_min: u32) -> Stage {
     let mut rng = Rng::from_text(seed);
     let spec = NetworkSpec {
         strangers: members - SERVERS,
@@ -55,7 +55,7 @@ impl Stage {
         reasons.into_iter().map(|it| it.code).collect()
     }
 
-    fn assert_all_are_well(&self) {
+    pub(super) fn assert_all_are_well(&self) {
         for host in 0..self.world.hosts.len() {
             let verdict = self.world.verdict(host).expect("it runs");
             assert_eq!(verdict.health, Health::Healthy, "host {host}: {:?}", verdict.reasons);
@@ -88,7 +88,7 @@ impl Stage {
     }
 
     /// Runs `hypernode watch` on these hosts, and returns when and of whom owners were told.
-    fn watch(&mut self, hosts: &[usize], ms: u64) -> Vec<(u64, usize)> {
+    pub(super) fn watch(&mut self, hosts: &[usize], ms: u64) -> Vec<(u64, usize)> {
         let (start, mut told) = (self.world.now, Vec::new());
         while self.world.now < start + ms {
             for host in hosts {

@@ -1,0 +1,188 @@
+//! Answers a peer that asks for the votes that it lacks (`docs/protocol.md` §10).
+//!
+//! Among many voters a board gets its votes from a few peers, so it decides a moment after them. If
+//! these stopped answering, it would have to fetch the whole seal although it holds most of the
+//! signatures. So they go on answering from the certificate, and the board waits a little for that.
+
+use std::collections::BTreeMap;
+
+use super::Consensus;
+use super::voter_votes::IndexedVote;
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
+use crate::contract::tables;
+use crate::types::checkpoint::Checkpoint;
+use crate::types::clock::Monotonic;
+use crate::types::compact::CompactSort;
+use crate::types::extension::compact::{
+    CompactMessage, EqualVotes, PackedVotes, Positions, VotersTag,
+};
+use crate::types::message::{Message, VOTES_MAX};
+use crate::types::seal::{Quorum, Step};
+
+/// A peer's request for votes.
+pub(crate) struct VoteRequest<'a> {
+    pub from: PeerId,
+    pub index: u64,
+    pub view: u32,
+    /// The votes of that view that the peer holds, as bitmaps of voters.
+    pub prepares: &'a [u8],
+    pub commits: &'a [u8],
+    /// Whether the peer can read packed votes.
+    pub takes_packed: bool,
+}
+
+impl Consensus {
+    /// Sends a peer as many of the votes that it lacks as fit into one message. `last` is our newest
+    /// certified seal.
+    pub(crate) fn serve_votes(
+        &mut self,
+        ctx: &mut EventContext,
+        request: &VoteRequest,
+        last: &Checkpoint,
+    ) {
+        if self.open.as_ref().is_some_and(|open| open.index == request.index) {
+            let is_packed = request.takes_packed && request.index == last.index + 1;
+            self.serve_open_instance(ctx, request, is_packed.then(|| VotersTag::of(&last.voters)));
+        } else if request.index == last.index && request.takes_packed {
+            self.serve_certificate(ctx, request);
+        }
+    }
+
+    /// A peer that answers from its certificate shows the seal with this index.
+    pub(crate) fn on_peer_decided(&mut self, now: Monotonic, index: u64) {
+        if let Some(open) = self.open.as_mut().filter(|open| open.index == index) {
+            open.await_commits(now);
+            self.wake();
+        }
+    }
+
+    /// Until when we ask for the last commits of a seal, instead of fetching it.
+    pub(crate) fn awaits_commits_until(&self, now: Monotonic) -> Option<Monotonic> {
+        self.open.as_ref()?.awaits_commits_until().filter(|until| now < *until)
+    }
+
+    /// The peer also gets the proposal of its view, and our highest prepare quorum if that is of
+    /// another view, because the votes do not show it. With a tag of the voters, the votes are packed.
+    fn serve_open_instance(
+        &mut self,
+        ctx: &mut EventContext,
+        request: &VoteRequest,
+        voters: Option<VotersTag>,
+    ) {
+        let VoteRequest { from, index, view, prepares, commits, .. } = *request;
+        let Some(open) = &mut self.open else { return };
+
+        // Each answer has other votes than the one before. If everybody got the same ones, these
+        // might weigh less than a third, which is not enough to follow the others into a later view.
+        let mut votes = open.votes_peer_lacks(view, prepares, commits);
+        if votes.len() > VOTES_MAX {
+            let start = self.vote_requests_served.wrapping_mul(VOTES_MAX) % votes.len();
+            votes.rotate_left(start);
+            votes.truncate(VOTES_MAX);
+        }
+        self.vote_requests_served = self.vote_requests_served.wrapping_add(1);
+
+        if let Some(voters) = voters {
+            send_packed(ctx, request, voters, votes);
+        } else if !votes.is_empty() {
+            let whole = votes.iter().filter_map(|vote| vote.to_vote(index, &open.electorate));
+            ctx.out.send(from, Message::Votes(whole.collect()));
+        }
+        open.serve_proposal_and_quorum(ctx, from, view);
+    }
+
+    fn serve_certificate(&mut self, ctx: &mut EventContext, request: &VoteRequest) {
+        self.served_certificate.take_if(|it| it.checkpoint.index != request.index);
+        if self.served_certificate.is_none() {
+            self.served_certificate = tables::certificate(&ctx.db, request.index);
+        }
+
+        let of_view = self.served_certificate.as_ref().filter(|it| it.view == request.view);
+        if let Some(certificate) = of_view {
+            let voters = VotersTag::of(&certificate.checkpoint.signers);
+            send_packed(ctx, request, voters, lacking_commits(certificate, request.commits));
+        }
+    }
+}
+
+/// The first commits of a certificate that a bitmap lacks, as many as fit into one message.
+fn lacking_commits(certificate: &Quorum, held: &[u8]) -> Vec<IndexedVote> {
+    let is_held = |voter: u16| {
+        held.get(usize::from(voter / 8)).is_some_and(|byte| byte >> (voter % 8) & 1 == 1)
+    };
+    let value = Some(certificate.checkpoint.id());
+
+    let signed = certificate.positions().zip(certificate.signatures.iter().copied());
+    let lacking = signed.filter(|(voter, _)| !is_held(*voter)).take(VOTES_MAX);
+    let view = certificate.view;
+    lacking
+        .map(|(voter, signature)| IndexedVote { view, step: Step::Commit, value, voter, signature })
+        .collect()
+}
+
+fn send_packed(
+    ctx: &mut EventContext,
+    request: &VoteRequest,
+    voters: VotersTag,
+    mut votes: Vec<IndexedVote>,
+) {
+    if votes.is_empty() {
+        return;
+    }
+
+    votes.compact_sort_by_key(|vote| vote.voter);
+    let mut alike: BTreeMap<_, Vec<IndexedVote>> = BTreeMap::new();
+    for vote in votes {
+        alike.entry((vote.view, vote.step, vote.value)).or_default().push(vote);
+    }
+
+    let mut groups = Vec::new();
+    for ((view, step, value), mut votes) in alike {
+        // A commit of the present view may be listed twice.
+        votes.dedup_by_key(|vote| vote.voter);
+        let positions = Positions::new(votes.iter().map(|vote| vote.voter).collect());
+        let signatures = votes.iter().map(|vote| vote.signature).collect();
+        groups.push(EqualVotes { view, step, value, positions, signatures });
+    }
+
+    let packed = PackedVotes { voters, index: request.index, groups };
+    ctx.out.send_extension(vec![request.from], CompactMessage::Votes(packed).to_frame());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture::{self, Disk};
+    use crate::types::key::{PublicKey, Signature};
+
+    #[test]
+    fn peer_gets_the_commits_of_a_certificate_that_it_lacks() {
+        let checkpoint = fixture::checkpoint(1, 7);
+        let signed = [0_u8, 1, 3, 9].map(|voter| (u16::from(voter), Signature([voter; 64])));
+        let certificate = Quorum::new(checkpoint, 2, &signed);
+        let request = VoteRequest {
+            from: PeerId(5),
+            index: 1,
+            view: 2,
+            prepares: &[],
+            commits: &[0b0000_0110],
+            takes_packed: true,
+        };
+
+        let (network, disk) = (fixture::network(1, &[]), Disk::default());
+        let mut ctx = fixture::event_context(&network, 0, &disk);
+        let lacking = lacking_commits(&certificate, request.commits);
+        send_packed(&mut ctx, &request, VotersTag::of(&checkpoint.signers), lacking);
+
+        let sent = fixture::sent_compact(&mut ctx);
+        let [(PeerId(5), CompactMessage::Votes(packed))] = &sent[..] else { panic!("{sent:?}") };
+        let votes = packed.unpack(|at| Some(PublicKey([u8::try_from(at).ok()?; 32])));
+        let signers = Vec::from_iter(votes.iter().map(|it| (it.voter.0[0], it.signature.0[0])));
+        assert_eq!(signers, [(0, 0), (3, 3), (9, 9)]);
+        for vote in votes {
+            assert_eq!((vote.view, vote.step), (2, Step::Commit));
+            assert_eq!(vote.value, Some(checkpoint.id()));
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! Handles the compact messages of a coin's network (`types/extension/compact.rs`).
+//!
+//! A request by number and packed votes are only shorter forms of older messages. They are expanded
+//! before anything else looks at them, so they pass the same checks and wait in the same queues.
+
+use std::rc::Rc;
+
+use super::Node;
+use crate::contract::event::step::Input;
+use crate::contract::event::{Event, PeerId};
+use crate::contract::event_context::EventContext;
+use crate::types::extension::compact::CompactMessage;
+use crate::types::message::Message;
+
+impl Node {
+    /// Replaces a compact message by the older one for which it stands, if there is one.
+    pub(super) fn expand(&self, input: Input) -> Input {
+        let Input::Received { peer, message, bytes } = &input else { return input };
+        let blocks = &self.replica.blocks;
+
+        let expanded = match CompactMessage::from_frame(message) {
+            Some(CompactMessage::Want(series, positions)) => {
+                Message::Want(blocks.ids_of(&series, &positions))
+            }
+            Some(CompactMessage::Votes(votes)) => Message::Votes(blocks.unpack_votes(&votes)),
+            Some(
+                CompactMessage::Visit
+                | CompactMessage::Have(..)
+                | CompactMessage::WantChanges { .. }
+                | CompactMessage::Changes { .. },
+            )
+            | None => return input,
+        };
+        Event::Received { peer: *peer, message: Rc::new(expanded), bytes: *bytes }.into()
+    }
+
+    pub(super) fn route_compact(
+        &mut self,
+        ctx: &mut EventContext,
+        from: PeerId,
+        message: &CompactMessage,
+    ) {
+        let Node { replica, members, .. } = self;
+        match message {
+            CompactMessage::Have(series, positions) => {
+                let peers = &mut replica.peers;
+                replica.blocks.on_numbers_announced(ctx, peers, from, series, positions)
+            }
+            CompactMessage::WantChanges { registry, since } => {
+                members.registry.serve_changes(ctx, replica, from, *registry, since)
+            }
+            CompactMessage::Changes { registry, changes } => {
+                members.registry.on_changes(replica, from, *registry, changes)
+            }
+            // A visit is announced before the hello, and the other two have been expanded.
+            CompactMessage::Visit | CompactMessage::Want(..) | CompactMessage::Votes(_) => {}
+        }
+    }
+}

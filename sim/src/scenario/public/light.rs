@@ -1,0 +1,130 @@
+//! What keeps readers and open ports light in a large network (`docs/protocol.md` §11, §18, §25).
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use hypernode_core::contract::event::step::Output;
+use hypernode_core::contract::event::{Effect, PeerId};
+use hypernode_core::internal::compact::CompactMessage;
+use hypernode_core::types::extension::ExtensionMessage;
+use hypernode_core::types::extension::reading::ReadingMessage;
+use hypernode_core::types::message::Message;
+
+use super::closed_crowd::launch;
+use super::stage::{SERVERS, Stage};
+use crate::honest_network::all_sealed_round;
+use crate::network::Content;
+
+const MEMBERS: usize = 60;
+const OPEN_PORTS: usize = 30;
+
+/// The frames that were sent over each connection, in both directions.
+type Conversations = BTreeMap<u64, Vec<Content>>;
+
+impl Stage {
+    /// Runs some rounds, and returns all frames that were sent in them.
+    fn overhear(&mut self, rounds: u64) -> Conversations {
+        let heard = Rc::new(RefCell::new(Conversations::new()));
+        let noted = Rc::clone(&heard);
+        self.world.event_observer = Some(Box::new(move |event| {
+            for (peers, content) in event.outputs.iter().filter_map(frame_in) {
+                for peer in peers {
+                    // The two ends of a connection differ in the lowest bit.
+                    noted.borrow_mut().entry(peer.0 >> 1).or_default().push(content.clone());
+                }
+            }
+        }));
+
+        self.run_rounds(rounds);
+        self.world.event_observer = None;
+        heard.take()
+    }
+
+    fn mean_peer_count(&self, hosts: std::ops::Range<usize>) -> usize {
+        let peers = hosts.clone().map(|host| self.node(host).connected_members().count());
+        peers.sum::<usize>() / hosts.len()
+    }
+}
+
+fn frame_in(output: &Output) -> Option<(&[PeerId], Content)> {
+    if let Output::Send { peers, message } = output {
+        return Some((peers, Content::Extension(Rc::clone(message))));
+    }
+    let Output::Effect(Effect::Send { peers, message }) = output else { return None };
+    Some((peers, Content::Message(Rc::clone(message))))
+}
+
+fn compact_in(content: &Content) -> Option<CompactMessage> {
+    let Content::Extension(frame) = content else { return None };
+    CompactMessage::from_frame(frame)
+}
+
+fn count(all: &Conversations, is_counted: impl Fn(&Content) -> bool) -> usize {
+    all.values().flatten().filter(|it| is_counted(it)).count()
+}
+
+fn is_registry_part(content: &Content) -> bool {
+    let Content::Extension(frame) = content else { return false };
+    matches!(**frame, ExtensionMessage::Reading(ReadingMessage::RegistryPart { .. }))
+}
+
+#[test]
+fn visits_carry_only_questions_and_a_new_registry_travels_as_its_changes() {
+    let mut stage = launch("visits", MEMBERS, OPEN_PORTS, 1);
+    // A board without a watcher needs the readers as peers.
+    stage.watch(&Vec::from_iter(0..OPEN_PORTS), 2 * stage.round_ms());
+    stage.world.ledger.sell(50);
+    let all = stage.overhear(3);
+    assert!(stage.is_registry_current() && !stage.votes(50));
+
+    let is_greeting = |it: &Content| matches!(it.message(), Some(Message::Floor(_)));
+    let mut visits = all.clone();
+    visits
+        .retain(|_, frames| frames.iter().any(|it| compact_in(it) == Some(CompactMessage::Visit)));
+    let begun = visits.len();
+    visits.retain(|_, frames| !frames.iter().any(is_greeting));
+    assert!(visits.len() > MEMBERS && 10 * visits.len() > 9 * begun, "{} of {begun}", visits.len());
+
+    // Hello, ping, pong and bye; readings, restarts, inquiries, and compact messages.
+    let allowed = BTreeSet::from([1, 2, 3, 16, 110, 111, 112, 114]);
+    let kinds = BTreeSet::from_iter(visits.values().flatten().map(Content::kind));
+    assert!(kinds.is_subset(&allowed), "{kinds:?}");
+
+    let changes = count(&all, |it| matches!(compact_in(it), Some(CompactMessage::Changes { .. })));
+    assert!(changes >= MEMBERS - SERVERS - 1, "{changes}");
+    assert_eq!(count(&all, is_registry_part), 0);
+    stage.check();
+}
+
+#[test]
+fn heartbeats_go_by_number_and_votes_are_packed() {
+    let mut stage = launch("numbers", 70, 20, 1);
+    let all = stage.overhear(2);
+    assert!(all_sealed_round(&stage.world, 0..70, stage.round()));
+    stage.assert_all_are_well();
+
+    let by_number = count(&all, |it| matches!(compact_in(it), Some(CompactMessage::Have(..))));
+    let by_id = count(&all, |it| matches!(it.message(), Some(Message::Have(_))));
+    assert!(by_number > 20 * by_id, "{by_number} announcements by number, and {by_id} by id");
+
+    let packed = count(&all, |it| matches!(compact_in(it), Some(CompactMessage::Votes(_))));
+    let whole = count(&all, |it| matches!(it.message(), Some(Message::Votes(_))));
+    assert!(packed > 20 * whole, "{packed} answers are packed, and {whole} are not");
+
+    let fetched = count(&all, |it| matches!(it.message(), Some(Message::Seals { .. })));
+    assert!(fetched < 2 * 70 / 10, "{fetched} seals were fetched by voters");
+    stage.check();
+}
+
+#[test]
+fn readers_have_no_more_peers_than_other_open_ports_soon_after_the_launch() {
+    let mut stage = launch("relief", 100, 20, 1);
+    stage.watch(&Vec::from_iter(0..20), 2 * stage.round_ms());
+    stage.run_rounds(0);
+
+    let readers = stage.mean_peer_count(0..SERVERS);
+    let others = stage.mean_peer_count(SERVERS..20);
+    assert!(4 * readers <= 5 * others, "a reader has {readers} peers, and an open port {others}");
+    stage.assert_all_are_well();
+}
