@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use hypernode_core::rules::beacon::commitment_to;
 use hypernode_core::rules::plan::{Plan, Plans};
+use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::rules::sealed::Anchor;
 use hypernode_core::rules::sealed_state_builder::SealedStateBuilder;
 use hypernode_core::rules::state::ChainState;
@@ -17,7 +18,7 @@ use hypernode_core::types::member_test::{Outcome, TestReport};
 use hypernode_core::types::message::Tip;
 use hypernode_core::types::point::Point;
 use hypernode_core::types::seal::{Quorum, Seal};
-use hypernode_core::types::tx::{Body, Tx};
+use hypernode_core::types::tx::{Body, Tx, TxKey};
 
 use crate::coin::{Coin, NODE};
 
@@ -29,6 +30,8 @@ pub struct Chain {
     pub last_block_ids: Vec<TxId>,
     pub seals: Vec<Seal>,
     pub sealed: Rc<Anchor>,
+    /// The voters on the next seal.
+    pub electorate: Electorate,
     /// The anchor and the plan of the present round.
     pub anchor: Rc<Anchor>,
     pub plan: Rc<Plan>,
@@ -36,6 +39,8 @@ pub struct Chain {
     pub schedule: Vec<(Timestamp, TxId)>,
     /// The messages of the present round and the next, also those that are in a block.
     pub messages: BTreeMap<TxId, Tx>,
+    /// The ids of those messages.
+    pub ids: BTreeMap<TxKey, TxId>,
     /// Those of the schedule that are in no block.
     pub waiting: BTreeSet<TxId>,
     next_schedule: Vec<(Timestamp, TxId)>,
@@ -59,6 +64,8 @@ impl Chain {
             seals,
             schedule,
             messages,
+            ids: BTreeMap::new(),
+            electorate: Electorate::new(&sealed.state.voters),
             waiting,
             next_schedule,
             forgers,
@@ -100,6 +107,7 @@ impl Chain {
             for (of, body) in tests.into_iter().chain([heartbeat]) {
                 let message = Tx::sign(of, body, key, network, &coin.verifier);
                 self.next_schedule.push((clock.start_of(round, Slot(0)).plus(delay), message.id()));
+                self.ids.insert(message.key(), message.id());
                 self.messages.insert(message.id(), message);
             }
         }
@@ -115,11 +123,13 @@ impl Chain {
         self.schedule = std::mem::take(&mut self.next_schedule);
         self.waiting = self.schedule.iter().map(|(_, id)| *id).collect();
         self.messages.retain(|id, _| self.waiting.contains(id));
+        self.ids.retain(|_, id| self.waiting.contains(id));
     }
 
     /// Takes in a message of the measured node.
     pub fn add_message(&mut self, message: Tx) {
         let id = message.id();
+        self.ids.insert(message.key(), id);
         if self.messages.insert(id, message).is_none() {
             self.waiting.insert(id);
         }
@@ -154,7 +164,8 @@ impl Chain {
 
     /// The seal of the last block, with its state.
     pub fn candidate(&self, coin: &Coin) -> Anchor {
-        let state = self.builder.build(&coin.network, Some(&coin.registry));
+        let state =
+            self.builder.build(&coin.network, Some(coin.registry_of(self.plan.round.next())));
         let Point { height, hash } = self.parent.point;
         Anchor::new(state.checkpoint(self.sealed.seal.index + 1, height, hash), state)
     }
@@ -165,6 +176,7 @@ impl Chain {
         let voters = (old.voters != new.voters).then(|| new.voters.clone());
         self.seals.push(Seal { certificate, registry, voters });
         self.plans.add(next.clone());
+        self.electorate = Electorate::new(&next.state.voters);
         self.sealed = next;
     }
 

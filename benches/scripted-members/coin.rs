@@ -1,42 +1,71 @@
 //! The network, and the keys and addresses of its members.
 //!
-//! Its founders are three readers and the measured node. As a founder the node has a vote from
-//! the start, so that the benchmark need not wait a round for it. All others register in round 0.
+//! It has four founders: the measured node and three others. Three of them are the readers. As a
+//! founder the node has a vote from the start, so that the benchmark need not wait a round for it.
+//! The last member registers in time for the seal of the measured round, and all others in round 0.
 
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::fs;
 use std::io::Write;
 use std::net::{IpAddr, Ipv4Addr};
+use std::ops::Range;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::rc::Rc;
+use std::str::FromStr;
 
 use hypernode::shell::disk::sign_state_file::SignStateFile;
 use hypernode_core::types::address::Address;
-use hypernode_core::types::checkpoint::Registered;
-use hypernode_core::types::clock::Round;
+use hypernode_core::types::checkpoint::{Registered, registry_digest};
+use hypernode_core::types::clock::{Round, Timestamp};
 use hypernode_core::types::endpoint::Endpoint;
-use hypernode_core::types::hash::hash;
+use hypernode_core::types::hash::{Hash, hash};
 use hypernode_core::types::key::{SecretKey, Verifier};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::PowAddress;
 
-/// The number of the measured node. The readers have the next ones.
+/// The number of the measured node. The other founders have the next ones.
 pub const NODE: usize = 0;
-pub const READERS: usize = 3;
+const FOUNDERS: usize = 4;
 pub const PORT: u16 = 6969;
 /// The node starts near the end of this round. By then all members vote, and the node has been
 /// silent for so long that it is drawn as a juror neither in this round nor in the next.
 pub const FIRST_LIVE_ROUND: Round = Round(5);
 pub const LAST_ROUND: Round = Round(6);
-/// The fewest blocks that hold a round's messages of 4,096 members.
-const SLOTS: u64 = 5;
+/// The heights of the PoW blocks in which the owners get their coins, in which they register, and
+/// with which round 0 begins.
+pub const FUNDING_HEIGHT: u64 = 2;
+const LAUNCH_HEIGHT: u64 = 3;
+const ORIGIN_HEIGHT: u64 = 8;
+
+/// What the measured node is to the others.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    Board,
+    /// A board from which boards with closed ports get their data.
+    OpenPort,
+    /// An open port that all boards visit.
+    Reader,
+}
+
+/// The size of the network, and its times.
+pub struct Shape {
+    pub members: usize,
+    pub slots: u64,
+    pub slot_seconds: u64,
+    /// The voting on the first live round begins after this time.
+    pub lead_seconds: u64,
+}
 
 pub struct Coin {
     pub network: Rc<Network>,
+    pub role: Role,
     pub keys: Vec<SecretKey>,
+    /// The registry without the last member, and with it.
     pub registry: Vec<Registered>,
+    pub changed_registry: Vec<Registered>,
+    pub changed_digest: Hash,
     /// It remembers what it has signed, so that forging checks no signature.
     pub verifier: Verifier,
     pub node: Endpoint,
@@ -44,31 +73,83 @@ pub struct Coin {
     numbers: BTreeMap<Address, usize>,
 }
 
+impl FromStr for Role {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Role, &'static str> {
+        match text {
+            "board" => Ok(Role::Board),
+            "open-port" => Ok(Role::OpenPort),
+            "reader" => Ok(Role::Reader),
+            _ => Err("there is no such role"),
+        }
+    }
+}
+
+impl Role {
+    /// The numbers of the three readers.
+    pub fn readers(self) -> Range<usize> {
+        if self == Role::Reader { NODE..FOUNDERS - 1 } else { NODE + 1..FOUNDERS }
+    }
+}
+
 impl Coin {
-    /// The voting on the first live round begins in `lead_seconds`.
-    pub fn new(node: Endpoint, members: usize, slot_seconds: u64, lead_seconds: u64) -> Coin {
+    pub fn new(node: Endpoint, role: Role, shape: &Shape) -> Coin {
         let key = |number: usize| SecretKey::from_seed(hash("key", &[&number.to_be_bytes()]).0);
-        let keys: Vec<SecretKey> = (0..members).map(key).collect();
-        let past_slots = FIRST_LIVE_ROUND.0 * (SLOTS + 1) + SLOTS;
-        let origin = crate::now().0 / 1000 + lead_seconds - past_slots * slot_seconds;
-        let reader = |it: usize| format!("{}@{}", keys[it].public(), endpoint(it));
-        let readers: Vec<String> = (1..=READERS).map(reader).collect();
+        let keys: Vec<SecretKey> = (0..shape.members).map(key).collect();
+        let endpoint_of = |number| if number == NODE { node } else { endpoint(number) };
+
+        let Shape { slots, slot_seconds, lead_seconds, .. } = *shape;
+        let slots_before_live_round = FIRST_LIVE_ROUND.0 * (slots + 1);
+        let past_seconds = (slots_before_live_round + slots) * slot_seconds;
+        let origin = crate::now().0 / 1000 + lead_seconds - past_seconds;
+
+        let reader = |it: usize| format!("{}@{}", keys[it].public(), endpoint_of(it));
+        let readers: Vec<String> = role.readers().map(reader).collect();
         let mut file = format!(
-            "origin = {origin}\nslot_seconds = {slot_seconds}\nslots = {SLOTS}\n\
+            "origin = {origin}\nslot_seconds = {slot_seconds}\nslots = {slots}\n\
              readers = {readers:?}\n{}",
             include_str!("network.toml")
         );
-        let endpoint_of = |number| if number == NODE { node } else { endpoint(number) };
-        for (number, key) in keys[..=READERS].iter().enumerate() {
+        for (number, key) in keys[..FOUNDERS].iter().enumerate() {
             let (key, at) = (key.public(), endpoint_of(number));
             file += &format!("\n[[founders]]\npublic_key = \"{key}\"\nendpoint = \"{at}\"\n");
         }
         let network = Rc::new(Network::parse(&file).expect("the network file is valid"));
+
         let numbers: BTreeMap<Address, usize> =
             keys.iter().map(|key| network.address_of(&key.public())).zip(0..).collect();
-        let registry = numbers.iter().map(|(it, number)| entry(*it, endpoint_of(*number)));
-        let (registry, verifier) = (registry.collect(), Verifier::remembering(8 * members));
-        Coin { network, keys, registry, verifier, node, file, numbers }
+        let mut changed_registry = Vec::new();
+        for (address, number) in &numbers {
+            let is_newcomer = *number == shape.members - 1;
+            let since =
+                if is_newcomer { ORIGIN_HEIGHT + slots_before_live_round } else { LAUNCH_HEIGHT };
+            changed_registry.push(entry(*address, endpoint_of(*number), since));
+        }
+        let launched = changed_registry.iter().filter(|it| it.since == LAUNCH_HEIGHT);
+
+        Coin {
+            registry: launched.copied().collect(),
+            changed_digest: registry_digest(&changed_registry),
+            changed_registry,
+            verifier: Verifier::remembering(8 * shape.members),
+            network,
+            role,
+            keys,
+            node,
+            file,
+            numbers,
+        }
+    }
+
+    pub fn registry_of(&self, round: Round) -> &Vec<Registered> {
+        if round > LAST_ROUND { &self.changed_registry } else { &self.registry }
+    }
+
+    /// When a PoW block is mined: a second after the start of a slot.
+    pub fn mined_at(&self, height: u64) -> Timestamp {
+        let clock = &self.network.clock;
+        Timestamp(clock.origin.0 + height * clock.slot_ms - ORIGIN_HEIGHT * clock.slot_ms + 1_000)
     }
 
     /// The network is new, so the key has signed nothing on it and need not listen first.
@@ -91,9 +172,9 @@ impl Coin {
         self.network.address_of(&self.keys[number].public())
     }
 
-    /// The numbers of all members but the measured node.
-    pub fn scripted(&self) -> std::ops::Range<usize> {
-        NODE + 1..self.keys.len()
+    /// The numbers of all members but the measured node and the one that registers last.
+    pub fn scripted(&self) -> Range<usize> {
+        NODE + 1..self.keys.len() - 1
     }
 
     /// The scripted member that has this address.
@@ -108,8 +189,8 @@ pub fn endpoint(number: usize) -> Endpoint {
     Endpoint { ip: Ipv4Addr::new(32 + high, low, 0, 1).into(), port: PORT }
 }
 
-fn entry(address: Address, at: Endpoint) -> Registered {
+fn entry(address: Address, at: Endpoint, since: u64) -> Registered {
     let owner = PowAddress(*hash("owner", &[&address.0]).0.first_chunk().expect("it is longer"));
     let ip = if let IpAddr::V4(ip) = at.ip { ip } else { Ipv4Addr::UNSPECIFIED };
-    Registered { address, name: None, ip, port: at.port, weight: 1, owner, reward: owner, since: 1 }
+    Registered { address, name: None, ip, port: at.port, weight: 1, owner, reward: owner, since }
 }

@@ -7,6 +7,18 @@ use hypernode_core::types::seal::Vote;
 
 /// The node dials half of its peers, and the other half dials the node.
 pub const PEERS: u64 = 16;
+/// A board behind a closed port has this many peers, and takes an equal part of its data from each.
+pub const PEERS_OF_CLOSED_BOARD: u64 = 4;
+/// With nine of ten ports closed, an open one has this many such boards as further peers. Together
+/// they take as much from it as nine whole boards would.
+pub const CLOSED_PEERS: u64 = 9 * PEERS_OF_CLOSED_BOARD;
+/// A board visits each reader every quarter of an hour.
+const VISITS_PER_HOUR: u64 = 4;
+/// In one visit of a round, a board takes a changed registry from one of the three readers.
+pub const VISITS_PER_REGISTRY: u64 = 3 * VISITS_PER_HOUR;
+pub const IDS_PER_WANT_MAX: usize = 32;
+/// The one of two peers whose turn it is pings so long before the other would.
+pub const PING_LEAD_MS: u64 = 1_000;
 /// To how many of its peers a member forwards a vote.
 const VOTE_FANOUT: u64 = 3;
 
@@ -24,9 +36,13 @@ pub fn misses_vote(rng: &mut Rng) -> bool {
     rng.one_in(2)
 }
 
-/// Whether a peer asks the node for votes, when it asks one of its peers.
-pub fn asks_node(rng: &mut Rng) -> bool {
-    rng.one_in(PEERS)
+/// Whether a peer turns to the node when it asks one of its `peers` for votes, a message or a seal.
+pub fn asks_node(peers: u64, rng: &mut Rng) -> bool {
+    rng.one_in(peers)
+}
+
+pub fn visit_interval_ms(members: usize) -> u64 {
+    3_600_000 / (VISITS_PER_HOUR * members as u64)
 }
 
 /// The time between a peer's requests for votes.
@@ -39,15 +55,9 @@ pub fn step_ms(base_ms: u64) -> u64 {
     base_ms / 2
 }
 
-/// How often a peer announces the new messages that the node has not announced to it.
+/// How often a peer announces its new messages.
 pub fn announce_interval_ms(slot_ms: u64) -> u64 {
     (slot_ms / 100).clamp(20, 1_000)
-}
-
-/// Whether the node is a peer's first source of a message. Each node fetches a message once, so on
-/// average each serves it once.
-pub fn pulls_from_node(rng: &mut Rng) -> bool {
-    rng.one_in(PEERS)
 }
 
 /// When a peer has a new block. Half of the peers have it before the node.
@@ -55,9 +65,10 @@ pub fn block_delay_ms(slot_ms: u64, rng: &mut Rng) -> u64 {
     if rng.one_in(2) { 0 } else { slot_ms / 20 }
 }
 
-/// Whether a peer that gets a block after the node asks the node for it. On average one does.
-pub fn asks_node_for_block(rng: &mut Rng) -> bool {
-    rng.one_in(PEERS / 2)
+/// Whether a peer that gets a block after the node asks the node for it. Half of all peers do get it
+/// later, and each of them asks one of its `peers`.
+pub fn asks_node_for_block(peers: u64, rng: &mut Rng) -> bool {
+    rng.one_in(peers / 2)
 }
 
 pub fn ping_interval_ms(slot_ms: u64) -> u64 {

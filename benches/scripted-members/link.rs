@@ -9,6 +9,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::os::fd::{AsFd, BorrowedFd};
 
 use hypernode::shell::net::noise::{Channel, Handshake, Preamble, Role, StaticKey};
+use hypernode_core::internal::compact::CompactMessage;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::message::{FRAME_HEAD, Message, parse_head};
@@ -68,6 +69,10 @@ impl Link {
 
     pub fn send(&mut self, message: &Message) {
         self.send_frame(message.to_frame());
+    }
+
+    pub fn send_compact(&mut self, message: &CompactMessage) {
+        self.send_frame(message.to_frame().to_frame());
     }
 
     pub fn send_frame(&mut self, frame: Vec<u8>) {

@@ -2,11 +2,11 @@
 //!
 //! Thousands of real nodes do not fit on one machine, but a node sees only its peers. So this
 //! program holds the keys of all other members, signs each of their messages once, and sends the
-//! measured node what 16 honest peers would. Read `gossip.rs` first: it has all that is assumed.
+//! measured node what its honest peers would. Read `gossip.rs` first: it has all that is assumed.
 //!
-//! `scripted-members DIRECTORY NODE-ENDPOINT MEMBERS SLOT-SECONDS LEAD-SECONDS` writes the network
-//! file, the node's key and its sign state into the directory. It then obeys lines on its standard
-//! input until that ends, and answers each with a line of JSON:
+//! `scripted-members DIRECTORY NODE-ENDPOINT ROLE MEMBERS SLOTS SLOT-SECONDS LEAD-SECONDS` writes the
+//! network file, the node's key and its sign state into the directory, and a reader's PoW ledger.
+//! It then obeys lines on its standard input until that ends, and answers each with a line of JSON:
 //!
 //! - `report` changes nothing.
 //! - `stall` keeps commits back until `resume`.
@@ -17,10 +17,12 @@
 mod answers;
 mod chain;
 mod coin;
+mod compact;
 mod directory;
 mod gossip;
 mod ledger;
 mod link;
+mod miner;
 mod peers;
 mod script;
 mod voting;
@@ -33,7 +35,8 @@ use std::time::SystemTime;
 use hypernode_core::types::clock::Timestamp;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use coin::Coin;
+use coin::{Coin, Role, Shape};
+use miner::Miner;
 use script::Script;
 
 /// The longest time between two turns of the script.
@@ -41,15 +44,33 @@ const TICK: Timespec = Timespec { tv_sec: 0, tv_nsec: 5_000_000 };
 
 fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let [directory, node, members, slot, lead] = &arguments[..] else {
+    let [directory, node, role, members, slots, slot, lead] = &arguments[..] else {
         println!("run benches/full-registry");
         return Ok(());
     };
-    let coin = Coin::new(node.parse()?, members.parse()?, slot.parse()?, lead.parse()?);
-    coin.write_node_files(Path::new(directory))?;
-    let (mut script, stdin) = (Script::new(coin)?, io::stdin());
+
+    let shape = Shape {
+        members: members.parse()?,
+        slots: slots.parse()?,
+        slot_seconds: slot.parse()?,
+        lead_seconds: lead.parse()?,
+    };
+    let coin = Coin::new(node.parse()?, role.parse()?, &shape);
+    let directory = Path::new(directory);
+    coin.write_node_files(directory)?;
+    let mut miner = match coin.role {
+        Role::Reader => Some(Miner::new(&coin, &directory.join("ledger.db"))?),
+        Role::Board | Role::OpenPort => None,
+    };
+
+    let mut script = Script::new(coin)?;
+    let stdin = io::stdin();
     loop {
+        if let Some(miner) = &mut miner {
+            miner.advance(&script.coin, now())?;
+        }
         script.advance()?;
+
         let mut waiting = vec![PollFd::new(&stdin, PollFlags::IN)];
         waiting.extend(script.sockets().map(|it| PollFd::from_borrowed_fd(it, PollFlags::IN)));
         poll(&mut waiting, Some(&TICK))?;

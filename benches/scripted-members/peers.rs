@@ -12,17 +12,34 @@ use hypernode_core::types::rng::Rng;
 use hypernode_core::types::seal::Vote;
 
 use crate::chain::Chain;
-use crate::coin::Coin;
-use crate::gossip;
+use crate::coin::{Coin, NODE};
 use crate::link::Link;
+use crate::{compact, gossip};
+
+/// Version 0.7.0, which knows compact messages.
+const FIRST_COMPACT_VERSION: u32 = 7 << 16;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    /// The node has dialled it.
+    Dialled,
+    /// It has dialled the node, and has an open port too.
+    Dialler,
+    /// It has dialled the node from behind a closed port.
+    Closed,
+}
 
 pub struct Peer {
     pub member: usize,
     pub key: PublicKey,
     pub link: Link,
-    pub is_dialler: bool,
+    pub kind: Kind,
+    /// The version in the node's hello. The peer behaves like one of that version.
+    pub node_version: u32,
     pub has_sent_hello: bool,
-    /// Whether both sides have sent their hellos.
+    /// Whether the node has dialled this peer only to ask it as a reader.
+    pub is_visited: bool,
+    /// Whether both sides have greeted each other.
     pub is_ready: bool,
     /// Whether the node has asked this peer for its readings.
     pub has_subscriber: bool,
@@ -44,14 +61,16 @@ pub struct Peer {
 }
 
 impl Peer {
-    pub fn new(coin: &Coin, member: usize, link: Link, is_dialler: bool, mut rng: Rng) -> Peer {
+    pub fn new(coin: &Coin, member: usize, link: Link, kind: Kind, mut rng: Rng) -> Peer {
         let phase_ms = rng.below(gossip::announce_interval_ms(coin.network.clock.slot_ms));
         Peer {
             member,
             key: coin.keys[member].public(),
             link,
-            is_dialler,
+            kind,
+            node_version: 0,
             has_sent_hello: false,
+            is_visited: false,
             is_ready: false,
             has_subscriber: false,
             node_height: Height(0),
@@ -66,10 +85,27 @@ impl Peer {
         }
     }
 
+    pub fn is_dialler(&self) -> bool {
+        self.kind != Kind::Dialled
+    }
+
+    pub fn is_compact(&self) -> bool {
+        self.node_version >= FIRST_COMPACT_VERSION
+    }
+
+    /// Whether this peer turns to the node when it asks one of its peers for something.
+    pub fn asks_node(&mut self) -> bool {
+        gossip::asks_node(self.peer_count(), &mut self.rng)
+    }
+
+    fn peer_count(&self) -> u64 {
+        if self.kind == Kind::Closed { gossip::PEERS_OF_CLOSED_BOARD } else { gossip::PEERS }
+    }
+
     /// Sends the hello once the handshake is complete, unless it is sent already.
     pub fn send_hello(&mut self, coin: &Coin) {
         let Some(channel) = self.link.channel().filter(|_| !self.has_sent_hello) else { return };
-        let (key, side) = (&coin.keys[self.member], (&channel, self.is_dialler));
+        let (key, side) = (&coin.keys[self.member], (&channel, self.is_dialler()));
         let hello = Hello::sign(key, &coin.network.id(), side, &coin.verifier);
         self.link.send(&Message::Hello(hello));
         self.has_sent_hello = true;
@@ -81,14 +117,15 @@ impl Peer {
         self.is_ready = true;
         self.link.send(&Message::Floor(Height(0)));
         self.link.send(&Message::Tip(chain.tip(coin, now)));
-        let port = ExtensionMessage::Relay(RelayMessage::Port { is_open: true });
+        let is_open = self.kind != Kind::Closed;
+        let port = ExtensionMessage::Relay(RelayMessage::Port { is_open });
         self.link.send_frame(port.to_frame());
         self.begin_round(chain);
     }
 
     pub fn begin_round(&mut self, chain: &Chain) {
         let ids = chain.schedule.iter().map(|(_, id)| *id);
-        self.lacking = ids.filter(|_| gossip::pulls_from_node(&mut self.rng)).collect();
+        self.lacking = ids.filter(|_| self.asks_node()).collect();
         self.node_messages.clear();
         self.announced = 0;
     }
@@ -97,10 +134,10 @@ impl Peer {
     pub fn tick(&mut self, coin: &Coin, chain: &Chain, now: Timestamp) {
         let slot_ms = coin.network.clock.slot_ms;
         if now >= self.ping_due {
-            self.ping_due = now.plus(gossip::ping_interval_ms(slot_ms));
-            self.link.send(&Message::Ping { nonce: self.rng.next_u64() });
+            self.ping(coin, now);
         }
-        if now >= self.announce_due {
+        // Only the node's tip shows whether it would understand numbers.
+        if now >= self.announce_due && self.node_height > Height(0) {
             self.announce_due = now.plus(gossip::announce_interval_ms(slot_ms));
             self.announce_messages(chain, now);
         }
@@ -117,24 +154,40 @@ impl Peer {
         }
     }
 
-    fn announce_messages(&mut self, chain: &Chain, now: Timestamp) {
+    /// All nodes ping at the same times of day, and the two ends of a connection take turns.
+    fn ping(&mut self, coin: &Coin, now: Timestamp) {
+        let interval_ms = gossip::ping_interval_ms(coin.network.clock.slot_ms);
+        let turn = (now.0 + gossip::PING_LEAD_MS) / interval_ms;
+        let is_first = self.ping_due == Timestamp(0);
+        self.ping_due = Timestamp((turn + 1) * interval_ms - gossip::PING_LEAD_MS);
+
+        if is_first || (turn % 2 == 0) == (self.key < coin.keys[NODE].public()) {
+            self.link.send(&Message::Ping { nonce: self.rng.next_u64() });
+        }
+    }
+
+    /// Announces the messages that have come since the last call. A peer that can name them by number
+    /// leaves out none, and another one those that the node has announced to it.
+    pub fn announce_messages(&mut self, chain: &Chain, now: Timestamp) {
         let sent = chain.schedule.partition_point(|(time, _)| *time <= now);
         let new = chain.schedule[self.announced..sent].iter().map(|(_, id)| *id);
-        let is_news = |id: &TxId| {
-            chain.waiting.contains(id)
-                && !self.node_messages.contains(id)
-                && !self.lacking.contains(id)
-        };
+        let new = new.filter(|id| chain.waiting.contains(id));
+        self.announced = sent;
+
+        if self.is_compact() && self.node_seal == chain.sealed.seal.index {
+            return compact::announce(self, chain, new);
+        }
+        let is_news = |id: &TxId| !self.node_messages.contains(id) && !self.lacking.contains(id);
         for ids in new.filter(is_news).collect::<Vec<TxId>>().chunks(IDS_MAX) {
             self.link.send(&Message::Have(ids.to_vec()));
         }
-        self.announced = sent;
     }
 
     fn announce_block(&mut self, coin: &Coin, chain: &Chain, now: Timestamp) {
         let Some(block) = chain.blocks.last() else { return };
         let height = block.header.header.height;
-        if self.node_height >= height && gossip::asks_node_for_block(&mut self.rng) {
+        let peers = self.peer_count();
+        if self.node_height >= height && gossip::asks_node_for_block(peers, &mut self.rng) {
             self.link.send(&Message::Find { request: 0, locator: vec![block.header.point()] });
         }
         self.link.send(&Message::Tip(chain.tip(coin, now)));

@@ -4,13 +4,14 @@
 
 mod inbox;
 mod instance;
+mod visits;
 
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, TcpListener};
 use std::os::fd::{AsFd, BorrowedFd};
 
-use hypernode::shell::net::noise::Role;
+use hypernode::shell::net::noise;
 use hypernode_core::rules::plan::is_on_dial_list;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::extension::ExtensionMessage;
@@ -20,13 +21,14 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::chain::Chain;
-use crate::coin::{Coin, FIRST_LIVE_ROUND, LAST_ROUND, NODE, PORT, endpoint};
+use crate::coin::{Coin, FIRST_LIVE_ROUND, LAST_ROUND, NODE, PORT, Role, endpoint};
 use crate::directory::Directory;
 use crate::link::{Link, Traffic};
-use crate::peers::Peer;
+use crate::peers::{Kind, Peer};
 use crate::voting::Voting;
 use crate::{gossip, ledger, now};
 use instance::Instance;
+use visits::Visitor;
 
 /// A juror forges at this share of its slot.
 const FORGE_SLOT_PERCENT: u64 = 20;
@@ -35,17 +37,22 @@ const REDIAL_MS: u64 = 1_000;
 pub struct Script {
     /// Whether commits are kept back.
     pub is_stalled: bool,
-    coin: Coin,
+    pub coin: Coin,
     chain: Chain,
     directory: Directory,
     next: Scene,
     instance: Option<Instance>,
+    /// The voting that has brought the last seal.
+    decided: Option<Voting>,
     listener: TcpListener,
     peers: Vec<Peer>,
     /// The members that dial the node in this round.
-    diallers: Vec<usize>,
+    diallers: Vec<(usize, Kind)>,
     dial_due: Timestamp,
     traffic: Traffic,
+    visitors: Vec<Visitor>,
+    visit_due: Timestamp,
+    visit_traffic: Traffic,
     seen: Seen,
     rng: Rng,
 }
@@ -66,6 +73,9 @@ struct Seen {
     committed: u64,
     /// How often it has said goodbye for each reason.
     byes: BTreeMap<&'static str, u64>,
+    visits_begun: u64,
+    visits_answered: u64,
+    registries_served: u64,
 }
 
 impl Script {
@@ -81,18 +91,23 @@ impl Script {
             chain,
             next: Scene::Begin(Round(0)),
             instance: None,
+            decided: None,
             listener,
             peers: Vec::new(),
             diallers: Vec::new(),
             dial_due: Timestamp(0),
             traffic: Traffic::default(),
+            visitors: Vec::new(),
+            visit_due: Timestamp(0),
+            visit_traffic: Traffic::default(),
             seen: Seen::default(),
             rng: Rng::from_text("peers"),
         })
     }
 
     pub fn sockets(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
-        self.peers.iter().map(|peer| peer.link.socket()).chain([self.listener.as_fd()])
+        let peers = self.peers.iter().chain(self.visitors.iter().map(|it| &it.peer));
+        peers.map(|peer| peer.link.socket()).chain([self.listener.as_fd()])
     }
 
     /// Does all that has become due.
@@ -101,6 +116,9 @@ impl Script {
         self.receive();
         while self.play_scene() {}
         self.dial();
+        self.begin_visit();
+        self.serve_visitors();
+
         for peer in &mut self.peers {
             if peer.is_ready {
                 peer.tick(&self.coin, &self.chain, now());
@@ -125,7 +143,9 @@ impl Script {
             "are_prepares_cast": self.instance.as_ref().is_some_and(Instance::are_prepares_cast),
             "peers": self.peers.iter().filter(|peer| peer.is_ready).count(),
             "node": self.seen,
+            "registered": sealed.state.registry.len(),
             "traffic": self.traffic,
+            "visit_traffic": self.visit_traffic,
         })
     }
 
@@ -168,11 +188,11 @@ impl Script {
 
     fn begin_round(&mut self, round: Round) {
         self.chain.begin_round(&self.coin, round);
-        self.diallers = self.draw_diallers();
+        self.draw_diallers();
         self.dial_due = Timestamp(0);
-        let readings = ExtensionMessage::Reading(ledger::readings(&self.chain));
+        let readings = ExtensionMessage::Reading(ledger::readings(&self.coin, &self.chain));
         self.peers.retain_mut(|peer| {
-            if peer.is_dialler && !self.diallers.contains(&peer.member) {
+            if peer.is_dialler() && !self.diallers.contains(&(peer.member, peer.kind)) {
                 peer.link.send(&Message::Bye(ByeReason::Rotation));
                 peer.link.flush(&mut self.traffic);
                 return false;
@@ -188,19 +208,37 @@ impl Script {
         });
     }
 
-    /// Nobody draws the node while it is not active, so the diallers are chosen at random. They
-    /// are none of those that the node dials.
-    fn draw_diallers(&mut self) -> Vec<usize> {
+    /// Nobody draws the node while it is not active, so the diallers are chosen at random. Closed
+    /// boards keep their substitutes for several rounds, so only a quarter of them is new.
+    fn draw_diallers(&mut self) {
+        self.diallers.retain(|(_, kind)| *kind == Kind::Closed && !self.rng.one_in(4));
+
+        let closed = if self.coin.role == Role::Board { 0 } else { gossip::CLOSED_PEERS };
+        while (self.diallers.len() as u64) < closed {
+            let member = self.draw_stranger();
+            self.diallers.push((member, Kind::Closed));
+        }
+        for _ in 0..gossip::PEERS / 2 {
+            let member = self.draw_stranger();
+            self.diallers.push((member, Kind::Dialler));
+        }
+    }
+
+    /// A member that is not connected with the node, and that neither side is about to dial.
+    fn draw_stranger(&mut self) -> usize {
         let (coin, state, plan) = (&self.coin, &self.chain.anchor.state, &self.chain.plan);
-        let (node, mut diallers) = (coin.address_of(NODE), Vec::new());
-        while (diallers.len() as u64) < gossip::PEERS / 2 {
+        let node = coin.address_of(NODE);
+        loop {
             let member = coin.scripted().start + self.rng.index(coin.scripted().len());
-            let is_dialled = is_on_dial_list(state, plan, &node, &coin.address_of(member));
-            if !is_dialled && !diallers.contains(&member) {
-                diallers.push(member);
+            let mut peers = self.peers.iter().chain(self.visitors.iter().map(|it| &it.peer));
+            let is_taken = coin.role.readers().contains(&member)
+                || peers.any(|peer| peer.member == member)
+                || self.diallers.iter().any(|(dialler, _)| *dialler == member)
+                || is_on_dial_list(state, plan, &node, &coin.address_of(member));
+            if !is_taken {
+                return member;
             }
         }
-        diallers
     }
 
     /// Signs the votes on a round and the messages of the next, before the voting begins.
@@ -225,14 +263,21 @@ impl Script {
         self.chain.adopt(voting.candidate.clone(), voting.quorum(&voting.commits));
         let tip = Message::Tip(self.chain.tip(&self.coin, now()));
         self.peers.iter_mut().filter(|peer| peer.is_ready).for_each(|peer| peer.link.send(&tip));
+        self.decided = Some(voting);
         true
     }
 
     fn accept(&mut self) -> io::Result<()> {
         while let Ok((stream, _)) = self.listener.accept() {
             let Some(member) = self.coin.member_at(stream.local_addr()?.ip()) else { continue };
-            let link = Link::new(stream, Role::Acceptor, self.coin.network.id())?;
-            self.peers.push(Peer::new(&self.coin, member, link, false, self.rng.fork("peer")));
+            let link = Link::new(stream, noise::Role::Acceptor, self.coin.network.id())?;
+            self.peers.push(Peer::new(
+                &self.coin,
+                member,
+                link,
+                Kind::Dialled,
+                self.rng.fork("peer"),
+            ));
         }
         Ok(())
     }
@@ -243,12 +288,12 @@ impl Script {
             return;
         }
         self.dial_due = now().plus(REDIAL_MS);
-        for member in self.diallers.iter().copied() {
+        for (member, kind) in self.diallers.iter().copied() {
             if self.peers.iter().any(|peer| peer.member == member) {
                 continue;
             }
             if let Ok(link) = Link::dial(endpoint(member), self.coin.node, self.coin.network.id()) {
-                self.peers.push(Peer::new(&self.coin, member, link, true, self.rng.fork("peer")));
+                self.peers.push(Peer::new(&self.coin, member, link, kind, self.rng.fork("peer")));
             }
         }
     }

@@ -2,6 +2,9 @@
 
 use std::rc::Rc;
 
+use hypernode_core::internal::compact::{
+    CompactMessage, EqualVotes, PackedVotes, Positions, VotersTag,
+};
 use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::rules::sealed::Anchor;
 use hypernode_core::types::key::PublicKey;
@@ -11,6 +14,7 @@ use hypernode_core::types::seal::{Proposal, Quorum, Step, Vote};
 
 use crate::coin::{Coin, NODE};
 use crate::gossip;
+use crate::peers::Peer;
 
 pub struct Voting {
     pub candidate: Rc<Anchor>,
@@ -69,8 +73,7 @@ impl Voting {
     pub fn quorum(&self, votes: &Votes) -> Quorum {
         let signatures = votes.votes.iter().map(|vote| vote.signature);
         let all = votes.positions.iter().copied().zip(signatures);
-        // The measured node is one more voter.
-        let mut enough: Vec<_> = all.take(2 * (votes.votes.len() + 1) / 3 + 1).collect();
+        let mut enough: Vec<_> = all.take(votes.quorum_size()).collect();
         enough.sort_unstable();
         Quorum::new(self.candidate.checkpoint, 0, &enough)
     }
@@ -81,11 +84,44 @@ impl Voting {
         Message::WantVotes { index: self.index(), view: 0, prepares, commits }
     }
 
-    /// The answer to the node's request, if it lacks anything.
-    pub fn answer(&self, prepares: &[u8], commits: &[u8]) -> Option<Message> {
+    /// The request of a peer that is one answer short of a quorum of commits.
+    pub fn last_request(&self) -> Message {
+        let held = self.commits.quorum_size().saturating_sub(VOTES_MAX);
+        let commits = bitmap(self.commits.positions[..held].iter().copied());
+        let prepares = bitmap(self.prepares.positions.iter().copied());
+        Message::WantVotes { index: self.index(), view: 0, prepares, commits }
+    }
+
+    /// Answers the node's request, if it lacks anything.
+    pub fn answer(&self, peer: &mut Peer, prepares: &[u8], commits: &[u8]) {
         let lacking = self.prepares.missing_in(prepares).chain(self.commits.missing_in(commits));
-        let votes: Vec<Vote> = lacking.take(VOTES_MAX).collect();
-        (!votes.is_empty()).then_some(Message::Votes(votes))
+        let lacking: Vec<(u16, Vote)> = lacking.take(VOTES_MAX).collect();
+        if lacking.is_empty() {
+            return;
+        }
+
+        if peer.is_compact() {
+            peer.link.send_compact(&CompactMessage::Votes(self.pack(lacking)));
+        } else {
+            peer.link.send(&Message::Votes(lacking.into_iter().map(|(_, vote)| vote).collect()));
+        }
+    }
+
+    fn pack(&self, mut votes: Vec<(u16, Vote)>) -> PackedVotes {
+        votes.sort_unstable_by_key(|(position, vote)| (vote.step, *position));
+        let group = |alike: &[(u16, Vote)]| EqualVotes {
+            view: 0,
+            step: alike[0].1.step,
+            value: alike[0].1.value,
+            positions: Positions::new(alike.iter().map(|(position, _)| *position).collect()),
+            signatures: alike.iter().map(|(_, vote)| vote.signature).collect(),
+        };
+
+        PackedVotes {
+            voters: VotersTag::of(&self.candidate.checkpoint.signers),
+            index: self.index(),
+            groups: votes.chunk_by(|one, next| one.1.step == next.1.step).map(group).collect(),
+        }
     }
 }
 
@@ -102,24 +138,38 @@ impl Votes {
         self.cast == self.votes.len()
     }
 
+    pub fn is_quorum_cast(&self) -> bool {
+        self.cast >= self.quorum_size()
+    }
+
+    /// The measured node is one more voter.
+    fn quorum_size(&self) -> usize {
+        2 * (self.votes.len() + 1) / 3 + 1
+    }
+
     pub fn cast_by(&self, voter: &PublicKey) -> Option<Vote> {
         self.votes[..self.cast].iter().find(|vote| vote.voter == *voter).copied()
     }
 
-    fn missing_in<'a>(&'a self, bitmap: &'a [u8]) -> impl Iterator<Item = Vote> + 'a {
+    fn missing_in<'a>(&'a self, bitmap: &'a [u8]) -> impl Iterator<Item = (u16, Vote)> + 'a {
         let is_set =
             |at: u16| bitmap.get(usize::from(at / 8)).is_some_and(|it| it >> (at % 8) & 1 == 1);
         let cast = self.votes.iter().zip(&self.positions).take(self.cast);
-        cast.filter(move |(_, position)| !is_set(**position)).map(|(vote, _)| *vote)
+        cast.filter(move |(_, position)| !is_set(**position))
+            .map(|(vote, position)| (*position, *vote))
     }
 
     fn held_by_peer(&self, rng: &mut Rng) -> Vec<u8> {
-        let mut bitmap = Vec::new();
-        for position in self.positions[..self.cast].iter().filter(|_| !gossip::misses_vote(rng)) {
-            let byte = usize::from(position / 8);
-            bitmap.resize(bitmap.len().max(byte + 1), 0);
-            bitmap[byte] |= 1 << (position % 8);
-        }
-        bitmap
+        bitmap(self.positions[..self.cast].iter().copied().filter(|_| !gossip::misses_vote(rng)))
     }
+}
+
+fn bitmap(positions: impl Iterator<Item = u16>) -> Vec<u8> {
+    let mut bitmap = Vec::new();
+    for position in positions {
+        let byte = usize::from(position / 8);
+        bitmap.resize(bitmap.len().max(byte + 1), 0);
+        bitmap[byte] |= 1 << (position % 8);
+    }
+    bitmap
 }

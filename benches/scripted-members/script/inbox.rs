@@ -1,5 +1,6 @@
 //! What the peers do with the node's frames.
 
+use hypernode_core::internal::compact::CompactMessage;
 use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::extension::inquiry::InquiryMessage;
 use hypernode_core::types::extension::reading::ReadingMessage;
@@ -9,17 +10,16 @@ use hypernode_core::types::seal::{Step, Vote};
 
 use super::Script;
 use crate::coin::NODE;
-use crate::peers::Peer;
-use crate::{answers, ledger, now};
-
-const IDS_PER_WANT_MAX: usize = 32;
+use crate::gossip::IDS_PER_WANT_MAX;
+use crate::peers::{Kind, Peer};
+use crate::{answers, compact, ledger, now};
 
 impl Script {
     /// Handles all frames that have come, and drops the connections that have ended.
     pub(super) fn receive(&mut self) {
         for mut peer in std::mem::take(&mut self.peers) {
             let Ok(frames) = peer.link.receive(&mut self.traffic) else { continue };
-            if !peer.is_dialler {
+            if !peer.is_dialler() {
                 peer.send_hello(&self.coin);
             }
             for (kind, body) in frames {
@@ -38,14 +38,24 @@ impl Script {
     fn on_message(&mut self, peer: &mut Peer, message: Message) {
         message.votes().iter().for_each(|vote| self.note_vote(vote));
         match message {
-            Message::Hello(_) => {
-                peer.greet(&self.coin, &self.chain, now());
-                peer.link.send(&self.directory.summary(&self.coin));
-                self.instance.iter().for_each(|it| it.repeat(peer));
+            Message::Hello(hello) => {
+                peer.node_version = hello.version;
+                if !peer.is_visited {
+                    self.greet(peer);
+                }
+            }
+            // The node needs as a peer whom it has only visited so far.
+            Message::Floor(_) if peer.is_visited => {
+                peer.is_visited = false;
+                self.greet(peer);
             }
             Message::Bye(reason) => *self.seen.byes.entry(reason.code()).or_default() += 1,
             Message::Tip(tip) => {
-                (peer.node_height, peer.node_seal) = (tip.point.height, tip.seal.index)
+                let is_seal_new = peer.node_seal + 1 == tip.seal.index;
+                (peer.node_height, peer.node_seal) = (tip.point.height, tip.seal.index);
+                if is_seal_new && peer.kind == Kind::Closed && peer.asks_node() {
+                    self.fetch_seal(peer);
+                }
             }
             Message::NewBlock { header, .. } => peer.node_height = header.header.height,
             Message::Have(mut ids) => {
@@ -67,10 +77,10 @@ impl Script {
                 }
             }
             Message::WantVotes { index, view: 0, prepares, commits } => {
-                let open =
-                    self.instance.iter().filter(|it| it.has_begun && it.voting.index() == index);
-                for answer in open.filter_map(|it| it.voting.answer(&prepares, &commits)) {
-                    peer.link.send(&answer);
+                let open = self.instance.as_ref().filter(|it| it.has_begun).map(|it| &it.voting);
+                let decided = self.decided.as_ref().filter(|_| peer.is_compact());
+                if let Some(voting) = open.or(decided).filter(|it| it.index() == index) {
+                    voting.answer(peer, &prepares, &commits);
                 }
             }
             other => {
@@ -80,11 +90,50 @@ impl Script {
         }
     }
 
+    fn greet(&self, peer: &mut Peer) {
+        peer.greet(&self.coin, &self.chain, now());
+        peer.link.send(&self.directory.summary(&self.coin));
+        self.instance.iter().for_each(|it| it.repeat(peer));
+    }
+
+    /// A board behind a closed port decides after its peers, and takes the rest from one of them.
+    fn fetch_seal(&self, peer: &mut Peer) {
+        let Some(voting) = self.decided.as_ref().filter(|it| it.index() == peer.node_seal) else {
+            return;
+        };
+        match peer.is_compact() {
+            true => peer.link.send(&voting.last_request()),
+            false => peer.link.send(&Message::WantSeals { request: 1, after: voting.index() - 2 }),
+        }
+    }
+
+    fn on_compact(&self, peer: &mut Peer, message: CompactMessage) {
+        match message {
+            CompactMessage::Visit => peer.is_visited = true,
+            CompactMessage::Have(series, positions) => {
+                compact::fetch(peer, &self.chain, series, &positions)
+            }
+            CompactMessage::Want(series, positions) => {
+                peer.link.send(&compact::deliver(&self.chain, &series, &positions))
+            }
+            CompactMessage::WantChanges { registry, since } => {
+                for answer in ledger::changes(&self.coin, &self.chain, registry, since) {
+                    peer.link.send_frame(answer.to_frame());
+                }
+            }
+            CompactMessage::Votes(_) | CompactMessage::Changes { .. } => {}
+        }
+    }
+
     fn on_extension(&self, peer: &mut Peer, message: Option<ExtensionMessage>) {
+        if let Some(compact) = message.as_ref().and_then(CompactMessage::from_frame) {
+            return self.on_compact(peer, compact);
+        }
+
         let answers = match message {
             Some(ExtensionMessage::Reading(ReadingMessage::Subscribe)) => {
                 peer.has_subscriber = true;
-                vec![ExtensionMessage::Reading(ledger::readings(&self.chain))]
+                vec![ExtensionMessage::Reading(ledger::readings(&self.coin, &self.chain))]
             }
             Some(ExtensionMessage::Reading(ReadingMessage::WantRegistry(digest))) => {
                 ledger::registry_parts(&self.coin, digest).map(ExtensionMessage::Reading).collect()
@@ -111,7 +160,11 @@ impl Script {
         match vote.step {
             Step::Propose => {}
             Step::Prepare => self.seen.prepared = vote.index,
-            Step::Commit => self.seen.committed = vote.index,
+            Step::Commit => {
+                self.seen.committed = vote.index;
+                let open = self.instance.as_mut().filter(|it| it.voting.index() == vote.index);
+                open.into_iter().for_each(|it| it.has_node_committed = true);
+            }
         }
     }
 }

@@ -13,6 +13,7 @@ pub struct Instance {
     pub has_begun: bool,
     /// The base time of `docs/protocol/10-seals.md`.
     base_ms: u64,
+    pub has_node_committed: bool,
     /// When the present step began, or the first will.
     step_began: Timestamp,
     is_committing: bool,
@@ -28,6 +29,7 @@ impl Instance {
         Instance {
             voting,
             has_begun: false,
+            has_node_committed: false,
             base_ms,
             step_began,
             is_committing: false,
@@ -40,8 +42,9 @@ impl Instance {
         self.voting.prepares.are_all_cast()
     }
 
-    /// Sends what is due. Returns whether the peers have the seal. They are as slow as the node,
-    /// so they have it when that has, or else two base times after the first commit.
+    /// Sends what is due. Returns whether the peers have the seal. They have it as soon as a quorum
+    /// has committed, and so a moment before the node. But they wait up to two base times for the
+    /// node's own commit, so that a busy machine changes no count.
     pub fn advance(
         &mut self,
         peers: &mut [Peer],
@@ -75,15 +78,20 @@ impl Instance {
         }
         if repeats {
             self.repeat_due = now.plus(self.base_ms);
-            peers.iter_mut().filter(|_| gossip::asks_node(rng)).for_each(|peer| self.repeat(peer));
+            for peer in &mut peers {
+                if peer.asks_node() {
+                    self.repeat(peer);
+                }
+            }
         }
         for peer in peers.iter_mut().filter(|_| asks || repeats) {
-            if gossip::asks_node(rng) {
+            if peer.asks_node() {
                 peer.link.send(&self.voting.request(rng));
             }
         }
-        let has_node_seal = peers.iter().any(|peer| peer.node_seal >= self.voting.index());
-        self.is_committing && elapsed_ms >= if has_node_seal { step_ms } else { 2 * self.base_ms }
+
+        let is_node_late = elapsed_ms >= 2 * self.base_ms;
+        self.voting.commits.is_quorum_cast() && (self.has_node_committed || is_node_late)
     }
 
     /// Sends a peer's own votes and the prepare quorum, as on a new connection or in a stall.
