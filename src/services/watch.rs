@@ -146,18 +146,19 @@ impl WatchService {
                 }
             };
 
-            let (facts, monitor_messages) = result?;
-            if facts.node_answered {
+            let findings = result?;
+            let has_answered = findings.as_ref().is_none_or(|(facts, _)| facts.node_answered);
+            if has_answered {
                 self.unreported_sent_notices.drain(..reported);
             }
-            self.handle_findings(&facts)
-                .iter()
-                .chain(&monitor_messages)
-                .try_for_each(&mut *print)?;
+            if let Some((facts, monitor_messages)) = findings {
+                let messages = self.handle_findings(&facts);
+                messages.iter().chain(&monitor_messages).try_for_each(&mut *print)?;
+            }
 
             // The node must learn of a sent notice at once, or another member would write as well.
             let mut pause = Timer::after(POLL_INTERVAL);
-            while (self.unreported_sent_notices.is_empty() || !facts.node_answered)
+            while (self.unreported_sent_notices.is_empty() || !has_answered)
                 && self.serve_once(&mut pause, print)?.is_none()
             {}
         }
@@ -200,6 +201,7 @@ impl WatchService {
         };
         PollRequest {
             now,
+            has_messages: !is_outbox_empty || !order.sent.is_empty(),
             order,
             sender: self.queue.as_ref().map(|it| it.sender.clone()),
             own_contacts,

@@ -36,6 +36,7 @@ use super::disk::{key_file, mount};
 use super::engine::recording::Recorder;
 use super::engine::{Engine, Parts, StepOutcome, random_seed};
 use super::host::clock::SystemClock;
+use super::host::idle_pace::IdlePace;
 use super::host::process::{Control, ControlSignals, Tie};
 use super::host::service_manager::ServiceManager;
 use super::host::tasks::JobSupervisor;
@@ -297,6 +298,7 @@ impl Driver {
             executor,
             &tasks,
             discovery_options(settings),
+            IdlePace::of(network),
             settings.listen,
             network.id(),
             public_key,

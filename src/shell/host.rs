@@ -9,6 +9,7 @@ pub mod clock;
 pub(crate) mod container;
 pub mod crash;
 pub(crate) mod gauges;
+pub(crate) mod idle_pace;
 pub(crate) mod key_derivation;
 pub mod process;
 pub(crate) mod random;

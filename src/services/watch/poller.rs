@@ -21,6 +21,10 @@ use crate::services::alerts::uplink::Uplink;
 
 /// Seconds between two checks of what this machine can send.
 const SELF_CHECK_INTERVAL_SECONDS: u64 = 60;
+/// Seconds between two requests for the status during a [`Lull`].
+const LULL_SECONDS: u64 = 30;
+/// With shorter rounds, a coin's network has no lulls.
+const LULL_ROUND_SECONDS_MIN: u64 = 600;
 
 /// What is kept from one poll to the next.
 pub(super) struct Poller {
@@ -38,6 +42,15 @@ pub(super) struct Poller {
     /// Why this machine cannot send mail, and why it cannot call webhooks.
     obstacles: [Option<String>; 2],
     next_self_check_at: u64,
+    lull: Option<Lull>,
+}
+
+/// A time in which all is well on a coin's network, and polls only ask who is away. Among thousands of
+/// members, a status every few seconds would take more CPU time than all other work of the node.
+struct Lull {
+    /// What the node has said about absences. The lull ends as soon as it says anything else.
+    answer: String,
+    until: u64,
 }
 
 /// What the service knows when it begins a poll.
@@ -49,10 +62,26 @@ pub(super) struct PollRequest {
     pub own_contacts: Vec<Contact>,
     /// Whether our own owner has yet to be told of an absence.
     pub has_untold_absence: bool,
+    /// Whether any message waits to be sent, or to be reported to the node.
+    pub has_messages: bool,
 }
 
-/// The findings of a poll, and the messages about monitors that are only printed.
-pub(super) type PollResult = Result<(PollFindings, Vec<Message>), Failure>;
+/// The findings of a poll, and the messages about monitors that are only printed. `None` during a
+/// lull.
+pub(super) type PollResult = Result<Option<(PollFindings, Vec<Message>)>, Failure>;
+
+impl Lull {
+    fn after(now: u64, answer: String, facts: &PollFindings) -> Option<Lull> {
+        let is_all_well =
+            facts.is_settled && facts.conditions.is_empty() && facts.notices.is_empty();
+        let has_long_rounds = facts.coin_round_seconds >= LULL_ROUND_SECONDS_MIN;
+        (is_all_well && has_long_rounds).then_some(Lull { answer, until: now + LULL_SECONDS })
+    }
+
+    fn lasts(&self, now: u64, answer: &str) -> bool {
+        now < self.until && answer == self.answer
+    }
+}
 
 impl Poller {
     pub(super) fn new(api: ApiClient, config: Option<PathBuf>) -> Poller {
@@ -66,14 +95,22 @@ impl Poller {
             isolation: IsolationLevel::None,
             obstacles: Default::default(),
             next_self_check_at: 0,
+            lull: None,
         }
     }
 
     /// Only the first poll can fail. Later, the node may just be restarting.
     pub(super) fn poll(&mut self, mut request: PollRequest) -> PollResult {
         self.report_obstacles(&mut request);
-        let answer = self.api.post("/v1/watch", &request.order);
-        let answer = answer.and_then(|text| api::parse::<WatchAnswer>(&text));
+        let text = self.api.post("/v1/watch", &request.order);
+        if let (Some(lull), Ok(text)) = (&self.lull, &text) {
+            if lull.lasts(request.now, text) && !request.has_messages {
+                return Ok(None);
+            }
+        }
+
+        let answer_text = text.as_ref().ok().cloned();
+        let answer = text.and_then(|text| api::parse::<WatchAnswer>(&text));
         let answer = match (self.has_answered.replace(answer.is_ok()), answer) {
             (None, Err(it)) if !matches!(it.exit(), Exit::Unreachable | Exit::Storage) => {
                 return Err(it);
@@ -89,6 +126,7 @@ impl Poller {
             // A node up to 0.4.0 does not know this option.
             self.has_unreported_loss = report.is_err_and(|it| !it.has_code("bad_query"));
         }
+
         let mut facts = PollFindings::gather(&self.api, self.config.as_deref(), answer);
         // The node may have reconnected between two requests of this poll, so the previous poll
         // counts too.
@@ -96,9 +134,11 @@ impl Poller {
             facts.isolation.max(std::mem::replace(&mut self.isolation, facts.isolation));
         facts.doubts_own_line = !facts.node_answered
             || isolation != IsolationLevel::None && !self.does_line_work(&request, &facts);
+        self.lull = answer_text.and_then(|text| Lull::after(request.now, text, &facts));
+
         let monitors = self.down_monitors.as_mut().filter(|_| facts.node_answered);
         let messages = monitors.map(|it| it.poll(&self.api, facts.time.0 / 1000));
-        Ok((facts, messages.unwrap_or_default()))
+        Ok(Some((facts, messages.unwrap_or_default())))
     }
 
     fn report_obstacles(&mut self, request: &mut PollRequest) {
@@ -134,6 +174,37 @@ impl Poller {
                     && self.uplink.is_steady(request.now, to, connect)
             }
             _ => facts.isolation != IsolationLevel::CutOff,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::condition::Condition;
+    use super::*;
+    use crate::services::alerts::message::Event;
+
+    fn all_is_well() -> PollFindings {
+        PollFindings { is_settled: true, coin_round_seconds: 3_600, ..PollFindings::default() }
+    }
+
+    #[test]
+    fn lull_ends_after_half_a_minute_or_with_news_of_an_absence() {
+        let lull = Lull::after(100, "nobody".to_owned(), &all_is_well()).unwrap();
+        assert!(lull.lasts(129, "nobody"));
+        assert!(!lull.lasts(130, "nobody"));
+        assert!(!lull.lasts(105, "anna"));
+    }
+
+    #[test]
+    fn no_lull_begins_among_friends_after_a_start_or_with_trouble() {
+        let trouble = Condition::new(Event::Trouble, None, String::new());
+        for facts in [
+            PollFindings { coin_round_seconds: 0, ..all_is_well() },
+            PollFindings { is_settled: false, ..all_is_well() },
+            PollFindings { conditions: vec![trouble], ..all_is_well() },
+        ] {
+            assert!(Lull::after(0, String::new(), &facts).is_none(), "{facts:?}");
         }
     }
 }

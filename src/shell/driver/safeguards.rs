@@ -15,8 +15,8 @@ use crate::shell::disk::repair_request::RepairRequest;
 use crate::shell::disk::run_mark::RunMarkFile;
 use crate::shell::disk::way_back::WayBack;
 use crate::shell::engine::Engine;
+use crate::shell::host::idle_pace::IdlePace;
 
-const CHECK_INTERVAL_MS: u64 = 15_000;
 /// A process that is killed later than this has at least started.
 const STARTED_AT: Monotonic = Monotonic(1_000);
 /// After a start, the hosts are saved once the node has had this long to find its peers.
@@ -95,7 +95,7 @@ impl Safeguards {
             return false;
         }
 
-        self.next_check_at = now.plus(CHECK_INTERVAL_MS);
+        self.next_check_at = now.plus(IdlePace::of(engine.network()).safeguards_ms);
         self.bring_up_to_date(now, engine);
         engine.has_found_damage()
             && self.rescue.as_ref().is_some_and(|it| (it.may_fetch_chain)())

@@ -24,11 +24,16 @@ use hypernode_core::types::clock::{DAY_MS, Monotonic, Now};
 use super::growth::{GrowthEstimator, SizeSample};
 use crate::documents::payout_plan::{ScheduleCache, is_reader};
 use crate::shell::disk::lmdb::{DiskUsage, Store};
+use crate::shell::host::idle_pace::IdlePace;
 use crate::shell::host::ticker::period_end;
 
+/// The time between two measurements once the disk is filling up.
 const MEASURE_INTERVAL_MS: u64 = 5_000;
-/// The interval while space is short. The core then needs to know soon what pruning has freed.
+/// The same while space is short. The core then needs to know soon what pruning has freed.
 const SHORT_MEASURE_INTERVAL_MS: u64 = 500;
+/// A database that grows by this much between two measurements is being fetched, and is measured
+/// again soon.
+const FAST_GROWTH_BYTES: u64 = 256 * 1024;
 /// No forecast is shown if the disk would take more than this many days to fill.
 const FORECAST_DAYS_MAX: u64 = 100 * 365;
 
@@ -90,15 +95,22 @@ impl DiskMonitor {
         }
 
         // Ignore the error: the next read or write reports a failing disk.
-        self.usage = store.usage().ok();
+        let before = std::mem::replace(&mut self.usage, store.usage().ok());
+        let used = |usage: Option<DiskUsage>| usage.map_or(0, |it| it.used_bytes);
+        let has_grown = used(self.usage) > used(before) + FAST_GROWTH_BYTES;
         self.reserve = self.usage.map_or(self.reserve, |it| it.reserve_state(self.reserve));
         if self.room() > Room::Ample && is_reader(node) {
             self.unpaid_ms = self.measure_unpaid_rounds(store, node) * round_ms;
         }
 
         let retention = self.retention();
-        let is_short = retention.room >= Room::Short;
-        let interval_ms = if is_short { SHORT_MEASURE_INTERVAL_MS } else { MEASURE_INTERVAL_MS };
+        let interval_ms = if retention.room >= Room::Short {
+            SHORT_MEASURE_INTERVAL_MS
+        } else if retention.room == Room::Ample && !has_grown {
+            IdlePace::of(node.network()).disk_ms
+        } else {
+            MEASURE_INTERVAL_MS
+        };
         self.next_measurement = period_end(now.mono, interval_ms);
 
         store.allow_pruning_headroom(retention.keep_ms().is_some());

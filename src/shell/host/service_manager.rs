@@ -7,10 +7,12 @@ use std::os::unix::net::UnixDatagram;
 use hypernode_core::types::clock::Monotonic;
 use sd_notify::NotifyState;
 
-use super::ticker::{IDLE_PERIOD_MS, period_end};
+use super::ticker::period_end;
 
 /// The timeout of each start-up step, in microseconds. It allows for a worn-out SD card.
 const START_STEP_TIMEOUT_US: u32 = 300_000_000;
+/// The status line is renewed at most this often.
+const STATUS_INTERVAL_MS: u64 = 5_000;
 
 /// Sends notifications to systemd. Does nothing if the node runs without it.
 pub struct ServiceManager {
@@ -75,7 +77,7 @@ impl ServiceManager {
             notify(NotifyState::Watchdog);
         }
         if now >= self.next_status_update {
-            self.next_status_update = period_end(now, IDLE_PERIOD_MS);
+            self.next_status_update = period_end(now, STATUS_INTERVAL_MS);
             let line = line();
             if self.last_status_line != line {
                 notify(NotifyState::Status(&line));

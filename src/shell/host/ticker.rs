@@ -3,7 +3,7 @@
 //! Waking up costs an idle board more than the work that follows, so these tasks have no timers of
 //! their own. They all wait for the next *tick*. One comes within a second after a seal, a change
 //! of the connections, a client's order, or a task's deadline. Otherwise one comes every five
-//! seconds, for what nobody announces, such as a deleted file. No second has more than one.
+//! or ten seconds (`idle_pace.rs`), for what nobody announces. No second has more than one.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -14,12 +14,14 @@ use hypernode_http::event_loop::Timer;
 use hypernode_http::signal::Signal;
 use smol::future::FutureExt;
 
+use super::idle_pace::IdlePace;
+
 const BUSY_PERIOD_MS: u64 = 1_000;
-/// There is a tick at each multiple of this time.
-pub(crate) const IDLE_PERIOD_MS: u64 = 5_000;
 
 /// The source of ticks. The driver waits for [`Ticker::due`], and calls [`Ticker::turn`].
 pub(crate) struct Ticker {
+    /// There is a tick at each multiple of this time.
+    idle_period_ms: u64,
     last_tick: Cell<Monotonic>,
     /// When `timer` expires. Invariant: a multiple of `BUSY_PERIOD_MS`.
     due_at: Cell<Monotonic>,
@@ -29,8 +31,9 @@ pub(crate) struct Ticker {
 
 impl Ticker {
     /// The first tick is due at once.
-    pub(crate) fn new() -> Ticker {
+    pub(crate) fn new(pace: IdlePace) -> Ticker {
         Ticker {
+            idle_period_ms: pace.tick_ms,
             last_tick: Cell::default(),
             due_at: Cell::default(),
             timer: RefCell::new(Timer::after(Duration::ZERO)),
@@ -45,7 +48,7 @@ impl Ticker {
 
     /// Waits for the next of the ticks that even an idle node has.
     pub(crate) async fn next_idle(&self) {
-        let end = period_end(self.last_tick.get(), IDLE_PERIOD_MS);
+        let end = period_end(self.last_tick.get(), self.idle_period_ms);
         while self.last_tick.get() < end {
             self.next().await;
         }
@@ -79,7 +82,7 @@ impl Ticker {
         let is_due = now >= self.due_at.get();
         if is_due {
             self.last_tick.set(now);
-            self.schedule(now, period_end(now, IDLE_PERIOD_MS));
+            self.schedule(now, period_end(now, self.idle_period_ms));
             self.signal.notify_all();
         }
         is_due
@@ -103,7 +106,7 @@ mod tests {
 
     /// The ticks of twelve seconds, with changes at some times and a task that has a deadline.
     fn ticks(changes: &[u64], deadline: u64) -> Vec<u64> {
-        let ticker = Ticker::new();
+        let ticker = Ticker::new(IdlePace::BRISK);
         let turn = |ms: &u64| {
             let is_tick = ticker.turn(Monotonic(*ms));
             if changes.contains(ms) {
@@ -130,7 +133,7 @@ mod tests {
 
     #[test]
     fn request_wakes_a_driver_that_sleeps_already() {
-        let (ticker, executor) = (Ticker::new(), smol::LocalExecutor::new());
+        let (ticker, executor) = (Ticker::new(IdlePace::BRISK), smol::LocalExecutor::new());
         ticker.turn(Monotonic(0));
         let driver = executor.spawn(ticker.due());
         while executor.try_tick() {}

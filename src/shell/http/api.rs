@@ -32,8 +32,9 @@ use smol::{LocalExecutor, Task};
 use crate::settings::value::HttpPortConfig;
 use crate::shell::engine::Engine;
 use crate::shell::host::clock::SystemClock;
+use crate::shell::host::idle_pace::IdlePace;
 use crate::shell::host::tasks::Job;
-use crate::shell::host::ticker::{IDLE_PERIOD_MS, period_end};
+use crate::shell::host::ticker::period_end;
 use crate::shell::net::connection_limits::Refused;
 use crate::shell::net::tcp;
 
@@ -146,6 +147,8 @@ pub struct Api {
     port: ListenerTasks,
     /// When the API next checks its socket file, and the problems in its health reports.
     next_check: Monotonic,
+    next_health_check: Monotonic,
+    pace: IdlePace,
     socket_exists: bool,
 }
 
@@ -173,10 +176,13 @@ impl Api {
         path: &Path,
         service: Rc<ApiState>,
     ) -> Api {
+        let pace = IdlePace::of(service.handle.engine().network());
         let mut api = Api {
             path: path.to_owned(),
             executor: Rc::clone(executor),
-            next_check: period_end(service.handle.now().mono, IDLE_PERIOD_MS),
+            next_check: period_end(service.handle.now().mono, pace.tick_ms),
+            next_health_check: Monotonic(0),
+            pace,
             service,
             socket: ListenerTasks::default(),
             port: ListenerTasks::default(),
@@ -266,9 +272,12 @@ impl Api {
             return;
         }
 
-        self.next_check = period_end(now, IDLE_PERIOD_MS);
+        self.next_check = period_end(now, self.pace.tick_ms);
         members::forget_old_wish_to_leave(&self.service.handle);
-        self.service.refresh_stale_health_problems(now);
+        if now >= self.next_health_check {
+            self.next_health_check = period_end(now, self.pace.health_ms);
+            self.service.refresh_stale_health_problems(now);
+        }
         self.service.update_payouts(&self.service.handle.engine());
 
         let existed = std::mem::replace(&mut self.socket_exists, self.path.exists());

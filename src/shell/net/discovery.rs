@@ -25,12 +25,11 @@ use smol::channel::{Receiver, Sender};
 use smol::future::FutureExt;
 use smol::{LocalExecutor, Task, Timer};
 
+use crate::shell::host::idle_pace::IdlePace;
 use crate::shell::host::tasks::{Job, JobSupervisor};
 use port_mapping::{PortMapper, UpnpMapping};
 use resolver::Resolver;
 
-/// How often we check whether the machine's address has changed.
-const ADDRESS_CHECK_INTERVAL: Duration = Duration::from_secs(3);
 /// An unchanged address is reported to the core again after this many checks.
 const CHECKS_PER_REPORT: u32 = 10;
 /// The capacity of the channel that carries discovery results to the driver.
@@ -67,6 +66,7 @@ impl Discoverer {
             executor,
             &JobSupervisor::default(),
             options,
+            IdlePace::BRISK,
             listen,
             network_id,
             key,
@@ -78,6 +78,7 @@ impl Discoverer {
         executor: &Rc<LocalExecutor<'static>>,
         supervisor: &JobSupervisor,
         options: DiscoveryOptions,
+        pace: IdlePace,
         listen: Endpoint,
         network_id: Hash,
         key: PublicKey,
@@ -91,7 +92,8 @@ impl Discoverer {
             tasks.push(supervisor.spawn(executor, Job::Uplink, async move || {
                 let mapper = options.port_mapping.then(|| PortMapper::new(&key, listen.port));
                 let mapper = mapper.map(PortMapper::with_upnp);
-                watch_address_and_mapping(listen, family, mapper, &kept, uplinks.clone()).await;
+                watch_address_and_mapping(listen, family, pace, mapper, &kept, uplinks.clone())
+                    .await;
                 "nobody takes its results".to_owned()
             }));
 
@@ -138,6 +140,7 @@ impl Drop for Discoverer {
 async fn watch_address_and_mapping(
     listen: Endpoint,
     family: Family,
+    pace: IdlePace,
     mut mapper: Option<PortMapper>,
     permanent: &Cell<Option<UpnpMapping>>,
     results: Sender<Discovery>,
@@ -173,7 +176,7 @@ async fn watch_address_and_mapping(
         let due = mapper.as_ref().and_then(PortMapper::next_renewal).filter(|_| has_router);
         for _ in 0..CHECKS_PER_REPORT {
             let renewal = async { due.map_or_else(Timer::never, Timer::at).await };
-            let woken = Timer::after(ADDRESS_CHECK_INTERVAL).or(renewal).await;
+            let woken = Timer::after(Duration::from_millis(pace.address_ms)).or(renewal).await;
             if Some(woken) == due || route::local_ip(listen, family) != local {
                 break;
             }

@@ -15,6 +15,7 @@ use super::absence_causes::AbsenceCauses;
 use crate::settings::Settings;
 use crate::shell::engine::Engine;
 use crate::shell::health::KeySpaces;
+use crate::shell::host::idle_pace::IdlePace;
 use crate::shell::host::tasks::JobSupervisor;
 use crate::shell::host::ticker::Ticker;
 use crate::shell::host::worker::run_in_turn;
@@ -57,7 +58,7 @@ impl NodeHandle {
             address_warning: RefCell::default(),
             absence_causes: RefCell::default(),
             tasks: tasks.clone(),
-            ticker: Ticker::new(),
+            ticker: Ticker::new(IdlePace::of(&settings.network)),
             settings: OwnerSettings::load(&context, data_dir, settings),
             compute_turn: Arc::default(),
             work_since_pause_ms: Mutex::new(0),
