@@ -223,14 +223,10 @@ impl Rewards {
         }
 
         let amount = match self.per_round {
-            Some(per_round) => per_round.saturating_mul(rounds),
+            Some(per_round) => amount_for_rounds(per_round, rounds)?,
             None => self.amount.unwrap_or(DEFAULT_AMOUNT),
         };
-        let sold = if is_payout {
-            find_sold(&period.figures, api).unwrap_or_default()
-        } else {
-            Vec::new()
-        };
+        let sold = if is_payout { find_sold(&period.figures, api)? } else { Vec::new() };
 
         let network_id = period.network_id;
         let coin_addresses = period.coin_addresses.take();
@@ -354,14 +350,34 @@ fn check_exact(period: &PeriodDocument, api: &ApiClient) -> Result<(), Failure> 
 }
 
 /// The members at the end of a period whose collateral the ledger had shown as spent some rounds
-/// before. `None` if the node reads no ledger, or no longer has that part of it.
-fn find_sold(figures: &FiguresDocument, api: &ApiClient) -> Option<Vec<String>> {
-    let round = figures.to.0.checked_sub(USUAL_LEAVING_ROUNDS)?;
-    let ledger: LedgerDocument = api.fetch_json(&format!("/v1/ledger?round={round}")).ok()?;
+/// before.
+fn find_sold(figures: &FiguresDocument, api: &ApiClient) -> Result<Vec<String>, Failure> {
+    let Some(round) = figures.to.0.checked_sub(USUAL_LEAVING_ROUNDS) else { return Ok(Vec::new()) };
+    let answer = api.fetch_json(&format!("/v1/ledger?round={round}"));
+    let Some(ledger) = ledger_if_kept(answer)? else { return Ok(Vec::new()) };
+
     let spent =
         BTreeSet::from_iter(nodes_without_collateral(&ledger.extract).map(|it| it.to_string()));
     let is_sold = |it: &&FigureDocument| it.shares > 0 && spent.contains(&it.address);
-    Some(figures.members.iter().filter(is_sold).map(|it| it.address.clone()).collect())
+    Ok(figures.members.iter().filter(is_sold).map(|it| it.address.clone()).collect())
+}
+
+/// `None` if the node reads no ledger, or no longer has that part of it. Any other failure ends the
+/// payout, which might otherwise pay members who have sold.
+fn ledger_if_kept(
+    answer: Result<LedgerDocument, Failure>,
+) -> Result<Option<LedgerDocument>, Failure> {
+    match answer {
+        Err(failure) if failure.has_code("not_found") => Ok(None),
+        answer => answer.map(Some),
+    }
+}
+
+fn amount_for_rounds(per_round: u64, rounds: u64) -> Result<u64, Failure> {
+    per_round.checked_mul(rounds).ok_or_else(|| {
+        Failure::usage(format!("--per-round is too large for {rounds} rounds"))
+            .action("check the amount, which is in coins")
+    })
 }
 
 /// Gives nothing to members who were still listed after their sale. Their part is not shared again,
@@ -658,6 +674,19 @@ mod tests {
         assert!(
             leave_out_sold(&mut rewards, &["holder".to_owned()]).unwrap_err().has_code("nobody")
         );
+    }
+
+    #[test]
+    fn payout_goes_on_without_a_ledger_but_not_without_an_answer() {
+        let failure = |code| Err(Failure::new(Exit::Failed, code, "no"));
+        assert!(ledger_if_kept(failure("not_found")).unwrap().is_none());
+        assert!(ledger_if_kept(failure("timeout")).is_err());
+    }
+
+    #[test]
+    fn amount_for_all_rounds_is_exact_or_refused() {
+        assert_eq!(amount_for_rounds(7, 24).unwrap(), 168);
+        assert!(amount_for_rounds(u64::MAX / 23, 24).is_err());
     }
 
     #[test]
