@@ -69,7 +69,7 @@ impl LedgerFollower {
         let newest = self.readable_tip()?.height;
         let height = round.map_or(height.or(Some(newest)), |round| self.cutoff_height(round))?;
         let is_too_old = self.block_below_journal.is_some_and(|base| height < base.height);
-        if is_too_old || owner.is_some() && height < newest {
+        if is_too_old || height > newest || owner.is_some() && height < newest {
             return None;
         }
         let events = || self.history.up_to(height);

@@ -201,7 +201,7 @@ impl ApiError {
             WriteRefusal::Invalid => ApiError::unprocessable(
                 "bad_record",
                 "this is no record",
-                "give a text of 1 to 1024 bytes",
+                "give a text that is not empty, of at most 60 KiB, or 1024 bytes under rules 1",
             ),
             WriteRefusal::NoMember => ApiError::unprocessable(
                 "not_a_member",

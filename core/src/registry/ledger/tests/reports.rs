@@ -65,6 +65,10 @@ fn flood_of_rows_evicts_the_oldest_and_keeps_the_newest() {
     let rows = [vec![register(8, 8, 8); 12_000], vec![register(3, 3, 3)]].concat();
     feed_blocks(&mut follower, vec![block(6, 0, rows)]);
     let extract = follower.extract(None, None, None).unwrap();
+    assert!(
+        follower.extract(None, Some(extract.height + 1), None).is_none(),
+        "it is not mined yet"
+    );
     assert!(!extract.complete && extract.rows.len() < 11_000);
     assert!(facts(&follower, 1).entry.is_some() && facts(&follower, 3).refusal.is_some());
     roll_back(&mut follower, 1);
