@@ -154,7 +154,7 @@ impl Members {
         let is_member = replica.sealed_state().member(&replica.own_address).is_some();
         self.inquiry.set_readers(self.registry.readers().list().map(|it| it.key).collect());
         let own_ip = || connections.own_ipv4_and_port(replica).0;
-        self.inquiry.tick(ctx, (&replica.peers, &self.ledger), is_member, own_ip);
+        self.inquiry.tick(ctx, &replica.peers, &self.ledger, is_member, own_ip);
     }
 
     pub(super) fn on_inquiry_message(
@@ -164,7 +164,7 @@ impl Members {
         from: PeerId,
         message: &InquiryMessage,
     ) {
-        self.inquiry.on_message(ctx, (&mut replica.peers, &self.ledger), from, message);
+        self.inquiry.on_message(ctx, &mut replica.peers, &self.ledger, from, message);
     }
 
     /// Reads the members' versions from the heartbeats in blocks that have joined the chain.

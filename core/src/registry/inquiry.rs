@@ -216,7 +216,8 @@ impl Inquiry {
     pub(crate) fn tick(
         &mut self,
         ctx: &mut EventContext,
-        (peers, ledger): (&Peers, &LedgerFollower),
+        peers: &Peers,
+        ledger: &LedgerFollower,
         is_member: bool,
         own_ip: impl FnOnce() -> Option<Ipv4Addr>,
     ) {
@@ -262,7 +263,8 @@ impl Inquiry {
     pub(crate) fn on_message(
         &mut self,
         ctx: &mut EventContext,
-        (peers, ledger): (&mut Peers, &LedgerFollower),
+        peers: &mut Peers,
+        ledger: &LedgerFollower,
         from: PeerId,
         message: &InquiryMessage,
     ) {

@@ -146,10 +146,10 @@ impl Jump {
         ctx: &mut EventContext,
         chain: &Chain,
         peers: &mut Peers,
-        is_archive: bool,
+        avoids_jumps: bool,
     ) -> Option<VerifiedJump> {
         let now = ctx.now.mono;
-        let wanted = self.trigger.evaluate(now, chain, peers, is_archive, self.answer_timeout_ms);
+        let wanted = self.trigger.evaluate(now, chain, peers, avoids_jumps, self.answer_timeout_ms);
         // A peer that keeps reconnecting must not delay the ordinary fetching of seals each time.
         let is_recent = |since: &Monotonic| {
             now.since(*since) < 8 * SLOW_PEER_GRACE_TIMEOUTS * self.answer_timeout_ms

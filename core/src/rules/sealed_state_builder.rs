@@ -332,12 +332,7 @@ impl SealedStateBuilder {
         let members = state.members().map(|member| member.address);
         let weight_of = weight_lookup(&self.previous_seal, network);
         state.figures = self.figures.current_figures(network, weight_of, members);
-
-        // Several states are held for hours, and each of these lists may have room for twice as many.
-        state.heard.shrink_to_fit();
-        state.commitments.shrink_to_fit();
-        state.statements.shrink_to_fit();
-        state
+        without_spare_room(state)
     }
 
     /// Whether blocks were added, and none of them is in a round that is a beat.
@@ -443,6 +438,14 @@ fn weight_lookup(anchor: &Anchor, network: &Network) -> impl Fn(&Address) -> u64
         };
         entry.map_or(0, |it| u64::from(it.weight))
     }
+}
+
+/// Several states are held for hours, and each of their long lists may have room for twice as many.
+fn without_spare_room(mut state: SealedState) -> SealedState {
+    state.heard.shrink_to_fit();
+    state.commitments.shrink_to_fit();
+    state.statements.shrink_to_fit();
+    state
 }
 
 #[cfg(test)]

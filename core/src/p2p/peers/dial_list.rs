@@ -194,7 +194,7 @@ impl Peers {
         }
         self.patience.record_timeout(now);
         if let Some(endpoint) = dialled {
-            let waits_ms = (OVERLOAD_WAIT_MS, self.network.clock.slot_ms);
+            let waits_ms = OVERLOAD_WAIT_MS..=self.network.clock.slot_ms;
             self.dialler.hold_back(endpoint, now, waits_ms, &mut self.rng);
         }
     }
@@ -223,7 +223,7 @@ impl Peers {
                     self.dialler.hold_back(
                         peer.endpoint,
                         ctx.now.mono,
-                        (wait_ms, most_ms),
+                        wait_ms..=most_ms,
                         &mut self.rng,
                     );
                 }

@@ -47,6 +47,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::ops::RangeInclusive;
 
 use super::Peer;
 use crate::contract::discovery::DialFailure;
@@ -337,12 +338,12 @@ impl Dialler {
     }
 
     /// Leaves an overloaded node alone, whatever the pace. The wait doubles with each time in a row,
-    /// from the first to the second of `waits_ms`.
+    /// from the start of `waits_ms` to its end.
     pub(crate) fn hold_back(
         &mut self,
         endpoint: Endpoint,
         now: Monotonic,
-        waits_ms: (u64, u64),
+        waits_ms: RangeInclusive<u64>,
         rng: &mut Rng,
     ) {
         self.attempts.entry(endpoint).and_modify(|it| it.hold_back(now, waits_ms, rng));

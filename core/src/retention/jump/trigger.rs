@@ -28,7 +28,7 @@ pub(crate) struct JumpTrigger {
     far_behind_since: Option<Monotonic>,
     /// Since when a peer has pruned blocks that we lack, and the index of our adopted seal then.
     needed_blocks_pruned_since: Option<(Monotonic, u64)>,
-    /// `Peers::changes`, the index of our seal and `is_archive` when there was last no reason to jump.
+    /// `Peers::changes`, the index of our seal and `avoids_jumps` when there was last no reason to jump.
     idle_with: Option<(u64, u64, bool)>,
 }
 
@@ -49,11 +49,11 @@ impl JumpTrigger {
         now: Monotonic,
         chain: &Chain,
         peers: &Peers,
-        is_archive: bool,
+        avoids_jumps: bool,
         answer_ms: u64,
     ) -> Option<(JumpCause, Monotonic)> {
         let sealed = chain.seals().adopted();
-        let inputs = Some((peers.changes(), sealed.index, is_archive));
+        let inputs = Some((peers.changes(), sealed.index, avoids_jumps));
         if self.idle_with == inputs {
             return None;
         }
@@ -64,7 +64,7 @@ impl JumpTrigger {
         let shows = |peer: &Peer, cause: JumpCause| {
             peer.tip.is_some_and(|tip| tip.seal.index >= cause.min_target_seal_index(sealed.index))
         };
-        let is_far = !is_archive
+        let is_far = !avoids_jumps
             && peers
                 .ready()
                 .any(|it| it.has_blocks_from.is_some() && shows(it, JumpCause::FarBehind));
@@ -79,7 +79,7 @@ impl JumpTrigger {
             .far_behind_since
             .map(|since| (JumpCause::FarBehind, since.plus(WAIT_FOR_MORE_PEERS_MS)));
         let pruned = self.needed_blocks_pruned_since.map(|(since, _)| {
-            let is_offered = is_archive || ahead().any(|peer| !is_pruned(peer));
+            let is_offered = avoids_jumps || ahead().any(|peer| !is_pruned(peer));
             (
                 JumpCause::Pruned,
                 since.plus(if is_offered {

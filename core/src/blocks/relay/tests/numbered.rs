@@ -1,6 +1,7 @@
 //! On a coin's network, heartbeats are announced and asked for by number.
 
 use std::rc::Rc;
+use std::slice::from_ref;
 
 use super::{ANSWER_MS, BATCH_MS, Fixture, SHORT_SLOTS, START};
 use crate::blocks::mempool::Mempool;
@@ -109,12 +110,12 @@ fn peer_that_answers_with_another_or_a_refused_message_keeps_nobody_unheard() {
     }
 
     let asked = test.compact_at(1, |relay, ctx, _, peers| {
-        assert!(relay.on_delivered(ctx, PeerId(2), &[other.id()], &[other.clone()], peers));
+        assert!(relay.on_delivered(ctx, PeerId(2), &[other.id()], from_ref(&other), peers));
     });
     assert_eq!(asked, test.request_for(3, &wanted));
 
     let asked = test.compact_at(2, |relay, ctx, _, peers| {
-        assert!(relay.on_delivered(ctx, PeerId(3), &[wanted.id()], &[wanted.clone()], peers));
+        assert!(relay.on_delivered(ctx, PeerId(3), &[wanted.id()], from_ref(&wanted), peers));
         relay.on_refused_from(ctx.now.mono, &wanted, PeerId(3));
     });
     assert_eq!(asked, test.request_for(4, &wanted));

@@ -1,5 +1,7 @@
 //! How our dials to one endpoint went, and how long we wait before the next one.
 
+use std::ops::RangeInclusive;
+
 use crate::contract::discovery::DialFailure;
 use crate::types::clock::Monotonic;
 use crate::types::key::PublicKey;
@@ -133,14 +135,14 @@ impl DialHistory {
         self.jittered_backoff_ms = self.backoff_ms * 3 / 4 + rng.below(self.backoff_ms / 2);
     }
 
-    /// Records that the node here is overloaded. The wait doubles from `first_ms` to `most_ms`.
+    /// Records that the node here is overloaded. The wait doubles each time, within `waits_ms`.
     pub(crate) fn hold_back(
         &mut self,
         now: Monotonic,
-        (first_ms, most_ms): (u64, u64),
+        waits_ms: RangeInclusive<u64>,
         rng: &mut Rng,
     ) {
-        let wait_ms = (first_ms << self.overloads.min(8)).min(most_ms);
+        let wait_ms = (waits_ms.start() << self.overloads.min(8)).min(*waits_ms.end());
         self.held_until = now.plus(wait_ms - rng.below(1 + wait_ms / 4));
         self.overloads = self.overloads.saturating_add(1);
     }

@@ -266,7 +266,7 @@ fn overloaded_member_is_left_alone_longer_each_time_even_by_a_lonely_node() {
     let mut test = Fixture::new(&[]);
     test.pass(1);
     for wait_ms in [MINUTE, 2 * MINUTE, 4 * MINUTE, 4 * MINUTE] {
-        test.dialler.hold_back(endpoint(2), test.now, (MINUTE, 4 * MINUTE), &mut test.rng);
+        test.dialler.hold_back(endpoint(2), test.now, MINUTE..=4 * MINUTE, &mut test.rng);
         assert!(!test.pass(wait_ms * 3 / 4).contains(&endpoint(2)));
         assert!(test.pass(wait_ms / 4 + 1).contains(&endpoint(2)));
     }
