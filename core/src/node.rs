@@ -390,7 +390,9 @@ impl Node {
     /// Sends peers what is new, opens and closes connections, and tells the parts which peers are
     /// gone.
     fn settle_peers(&mut self, ctx: &mut EventContext) {
-        self.replica.peers.set_lacks_watcher(self.availability.watchers().lacks_watcher());
+        let lacks_watcher =
+            self.availability.watchers().lacks_watcher(self.availability.presence());
+        self.replica.peers.set_lacks_watcher(lacks_watcher);
         for peer in self.replica.peers.visits_to_end() {
             self.end_visit(ctx, peer);
         }

@@ -222,8 +222,7 @@ impl Relay {
         list: &[Tx],
         peers: &mut Peers,
     ) -> bool {
-        let numbers: Vec<TxName> = list.iter().flat_map(|tx| self.numbering.names_of(tx)).collect();
-        self.tx_fetcher.on_answer(ctx.now.mono, from, ids, &numbers, peers)
+        self.tx_fetcher.on_answer(ctx.now.mono, from, ids, list, &self.numbering, peers)
     }
 
     /// A message that this peer has delivered was valid, and is in the mempool now.

@@ -218,9 +218,11 @@ impl Watchers {
         &self.watched[&self.own_key].request
     }
 
-    /// Whether our owner has a contact to which others may write, and no watcher.
-    pub(crate) fn lacks_watcher(&self) -> bool {
-        self.own_request().contact.is_some() && self.own_request().watchers.is_empty()
+    /// Whether our owner has a contact to which others may write, and no watcher that can.
+    pub(crate) fn lacks_watcher(&self, presence: &Presence) -> bool {
+        let own = self.own_request();
+        own.contact.is_some()
+            && !own.watchers.iter().any(|it| self.can_alert_our_owner(it, presence))
     }
 
     /// The request of a member that has chosen this node as one of its watchers.

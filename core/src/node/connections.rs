@@ -133,6 +133,7 @@ impl Connections {
         let needed = replica.network.constants.forge_peers_min as usize;
         let substitutes = &mut self.substitutes;
         substitutes.kept.retain(|key| state.member(&replica.network.address_of(key)).is_some());
+        substitutes.readers = replica.network.readers().iter().map(|it| it.key).collect();
         substitutes.tick(now, &replica.peers, needed, rank);
 
         let kept = substitutes.kept.iter().filter_map(target).collect();

@@ -90,7 +90,7 @@ pub struct Peers {
     patience: Patience,
     /// Whether a third of the members cannot be reached, not even through others.
     is_partitioned: bool,
-    /// Whether our owner wants alerts, and no member has been chosen to send them.
+    /// Whether our owner wants alerts, and has no watcher that can send them.
     lacks_watcher: bool,
     probes: PortProbes,
     mesh: Mesh,

@@ -130,8 +130,7 @@ impl Readers {
         }
     }
 
-    /// Takes a reader's answer that says how a registry differs from the `sealed` one. If a seal has
-    /// replaced that meanwhile, the result is wrong, and the next reader is asked.
+    /// Takes a reader's answer that says how a registry differs from the `sealed` one.
     pub(crate) fn on_changes(
         &mut self,
         from: PeerId,
@@ -139,8 +138,10 @@ impl Readers {
         changes: &RegistryChanges,
         sealed: &[Registered],
     ) {
-        if self.readers.iter().any(|it| it.peer() == Some(from) && it.is_sending(digest)) {
-            self.on_registry_part(from, digest, &changes.apply_to(sealed), true);
+        let reader = self.readers.iter_mut().find(|it| it.peer() == Some(from));
+        let whole = reader.and_then(|it| it.on_changes(digest, changes, sealed));
+        if let Some(registry) = whole.filter(|_| self.agreed.values().any(|it| *it == digest)) {
+            self.add_registry(digest, Rc::new(registry));
         }
     }
 
@@ -297,6 +298,8 @@ mod tests {
         let [liar, other] = tick(&mut readers, 14)[..] else { panic!("two are asked") };
         readers.on_registry_part(liar, reading.registry, &[], true);
         readers.on_changes(other, reading.registry, &RegistryChanges::default(), &[]);
+        let is_left = |it: &Reader| it.peer() == Some(other) && it.may_be_asked();
+        assert!(readers.readers.iter().any(is_left), "our own registry may have changed");
         let [third] = tick(&mut readers, 14)[..] else { panic!("the next is asked at once") };
         let sealed = &chain.anchor.state.registry;
         let changes = RegistryChanges::between(sealed, &registry);

@@ -25,7 +25,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::numbering::TxName;
+use super::numbering::{Numbering, TxName};
 use super::{ANNOUNCEMENTS_MAX, OPEN_REQUESTS_PER_PEER_MAX, TX_IDS_PER_REQUEST_MAX};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
@@ -34,6 +34,7 @@ use crate::types::clock::Monotonic;
 use crate::types::extension::compact::{CompactMessage, Positions};
 use crate::types::hash::TxId;
 use crate::types::message::Message;
+use crate::types::tx::Tx;
 
 /// Which peer has announced which message, and whom we have asked.
 #[derive(Default)]
@@ -84,12 +85,16 @@ struct TxRequest {
 }
 
 impl TxRequest {
-    /// Whether an honest peer could answer with the messages that have these ids. The voters may have
-    /// changed since we asked by number, so then we can check only how many there are.
-    fn allows(&self, ids: &[TxId]) -> bool {
+    /// Whether an honest peer could answer with these messages, whose ids are given.
+    fn allows(&self, ids: &[TxId], list: &[Tx], numbering: &Numbering) -> bool {
+        let is_asked = |name: TxName| self.names.contains(&name);
         match self.names.first().and_then(TxName::series) {
-            Some(_) => ids.len() <= self.names.len(),
-            None => ids.iter().all(|id| self.names.contains(&TxName::Id(*id))),
+            None => ids.iter().all(|id| is_asked(TxName::Id(*id))),
+            Some(series) if numbering.knows(series.voters) => {
+                list.iter().all(|tx| numbering.names_of(tx).any(is_asked))
+            }
+            // We have caught up since we asked, and no longer know whom the numbers meant.
+            Some(_) => list.len() <= self.names.len(),
         }
     }
 }
@@ -130,19 +135,20 @@ impl TxFetcher {
         self.request_txs(ctx, names, peers);
     }
 
-    /// A peer answers the oldest request with the messages that have these ids and numbers. False
+    /// A peer answers the oldest request with these messages, whose ids are given. False
     /// when it was not asked for them: no honest node does that.
     pub(crate) fn on_answer(
         &mut self,
         now: Monotonic,
         from: PeerId,
         ids: &[TxId],
-        numbers: &[TxName],
+        list: &[Tx],
+        numbering: &Numbering,
         peers: &mut Peers,
     ) -> bool {
         // After a wrong answer the request stays, so that `on_disconnected` asks somebody else.
         let Some(source) = self.announcing_peers.get_mut(&from) else { return false };
-        if !source.requests.front().is_some_and(|request| request.allows(ids)) {
+        if !source.requests.front().is_some_and(|request| request.allows(ids, list, numbering)) {
             return false;
         }
         let Some(request) = source.requests.pop_front() else { return false };
@@ -158,6 +164,7 @@ impl TxFetcher {
         self.to_retry.extend(source.announced.iter().filter(waits).take(TX_IDS_PER_REQUEST_MAX));
 
         // If the request was late, `tick` has already given up on this peer for its messages.
+        let numbers: Vec<TxName> = list.iter().flat_map(|tx| numbering.names_of(tx)).collect();
         let mut kept_back = request.names;
         kept_back.retain(|name| match name {
             TxName::Id(id) => !ids.contains(id),

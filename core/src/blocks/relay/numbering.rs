@@ -75,6 +75,11 @@ impl Numbering {
         has_our_seal && peers.knows_compact_messages(peer)
     }
 
+    /// Whether this is our present or our former list of voters.
+    pub(super) fn knows(&self, list: VotersTag) -> bool {
+        self.lists().any(|(tag, _)| *tag == list)
+    }
+
     /// Numbers those of these messages that can have a number.
     pub(super) fn number(&self, ids: &[TxId], mempool: &Mempool) -> NumberedTxs {
         let mut numbered = NumberedTxs::default();

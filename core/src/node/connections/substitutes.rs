@@ -46,6 +46,8 @@ pub(super) struct Substitutes {
     pub kept: Vec<PublicKey>,
     /// The candidates that are being dialled, and when each is given up.
     pub trials: Vec<(PublicKey, Monotonic)>,
+    /// The network's readers, which are replaced first.
+    pub readers: Vec<PublicKey>,
     search: Option<Search>,
     is_crowded: bool,
     /// Whether this round's candidates for replacing readers have been tried.
@@ -59,6 +61,8 @@ struct Search {
     untried: Vec<PublicKey>,
     /// How often we have begun to go through all candidates.
     passes: u32,
+    /// How many candidates have had their turn.
+    turns: usize,
     next_trial_at: Monotonic,
     was_alone: bool,
 }
@@ -102,7 +106,7 @@ impl Substitutes {
         });
 
         // Readers count as the oldest, so they are the first to go.
-        self.kept.compact_sort_by_key(|key| !is_reader(key, peers));
+        self.kept.compact_sort_by_key(|key| !self.readers.contains(key));
         let connected = drawn + self.keep_newest(peers, wanted.saturating_sub(drawn));
         let enough = if self.is_crowded { WANTED_WHEN_CROWDED.max(needed) } else { wanted };
         if connected < enough.min(wanted) {
@@ -110,7 +114,7 @@ impl Substitutes {
         }
 
         self.is_exhausted = false;
-        if self.goes_on_relieving(peers) {
+        if self.goes_on_relieving() {
             self.search(now, peers, rank);
         } else {
             self.trials.clear();
@@ -119,14 +123,13 @@ impl Substitutes {
     }
 
     /// Whether to search although enough members are connected, because some of them are readers.
-    fn goes_on_relieving(&mut self, peers: &Peers) -> bool {
-        if let Some(search) = self.search.as_mut().filter(|it| it.passes > 0) {
-            let surplus = search.untried.len().saturating_sub(RELIEF_CANDIDATES_MAX);
-            search.untried.drain(..surplus);
-            self.has_tried_relief |= search.untried.is_empty() && self.trials.is_empty();
+    fn goes_on_relieving(&mut self) -> bool {
+        if let Some(search) = self.search.as_ref().filter(|it| it.passes > 0) {
+            let is_nobody_left = search.untried.is_empty() && self.trials.is_empty();
+            self.has_tried_relief |= is_nobody_left || search.turns > RELIEF_CANDIDATES_MAX;
         }
 
-        let keeps_reader = self.kept.iter().any(|key| is_reader(key, peers));
+        let keeps_reader = self.kept.iter().any(|key| self.readers.contains(key));
         keeps_reader && !self.is_crowded && !self.has_tried_relief
     }
 
@@ -162,6 +165,7 @@ impl Substitutes {
         let search = self.search.get_or_insert(Search {
             untried: Vec::new(),
             passes: 0,
+            turns: 0,
             next_trial_at: now.plus(SEARCH_DELAY_MS),
             was_alone: is_alone,
         });
@@ -186,11 +190,8 @@ impl Substitutes {
             (CANDIDATE_GAP_MIN_MS * peers.patience(now)) << (2 * (search.passes - 1).min(8));
         search.next_trial_at = now.plus(gap_ms.min(CANDIDATE_GAP_MAX_MS));
 
+        search.turns += 1;
         let next = search.untried.pop().filter(|key| !self.kept.contains(key));
         self.trials.extend(next.map(|key| (key, now.plus(TRIAL_MS_MAX))));
     }
-}
-
-fn is_reader(key: &PublicKey, peers: &Peers) -> bool {
-    peers.network().readers().iter().any(|reader| reader.key == *key)
 }

@@ -10,7 +10,7 @@ use crate::registry::own_readings::send;
 use crate::rules::registry::WEIGHT_MAX;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered, registry_digest};
 use crate::types::clock::{Monotonic, Round};
-use crate::types::extension::compact::CompactMessage;
+use crate::types::extension::compact::{CompactMessage, RegistryChanges};
 use crate::types::extension::reading::{Reading, ReadingMessage};
 use crate::types::hash::Hash;
 use crate::types::network::LedgerReader;
@@ -31,6 +31,8 @@ struct Subscription {
     wanted: Option<Hash>,
     /// Whether we have asked for that registry.
     is_asked: bool,
+    /// Whether the changes that it has sent did not give that registry.
+    have_changes_failed: bool,
     /// Its entries so far. `None` until we ask, and once all have come.
     entries: Option<Vec<Registered>>,
 }
@@ -67,6 +69,7 @@ impl Reader {
                 is_answered: false,
                 wanted: None,
                 is_asked: false,
+                have_changes_failed: false,
                 entries: None,
             };
             self.subscription = peer.map(new);
@@ -95,8 +98,10 @@ impl Reader {
         let is_named = |digest: &Hash| self.readings.iter().any(|it| it.registry == *digest);
         let wanted = missing.iter().copied().find(is_named);
         if wanted != subscription.wanted {
-            (subscription.wanted, subscription.is_asked, subscription.entries) =
-                (wanted, false, None);
+            subscription.wanted = wanted;
+            subscription.is_asked = false;
+            subscription.have_changes_failed = false;
+            subscription.entries = None;
         }
     }
 
@@ -108,7 +113,9 @@ impl Reader {
         subscription.entries = Some(Vec::new());
 
         let to = vec![subscription.peer];
-        if peers.get(subscription.peer).is_some_and(|it| peers.knows_compact_messages(it)) {
+        let can_compare =
+            peers.get(subscription.peer).is_some_and(|it| peers.knows_compact_messages(it));
+        if can_compare && !subscription.have_changes_failed {
             let request = CompactMessage::WantChanges { registry: digest, since: held };
             ctx.out.send_extension(to, request.to_frame());
         } else {
@@ -116,10 +123,27 @@ impl Reader {
         }
     }
 
-    /// Whether we have asked for the registry with this digest, and its end has not come.
-    pub(super) fn is_sending(&self, digest: Hash) -> bool {
-        self.is_sending_registry()
-            && self.subscription.as_ref().is_some_and(|it| it.wanted == Some(digest))
+    /// Applies the changes that we have asked for to the `sealed` registry. Returns the result if it is
+    /// right. If it is not, a seal may have replaced the registry for which we asked, so this reader
+    /// may be asked once more, for all of it.
+    pub(super) fn on_changes(
+        &mut self,
+        digest: Hash,
+        changes: &RegistryChanges,
+        sealed: &[Registered],
+    ) -> Option<Vec<Registered>> {
+        let subscription = self.subscription.as_mut().filter(|it| it.wanted == Some(digest))?;
+        subscription.entries.take()?;
+
+        let whole = changes.apply_to(sealed);
+        if is_right(&whole, digest) {
+            return Some(whole);
+        }
+        if !subscription.have_changes_failed {
+            subscription.have_changes_failed = true;
+            subscription.is_asked = false;
+        }
+        None
     }
 
     /// Collects a part of the registry that we have asked for. Returns the registry when it is
@@ -133,7 +157,7 @@ impl Reader {
         let subscription = self.subscription.as_mut().filter(|it| it.wanted == Some(digest))?;
         subscription.entries.as_mut()?.extend_from_slice(part);
         let whole = subscription.entries.take_if(|it| is_last || it.len() > REGISTRY_MAX)?;
-        (is_well_formed(&whole) && registry_digest(&whole) == digest).then_some(whole)
+        is_right(&whole, digest).then_some(whole)
     }
 
     pub(super) fn status(&self, present: Round, agreed: &BTreeMap<Round, Hash>) -> ReaderStatus {
@@ -155,6 +179,10 @@ impl Reader {
             block: newest.and_then(|it| it.block),
         }
     }
+}
+
+fn is_right(registry: &[Registered], digest: Hash) -> bool {
+    is_well_formed(registry) && registry_digest(registry) == digest
 }
 
 /// Whether a ledger could yield this registry. The rules rely on that, whatever readers agree on.

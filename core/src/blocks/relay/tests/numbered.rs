@@ -110,7 +110,8 @@ fn peer_that_answers_with_another_or_a_refused_message_keeps_nobody_unheard() {
     }
 
     let asked = test.compact_at(1, |relay, ctx, _, peers| {
-        assert!(relay.on_delivered(ctx, PeerId(2), &[other.id()], from_ref(&other), peers));
+        assert!(!relay.on_delivered(ctx, PeerId(2), &[other.id()], from_ref(&other), peers));
+        relay.on_disconnected(ctx.now.mono, PeerId(2));
     });
     assert_eq!(asked, test.request_for(3, &wanted));
 

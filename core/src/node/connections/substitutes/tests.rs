@@ -152,3 +152,16 @@ fn node_that_was_turned_out_evicts_nobody_else_while_it_has_two_peers() {
     test.pass(5_000);
     assert_eq!(test.kept(), [13, 14]);
 }
+
+#[test]
+fn readers_are_replaced_first_and_a_vain_search_for_that_is_no_shortage() {
+    let mut test = Fixture::new(&[2, 10, 11, 12, 20]);
+    test.substitutes.readers = vec![key(11).public(), key(12).public()];
+    test.pass(20_000);
+    assert_eq!(test.kept(), [12, 10, 20]);
+    assert_eq!(test.dialled_candidates(), Vec::from_iter(10..=40));
+
+    test.pass(20_000);
+    assert!(test.dialled_candidates().is_empty(), "the next search is in the next round");
+    assert!(!test.substitutes.is_exhausted);
+}
