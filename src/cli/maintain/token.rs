@@ -97,55 +97,67 @@ impl Token {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let store = TokenStore::via_api_or_file(global)?;
 
-        match (&self.action, global.json) {
-            (Action::New(New { write: true, write_data: true, .. }), _) => {
-                return Err(Failure::usage("--write and --write-data exclude each other")
-                    .action("give --write-data, unless the token is to vote"));
-            }
-            (Action::New(new), true) => {
-                out.json("token", &store.add(&new.name, new.write, new.write_data)?)?;
-            }
-            (Action::New(New { name, write, write_data, .. }), false) => {
-                let has_port = store.list()?.http.is_some() || has_etcd_port(global);
-                let made = store.add(name, *write, *write_data)?;
-
-                if !has_port {
-                    print_stderr(format_args!(
-                        "this node has no HTTP port yet: {NO_HTTP_PORT_ADVICE}"
-                    ));
-                }
-                if !write {
-                    let flag = if *write_data { " --write-data" } else { "" };
-                    let hash = TokenFile::digest(&made.token);
-                    print_stderr(format_args!(
-                        "to use it at other members too, ask their owners to run: hypernode token accept {name} {hash}{flag}"
-                    ));
-                }
-
-                let may = rights(&made.known);
-                print_stderr(format_args!(
-                    "the token {name} may {may}. Keep it secret; it is shown only now:"
-                ));
-                out.line(made.token)?;
-            }
-            (Action::Accept(Accept { name, hash, write_data, .. }), _) => {
+        match &self.action {
+            Action::New(new) => new.run(&store, global, out)?,
+            Action::Accept(Accept { name, hash, write_data, .. }) => {
                 let may = rights(&store.accept(name, hash, *write_data)?);
-                match global.json {
-                    true => out.json("tokens", &store.list()?)?,
-                    false => out.line(format_args!("The token {name} may {may} at this node."))?,
+                if global.json {
+                    out.json("tokens", &store.list()?)?;
+                } else {
+                    out.line(format_args!("The token {name} may {may} at this node."))?;
                 }
             }
-            (Action::List(_), true) => out.json("tokens", &store.list()?)?,
-            (Action::List(_), false) => print(&store.list()?, out)?,
-            (Action::Revoke(Revoke { name, .. }), _) => {
+            Action::List(_) if global.json => out.json("tokens", &store.list()?)?,
+            Action::List(_) => print(&store.list()?, out)?,
+            Action::Revoke(Revoke { name, .. }) => {
                 store.revoke(name)?;
-                match global.json {
-                    true => out.json("tokens", &store.list()?)?,
-                    false => out.line(format_args!("The token {name} is revoked."))?,
+                if global.json {
+                    out.json("tokens", &store.list()?)?;
+                } else {
+                    out.line(format_args!("The token {name} is revoked."))?;
                 }
             }
         }
         Ok(Exit::Done)
+    }
+}
+
+impl New {
+    fn run(
+        &self,
+        store: &TokenStore,
+        global: &GlobalOptions,
+        out: &mut Output,
+    ) -> Result<(), Failure> {
+        let New { name, write, write_data } = self;
+        if *write && *write_data {
+            return Err(Failure::usage("--write and --write-data exclude each other")
+                .action("give --write-data, unless the token is to vote"));
+        }
+        if global.json {
+            return out.json("token", &store.add(name, *write, *write_data)?);
+        }
+
+        let has_port = store.list()?.http.is_some() || has_etcd_port(global);
+        let made = store.add(name, *write, *write_data)?;
+
+        if !has_port {
+            print_stderr(format_args!("this node has no HTTP port yet: {NO_HTTP_PORT_ADVICE}"));
+        }
+        // `token accept` cannot grant the right to vote, so a token with --write gets no such hint.
+        if !write {
+            let flag = if *write_data { " --write-data" } else { "" };
+            let hash = TokenFile::digest(&made.token);
+            print_stderr(format_args!(
+                "to use it at other members too, ask their owners to run: hypernode token accept {name} {hash}{flag}"
+            ));
+        }
+
+        let may = rights(&made.known);
+        print_stderr(format_args!(
+            "the token {name} may {may}. Keep it secret; it is shown only now:"
+        ));
+        out.line(made.token)
     }
 }
 

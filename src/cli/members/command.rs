@@ -229,14 +229,17 @@ impl Members {
             }
 
             let config = global.config();
-            let look = |out: &Output| match api.fetch_text(&path)? {
-                json if global.json => Ok(json),
-                json => list::render_member_list(&api, &json, self.sort.is_some(), config, out),
+            let render = |out: &Output| {
+                let json = api.fetch_text(&path)?;
+                if global.json {
+                    return Ok(json);
+                }
+                list::render_member_list(&api, &json, self.sort.is_some(), config, out)
             };
             if self.watch {
-                return print_every_second(out, global.json, look);
+                return print_every_second(out, global.json, render);
             }
-            let text = look(out)?;
+            let text = render(out)?;
             out.line(text)?;
             return Ok(Exit::Done);
         };

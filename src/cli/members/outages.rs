@@ -107,12 +107,12 @@ fn report(answer: &OutagesDocument, out: &Output) -> String {
 
     let mut outages = Table::new(&["member", "from", "to", ">for", "why"]);
     for OutageDocument { name, address, outage, verdict } in &answer.outages {
-        let bound = |is_known: bool, word: &'static str| if is_known { "" } else { word };
+        let doubt_mark = |is_known: bool| if is_known { "" } else { "?" };
         let to = outage.to.map_or_else(|| "not back yet".to_owned(), format_to_second);
         outages.add_row(vec![
             out.member(*name, address),
-            format!("{}{}", format_to_second(outage.from), bound(outage.from_known, "?")),
-            format!("{to}{}", bound(outage.to_known, "?")),
+            format!("{}{}", format_to_second(outage.from), doubt_mark(outage.from_known)),
+            format!("{to}{}", doubt_mark(outage.to_known)),
             format_duration(outage.to.unwrap_or(answer.time).since(outage.from)),
             describe_cause(outage, *verdict),
         ]);

@@ -319,14 +319,25 @@ impl Rewards {
 
         // `left=1` includes the members that have left during the period.
         api.fetch_json(&format!("/v1/figures?{first}{last}&left=1")).map_err(|failure| {
+            // The node refuses a period without sealed rounds by one of these codes.
             let is_empty = failure.has_code("bad_query") || failure.has_code("not_found");
-            let message = match unpaid.filter(|_| self.from.is_none()) {
-                // The period is not empty, so the node's own error is better: it says up to which
-                // round it has sealed.
-                Some(round) if matches!(self.to, Some(PeriodBound::Round(to)) if to >= round.0) => return failure,
-                Some(round) if is_empty => format!("the next payout begins with round {round}, and its period is empty or not sealed yet"),
-                None if is_empty && last.is_empty() => "no round of this period is sealed yet".to_owned(),
-                Some(_) | None => return failure,
+            if !is_empty {
+                return failure;
+            }
+
+            let next_payout_from = unpaid.filter(|_| self.from.is_none());
+            let message = match next_payout_from {
+                // --to is not before the period's start, so the node's own error is better: it says
+                // up to which round it has sealed.
+                Some(round) if matches!(self.to, Some(PeriodBound::Round(to)) if to >= round.0) => {
+                    return failure;
+                }
+                Some(round) => format!(
+                    "the next payout begins with round {round}, and its period is empty or not sealed yet"
+                ),
+                // The period has no end, so not even its first round is sealed.
+                None if last.is_empty() => "no round of this period is sealed yet".to_owned(),
+                None => return failure,
             };
             Failure::new(Exit::Failed, "not_found", message)
                 .action("try again later; `hypernode status` shows the newest seal")
@@ -531,8 +542,9 @@ fn render_table(
     };
 
     let whole = render(str::to_owned);
-    let is_short = is_percent && !whole.fits(out.columns());
-    if is_short { render(shorten_address) } else { whole }.render_to_width(out.columns())
+    let must_shorten = is_percent && !whole.fits(out.columns());
+    let table = if must_shorten { render(shorten_address) } else { whole };
+    table.render_to_width(out.columns())
 }
 
 /// This node's part in percent, which is hard to find in a table of hundreds.

@@ -111,20 +111,21 @@ impl Gateway {
             Err(_) | Ok(()) => {}
         }
 
-        let (cluster_id, member_id) = (etcd_id(&self.space), etcd_id(&at.to_string()));
         let service = Service {
             space: Box::new(gateway),
             guard,
-            cluster_id,
-            member_id,
+            cluster_id: etcd_id(&self.space),
+            member_id: etcd_id(&at.to_string()),
             name: "gateway".to_owned(),
             space_name: self.space,
         };
 
         log::info!("the gateway answers at http://{at}");
-        let (listeners, limits) =
-            (Listeners { port, socket: None }, client_limits(MemoryClass::of_machine()));
-        Err(stopped(smol::block_on(hypernode_etcd::serve_with_limits(listeners, service, limits))))
+        let listeners = Listeners { port, socket: None };
+        let limits = client_limits(MemoryClass::of_machine());
+        // Serving ends only with an error.
+        let error = smol::block_on(hypernode_etcd::serve_with_limits(listeners, service, limits));
+        Err(stopped(error))
     }
 }
 

@@ -85,8 +85,11 @@ impl WriteRequest<'_> {
         &self,
         mut record: RecordDocument,
     ) -> Result<RecordDocument, Failure> {
-        let (clock, mut last_answer) = (SystemClock::start(), 0);
-        let (mut said_gone, mut said_stuck) = (false, false);
+        let clock = SystemClock::start();
+        let mut last_answer_ms = 0;
+        let mut has_reported_delay = false;
+        let mut has_reported_outage = false;
+
         while !record.sealed {
             let accepted = format!("record {} is accepted, and not sealed yet", record.number);
 
@@ -96,10 +99,12 @@ impl WriteRequest<'_> {
 
             match self.poll(record.number) {
                 Ok((found, why_no_seal)) => {
-                    (record, last_answer) = (found, clock.now().mono.0);
+                    record = found;
+                    last_answer_ms = clock.now().mono.0;
+
                     let is_overdue = !record.sealed && waited >= USUAL_SEAL_WAIT;
-                    if let Some(why) = why_no_seal.filter(|_| is_overdue && !said_stuck) {
-                        said_stuck = true;
+                    if let Some(why) = why_no_seal.filter(|_| is_overdue && !has_reported_delay) {
+                        has_reported_delay = true;
                         print_stderr(format_args!(
                             "{accepted}: {why}. Ctrl-C ends the waiting, and the node keeps the record"
                         ));
@@ -108,9 +113,10 @@ impl WriteRequest<'_> {
                 // The node may be restarting. It has the record on its disk, so we go on waiting.
                 Err(failure)
                     if is_temporary(&failure)
-                        && clock.now().mono.0 < last_answer + NODE_RESTART_WAIT_MS =>
+                        && clock.now().mono.0 < last_answer_ms + NODE_RESTART_WAIT_MS =>
                 {
-                    if !std::mem::replace(&mut said_gone, true) {
+                    if !has_reported_outage {
+                        has_reported_outage = true;
                         print_stderr(format_args!(
                             "{accepted}: {}; waiting for the node",
                             failure.message()

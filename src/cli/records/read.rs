@@ -114,7 +114,7 @@ impl Read {
             (None, _) => self.start_cursor(global, &api)?,
         };
 
-        let mut is_gone = false;
+        // Without --from only the newest records are printed, so say if that leaves any out.
         let has_older = self.from.is_none()
             && (cursor.records_to_skip > 0
                 || !self.newest_record_heights(global, &api, cursor.next, 1)?.0.is_empty());
@@ -122,39 +122,44 @@ impl Read {
             print_stderr("there are older records: --from 1 shows them all");
         }
 
+        let mut has_reported_outage = false;
         loop {
-            // `Ok(true)` means that more blocks can be read at once.
-            match self.print_page(global, &api, &mut cursor, out) {
-                Ok(true) => is_gone = false,
-                Ok(false) if !self.follow => {
-                    if !cursor.has_printed && self.from.is_none() && !global.json {
-                        print_stderr(if self.topic.is_some() {
-                            "no record has this topic"
-                        } else if self.prefix.is_some() || self.sender.is_some() {
-                            "there is no such record"
-                        } else if !cursor.hidden_topics.is_empty() {
-                            "there are no other records yet"
-                        } else {
-                            explain_no_records(&api)
-                        });
-                    }
-                    return Ok(Exit::Done);
-                }
-                Ok(false) => {
-                    is_gone = false;
-                    sleep(POLL_INTERVAL);
-                }
+            let has_more_blocks = match self.print_page(global, &api, &mut cursor, out) {
+                Ok(has_more_blocks) => has_more_blocks,
                 // The node may be restarting.
                 Err(failure) if self.follow && failure.exit() == Exit::Unreachable => {
-                    if !is_gone {
+                    if !has_reported_outage {
                         print_stderr(format_args!("{}; waiting for it", failure.line()));
                     }
-                    is_gone = true;
+                    has_reported_outage = true;
                     sleep(POLL_INTERVAL);
+                    continue;
                 }
                 Err(failure) => return Err(failure),
+            };
+            has_reported_outage = false;
+
+            if has_more_blocks {
+                continue;
             }
+            if !self.follow {
+                break;
+            }
+            sleep(POLL_INTERVAL);
         }
+
+        if !cursor.has_printed && self.from.is_none() && !global.json {
+            print_stderr(if self.topic.is_some() {
+                "no record has this topic"
+            } else if self.prefix.is_some() || self.sender.is_some() {
+                "there is no such record"
+            } else if !cursor.hidden_topics.is_empty() {
+                "there are no other records yet"
+            } else {
+                explain_no_records(&api)
+            });
+        }
+        Ok(Exit::Done)
     }
 
     /// Where the newest records begin.

@@ -92,15 +92,16 @@ impl Stamp {
     /// the command writes no second record.
     fn create_proof(&self, api: &ApiClient, file: &Path) -> Result<(Proof, PathBuf), Failure> {
         let path = self.out.clone().unwrap_or_else(|| default_proof_path(file));
-        let place = file::check_creatable(&path, "proof");
-        // Report an unwritable proof before hashing, unless the input is missing. An existing proof
-        // is reported later, when we know whether it matches.
-        if file.exists() && place.as_ref().is_err_and(|failure| !failure.has_code("exists")) {
-            place.clone()?;
+
+        // Hashing can take long, so a path that cannot be written is reported first, unless the input
+        // is missing. An existing proof is reported later, when we know whether it matches.
+        let creatable = file::check_creatable(&path, "proof");
+        if file.exists() && creatable.as_ref().is_err_and(|failure| !failure.has_code("exists")) {
+            creatable.clone()?;
         }
 
         let new = stamp_record_for_file(file)?;
-        place.map_err(|failure| {
+        creatable.map_err(|failure| {
             if failure.has_code("exists") { proof_exists_failure(&path, &new) } else { failure }
         })?;
 
@@ -117,7 +118,8 @@ impl Stamp {
         let (Some(height), Some(id)) = (record.height, record.id) else {
             return Err(Failure::new(Exit::Later, "not_ready", "the record has no block"));
         };
-        // Only the first seal over the block has a time near that of the record.
+        // With quick seals we ask for the first seal that covers the block, since only that one has a
+        // time near the record's.
         let has_quick_seals = api.status().is_ok_and(|it| it.beats.is_some());
         let proof = fetch(api, height, &id, has_quick_seals).map_err(again)?;
         file::create(&path, &self.text_of(&proof), 0o644, "proof")?;

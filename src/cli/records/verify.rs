@@ -40,30 +40,30 @@ impl Verify {
         let network = global.network(self.network.as_deref())?;
         let path = self.proof.clone().unwrap_or_else(|| stamp::default_proof_path(&self.file));
         let proof = stamp::read(&path).map_err(|failure| match stamp::read(&self.file) {
+            // The file itself is a proof, so the arguments were probably swapped.
             Ok(_) => failure.action("name the file first, and then its proof"),
             Err(_) => failure,
         })?;
 
-        let due = stamp::stamp_record_for_file(&self.file)?;
+        let expected = stamp::stamp_record_for_file(&self.file)?;
         let proven = proof.check(&network, &Verifier::default()).map_err(|error| {
             let message = format!("{} proves nothing", path.display());
             let failure = Failure::new(Exit::Failed, "not_proven", message).with_cause(&error);
-            // The proof and the network file may start from different checkpoints. The advice
-            // depends on which of the two is older.
-            let start = |root: &Root| root.listed.as_ref().map(|(checkpoint, _)| checkpoint.index);
-            match (error == ProofError::OtherRoot, start(&proof.root) < start(&Root::of(&network)))
-            {
-                (true, true) => failure.action(
-                    "the proof is older: a member renews it with `hypernode stamp --renew`",
-                ),
-                (true, false) => failure.action(
-                    "the network file is older: get the present one from a member whom you trust",
-                ),
-                (false, _) => failure,
+            if error != ProofError::OtherRoot {
+                return failure;
             }
+
+            // The proof and the network file start from different checkpoints. The advice depends on
+            // which of the two is older.
+            let start = |root: &Root| root.listed.as_ref().map(|(checkpoint, _)| checkpoint.index);
+            failure.action(if start(&proof.root) < start(&Root::of(&network)) {
+                "the proof is older: a member renews it with `hypernode stamp --renew`"
+            } else {
+                "the network file is older: get the present one from a member whom you trust"
+            })
         })?;
 
-        if !due.is_proven_by(&proven) {
+        if !expected.is_proven_by(&proven) {
             let file = self.file.display();
             let message = format!("the proof is of another file than {file}, or that was changed");
             return Err(Failure::new(Exit::Failed, "other_file", message));

@@ -103,11 +103,15 @@ impl Join {
         }
 
         let not_public = || Failure::usage("--check goes with a join line or a network file");
-        let node = match &self.cold_key {
-            _ if self.restore.is_some() => self.with_backup(global, out)?,
-            Some(_) if self.check => return Err(not_public()),
-            Some(path) => self.with_cold_key(global, path, out)?,
-            None => match JoinTarget::given(&self.invitation)? {
+        let node = if self.restore.is_some() {
+            self.with_backup(global, out)?
+        } else if let Some(path) = &self.cold_key {
+            if self.check {
+                return Err(not_public());
+            }
+            self.with_cold_key(global, path, out)?
+        } else {
+            match JoinTarget::given(&self.invitation)? {
                 JoinTarget::Invited(_) if self.check => return Err(not_public()),
                 JoinTarget::Invited(invitation) => {
                     self.with_invitation(global, &invitation, out)?
@@ -116,7 +120,7 @@ impl Join {
                     return print_summary(global, &network, out).map(|()| Exit::Done);
                 }
                 JoinTarget::Public(network) => self.with_public_network(global, &network, out)?,
-            },
+            }
         };
 
         self.choose_mailbox(global, &node, out)?;
@@ -186,10 +190,10 @@ impl Join {
         let network = &file.network;
         let node = NewNode::prepare_to_join(self.options(), network.id())?;
         let takeover = if self.force { Takeover::Forced } else { Takeover::UnlessRunning };
-        let (standing, ColdAnswer { cold, is_needed, .. }) =
+        let (standing, ColdAnswer { cold, is_needed: is_old_board_needed, .. }) =
             node.reclaim(&file, self.peer.clone(), takeover)?;
 
-        if is_needed && !standing.member {
+        if is_old_board_needed && !standing.member {
             print_stderr(
                 "warning: the other voters cannot seal without your old board. Unless it runs and is not the only voter, nothing will happen: then restore its key from a backup",
             );
@@ -198,8 +202,8 @@ impl Join {
         if global.json || standing.member {
             print_standing(global, standing, out)?;
         } else {
-            let (who, round) =
-                (title(cold.name, &cold.board.to_string()), words(network.clock.round_ms()));
+            let who = title(cold.name, &cold.board.to_string());
+            let round = words(network.clock.round_ms());
             out.line(format_args!(
                 "The nodes of {} vote by themselves to give this board the place of {who}. That takes about three rounds of {round}.",
                 network.name
@@ -227,8 +231,11 @@ impl Join {
         let outcome = node.join_public(network, self.peer.clone())?;
 
         let updated = matches!(outcome, NodeOutcome::JoinedPublic { updated: true, .. });
-        if updated && (self.no_start || !systemd::restart_service(&node.config)) {
-            print_stderr("if the node is running, restart it so that it reads the new file");
+        if updated {
+            let has_restarted = !self.no_start && systemd::restart_service(&node.config);
+            if !has_restarted {
+                print_stderr("if the node is running, restart it so that it reads the new file");
+            }
         }
 
         if global.json {

@@ -204,19 +204,23 @@ impl Check {
             notes = [launch_check::notes(network), ledger_notes].concat();
         }
 
-        let exit = match errors.is_empty() {
-            false => Exit::Configuration,
-            true if self.strict && !warnings.is_empty() => Exit::Failed,
-            true => Exit::Done,
+        let exit = if !errors.is_empty() {
+            Exit::Configuration
+        } else if self.strict && !warnings.is_empty() {
+            Exit::Failed
+        } else {
+            Exit::Done
         };
 
         if global.json {
-            let (valid, id) = (errors.is_empty(), network.map(|it| it.id().to_string()));
+            let valid = errors.is_empty();
+            let id = network.map(|it| it.id().to_string());
             out.json("network.check", &Verdict { file, valid, id, errors, warnings, notes })?;
             return Ok(exit);
         }
 
-        let (name, style) = (file.display(), out.style());
+        let name = file.display();
+        let style = out.style();
         errors.iter().try_for_each(|it| it.print(&file, style.bad("error"), out))?;
         warnings.iter().try_for_each(|it| it.print(&file, style.warn("warning"), out))?;
         notes.iter().try_for_each(|note| out.line(format_args!("{name}: note: {note}")))?;
@@ -335,7 +339,9 @@ fn print(network: &Definition, out: &mut Output) -> Result<(), Failure> {
         ))?;
     }
 
-    Coin::of(network).iter().try_for_each(|coin| out.line(format_args!("coin         {coin}")))?;
+    if let Some(coin) = Coin::of(network) {
+        out.line(format_args!("coin         {coin}"))?;
+    }
     if let Some(command) = network.register_command() {
         out.verbatim(format_args!("to register  {command}"))?;
     }

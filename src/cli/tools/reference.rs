@@ -51,7 +51,11 @@ fn health_page() -> String {
         let reason = Reason::new(code, "");
         let event = event_of(&reason);
         let wait = if is_unsteady(code) { ", after an hour" } else { "" };
-        let mut alert = match (reason.raises_alert(false), reason.raises_alert(true)) {
+
+        // `raises_alert` takes whether the network is public.
+        let alerts_friends = reason.raises_alert(false);
+        let alerts_public = reason.raises_alert(true);
+        let mut alert = match (alerts_friends, alerts_public) {
             (false, _) => "none".to_owned(),
             (true, false) => format!("`{event}`, among friends{wait}"),
             (true, true) if *is_urgent => format!("`{event}`, at once"),

@@ -155,8 +155,8 @@ impl Sim {
         }
 
         if self.recovery {
-            let is_shaped = self.nodes.or(self.rounds).is_some() || self.faults.is_some();
-            if is_shaped || self.switch || self.retries || self.closed_ports {
+            let has_network_options = self.nodes.or(self.rounds).is_some() || self.faults.is_some();
+            if has_network_options || self.switch || self.retries || self.closed_ports {
                 return Err(Failure::usage("--recovery draws its own network; give only --seed"));
             }
             return run_recovery(&self.seed, printer);
@@ -169,12 +169,16 @@ impl Sim {
             return Err(Failure::usage("--retries goes only with --seed, --nodes and --rounds"));
         }
 
-        let mut options = match self.drawn {
-            _ if self.coin => draw_coin_options(self.seed),
-            _ if self.retries => Options::drawn_for_retries(self.seed),
-            _ if self.switch => Options::drawn_for_switch(self.seed),
-            true => Options::drawn(self.seed),
-            false => Options { seed: self.seed, ..Options::default() },
+        let mut options = if self.coin {
+            draw_coin_options(self.seed)
+        } else if self.retries {
+            Options::drawn_for_retries(self.seed)
+        } else if self.switch {
+            Options::drawn_for_switch(self.seed)
+        } else if self.drawn {
+            Options::drawn(self.seed)
+        } else {
+            Options { seed: self.seed, ..Options::default() }
         };
         let nodes = check_at_most("nodes", self.nodes, NODES_MAX)?;
         let rounds = check_at_most("rounds", self.rounds, ROUNDS_MAX)?;
@@ -273,6 +277,7 @@ fn run_closed_ports(
     ))?;
 
     run.outages.iter().try_for_each(|outage| printer.line(&format!("  {outage}")))?;
+    // Only the alerts that went to the owner of the node that they are about are listed.
     let mut alerts = run.mails.iter().filter(|mail| mail.to == mail.subject_host);
     alerts.try_for_each(|mail| printer.line(&format!("  {mail}")))?;
 

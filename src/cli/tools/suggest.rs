@@ -110,6 +110,8 @@ pub(crate) fn suggest(command: &[&str], word: &str) -> Option<String> {
         return subcommands().or_else(options);
     }
 
+    // A first word may also be a command that people know from other programs, a subcommand without
+    // its group, or a misspelling of such a foreign command.
     let guessed = Vec::from_iter(GUESSES.iter().flat_map(|(names, _)| names.split(' ')));
     advice_for_guess(&typed)
         .or_else(|| nested_commands(&entries, &typed))

@@ -63,8 +63,11 @@ impl Follow {
         for who in &named {
             // A founder loses its name when it registers, so the address is stored.
             let address = address_of(who).unwrap_or_else(|| who.clone());
+            // The list may have this member already, by its address or by its name.
             setting.follow.retain(|it| *it != address && address_of(it).as_ref() != Some(&address));
-            setting.follow.extend((!self.no).then_some(address));
+            if !self.no {
+                setting.follow.push(address);
+            }
         }
         if !named.is_empty() {
             setting = api::parse(&api.post("/v1/settings", &setting)?)?;
@@ -74,14 +77,15 @@ impl Follow {
             print_stderr(format_args!("warning: {who} is no member at present"));
         }
 
-        match &setting.follow[..] {
-            _ if json => out.json("follow", &setting)?,
-            _ if !all.public => out.line("Among friends you get alerts about every member.")?,
-            [] => out.line("You get alerts about this node, and about no other member.")?,
-            list => out.line(format_args!(
-                "You get alerts about this node, and about:\n{}",
-                list.join("\n")
-            ))?,
+        if json {
+            out.json("follow", &setting)?;
+        } else if !all.public {
+            out.line("Among friends you get alerts about every member.")?;
+        } else if setting.follow.is_empty() {
+            out.line("You get alerts about this node, and about no other member.")?;
+        } else {
+            let followed = setting.follow.join("\n");
+            out.line(format_args!("You get alerts about this node, and about:\n{followed}"))?;
         }
         Ok(Exit::Done)
     }

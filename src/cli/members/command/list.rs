@@ -139,10 +139,19 @@ fn members_table(
     let mut table = Table::new(&heads);
     for ListedMember { member, followed, present, .. } in &answer.members {
         let MemberDocument { name, address, weight, votes, state, since, version, .. } = member;
-        let unnamed = match answer.public {
-            true if *address == answer.own => "(you)",
-            true if *followed => "(followed)",
-            _ => "-",
+
+        // A member that has no name in the registry is marked if it is ours, or if we follow it.
+        let mark = if answer.public && *address == answer.own {
+            Some("(you)")
+        } else if answer.public && *followed {
+            Some("(followed)")
+        } else {
+            None
+        };
+        let name_cell = match (out.names().name(*name, address), mark) {
+            (Some(shown), Some(mark)) if name.is_none() => format!("{shown} {mark}"),
+            (Some(shown), _) => shown.to_string(),
+            (None, mark) => mark.unwrap_or("-").to_owned(),
         };
 
         let [present, blocks, tests, ping] = month.table_cells(address, *present);
@@ -150,10 +159,7 @@ fn members_table(
         let is_silent = *state == MemberState::Up && silent.contains(&who);
 
         table.add_row(vec![
-            match out.names().name(*name, address) {
-                Some(added) if name.is_none() && unnamed != "-" => format!("{added} {unnamed}"),
-                shown => shown.map_or_else(|| unnamed.to_owned(), |it| it.to_string()),
-            },
+            name_cell,
             // Whoever has searched for a stranger needs its whole address to follow it.
             if answer.public && answer.matching < answer.total {
                 address.clone()

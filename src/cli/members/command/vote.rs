@@ -131,9 +131,10 @@ impl VoteClient<'_> {
         is_for: bool,
         out: &mut Output,
     ) -> CommandResult {
-        // The node answers each vote with the whole list of members, so `text` keeps only the last
-        // answer. `keys` are those of the newcomers that we vote on.
-        let (before, mut text, mut keys) = (self.members()?, String::new(), Vec::new());
+        let before = self.members()?;
+        // The node answers each vote with the whole list of members, so the last answer is enough.
+        let mut last_answer = String::new();
+        let mut newcomers = Vec::new();
         for mut decision in decisions {
             if let Some(who) = decision.member_mut() {
                 let mut known = before.members.iter().map(|it| (it.name, it.address.clone()));
@@ -153,17 +154,17 @@ impl VoteClient<'_> {
             }
 
             if let WantedDecision::Admit { public_key, .. } = decision {
-                keys.push(public_key);
+                newcomers.push(public_key);
             }
-            text = self.api.post("/v1/votes", &VoteOrder { decision, is_for })?;
+            last_answer = self.api.post("/v1/votes", &VoteOrder { decision, is_for })?;
         }
 
         if self.json {
-            return out.line(text).map(|()| Exit::Done);
+            return out.line(last_answer).map(|()| Exit::Done);
         }
 
-        let answer: MemberList = api::parse(&text)?;
-        for request in answer.requests.iter().filter(|request| keys.contains(&request.public_key)) {
+        let answer: MemberList = api::parse(&last_answer)?;
+        for request in answer.requests.iter().filter(|it| newcomers.contains(&it.public_key)) {
             let RequestDocument { name, public_key, invited_by, .. } = request;
             out.line(format_args!(
                 "{name} was invited by {invited_by}, and has the key {public_key}"
@@ -172,7 +173,7 @@ impl VoteClient<'_> {
 
         out.line(self.describe_outcome(&answer, is_for))?;
         let mut admissions = answer.admissions;
-        admissions.retain(|it| keys.contains(&it.public_key));
+        admissions.retain(|it| newcomers.contains(&it.public_key));
         admissions.compact_sort_by_key(|it| it.expected_at);
         let now = SystemClock::start().now().wall;
         for line in admissions.iter().filter_map(|it| describe_admission(it, now)) {

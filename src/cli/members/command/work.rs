@@ -157,8 +157,9 @@ pub(crate) fn print(api: &ApiClient, who: &str, json: bool, out: &mut Output) ->
             .action("see who there is with `hypernode members`"));
     };
 
-    let days = (0..DAYS_SHOWN).rev().map(|day| {
-        let figures = fetch_figures(api, &status, day + 1, day)?;
+    // For each day, the oldest first: how many rounds count, and in how many the member was there.
+    let days = (0..DAYS_SHOWN).rev().map(|days_ago| {
+        let figures = fetch_figures(api, &status, days_ago + 1, days_ago)?;
         let member = figures.members.iter().find(|it| it.address == member.address)?;
         Some((member.of_rounds, member.rounds))
     });

@@ -128,21 +128,28 @@ fn escape_non_ascii(json: &str) -> String {
     json.encode_utf16().map(unit).collect()
 }
 
-/// Replaces the file in one step, since the PoW node may read it at any time. It must hold such
-/// lists, or nothing.
+/// Whether a path is a regular file that is empty or holds coloured lists.
+fn is_replaceable(path: &Path) -> io::Result<bool> {
+    let metadata = fs::metadata(path)?;
+    if !metadata.is_file() {
+        return Ok(false);
+    }
+    if metadata.len() == 0 {
+        return Ok(true);
+    }
+    let reader = BufReader::new(File::open(path)?);
+    Ok(serde_json::from_reader::<_, Lists>(reader).is_ok())
+}
+
+/// Replaces the file in one step, since the PoW node may read it at any time. A file with other
+/// content is refused, so that a mistyped path destroys nothing.
 fn write(path: &Path, text: &str) -> Result<(), Failure> {
     let failed = |error: io::Error| {
         Failure::new(Exit::Failed, "cannot_write", format!("{}: {error}", path.display()))
             .action("name a file in a directory that this user may write")
     };
-    let is_lists = |path: &Path| -> io::Result<bool> {
-        let found = fs::metadata(path)?;
-        let read =
-            || Ok(serde_json::from_reader::<_, Lists>(BufReader::new(File::open(path)?)).is_ok());
-        if found.is_file() && found.len() > 0 { read() } else { Ok(found.is_file()) }
-    };
 
-    let (target, draft) = match is_lists(path) {
+    let (target, draft) = match is_replaceable(path) {
         Ok(true) => {
             let target = fs::canonicalize(path).map_err(failed)?;
             let draft = Draft::with_permissions_of(&target, &target);

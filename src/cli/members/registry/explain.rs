@@ -104,11 +104,12 @@ impl Explain {
 
 fn report(replay: Replay, ip: Option<&str>) -> OwnerReport {
     let is_wanted = |hn: &Registered| ip.is_none_or(|ip| hn.ip.to_string() == ip);
-    let says = |order: &Order| {
+    // The data of an order begins with the IP, as in `IP:PORT:ADDRESS`.
+    let names_wanted_ip = |order: &Order| {
         ip.is_none_or(|ip| order.data.split_once(':').is_some_and(|(first, _)| first == ip))
     };
 
-    let rows = replay.rows.into_iter().filter(|(order, _)| says(order));
+    let rows = replay.rows.into_iter().filter(|(order, _)| names_wanted_ip(order));
     let dropped = replay.dropped.iter().filter(|(_, hn)| is_wanted(hn));
     let mut registry: Vec<_> = replay.registry.by_owner().filter(|hn| is_wanted(hn)).collect();
     registry.compact_sort_by_key(|hn| hn.address.to_string());

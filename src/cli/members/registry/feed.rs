@@ -108,11 +108,11 @@ impl Printer {
         out: &mut Output,
     ) -> Result<(), Failure> {
         let before = follower.tip().map_or(0, |tip| tip.height);
-        let (blocks, end) = match news {
+        let (blocks, is_at_end) = match news {
             LedgerNews::Blocks { blocks, end, .. } => (blocks.as_slice(), *end),
             LedgerNews::Gone { .. } | LedgerNews::Anew | LedgerNews::Fault(_) => (&[][..], false),
         };
-        let damaged = follower.damage().is_some();
+        let was_damaged = follower.damage().is_some();
 
         let applied = follower.receive(news);
         for (block, applied) in blocks.iter().zip(applied) {
@@ -121,7 +121,8 @@ impl Printer {
             }
         }
 
-        if let (Some((height, what)), false) = (follower.damage(), damaged) {
+        // Damage is reported only when it first appears.
+        if let Some((height, what)) = follower.damage().filter(|_| !was_damaged) {
             print_stderr(format_args!("the ledger is damaged from block {height} on: {what}"));
         }
 
@@ -129,14 +130,19 @@ impl Printer {
         if after < before {
             // The blocks that replace the lost ones must be printed too.
             self.print_above_height = self.print_above_height.map(|above| above.min(after));
-            let code = "rolled_back";
-            let (sender, accepted) = (String::new(), false);
-            let entry =
-                Entry { height: after, sender, operation: None, data: None, accepted, code };
+            let entry = Entry {
+                height: after,
+                sender: String::new(),
+                operation: None,
+                data: None,
+                accepted: false,
+                code: "rolled_back",
+            };
             self.print(&entry, "the ledger rolled back to here", out)?;
         }
 
-        if end && self.print_above_height.is_none() {
+        // Without --height, printing begins once the existing blocks have all been read.
+        if is_at_end && self.print_above_height.is_none() {
             self.print_above_height = Some(after);
             print_stderr(format_args!(
                 "following from block {after} on; for what came before, add --height 0"

@@ -299,8 +299,8 @@ impl RegisterReport {
     ) -> Result<(), Failure> {
         let replay =
             fetch_or_replay(global, path, network, extent, Wanted::BalanceOf(&self.sender))?;
-        let (balance, fee) =
-            (replay.registry.balance(&registration.owner), registration_fee(&self.data));
+        let balance = replay.registry.balance(&registration.owner);
+        let fee = registration_fee(&self.data);
         let judged = replay.registry.judge_after_fee(registration, fee);
 
         self.balance = Some(coins(balance));

@@ -108,11 +108,10 @@ fn try_replay(
     network: &Network,
     extent: ReplayExtent,
 ) -> Result<Option<Replay>, Failure> {
-    // For a round, a first pass over the ledger finds the last block that counts.
-    let (mut height, mut registry_may_change) = (u64::MAX, false);
-    match extent {
-        ReplayExtent::Everything => {}
-        ReplayExtent::Height(most) => height = most,
+    let (height, registry_may_change) = match extent {
+        ReplayExtent::Everything => (u64::MAX, false),
+        ReplayExtent::Height(height) => (height, false),
+        // For a round, a first pass over the ledger finds the last block that counts.
         ReplayExtent::Round(round) => {
             let mut cutoff = RegistryCutoff::new(network, round);
             let is_read = read_blocks_while(file, |block| {
@@ -125,14 +124,15 @@ fn try_replay(
             if !is_read {
                 return Ok(None);
             }
-            (height, registry_may_change) = (cutoff.height(&network.ledger), !cutoff.is_settled());
+            (cutoff.height(&network.ledger), !cutoff.is_settled())
         }
-    }
+    };
 
     let registry = Registry::of(network);
-    let (rows, dropped) = (Vec::new(), Vec::new());
-    let mut replay = Replay { registry, rows, dropped, height, registry_may_change };
-    let (mut last, mut damage) = (0, None);
+    let mut replay =
+        Replay { registry, rows: Vec::new(), dropped: Vec::new(), height, registry_may_change };
+    let mut last_applied = 0;
+    let mut damage = None;
     let is_read = read_blocks_while(file, |block| {
         if block.height > height {
             return false;
@@ -146,7 +146,7 @@ fn try_replay(
         let orders = replay.registry.orders(block).cloned();
         replay.rows.extend(orders.zip(applied.verdicts));
         replay.dropped.extend(applied.dropped.into_iter().map(|hn| (block.height, hn)));
-        last = block.height;
+        last_applied = block.height;
         true
     })?;
 
@@ -156,15 +156,17 @@ fn try_replay(
         ));
     }
 
-    let (name, first) = (&network.name, network.ledger.first_height);
-    if is_read && (1..first).contains(&last) && height >= first {
+    // A ledger that ends before the first block that counts may belong to another network.
+    let first = network.ledger.first_height;
+    if is_read && (1..first).contains(&last_applied) && height >= first {
+        let name = &network.name;
         print_stderr(format_args!(
             "network {name} counts registrations from block {first} on; is --network missing?"
         ));
     }
 
     if matches!(extent, ReplayExtent::Everything) {
-        replay.height = last;
+        replay.height = last_applied;
     }
     Ok(is_read.then_some(replay))
 }

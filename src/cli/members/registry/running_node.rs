@@ -72,7 +72,8 @@ fn fetch_replay(
     }
     let url = format!("/v1/ledger?{}", options.join("&"));
     let LedgerDocument { network_id, extract } = api.fetch_json(url.trim_end_matches('?')).ok()?;
-    if network_id != network.id() || wanted == Wanted::AllRows && !extract.complete {
+    let lacks_wanted_rows = wanted == Wanted::AllRows && !extract.complete;
+    if network_id != network.id() || lacks_wanted_rows {
         return None;
     }
 

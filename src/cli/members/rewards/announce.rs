@@ -136,7 +136,7 @@ fn not_a_payout(path: &Path) -> Failure {
         .action("give the .json file that `rewards --payout` has written")
 }
 
-/// `rewards --every`.
+/// `rewards --every`: tells the boards to expect a payout every `rounds` rounds, or none if that is 0.
 pub(super) fn run_for_plan(
     options: &Rewards,
     rounds: u32,

@@ -100,19 +100,19 @@ pub(super) fn notes(network: &Network) -> Vec<String> {
         );
     }
 
-    for (count, noun, power) in [
-        (
-            network.readers().len(),
-            "reader",
-            "replace all voters, once nodes without a ledger are a quorum",
-        ),
-        (network.restart_keys().len(), "restart key", "take the network over"),
-    ] {
+    // More than half of the readers, or of the restart keys, decide for all of them.
+    let mut note_majority = |count: usize, noun: &str, power: &str| {
         if count > 0 {
             let all = format_count(count as u64, noun);
             notes.push(format!("{} of {all} can {power}", count / 2 + 1));
         }
-    }
+    };
+    note_majority(
+        network.readers().len(),
+        "reader",
+        "replace all voters, once nodes without a ledger are a quorum",
+    );
+    note_majority(network.restart_keys().len(), "restart key", "take the network over");
     notes
 }
 
@@ -249,10 +249,11 @@ fn check_readers(network: &Network) -> Vec<Risk> {
 
     for (item, reader) in readers.iter().enumerate() {
         let host = &reader.host;
-        let is_misnamed = network.founders.iter().any(|it| {
+        let is_founder_with_other_key = network.founders.iter().any(|it| {
             it.endpoint.is_some() && it.endpoint == host.endpoint() && it.public_key != reader.key
         });
-        if is_misnamed || readers[..item].iter().any(|other| other.host == *host) {
+        let is_host_repeated = readers[..item].iter().any(|other| other.host == *host);
+        if is_founder_with_other_key || is_host_repeated {
             let message = format!("the file names two keys for the node at {host}");
             let action =
                 "give each reader its own host, and the key that `hypernode key show` prints there";

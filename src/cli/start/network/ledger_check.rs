@@ -89,10 +89,12 @@ fn read(network: &Network, path: &Path) -> Result<Ledger, Risk> {
         )
     };
 
-    let (mut file, mut progress) = (LedgerFile::new(path), Progress::new());
+    let mut file = LedgerFile::new(path);
+    let mut progress = Progress::new();
     let mut follower = LedgerFollower::new(Rc::new(network.clone()));
     // `times` says when each of the newest blocks was mined, by height.
-    let (mut times, mut tries) = (BTreeMap::new(), 0);
+    let mut times = BTreeMap::new();
+    let mut tries = 0;
     while !follower.is_current() {
         let news = file.read(follower.tip(), PROGRESS_INTERVAL);
         match &news {
@@ -143,8 +145,11 @@ fn launch_time(network: &Network) -> Timestamp {
 /// Checks where the ledger and the clock stand today.
 fn check_progress(network: &Network, ledger: &Ledger, now: Timestamp) -> Vec<Risk> {
     let mut risks = Vec::new();
-    let (height, round_ms) = (ledger.height, network.clock.round_ms());
-    let (age_ms, ahead_ms) = (now.since(ledger.newest_mined_at), ledger.newest_mined_at.since(now));
+    let height = ledger.height;
+    let round_ms = network.clock.round_ms();
+
+    let age_ms = now.since(ledger.newest_mined_at);
+    let ahead_ms = ledger.newest_mined_at.since(now);
     if age_ms > round_ms {
         let message = format!(
             "its newest block, {height}, is {} old, so nobody could join or leave",
@@ -237,7 +242,8 @@ fn check_founder(
     explain_command: &str,
     now: Timestamp,
 ) -> Option<Risk> {
-    let (who, address) = (founder_title(network, founder), network.address_of(&founder.public_key));
+    let who = founder_title(network, founder);
+    let address = network.address_of(&founder.public_key);
     let Some(entry) = find_entry(&ledger.registered, &address) else {
         let message = format!(
             "{who} is not registered: it earns nothing, and the first four who register take its vote"
@@ -261,10 +267,14 @@ fn check_founder(
 
     // Nodes count the ledger without its newest `depth` blocks, and only in whole steps. So the
     // registration counts once the ledger has the height `needed`.
-    let (rules, launch) = (&network.ledger, launch_time(network));
+    let rules = &network.ledger;
     let needed = entry.since.next_multiple_of(rules.step) + rules.depth;
     let wait_ms = needed.saturating_sub(ledger.height).saturating_mul(ledger.block_ms);
-    (now < launch && wait_ms > launch.since(ledger.newest_mined_at)).then(|| {
+
+    // The wait runs from the newest block. Once the launch has passed, it is too late to move it.
+    let launch = launch_time(network);
+    let counts_too_late = now < launch && wait_ms > launch.since(ledger.newest_mined_at);
+    counts_too_late.then(|| {
         let message = format!("the registration of {who} counts from block {needed}, which is expected after the launch");
         let action = format!("move `origin` to more than {} from now", words(wait_ms));
         Risk::new("founder_late", "founders", message, action)

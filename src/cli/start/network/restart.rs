@@ -92,6 +92,8 @@ struct RestartReport {
 impl Restart {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let keys = Keys::read(&self.key)?;
+        // Divided nodes need a trust list instead of a restart. The file may hold one already, or the
+        // node asks for one by `needs_list`.
         if self.file.as_deref().is_some_and(keeper::holds_list) {
             return self.reunite(global, out);
         }
@@ -111,8 +113,11 @@ impl Restart {
             },
         };
 
-        // The changes stay out of the file, since each keeper must learn them from a node.
-        let (votes, undone_seals) = (document.votes.take(), document.undone_seals.take());
+        // What the restart does to votes and seals stays out of the file, since each keeper must learn
+        // it from a node.
+        let votes = document.votes.take();
+        let undone_seals = document.undone_seals.take();
+
         let network = FILE.parse_network(&document.network)?;
         for key in keys.among(network.restart_keys(), &network)? {
             document.restart.sign(key, &network);
@@ -121,6 +126,7 @@ impl Restart {
         let missing_signatures = document.restart.missing_signatures(&network);
         let network_file = match missing_signatures {
             0 => self.submit(global, &document)?,
+            // No signature is lost: the file keeps them for the next keeper, or no key has signed.
             _ if self.file.is_some() || self.key.is_empty() => None,
             missing => return Err(keeper::unsigned(missing, "restart keys", "restart.json")),
         };
@@ -128,13 +134,12 @@ impl Restart {
             FILE.write(path, &document)?;
         }
 
-        let (checkpoint, voters) = (document.restart.checkpoint, document.restart.voters.len());
-        let (index, id, round) = (checkpoint.index, checkpoint.id(), checkpoint.round);
+        let checkpoint = document.restart.checkpoint;
         let report = RestartReport {
-            index,
-            id,
-            round,
-            voters,
+            index: checkpoint.index,
+            id: checkpoint.id(),
+            round: checkpoint.round,
+            voters: document.restart.voters.len(),
             needs_heaviest_voter: needs_heaviest(&document.restart.voters),
             votes,
             undone_seals,
@@ -249,7 +254,8 @@ impl Restart {
         if is_written {
             return Ok(Some(path));
         }
-        // Take the node's network, since nothing has proven the one in the file.
+        // The new network file is made from the node's answer, since nothing has proven the network
+        // that came with `document`.
         let mut text = api::parse::<RestartDocument>(&answer)?.network;
         if !Network::parse(&text).is_ok_and(|it| it.checkpoints.contains(&listed)) {
             text = format!("{text}\n{}", listed.to_toml());

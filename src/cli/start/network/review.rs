@@ -6,9 +6,7 @@ use std::path::Path;
 use hypernode_core::internal::network::{begins_with_todays_rules, is_reader, key_comments};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::network::{
-    ClockSource, Founder, Network, NetworkError, Profile, Source,
-};
+use hypernode_core::types::network::{ClockSource, Network, NetworkError, Profile, Source};
 use serde::Serialize;
 use toml::de::{DeTable, DeValue};
 
@@ -176,7 +174,8 @@ fn finding(lines: &KeyLines<'_>, key: &str, item: Option<usize>, message: String
 }
 
 fn warnings(network: &Network, text: &str) -> Vec<Finding> {
-    let (mut found, lines) = (Vec::new(), KeyLines::new(text));
+    let lines = KeyLines::new(text);
+    let mut found = Vec::new();
     let mut warn = |key: &str, item: Option<usize>, message: String| {
         found.push(finding(&lines, key, item, message));
     };
@@ -201,16 +200,17 @@ fn warnings(network: &Network, text: &str) -> Vec<Finding> {
         warn("slot_seconds", None, "short for boards: 2 or more are advised".to_owned());
     }
 
-    let is_loopback = |founder: &Founder| founder.endpoint.map(|it| it.ip.is_loopback());
-    let has = |kind| network.founders.iter().any(|it| is_loopback(it) == Some(kind));
-    let is_mixed = has(true) && has(false);
+    let endpoints = || network.founders.iter().filter_map(|it| it.endpoint);
+    let has_loopback_founder = endpoints().any(|it| it.ip.is_loopback());
+    let has_remote_founder = endpoints().any(|it| !it.ip.is_loopback());
     for (number, founder) in network.founders.iter().enumerate() {
-        let (item, Some(endpoint @ Endpoint { ip, .. })) = (Some(number), founder.endpoint) else {
+        let Some(endpoint @ Endpoint { ip, .. }) = founder.endpoint else {
             continue;
         };
+        let item = Some(number);
         if !endpoint.is_dialable() {
             warn("founders.endpoint", item, format!("{ip} cannot be dialled"));
-        } else if is_mixed {
+        } else if has_loopback_founder && has_remote_founder {
             let why = "some founders are on loopback, some are not".to_owned();
             warn("founders.endpoint", item, why);
         }
@@ -233,8 +233,8 @@ fn warnings(network: &Network, text: &str) -> Vec<Finding> {
         }
     }
 
-    let is_apart = network.founders.iter().any(|founder| is_loopback(founder) == Some(false));
-    if constants.clock == ClockSource::Local && is_apart {
+    // Founders on loopback share one machine, so their clocks cannot drift apart.
+    if constants.clock == ClockSource::Local && has_remote_founder {
         let why = "with \"local\", nodes sign without a time server, and miss their slots when \
             their clocks drift apart; set it to \"synchronised\" before the network begins";
         warn("constants.clock", None, why.to_owned());

@@ -138,12 +138,13 @@ impl Trust {
     ) -> CommandResult {
         let keys = Keys::read(&self.key)?;
         let given = self.read_or_draft(purpose, global)?;
-        let (mut document, is_checked) = self.check(purpose, global, given)?;
+        let (mut document, is_checked_by_node) = self.check(purpose, global, given)?;
 
         let network = FILE.parse_network(&document.network)?;
         let signers = Signers::of(&document, &network, self);
-        let is_sent = list_number(&network) == document.next.list.number;
-        if !is_sent {
+        // If the network has this list's number already, nothing is left to sign or to save.
+        let is_in_force = list_number(&network) == document.next.list.number;
+        if !is_in_force {
             self.check_readers_stay(&document.next.list, &network)?;
             for key in keys.among(&signers.all(), &network)? {
                 document.next.sign(key, &network);
@@ -151,7 +152,8 @@ impl Trust {
         }
 
         let mut report = TrustReport::new(&document, &network, &signers)?;
-        // This stays out of the file, since each keeper must learn it from a node.
+        // The members that show another last seal stay out of the file, since each keeper must learn
+        // of them from a node.
         report.elsewhere = std::mem::take(&mut document.elsewhere);
         if purpose == Purpose::Change {
             report.warnings.extend(document.voided.iter().map(|id| {
@@ -163,12 +165,15 @@ impl Trust {
             report.warnings.push(text.to_owned());
         }
 
-        if is_checked && !self.force && !self.no_visit {
+        if is_checked_by_node && !self.force && !self.no_visit {
             report.warnings.extend(new_readers::visit(&report.list, &network)?);
         }
 
         match report.missing_signatures {
-            0 if is_checked => report.network_file = Some(self.submit(purpose, global, &document)?),
+            0 if is_checked_by_node => {
+                report.network_file = Some(self.submit(purpose, global, &document)?)
+            }
+            // No signature is lost: the file keeps them for the next keeper, or no key has signed.
             _ if self.file.is_some() || self.key.is_empty() => {}
             missing => {
                 return Err(keeper::unsigned(
@@ -178,7 +183,7 @@ impl Trust {
                 ));
             }
         }
-        if let Some(path) = self.file.as_ref().filter(|_| !is_sent) {
+        if let Some(path) = self.file.as_ref().filter(|_| !is_in_force) {
             FILE.write(path, &document)?;
         }
 
@@ -232,8 +237,9 @@ impl Trust {
             if purpose == Purpose::Change {
                 FILE.note_new_file(self.file.as_deref());
             }
-            let is_idle = purpose == Purpose::Change && !self.has_changes();
-            if is_idle && self.file.is_some() && !self.key.is_empty() {
+            // A keeper who mistypes the file's name would otherwise sign a new list without changes.
+            let changes_nothing = purpose == Purpose::Change && !self.has_changes();
+            if changes_nothing && self.file.is_some() && !self.key.is_empty() {
                 return Err(Failure::usage("no change is given for that list").action(
                     "check the file's name. To void a restart with a list that changes nothing, first \
                      make the file by running this without --key",

@@ -35,12 +35,10 @@ pub(crate) fn script(entries: &[CommandEntry]) -> String {
         let words = entry.words.join(" ");
         // A group must match exactly, or its completions would be offered after its subcommands
         // too.
-        let group = !entry.info.commands.is_empty();
-        let is = if group { "is" } else { "begins" };
-        let head = format!(
-            "complete -c hypernode -n {}",
-            quote(format!("__hypernode_{is} {words}").trim())
-        );
+        let is_group = !entry.info.commands.is_empty();
+        let condition = if is_group { "__hypernode_is" } else { "__hypernode_begins" };
+        let head =
+            format!("complete -c hypernode -n {}", quote(format!("{condition} {words}").trim()));
 
         for command in &entry.info.commands {
             let description = quote(&one_line_description(command.command.description));
@@ -48,7 +46,7 @@ pub(crate) fn script(entries: &[CommandEntry]) -> String {
         }
 
         if let Some(takes) =
-            value_completion_flags(entry.first_positional_kind()).filter(|_| !group)
+            value_completion_flags(entry.first_positional_kind()).filter(|_| !is_group)
         {
             line(format!("{head} {takes}"));
         }
