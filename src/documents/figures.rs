@@ -121,13 +121,15 @@ impl PeriodDocument {
         asked_to: Round,
         departures: &mut Departures,
     ) -> Option<PeriodDocument> {
+        // Counters are stored only at seals, so `from` and `to` may be later than the rounds asked for.
+        // If a seal in between may have been pruned, the period is not exact.
         let (from, to, before, _) = read_counters(db, network, asked_from, asked_to)?;
-        let has_both_ends = leavers::is_sealed_with(db, asked_to, to)
+        let has_exact_ends = leavers::is_sealed_with(db, asked_to, to)
             && (asked_from <= network.first_round
                 || leavers::is_sealed_with(db, asked_from.previous(), from.previous()));
 
         let exact = departures.read_period(db, network, from, to, &before);
-        let by_days = exact.is_none() || !has_both_ends || pruned::is_round_below(db, from);
+        let by_days = exact.is_none() || !has_exact_ends || pruned::is_round_below(db, from);
         let period = match exact {
             Some(period) => period,
             None => leavers::of_pruned_period(db, network, (from, to), &before)?,

@@ -151,6 +151,7 @@ impl MemberList {
     pub(crate) fn new(node: &Node, network: &Network, follow: &[String], now: Now) -> MemberList {
         let all = MembersDocument::new(node, network, now);
 
+        // Newcomers are those who have asked to join, and those whose admission somebody has voted for.
         let voted = all.decisions.iter().filter(|it| it.kind == "admit");
         let voted = voted.filter_map(|it| match it.decision {
             Some(WantedDecision::Admit { public_key, .. }) => Some(public_key),
@@ -162,13 +163,15 @@ impl MemberList {
 
         let leave_warning = all.removal_warning(&all.own, network.source == Source::Members);
         let members = all.members;
-        let (public, total) = (network.source == Source::Ledger, members.len());
+        let public = network.source == Source::Ledger;
+        let total = members.len();
         let is_member = |who: &str| members.iter().any(|it| is_called(it.name, &it.address, who));
         let follow_missing =
             follow.iter().filter(|who| public && !is_member(who)).cloned().collect();
 
         let names = MemberNames::of(network);
         let extend = |(member, entry): (MemberDocument, &Registered)| {
+            // Only a member that has registered in the ledger has an owner. A founder's is all zeros.
             let entry = Some(entry).filter(|it| public && it.owner != PowAddress([0; 28]));
             ListedMember {
                 followed: !public || is_followed(follow, member.name, &member.address),

@@ -182,16 +182,17 @@ impl MembersDocument {
         };
 
         for tally in &open {
-            let mut open = decision_document(tally, &ballots, node, network);
-            let lost = match tally.decision {
+            let mut decision = decision_document(tally, &ballots, node, network);
+            // A member is also removed if a newcomer takes its name.
+            let removed = match tally.decision {
                 Decision::Drop { member } | Decision::Void { member } => Some(member.to_string()),
                 Decision::Admit { .. } | Decision::Set(_) | Decision::Unvoid { .. } => {
-                    open.replaces.clone()
+                    decision.replaces.clone()
                 }
             };
-            open.warning = lost
+            decision.warning = removed
                 .and_then(|it| document.removal_warning(&it, network.source == Source::Members));
-            document.decisions.push(open);
+            document.decisions.push(decision);
         }
         document
     }
@@ -344,7 +345,8 @@ fn find_absence(
     node: &Node,
     network: &Network,
 ) -> Option<Timestamp> {
-    // After a power cut, the next heartbeat of a public network may be sealed only in an hour.
+    // This node knows that it is up itself. After a power cut, the chain of a public network may take
+    // an hour to show that.
     if network.source == Source::Ledger && heard.address == node.address() {
         return None;
     }
@@ -356,10 +358,12 @@ fn find_absence(
     }
 
     let state = node.sealed_state();
+    // The chain misses the member once its next heartbeat is overdue.
     let next_beat = Beats::of(state, network).from(heard.last_round.next());
     let is_silent = next_beat.0 + ONLINE_WINDOW_ROUNDS - 1 <= state.round.0;
 
-    // A sign of life counts as long as a block would, or while the connection lasts.
+    // This node may have seen the member after the chain last heard of it. That counts for as many
+    // rounds as a block would, or for as long as the connection lasts.
     let heard_at = network.clock.end_of_forging(heard.last_round);
     let window_start = Round(state.round.0.saturating_sub(ONLINE_WINDOW_ROUNDS - 1));
     let lately = network.clock.end_of_forging(window_start);
@@ -371,6 +375,7 @@ fn find_absence(
         return Some(heard_at);
     }
 
+    // While this node is cut off, nothing shows that a stranger without a connection is still up.
     if is_out_of_sight(is_connected, network) { presence.cut_off() } else { None }
 }
 
@@ -435,6 +440,7 @@ fn decision_document(
         },
     };
 
+    // Admitting a key under the name of another member replaces that member.
     let has_name = |hn: &&Registered| name.is_some() && hn.name == name;
     let holder = state.registry.iter().find(has_name).map(|hn| hn.address);
     let replaced = holder.filter(|holder| Some(holder) != tally.decision.member());

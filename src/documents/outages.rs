@@ -73,18 +73,19 @@ impl OutagesDocument {
         since: Timestamp,
         now: Now,
     ) -> OutagesDocument {
-        let (histories, now) = (view.histories(now, listed), now.wall);
+        let histories = view.histories(now, listed);
+        let now = now.wall;
         let (mut outages, mut undecided, mut members) = (Vec::new(), Vec::new(), Vec::new());
-        let is_listed = |to: Option<Timestamp>| to.unwrap_or(now) >= since;
+        let is_recent = |to: Option<Timestamp>| to.unwrap_or(now) >= since;
 
         for (member, history) in histories {
             let (name, address) = (member.name, member.address.to_string());
-            for outage in history.outages().into_iter().filter(|it| is_listed(it.to)) {
+            for outage in history.outages().into_iter().filter(|it| is_recent(it.to)) {
                 let verdict = view.explain(&member.address, &outage);
                 outages.push(OutageDocument { name, address: address.clone(), outage, verdict });
             }
 
-            for it in history.unattributed_outages().into_iter().filter(|it| is_listed(it.to)) {
+            for it in history.unattributed_outages().into_iter().filter(|it| is_recent(it.to)) {
                 undecided.push(UnattributedOutageDocument {
                     name,
                     address: address.clone(),

@@ -155,12 +155,16 @@ impl OverviewDocument {
         now: Now,
         traffic: &[TrafficEvent],
     ) -> OverviewDocument {
-        let (network, peers) = (&**node.network(), node.peers(now));
+        let network = &**node.network();
+        let peers = node.peers(now);
         let names = &MemberNames::of(network);
         let name = names.name_or_start(status.name, &status.address);
 
         let mut members = MembersDocument::new(node, network, now).members;
-        let (member_count, reach) = (members.len(), OutageView::new(node, line).connectivity(now));
+        let member_count = members.len();
+
+        // A member that does not answer is not shown as up, even if we cannot tell whether it runs.
+        let reach = OutageView::new(node, line).connectivity(now);
         let unknown: BTreeSet<&String> = reach.unknown.iter().collect_tree();
         for member in members.iter_mut().filter(|it| it.state == MemberState::Up) {
             if unknown.contains(&title(member.name, &member.address)) {
@@ -170,7 +174,7 @@ impl OverviewDocument {
         let [members_up, members_away] = [MemberState::Up, MemberState::Away]
             .map(|state| members.iter().filter(|it| it.state == state).count());
 
-        // The first connection with each member wins.
+        // If a member has several connections, the first is shown: reversed, it is inserted last.
         let by_address: BTreeMap<&str, &PeerStatus> =
             peers.iter().rev().filter_map(|it| Some((it.address.as_deref()?, it))).collect_tree();
         let peer_of = |address: &str| by_address.get(address);

@@ -86,7 +86,8 @@ impl PayoutsDocument {
         let mut older = book.older.clone().unwrap_or_default();
         let mut missing = older.missing;
         if let Some(times) = &times {
-            // Of the unlisted payouts, nobody can say any more which were in this time.
+            // Of the oldest payouts the book keeps only a sum, which cannot be split by time. So they
+            // are left out, and count as one missing period if `times` may include some of them.
             let first_listed = book.entries.first().map(|it| it.reported_at);
             let reaches_back = older.payouts > 0 && first_listed.is_none_or(|it| times.start < it);
             missing = u64::from(reaches_back);
@@ -164,14 +165,15 @@ struct Period {
     rows: Vec<ReceivedPayout>,
 }
 
-/// The oldest first.
+/// The periods for which the holder was paid, or may have been, the oldest first.
 fn list_periods(book: &PayoutBook, network: &Network) -> Vec<Period> {
     let unknown = |whole: ReceivedPayout| Period { units: None, rows: vec![whole.clone()], whole };
 
     let mut periods = Vec::new();
     let mut previous: Option<&BookEntry> = None;
     for entry in &book.entries {
-        // The maintainers may have paid these rounds, and not said so.
+        // No report covers the rounds between the previous payout and this one. If the holder was paid
+        // before the gap, the maintainers may have paid for the gap too, and not said so.
         let before_gap = previous.filter(|it| it.part.is_paid() && it.to.next() < entry.from);
         if let Some(before) = before_gap {
             let gap = ReceivedPayout::unreported(before.to.next(), entry.from.previous(), network);

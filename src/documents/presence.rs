@@ -102,22 +102,26 @@ impl DaysDocument {
         let by_day: Vec<_> = days.iter().map(|day| figures(*day, day.plus(DAY_MS))).collect();
         let month = figures(days[0], now.wall);
 
+        // One lookup reads the counters of all members, and the shown members share the budget.
         let shown = state.figures.members.len().clamp(1, SHOWN_MEMBERS_MAX);
         let lookups = COUNTER_READS_PER_SEARCH_MAX / shown / state.figures.members.len().max(1);
-        let (view, names) = (OutageView::new(node, line), MemberNames::of(network));
+        let view = OutageView::new(node, line);
+        let names = MemberNames::of(network);
 
         let members = view.histories(now, listed()).map(|(member, history)| {
             let address = member.address.to_string();
-            let of = |figures: &Option<FiguresDocument>| {
+            let of_member = |figures: &Option<FiguresDocument>| {
                 figures.as_ref()?.members.iter().find(|it| it.address == address).cloned()
             };
 
+            // The record of outages begins at `known_since`. Before that, the sealed figures are used.
             let known_since = history.known_since().unwrap_or(now.wall);
             let recorded = |from, to| history.tally(from, to).uptime_per_mille().map(fraction);
             let present = days.iter().zip(&by_day).map(|(day, figures)| {
-                match day.plus(DAY_MS) <= known_since {
-                    true => of(figures).and_then(|it| uptime_fraction(it.rounds, it.of_rounds)),
-                    false => recorded(*day, day.plus(DAY_MS)),
+                if day.plus(DAY_MS) <= known_since {
+                    of_member(figures).and_then(|it| uptime_fraction(it.rounds, it.of_rounds))
+                } else {
+                    recorded(*day, day.plus(DAY_MS))
                 }
             });
 
@@ -142,7 +146,7 @@ impl DaysDocument {
                     .iter()
                     .filter(|it| it.to.is_none_or(|to| to >= days[0]))
                     .count(),
-                median_latency_ms: of(&month).and_then(|it| it.median_latency_ms),
+                median_latency_ms: of_member(&month).and_then(|it| it.median_latency_ms),
             }
         });
         DaysDocument { members: members.collect(), days }
@@ -216,8 +220,10 @@ fn find_offline_periods(
         last.total_rounds - first.total_rounds >= OUTAGE_ROUNDS_MIN
     };
 
-    let (mut found, mut open): (Vec<(PresenceCounters, PresenceCounters)>, _) =
-        (Vec::new(), vec![ends]);
+    // The later half of an interval is searched first, so `found` is ordered newest first. Its last
+    // period may still grow backwards, so the search goes on until there is one more than is shown.
+    let mut found: Vec<(PresenceCounters, PresenceCounters)> = Vec::new();
+    let mut open = vec![ends];
     while let Some((first, last)) = open.pop().filter(|_| found.len() <= OUTAGES_PER_MEMBER_MAX) {
         let heard = last.rounds_online.saturating_sub(first.rounds_online);
         if heard >= last.total_rounds.saturating_sub(first.total_rounds) {
@@ -226,13 +232,16 @@ fn find_offline_periods(
 
         if heard == 0 {
             match found.last_mut() {
+                // The interval ends where the period found last begins, so they are one.
                 Some(later) if later.0.total_rounds == last.total_rounds => later.0 = first,
+                // The period found last is complete, and too short to be an outage.
                 Some(later) if !is_outage(later) => *later = (first, last),
                 Some(_) | None => found.push((first, last)),
             }
         } else if let Some(left) = lookups.checked_sub(1) {
             lookups = left;
-            // Some rounds have no seal of their own.
+            // Some rounds have no seal of their own, so the reading for the middle may be `last` itself.
+            // The interval is then split at its first seal, if it has one.
             let inside =
                 |round| read(round).filter(|it| first.round < it.round && it.round < last.round);
             let middle = inside(Round(first.round.0.midpoint(last.round.0)))

@@ -61,7 +61,8 @@ fn describe_fee(situation: &Situation, goal: &ChangeGoal) -> String {
 
 fn describe_lost_shares(situation: &Situation, goal: &ChangeGoal) -> String {
     let terms = &situation.terms;
-    // A transaction must be deep enough when a round begins, and counts from that round's seal.
+    // A transaction must be deep enough when a round begins, which is half a round later on average.
+    // It counts from that round's seal, which takes another round.
     let block_ms = situation.ledger.as_ref().map_or(0, |it| it.block_ms);
     let counts_after_ms =
         terms.blocks_to_count.saturating_mul(block_ms).saturating_add(terms.round_ms * 3 / 2);

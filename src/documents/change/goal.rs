@@ -102,7 +102,9 @@ impl Situation {
         if self.standing.is_void {
             return Err(VOIDED);
         }
-        // Leaving is one transaction, which the newest seal is enough for.
+
+        // A change needs a fresh ledger. Only leaving does not: it is one transaction, and the
+        // registration in the newest seal is enough to make it.
         let sealed_since = self.own.as_ref().map(|it| it.since);
         let height = match &self.ledger {
             Some(ledger) => ledger.height.max(sealed_since.unwrap_or(0)),

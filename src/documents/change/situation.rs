@@ -130,12 +130,17 @@ impl Situation {
         goal: Option<&ChangeGoal>,
         named: Option<&str>,
     ) -> Situation {
-        let (state, facts) = (node.sealed_state(), holder.ledger_facts.as_ref());
+        let state = node.sealed_state();
+        let facts = holder.ledger_facts.as_ref();
+
+        // The registry may hold only hashes of addresses, so collect every text that may match one.
         let shown = holder.registration.entry.iter().flat_map(|it| [&it.owner, &it.reward]);
         let wanted = goal.and_then(|it| it.reward.as_ref());
         let texts = given.reward.iter().chain(&given.owner).chain(wanted).chain(shown);
         let reader = EntryReader { node, network, texts: texts.map(String::as_str).collect() };
 
+        // The ledger is newer than the seal, so it counts if it can be asked. A founder's entry has
+        // `since` 0, and is no registration.
         let sealed = state.registered(&node.address()).filter(|it| it.since > 0).copied();
         let own = facts.map_or(sealed, |it| it.entry).map(|it| reader.read_own(&it));
         let data = match &holder.transaction {

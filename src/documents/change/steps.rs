@@ -127,6 +127,7 @@ impl Planner<'_> {
         let needed = situation.collateral_units(self.goal.weight) + open_fees(situation, self.goal);
 
         let missing = match situation.balance() {
+            // The wanted registration is in the ledger already, so the coins were enough.
             _ if self.new_entry().is_some() => 0,
             Some(balance) => needed - balance,
             None => {
