@@ -174,7 +174,8 @@ fn draw_tests(
     prefix.update(&u64::from(slot.0).to_be_bytes());
     let mut taken = BTreeSet::new();
 
-    // In a small network all pairs are taken long before the last draw.
+    // A draw that hits an unusable pair is wasted, so there are up to ten draws for each test. A
+    // small network has fewer pairs than tests, and we stop as soon as all of them are taken.
     let free = registry.iter().filter(|it| Some(&it.address) != forger).count();
     let possible = most.min(free * free.saturating_sub(1));
     for draw in 0..10 * most as u64 {
@@ -185,8 +186,9 @@ fn draw_tests(
         let mut score = prefix.clone();
         score.update(&draw.to_be_bytes());
         let score = score.finish();
-        let pick = |place: usize, of: usize| {
-            usize::try_from(score.u64_at(place) % of as u64).expect("below a length")
+        // One hash yields three numbers: for the tester, the tested and the kind of test.
+        let pick = |word: usize, choices: usize| {
+            usize::try_from(score.u64_at(word) % choices as u64).expect("below a length")
         };
 
         let tester = registry[pick(0, registry.len())].address;

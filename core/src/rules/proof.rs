@@ -229,9 +229,10 @@ impl Proof {
         }
 
         let seal = trusted.checkpoint;
-        let place = (header.height.0.checked_sub(1), seal.height.0);
-        let is_there = place == (Some(self.in_history.at), self.in_history.size);
-        if !is_there || self.in_history.root(self.header.hash().0) != Some(seal.history) {
+        // The history has one leaf for each block up to the sealed one. Leaf 0 is height 1.
+        let is_right_leaf = header.height.0.checked_sub(1) == Some(self.in_history.at)
+            && seal.height.0 == self.in_history.size;
+        if !is_right_leaf || self.in_history.root(self.header.hash().0) != Some(seal.history) {
             return Err(ProofError::NotSealed);
         }
 

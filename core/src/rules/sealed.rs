@@ -315,8 +315,9 @@ impl SealedState {
         self.full_seals.clear();
         self.active_since = Round(0);
 
-        // The file may name voters that were never registered. Their IP is unknown, so nobody can
-        // dial them; they dial others.
+        // Voters that are not in the registry are kept as leaving members. The file may even name
+        // some that were never registered. Their IP is unknown, so nobody can dial them; they dial
+        // others.
         let brought = self.heard.iter().zip(voters);
         let leaving = brought.filter(|(entry, _)| self.registered(&entry.address).is_none());
         let to_leaving = |(entry, voter): (&Heard, &Voter)| {

@@ -116,8 +116,9 @@ impl SealedStateBuilder {
             has_block_in_beat_round: false,
             last_juror_slot: None,
             block_hash_tree: state.history.clone(),
-            // The round seal before the last can be hundreds of indices older, and blocks may still
-            // name it.
+            // Blocks may still name the round seal before the last, which with quick seals can be
+            // hundreds of indices older. So the index is 0 until a block is added, and no offence is
+            // forgotten that such a block could prove again.
             last_referenced_seal: SealRef {
                 index: if state.rule_set().has_quick_seals() { 0 } else { before.seal.index },
                 ..before.seal
@@ -192,8 +193,9 @@ impl SealedStateBuilder {
         self.first_round.get_or_insert(header.round);
         self.last_seen_rounds.insert(header.forger, header.round);
 
-        // Before the switch every further block has the slot of its parent. After it a marked block
-        // may come first in its slot, and must not take the place of the juror's.
+        // Only a juror's first block in its slot counts for its figures and for the beacon. A
+        // further block has the slot of its parent, so it is never the first. But after the switch
+        // (§24) a marked block may come before the juror's, and must not take its place.
         let at = (header.round, header.slot);
         let is_marked =
             header.is_further() && self.previous_seal.state.rule_set().has_proposers_blocks();
@@ -269,9 +271,9 @@ impl SealedStateBuilder {
             network,
         );
 
-        let registered = |entry: &&Registered| decided.is_registered(&entry.address);
+        let is_registered = |entry: &&Registered| decided.is_registered(&entry.address);
         let registered: Vec<Registered> =
-            decided.registry.iter().filter(registered).copied().collect();
+            decided.registry.iter().filter(is_registered).copied().collect();
 
         let values = &before.parameters;
         let full_seals = self.recent_full_seal_rounds(values.voting_rounds as usize);
@@ -291,6 +293,8 @@ impl SealedStateBuilder {
         let leaving = self.leaving_voters(network, &registered, &voters);
 
         let active_since = since(values.activity_rounds);
+
+        // Keep only the commitments, statements and offences that later blocks are checked against.
         let next = self.last_block_round.next();
         let commitments = self.commitments.iter().filter(|((due, _), _)| *due >= next);
         let statements =
@@ -326,6 +330,7 @@ impl SealedStateBuilder {
             figures: Figures::default(),
         };
 
+        // The fields that were left empty depend on who is a member in the new state.
         let members = heard.into_values().filter(|entry| state.member(&entry.address).is_some());
         state.heard = members.collect();
         state.writers = self.writers(network, &state);

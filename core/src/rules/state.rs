@@ -235,9 +235,10 @@ impl ChainState {
             undo.commitments.extend(replaced.map(|old| Commitment::from((key, old))));
         }
 
-        let over =
+        // An offence that is too old to be proven again need not be remembered.
+        let is_too_old =
             |offence: &Offence| !is_within_evidence_age(&offence.kind, header.round, &header.seal);
-        undo.offences = self.offences.iter().copied().filter(over).collect();
+        undo.offences = self.offences.iter().copied().filter(is_too_old).collect();
         for offence in &undo.offences {
             self.offences.remove(offence);
         }

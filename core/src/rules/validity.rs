@@ -116,15 +116,18 @@ impl Rules<'_> {
         }
 
         let at = (header.round, header.slot);
-        // Whether a juror's block may follow another one of its slot depends on that block, too
-        // (`blocks/chain/proposed.rs`). Without the anchor we cannot tell, which is said below.
+        // A block may have the slot of its parent if it is marked, or if proposers forge. For a
+        // juror's block that depends on the parent, too, which `blocks/chain/proposed.rs` checks.
+        // An unknown anchor passes here, so that the header is refused for that reason below.
         let may_share_slot = || {
             let anchor = self.plans.anchor(&parent.anchor);
             header.is_further() || anchor.is_none_or(|it| it.state.proposers_forge())
         };
-        let later = parent.at.is_none_or(|of| at > of || at == of && may_share_slot());
-        let exists = header.slot.0 < clock.slots + clock.seal_slots;
-        if !later || header.round < self.network.first_round || !exists {
+        let is_in_order = parent
+            .at
+            .is_none_or(|parent_at| at > parent_at || (at == parent_at && may_share_slot()));
+        let slot_exists = header.slot.0 < clock.slots + clock.seal_slots;
+        if !is_in_order || header.round < self.network.first_round || !slot_exists {
             return Err(Refusal::Slot);
         }
         if clock.at(header.timestamp) != Some((header.round, header.slot)) {
@@ -246,6 +249,7 @@ impl Rules<'_> {
             return Err(Refusal::Order);
         }
 
+        // Where the rules allow marked blocks, these carry the mark in place of a revealed secret.
         let anchor = self.anchor(&state.anchor_of(header.round));
         if !(header.is_further()
             && anchor.as_ref().is_ok_and(|it| it.state.rule_set().allows_many_blocks_per_slot()))
@@ -265,6 +269,7 @@ impl Rules<'_> {
             self.check_message_content(message, &block, state)?;
         }
 
+        // A sender's records must be numbered without a gap, but the block has them ordered by id.
         let mut written = state.record_usage_in(header.round);
         let mut records: Vec<&Tx> =
             body.messages.iter().filter(|it| record_number(it).is_some()).collect();
@@ -354,18 +359,22 @@ impl Rules<'_> {
             }
             Body::Equivocation(evidence) => {
                 self.check_evidence(evidence, block, &anchor)?;
-                // Use the rules of the block's round: the headers may be later than the message.
-                let rules = || Ok(self.anchor(&state.anchor_of(block.round))?.state.rule_set());
-                if evidence.has_distinct_positions() && rules()?.allows_many_blocks_per_slot() {
-                    // `Evidence` would blame the peer, which may honestly still be under rules 1.
-                    return Err(Refusal::Expired);
-                }
 
-                let named = || self.plans.anchor(&block.seal);
-                if evidence.is_of_proposer()
-                    && named().is_some_and(|it| it.state.rule_set().allows_double_proposals())
-                {
-                    return Err(Refusal::Expired);
+                // Newer rules allow two things that were offences: many blocks in a slot, and many
+                // proposals in a view. Evidence of those is refused as `Expired`, because `Evidence`
+                // would blame the peer, which may honestly still be under the older rules.
+                if evidence.has_distinct_positions() {
+                    // Use the rules of the block's round: the headers may be later than the message.
+                    let rules = self.anchor(&state.anchor_of(block.round))?.state.rule_set();
+                    if rules.allows_many_blocks_per_slot() {
+                        return Err(Refusal::Expired);
+                    }
+                }
+                if evidence.is_of_proposer() {
+                    let named_seal = self.plans.anchor(&block.seal);
+                    if named_seal.is_some_and(|it| it.state.rule_set().allows_double_proposals()) {
+                        return Err(Refusal::Expired);
+                    }
                 }
             }
             Body::Ballot(decisions) => {

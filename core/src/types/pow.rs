@@ -200,12 +200,13 @@ pub fn units_of_decimal(text: &str) -> Option<i128> {
     // How many of the digits are whole units. The rest only decides how to round.
     let kept = i64::try_from(whole.len()).ok()? + exponent + DECIMALS;
     let mut units: i128 = 0;
-    let (mut next, mut rest_is_zero) = (0, true);
+    let mut rounding_digit = 0;
+    let mut rest_is_zero = true;
     for (at, digit) in digits.iter().map(|byte| i128::from(byte - b'0')).enumerate() {
         let place = i64::try_from(at).ok()? - kept;
         match place {
             ..0 => units = units * 10 + digit,
-            0 => next = digit,
+            0 => rounding_digit = digit,
             1.. => rest_is_zero &= digit == 0,
         }
         if units > AMOUNT_MAX {
@@ -213,13 +214,16 @@ pub fn units_of_decimal(text: &str) -> Option<i128> {
         }
     }
 
+    // If the text ends before the last digit of the whole units, zeros stand for the missing ones.
     let missing = kept - i64::try_from(digits.len()).ok()?;
     if missing > 0 && units > 0 {
         let scale = 10_i128.checked_pow(u32::try_from(missing).ok()?)?;
         units = units.checked_mul(scale)?;
     }
 
-    if next > 5 || next == 5 && (!rest_is_zero || units % 2 == 1) {
+    let is_tie = rounding_digit == 5 && rest_is_zero;
+    let rounds_up = if is_tie { units % 2 == 1 } else { rounding_digit >= 5 };
+    if rounds_up {
         units += 1;
     }
     (units <= AMOUNT_MAX).then_some(if negative { -units } else { units })

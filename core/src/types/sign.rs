@@ -182,6 +182,8 @@ impl SignState {
 
         match asked {
             SignRecord::Block(block) => {
+                // The block may be in a gap before the held one, if the clock was ahead when that
+                // was signed. Then the gap shrinks, and the held block stays the latest.
                 let gaps = self.gaps.signed(self.last_signed_slot(), block.position());
                 let latest =
                     self.block.filter(|held| held.position() > block.position()).unwrap_or(block);

@@ -179,6 +179,7 @@ impl DoubleSignProtection {
             foreign_signature: None,
         };
 
+        // The sign state must cover the newest signature that each of the other sources knows.
         let from = signed.block.map_or((Round(0), Slot(0)), |block| (block.round, block.slot));
         let heights = STARTUP_SCAN_ROUNDS * u64::from(protection.network.clock.slots);
         let duty = newest_block_from_duties(from, db);
@@ -262,10 +263,13 @@ impl DoubleSignProtection {
 
         // A block of a slot still to come may be the mistake of a clock that was ahead. It proves
         // nothing, and in the sign state it would close all slots before it.
-        let slots = clock.slots + u32::from(self.seal_slots_have_jurors) * clock.seal_slots;
-        let is_real = slot.0 < slots && clock.start_of(round, slot) <= ctx.now.wall;
-        let is_new =
-            is_real && matches!(signed.compare(&record), Comparison::Conflicting | Comparison::New);
+        let juror_slots =
+            if self.seal_slots_have_jurors { clock.slots + clock.seal_slots } else { clock.slots };
+        if slot.0 >= juror_slots || clock.start_of(round, slot) > ctx.now.wall {
+            return SignatureCheck::Skipped;
+        }
+
+        let is_new = matches!(signed.compare(&record), Comparison::Conflicting | Comparison::New);
         if !is_new {
             return SignatureCheck::Skipped;
         }
@@ -288,6 +292,7 @@ impl DoubleSignProtection {
         vote: &Vote,
         signed: &mut SignState,
     ) -> SignatureCheck {
+        // After the switch to proposers' blocks (§24), the sign state does not record proposals.
         let is_unguarded =
             vote.step == Step::Propose && vote.index > self.last_seal_with_guarded_proposals;
         if vote.voter != self.own_key || is_unguarded {
@@ -397,7 +402,9 @@ impl DoubleSignProtection {
         {
             self.set_protection(ProtectionState::Proven, signed);
         }
-        self.is_key_restored &= signed.protection != ProtectionState::Proven;
+        if signed.protection == ProtectionState::Proven {
+            self.is_key_restored = false;
+        }
 
         if signed.protection != self.last_reported_state {
             self.last_reported_state = signed.protection;

@@ -110,7 +110,7 @@ impl SlotSchedule {
         now: Now,
         db: &dyn Reader,
     ) -> SlotSchedule {
-        let mut keeper = SlotSchedule {
+        let mut schedule = SlotSchedule {
             own_address,
             pending_own_slot: None,
             last_failure: None,
@@ -132,10 +132,10 @@ impl SlotSchedule {
             if let (Some((round, slot)), Some(record)) =
                 (tables::parse_duty_key(&key), tables::parse(&value))
             {
-                keeper.push_recent(round, slot, &record);
+                schedule.push_recent(round, slot, &record);
             }
         }
-        keeper
+        schedule
     }
 
     /// How many signatures were refused because they conflict with an earlier one.
@@ -206,6 +206,7 @@ impl SlotSchedule {
         };
 
         self.due = clock.end_of(round, slot);
+        // In an idle round there is no need to wake at the end of each slot.
         if is_round_idle(inputs, round, &ctx.db) {
             let round_end = clock.start_of(round.next(), Slot(0));
             let wake_at = round_end.min(now.plus(IDLE_SLEEP_MS_MAX));
@@ -213,6 +214,7 @@ impl SlotSchedule {
             self.block_demand.sleep(clock.start_of(round, slot)..self.due);
         }
 
+        // Only a trusted clock can tell that slots have passed.
         if inputs.distrust.is_none() {
             self.record_skipped_slots(ctx, inputs, (round, slot));
         }
@@ -226,6 +228,7 @@ impl SlotSchedule {
             return None;
         }
 
+        // Wake when the records that are still left to the proposers become our job.
         if let Some(due_at) = records_due_at {
             if due_at > now {
                 self.due = self.due.min(due_at);
@@ -473,7 +476,8 @@ impl SlotSchedule {
         }
 
         let (round, _) = inputs.chain.tip().at?;
-        if let Ok((block, rejected_txs)) = build_block(now, inputs, round, true) {
+        let is_marked = true;
+        if let Ok((block, rejected_txs)) = build_block(now, inputs, round, is_marked) {
             let holds_record = block.messages.iter().any(|it| record_number(it).is_some());
             if holds_record {
                 let point = block.header.point();
@@ -482,6 +486,7 @@ impl SlotSchedule {
         }
 
         // No waiting record fits: its writer's share is used up, or the record before it is missing.
+        // Put the next attempt off, so that we do not build a block after every event.
         *pause_start = now.plus(inputs.network.clock.slot_ms * FORGE_RETRY_SLOT_PERCENT / 100);
         self.due = self.due.min(pause_start.plus(pace_ms));
         None

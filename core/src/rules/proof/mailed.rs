@@ -28,7 +28,9 @@ impl Proof {
 
         // For each line of the cleaned text, its line number in the input, for error messages.
         let mut sources = vec![title_line];
-        let (mut clean, mut ends) = (PROOF_HEADER_LINE.to_owned(), [0; TRAILING_WORDS_MAX + 1]);
+        let mut clean = PROOF_HEADER_LINE.to_owned();
+        // Where each of the last few words ends in `clean`, the last word first.
+        let mut word_ends = [0; TRAILING_WORDS_MAX + 1];
         let is_hex = |word: &str| word.bytes().all(|byte| byte.is_ascii_hexdigit());
         while let Some((line, word)) =
             words.next_if(|(_, it)| PROOF_FIELD_NAMES.contains(it) || is_hex(it))
@@ -39,22 +41,25 @@ impl Proof {
             } else {
                 clean.push_str(&word.to_ascii_lowercase());
             }
-            ends.rotate_right(1);
-            ends[0] = clean.len();
+            word_ends.rotate_right(1);
+            word_ends[0] = clean.len();
         }
 
-        let stop = words.next().map(|(line, _)| line);
-        let error = match Proof::parse(&clean) {
-            Ok(proof) => return Ok((proof, is_alone && stop.is_none())),
+        let next_word_line = words.next().map(|(line, _)| line);
+        let error_line = match Proof::parse(&clean) {
+            Ok(proof) => return Ok((proof, is_alone && next_word_line.is_none())),
             Err(ProofError::Text(line)) if line < sources.len() => sources[line - 1],
-            Err(_) => stop.or(sources.last().copied()).unwrap_or(title_line),
+            // The fault is in the last field or after it. A damaged word may have ended the reading.
+            Err(_) => next_word_line.or(sources.last().copied()).unwrap_or(title_line),
         };
 
-        // Without its last seal a proof would still parse, and hide that this seal is damaged.
-        let last_part = clean.rfind(' ').unwrap_or_default();
-        let mut shorter = ends[1..].iter().filter(|end| **end > last_part);
-        let found = shorter.find_map(|end| Proof::parse(&clean[..*end]).ok());
-        found.map(|proof| (proof, false)).ok_or(ProofError::Text(error))
+        // Words after the proof may have looked like hex digits, so try again without the last few.
+        // But never drop the whole last field: without its last seal a proof would still parse, and
+        // hide that this seal is damaged.
+        let last_field_name_end = clean.rfind(' ').unwrap_or_default();
+        let mut earlier_ends = word_ends[1..].iter().filter(|end| **end > last_field_name_end);
+        let found = earlier_ends.find_map(|end| Proof::parse(&clean[..*end]).ok());
+        found.map(|proof| (proof, false)).ok_or(ProofError::Text(error_line))
     }
 
     /// The text of the proof in lines so short that no mail breaks them. [`Proof::find`] reads it,

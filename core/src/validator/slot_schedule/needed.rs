@@ -8,6 +8,7 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
+use crate::blocks::chain::Chain;
 use crate::types::clock::{Monotonic, Now, Round, Slot, Timestamp};
 use crate::types::point::Point;
 use crate::validator::forging::ForgeInputs;
@@ -97,13 +98,17 @@ impl BlockDemandHistory {
         now: Timestamp,
         inputs: &ForgeInputs,
     ) {
-        let (clock, chain) = (&inputs.network.clock, inputs.chain);
+        let clock = &inputs.network.clock;
+        let chain = inputs.chain;
         let mut from = clock.start_of(first.0, first.1);
-        // The clock may have been set back.
+
+        // If the clock was set back, these slots come a second time. Forget the first.
         while self.runs.back().is_some_and(|run| run.until > from.min(now)) {
             self.runs.pop_back();
         }
 
+        // A node that is cut off, has slept or is behind has not seen which messages waited, so
+        // these slots stay unknown.
         let (connected, _) = inputs.peers.count_sharing_tip(&chain.tip().point);
         let is_alone = connected == 0 && inputs.peers.dial_list_len() > 0;
         let has_slept = now.since(from) > clock.round_ms() + clock.slot_ms;
@@ -111,24 +116,35 @@ impl BlockDemandHistory {
             return;
         }
 
-        let tip = chain.entry(&chain.tip().point.hash).map(|it| &it.header.header);
-        let is_proposed =
-            tip.is_some_and(|it| it.is_further() && chain.proposers_forge_in(it.round));
-        let jurors_tip_slot = chain.tip().at.filter(|_| !is_proposed);
+        // A juror's block shows that one was needed, even if we saw no message wait for it.
+        let forged_slot = slot_of_tip_if_by_juror(chain);
 
-        while let Some((round, slot)) = clock.at(from).filter(|_| from.plus(clock.slot_ms) <= now) {
-            // A message that came in the second half may not have reached the juror in time.
-            let has_waited =
-                self.txs_waiting_since.is_some_and(|it| it <= from.plus(clock.slot_ms / 2));
-            let is_due = match clock.is_forging(slot) {
-                true => has_waited || chain.beats(round).has(round),
-                false => has_waited && self.had_record,
-            };
-            let was_block_needed = is_due || jurors_tip_slot == Some((round, slot));
-
+        while let Some((round, slot)) = clock.at(from) {
             let until = from.plus(clock.slot_ms);
+            if until > now {
+                break;
+            }
+
+            let was_block_needed =
+                self.was_block_expected(round, slot, inputs) || forged_slot == Some((round, slot));
             self.add(SlotRun { from, until, was_block_needed });
             from = until;
+        }
+    }
+
+    /// Whether the juror of a slot that has just ended had a reason to forge.
+    fn was_block_expected(&self, round: Round, slot: Slot, inputs: &ForgeInputs) -> bool {
+        let clock = &inputs.network.clock;
+        // A message that came in the second half may not have reached the juror in time.
+        let middle = clock.start_of(round, slot).plus(clock.slot_ms / 2);
+        let has_message_waited = self.txs_waiting_since.is_some_and(|since| since <= middle);
+
+        if clock.is_forging(slot) {
+            // In a beat every forging slot needs a block, even if no message waits.
+            has_message_waited || inputs.chain.beats(round).has(round)
+        } else {
+            // In a seal slot a juror forges only for records.
+            has_message_waited && self.had_record
         }
     }
 
@@ -146,4 +162,15 @@ impl BlockDemandHistory {
             self.runs.pop_front();
         }
     }
+}
+
+/// The round and slot of the tip, unless a proposer has forged it (§24). A proposer's block does not
+/// show that the juror of its slot had anything to do.
+fn slot_of_tip_if_by_juror(chain: &Chain) -> Option<(Round, Slot)> {
+    let tip = chain.tip();
+    let header = chain.entry(&tip.point.hash).map(|entry| &entry.header.header);
+    // Where proposers forge, their blocks carry the mark that further blocks have elsewhere.
+    let is_by_proposer =
+        header.is_some_and(|header| header.is_further() && chain.proposers_forge_in(header.round));
+    if is_by_proposer { None } else { tip.at }
 }
