@@ -144,7 +144,8 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
     let line = CommandLine::read(Arguments::get_args_info(), &words);
 
     let parse = |words: &[&str]| Arguments::from_args(&["hypernode"], words);
-    // The words are reordered only if argh does not accept them as typed.
+    // The words are reordered only if argh does not accept them as typed. An early exit with the
+    // status `Ok` means that argh has found a request for help.
     let parsed = parse(&words).or_else(|early| match early.status {
         Ok(()) if !line.has_help_as_argument() => Err(early),
         Ok(()) | Err(()) => parse(&line.words_in_argh_order()),
@@ -225,12 +226,15 @@ fn help_or_usage_error(
     line: &CommandLine<'_>,
     out: &mut Output,
 ) -> CommandResult {
-    let (text, command) = (early.output.trim_end(), line.command_words());
+    let text = early.output.trim_end();
+    let command = line.command_words();
+
     // argh also exits early for `--help`, and then its status is `Ok`.
     if early.status.is_ok() {
-        let text = match command.is_empty() {
-            true => tools::help::SHORT_TEXT.to_owned(),
-            false => global_options::add_to_help(&command, text),
+        let text = if command.is_empty() {
+            tools::help::SHORT_TEXT.to_owned()
+        } else {
+            global_options::add_to_help(&command, text)
         };
         return out.line(text).map(|()| Exit::Done);
     }
@@ -249,9 +253,10 @@ fn help_or_usage_error(
     let unknown = text.strip_prefix("Unrecognized argument: ");
     let help = unknown.and_then(|word| suggest_for_unknown_word(word, line)).unwrap_or(help);
 
-    let message = match command.is_empty() && line.last_argument().is_none() {
-        true => "expected a command".to_owned(),
-        false => reword_usage_error(text),
+    let message = if command.is_empty() && line.last_argument().is_none() {
+        "expected a command".to_owned()
+    } else {
+        reword_usage_error(text)
     };
     Err(Failure::new(Exit::Usage, "usage", message).action(help))
 }

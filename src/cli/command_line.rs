@@ -40,19 +40,23 @@ impl<'a> CommandLine<'a> {
         let mut words = words.iter().copied().peekable();
 
         while let Some(word) = words.next() {
-            let (name, joined) = word.split_once('=').map_or((word, None), |(a, b)| (a, Some(b)));
+            let (name, inline_value) = match word.split_once('=') {
+                Some((name, value)) => (name, Some(value)),
+                None => (word, None),
+            };
             let is_movable = global_options::ALL.iter().any(|it| it.long == name);
             // `None` unless this is a known option, with a value exactly if it takes one.
-            let option = match (level.takes_value(name), joined) {
+            let option = match (level.takes_value(name), inline_value) {
                 (Some(true), Some("")) => None,
-                (Some(true), _) => joined.or_else(|| words.next()).map(|it| (name, Some(it))),
+                (Some(true), _) => inline_value.or_else(|| words.next()).map(|it| (name, Some(it))),
                 (Some(false), None) => Some((name, None)),
                 (Some(false), Some(_)) | (None, _) => None,
             };
 
             if let Some(option) = option {
-                if is_movable { &mut movable } else { &mut level.options }.push(option);
-            } else if is_movable && joined.is_none() && !level.declares(name) {
+                let options = if is_movable { &mut movable } else { &mut level.options };
+                options.push(option);
+            } else if is_movable && inline_value.is_none() && !level.declares(name) {
                 // The line ends before the value, which `GlobalOptions::parse` reports.
                 movable.push((name, None));
             } else if let Some(below) = level.subcommand(word) {

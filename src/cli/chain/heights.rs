@@ -71,16 +71,21 @@ impl Heights {
 }
 
 impl Answer {
+    /// Groups the peers by their tips, the highest first. `our_block_at` looks into our own chain.
     fn new(
         own: Point,
         peers: &[PeerStatus],
-        mut ours: impl FnMut(Height) -> Result<Option<Point>, Failure>,
+        mut our_block_at: impl FnMut(Height) -> Result<Option<Point>, Failure>,
     ) -> Result<Answer, Failure> {
         let mut tips: BTreeMap<Point, (usize, usize)> = BTreeMap::from([(own, (0, 0))]);
         for peer in peers {
             let Some(tip) = peer.tip else { continue };
             let (masternodes, observers) = tips.entry(tip).or_default();
-            *(if peer.masternode { masternodes } else { observers }) += 1;
+            if peer.masternode {
+                *masternodes += 1;
+            } else {
+                *observers += 1;
+            }
         }
 
         let mut all = Vec::new();
@@ -88,15 +93,21 @@ impl Answer {
             let place = match point.height {
                 _ if point == own => Place::Tip,
                 height if height > own.height => Place::Ahead,
-                height => match ours(height) {
+                height => match our_block_at(height) {
                     Ok(block) if block == Some(point) => Place::Behind,
                     Ok(_) => Place::Fork,
                     Err(failure) if failure.has_code("pruned") => Place::Pruned,
                     Err(failure) => return Err(failure),
                 },
             };
-            let (height, hash, ours) = (point.height, point.hash.to_string(), point == own);
-            all.push(Tip { height, hash, place, ours, masternodes, observers });
+            all.push(Tip {
+                height: point.height,
+                hash: point.hash.to_string(),
+                place,
+                ours: point == own,
+                masternodes,
+                observers,
+            });
         }
 
         let forks = all.iter().filter(|tip| tip.place == Place::Fork).count();

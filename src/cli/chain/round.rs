@@ -45,10 +45,15 @@ impl Round {
         let status: StatusDocument = api.fetch_json("/v1/status")?;
 
         let now = status.status.map_or(document.ends_at, |status| status.time);
-        let why_no_seal = match reasons::why_no_seal(&status.verdict) {
-            _ if now >= document.ends_at => None,
-            Some(why) => Some(why.to_owned()),
-            None => document.is_idle().then(|| why_no_quorum(&api)).flatten(),
+        let why_no_seal = if now >= document.ends_at {
+            // The node's present troubles say nothing about a round that is over.
+            None
+        } else if let Some(why) = reasons::why_no_seal(&status.verdict) {
+            Some(why.to_owned())
+        } else if document.is_idle() {
+            why_no_quorum(&api)
+        } else {
+            None
         };
         let head = match why_no_seal {
             Some(why) => headline_without_quorum(&document, now, &why),

@@ -53,7 +53,8 @@ impl Tx {
         }
 
         let api = global.client()?;
-        // If only the start of an id is given, the node's first answer has the whole one.
+        // If only the start of an id is given, the node's first answer has the whole one. With
+        // an end of 0, the search stops after that answer.
         if self.id.parse::<Hash>().is_err() {
             self.id = self.search(&api, self.from.map(Height), Height(0))?.id.to_string();
         }
@@ -64,7 +65,8 @@ impl Tx {
         // Without --from, the first search covers only the newest blocks. Older ones follow in
         // steps.
         let mut answer = self.search(&api, self.from.map(Height), Height(u64::MAX))?;
-        let (top, mut progress) = (answer.searched.to, Progress::new());
+        let top = answer.searched.to;
+        let mut progress = Progress::new();
         while answer.found.is_none() && self.from.is_none() && answer.searched.from > Height(1) {
             let end = answer.searched.from;
             progress.show(format_args!("searching: {end} blocks left"));

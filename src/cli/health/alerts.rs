@@ -78,7 +78,8 @@ fn explain_no_watchers(status: &NodeStatus, alerts: &AlertStatus) -> Finding {
     let note = |why: &str| Finding::note(SUBJECT, format!("{NOBODY_TELLS}: {why}"));
     let warning = |why: &str| Finding { level: Level::Warning, ..note(why) };
 
-    let (is_public, unable) = (status.ledger.is_some(), alerts.cannot_send.join(", "));
+    let is_public = status.ledger.is_some();
+    let unable = alerts.cannot_send.join(", ");
     let none_found = "no member that sends messages was found yet";
     let is_mail = alerts.contact.as_ref().is_some_and(|it| it.web_host().is_none());
 

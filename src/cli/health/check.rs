@@ -70,6 +70,8 @@ impl Check {
             }
         }
 
+        // Here the exit codes stand for the levels: 1 for a warning and 2 for a critical finding,
+        // although 2 otherwise means invalid arguments.
         Ok(match level {
             Level::Note | Level::Good => Exit::Done,
             Level::Warning => Exit::Failed,

@@ -87,18 +87,21 @@ impl Duties {
         if self.no_reboot && !self.wait {
             return Err(Failure::usage("--no-reboot is an option of --wait").action("add --wait"));
         }
+
         let api = global.client()?;
-        let schedule = match self.wait {
-            true if self.no_reboot => gap::wait_for_restart(&api, Schedule::fetch(&api)?)?,
-            true => gap::wait_for_reboot(&api)?,
-            false => Schedule::fetch(&api)?,
+        let schedule = if !self.wait {
+            Schedule::fetch(&api)?
+        } else if self.no_reboot {
+            gap::wait_for_short_gap(&api, Schedule::fetch(&api)?)?
+        } else {
+            gap::wait_for_reboot_gap(&api)?
         };
 
         let will_forge = schedule.rounds.iter().flat_map(upcoming_slots).collect();
         let NodeStatus { masternode, time, .. } = schedule.status;
-        let (why_unsigned, idle_ms) =
-            (why_unsigned(&schedule.status), idle_ms_until_next_beat(&schedule.status));
-        let is_unsure = may_draw_change(&schedule.status);
+        let why_unsigned = why_unsigned(&schedule.status);
+        let idle_ms = idle_ms_until_next_beat(&schedule.status);
+        let may_change = schedule_may_change(&schedule.status);
         let Report { forged, missed, mut recent, .. } = schedule.status.duties;
 
         let turns = schedule.turns;
@@ -112,9 +115,10 @@ impl Duties {
         let answer =
             Answer { masternode, will_forge, forged, missed, recent, why_unsigned, idle_ms, turns };
         let most = if self.all || !out.is_terminal() { usize::MAX } else { SHOWN_OF_A_KIND };
-        let caveat = match is_unsure && !answer.will_forge.is_empty() {
-            true => "The node lacks the newest seal, so its coming turns may still change.\n",
-            false => "",
+        let caveat = if may_change && !answer.will_forge.is_empty() {
+            "The node lacks the newest seal, so its coming turns may still change.\n"
+        } else {
+            ""
         };
         let text = format!("{caveat}{}", answer.text(time, most, out.style()));
         out.report(global.json, "duties", &answer, &text)
@@ -164,7 +168,7 @@ fn missed_while_stopped(document: &RoundWithOutcomes) -> impl Iterator<Item = Du
 }
 
 /// Whether the others may have drawn the jurors from a seal that this node lacks.
-pub(super) fn may_draw_change(status: &NodeStatus) -> bool {
+pub(super) fn schedule_may_change(status: &NodeStatus) -> bool {
     status.sync.behind || seal_age(status) >= Some(2)
 }
 
@@ -230,6 +234,7 @@ fn duty_line(duty: &Duty, style: Style) -> String {
 }
 
 impl Answer {
+    /// Lists at `most` so many turns of each kind: to come, failed, and others.
     fn text(&self, now: Timestamp, most: usize, style: Style) -> String {
         let mut lines = Vec::new();
         for ToCome { round, slot, starts_at, beat } in self.will_forge.iter().take(most) {

@@ -111,7 +111,8 @@ fn list(
 
     out.flush()?;
     if all.monitors.iter().any(|it| it.own && !it.definition.paused) {
-        warn_of_missing_setup(&all, true);
+        let expects_prober = true;
+        warn_of_missing_setup(&all, expects_prober);
     }
     Ok(())
 }
@@ -178,6 +179,7 @@ fn send(
     }
 
     let is_added = request.action == MonitorAction::Add;
+    // A new job has not reported yet. What its owner needs is the call that reports it.
     if !is_added || monitor.ping_path.is_none() {
         out.line(describe::headline(&monitor, SystemClock::start().now().wall))?;
     }
@@ -189,22 +191,27 @@ fn send(
     if request.target.is_some() || request.headers.is_some() {
         print_target_notes(&monitor);
     }
-    request.target.as_deref().and_then(port_only_note).into_iter().for_each(print_stderr);
+    if let Some(note) = request.target.as_deref().and_then(port_only_note) {
+        print_stderr(note);
+    }
 
     let has_new_times = request.cron.is_some() || request.maintenance.is_some();
-    if let (true, None, Some(zone)) =
-        (has_new_times, &request.time_zone, &monitor.definition.timing.time_zone)
-    {
-        print_stderr(format_args!("its times are in {zone}; --time-zone sets another zone"));
+    if has_new_times && request.time_zone.is_none() {
+        if let Some(zone) = &monitor.definition.timing.time_zone {
+            print_stderr(format_args!("its times are in {zone}; --time-zone sets another zone"));
+        }
     }
 
     if had_headers && !has_headers(&monitor) {
         print_stderr("its headers are dropped, since they were for another target");
     }
 
-    if let Some(all) = is_added.then(|| api.fetch_json(BRIEF_LIST_PATH).ok()).flatten() {
-        // A job is added without a wait, so the node may still be starting its prober.
-        warn_of_missing_setup(&all, !monitor.definition.is_job());
+    if is_added {
+        if let Ok(all) = api.fetch_json(BRIEF_LIST_PATH) {
+            // A job is added without a wait, so the node may still be starting its prober.
+            let expects_prober = !monitor.definition.is_job();
+            warn_of_missing_setup(&all, expects_prober);
+        }
     }
     Ok(())
 }

@@ -15,6 +15,7 @@ use crate::base::input::file;
 use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::cli::global_options::GlobalOptions;
 use crate::cli::maintain::token::{NO_HTTP_PORT_ADVICE, TokenStore};
+use crate::documents::{NewToken, Token};
 use crate::services::new_node::DATA_DIR_NAME;
 use crate::services::setup;
 pub(super) use crate::services::setup::port_url;
@@ -90,16 +91,7 @@ impl Page {
             return self.open_claim(global, at, out);
         }
 
-        let number = |name: &str| name.strip_prefix(LINK_NAME_PREFIX)?.parse::<u32>().ok();
-        let links: Vec<u32> = known.tokens.iter().filter_map(|token| number(&token.name)).collect();
-        let next = links.iter().max().map_or(1, |last| u64::from(*last) + 1);
-        let made = store.add(&format!("{LINK_NAME_PREFIX}{next}"), !self.read_only, false)?;
-        if let Some(oldest) = links.first().filter(|_| links.len() >= LOGIN_LINKS_MAX) {
-            store.revoke(&format!("{LINK_NAME_PREFIX}{oldest}"))?;
-            print_stderr(format_args!(
-                "the oldest link, {LINK_NAME_PREFIX}{oldest}, no longer works"
-            ));
-        }
+        let made = add_link_token(&store, &known.tokens, !self.read_only)?;
 
         // A browser does not send what follows the #, so no log has the token.
         let link = format!("{}/#token={}", self.base_url(at), made.token);
@@ -177,6 +169,23 @@ impl Page {
             None => port_url(at),
         }
     }
+}
+
+/// Makes the token of a new link, numbered after the links among `tokens`. Revokes the oldest link if
+/// there would be too many.
+fn add_link_token(store: &TokenStore, tokens: &[Token], write: bool) -> Result<NewToken, Failure> {
+    let number = |name: &str| name.strip_prefix(LINK_NAME_PREFIX)?.parse::<u32>().ok();
+    let links: Vec<u32> = tokens.iter().filter_map(|token| number(&token.name)).collect();
+    let next = links.iter().max().map_or(1, |last| u64::from(*last) + 1);
+    let write_data = false;
+    let made = store.add(&format!("{LINK_NAME_PREFIX}{next}"), write, write_data)?;
+
+    if links.len() >= LOGIN_LINKS_MAX {
+        let oldest = format!("{LINK_NAME_PREFIX}{}", links[0]);
+        store.revoke(&oldest)?;
+        print_stderr(format_args!("the oldest link, {oldest}, no longer works"));
+    }
+    Ok(made)
 }
 
 /// If there is no node yet and `hypernode setup` has waited for it: the page's address and the

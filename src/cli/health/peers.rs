@@ -43,6 +43,7 @@ impl Peers {
             "peer", "", "who", ">height", "tip", "version", ">ms", ">clock", ">owes", ">early",
             ">since",
         ];
+        // A narrow terminal omits tip and version, and also the counters while all of them are zero.
         let narrow = out.is_narrow();
         let has_counters =
             !narrow || answer.peers.iter().any(|it| it.unanswered > 0 || it.early_blocks > 0);
@@ -55,7 +56,7 @@ impl Peers {
         let has_peers = !answer.peers.is_empty();
         let mut table = Table::new(&only_shown(titles, shown));
         for peer in answer.peers {
-            let number = |value: Option<String>| value.unwrap_or_else(|| "-".to_owned());
+            let or_dash = |value: Option<String>| value.unwrap_or_else(|| "-".to_owned());
             let who = match (peer.masternode, peer.address) {
                 (true, Some(address)) => out.member(peer.name, &address),
                 (false, _) => "observer".to_owned(),
@@ -70,11 +71,11 @@ impl Peers {
                 peer.endpoint,
                 way,
                 who,
-                number(peer.tip.map(|tip| tip.height.to_string())),
-                number(peer.tip.map(|tip| tip.hash.0.short())),
-                number(peer.version),
-                number(peer.round_trip_ms.map(|ms| ms.to_string())),
-                number(peer.clock_offset_ms.map(|ms| format!("{ms:+} ms"))),
+                or_dash(peer.tip.map(|tip| tip.height.to_string())),
+                or_dash(peer.tip.map(|tip| tip.hash.0.short())),
+                or_dash(peer.version),
+                or_dash(peer.round_trip_ms.map(|ms| ms.to_string())),
+                or_dash(peer.clock_offset_ms.map(|ms| format!("{ms:+} ms"))),
                 peer.unanswered.to_string(),
                 peer.early_blocks.to_string(),
                 words(peer.connected_ms),

@@ -42,7 +42,8 @@ pub(crate) struct Replay {
 impl Replay {
     /// Fails at the first event whose effects differ.
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let (mut replay, mut progress) = (recording::Replay::default(), Progress::new());
+        let mut replay = recording::Replay::default();
+        let mut progress = Progress::new();
         let mut has_stopped = false;
         let ran = replay.run(&self.recording, |number, at| {
             if number % 1_000 == 0 {
@@ -70,6 +71,7 @@ impl Replay {
         })?;
 
         let end = format_to_millisecond(at);
+        // The first start of the core is always replayed. Only it can be later than --until.
         if self.until.is_some_and(|it| it < at) {
             return Err(Failure::usage(format!("the recording begins later, at {end}")));
         }
@@ -99,7 +101,8 @@ impl Replay {
             add_status(&mut lines, &status);
             out.line(lines.render())?;
 
-            let (all, time) = (format_count(events, "event"), format_precise(recorded_ms));
+            let all = format_count(events, "event");
+            let time = format_precise(recorded_ms);
             let starts = format_count(core_starts, "start");
             out.line(format_args!("\nreplayed {all} ({time}, {starts}), up to {end}"))?;
             out.line(

@@ -240,7 +240,9 @@ pub(super) fn add_status(lines: &mut Lines, answer: &StatusDocument) {
     let height = style.bold(format_args!("height {}", tip.point.height));
     lines.put("tip", format!("{height} {hash}  {place}"));
 
-    lines.put("seal", describe_seal(&report.seal, seal_age(report) >= Some(2)));
+    // A round is sealed at its end, so the newest seal should be at most one round old.
+    let is_seal_late = seal_age(report) >= Some(2);
+    lines.put("seal", describe_seal(&report.seal, is_seal_late));
     if let Some(quick) = report.seal.quick {
         lines.put("", format!("quick seal {}, height {}", quick.index, quick.height));
     }
@@ -256,9 +258,11 @@ pub(super) fn add_status(lines: &mut Lines, answer: &StatusDocument) {
         let beats_ms = beat_interval_ms(report);
         // A network that began with today's rules has never had others, so only their effects are
         // worth a line.
-        match answer.switch.as_ref().is_some_and(|it| it.height.is_some_and(|it| it.0 == 0)) {
-            true => lines.add("records", &rules::describe_effects(rules, beats_ms), true),
-            false => lines.add("rules", &rules::describe(rules, beats_ms), true),
+        let switch_height = answer.switch.as_ref().and_then(|switch| switch.height);
+        if switch_height.is_some_and(|height| height.0 == 0) {
+            lines.add("records", &rules::describe_effects(rules, beats_ms), true);
+        } else {
+            lines.add("rules", &rules::describe(rules, beats_ms), true);
         }
     }
 

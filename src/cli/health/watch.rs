@@ -127,7 +127,8 @@ impl Watch {
             Some(path) => Some(Sender::with_program(path, self.check_program)?),
             None => (self.send || self.fallback).then(Sender::built_in),
         };
-        let (config, state_file) = (global.config.clone(), self.remember.as_deref());
+        let config = global.config.clone();
+        let state_file = self.remember.as_deref();
         let mut service = WatchService::new(sender, state_file, self.fallback)?;
         if global.api.is_none() {
             service.load_contacts(config.as_deref());
@@ -235,8 +236,9 @@ fn request_test_alert(api: &ApiClient, json: bool, out: &mut Output) -> CommandR
     let status = api.status()?;
     let own = title(status.name, &status.address);
     let is_sending = status.alerts.is_some_and(|alerts| alerts.is_sending);
+    let is_alone = watchers.is_empty() && status.peers.masternodes == 0;
     // The board sends the test itself if others may not write to the contact, or if it is alone.
-    if !contact.is_public() || is_sending && watchers.is_empty() && status.peers.masternodes == 0 {
+    if !contact.is_public() || (is_alone && is_sending) {
         if !is_sending {
             let message = "only this board may write to your contact, and it sends no messages";
             return Err(Failure::new(Exit::Later, "no_watcher", message)
@@ -255,21 +257,23 @@ fn request_test_alert(api: &ApiClient, json: bool, out: &mut Output) -> CommandR
     let begun = now();
     let order = WatchOrder { test: true, ..WatchOrder::default() };
     let mut text = api.post("/v1/watch", &order)?;
-    let (who, seconds) =
-        (watchers.join(", "), POLL_INTERVAL.as_secs() * u64::from(TEST_ALERT_POLLS_MAX));
+    let who = watchers.join(", ");
+    let seconds = POLL_INTERVAL.as_secs() * u64::from(TEST_ALERT_POLLS_MAX);
     print_stderr(format_args!("asked {who} for a test message; waiting up to {seconds} s"));
 
     for _ in 0..TEST_ALERT_POLLS_MAX {
         let answer: WatchDocument = api::parse(&text)?;
         if let Some(sent) = answer.last_test.filter(|sent| sent.at >= Timestamp::from_secs(begun)) {
-            match json {
-                true => out.line(text)?,
-                false => out.line(format_args!(
-                    "{} has sent a message to {contact}. Check that it has arrived.",
-                    sent.by
-                ))?,
+            if json {
+                out.line(text)?;
+                return Ok(Exit::Done);
             }
-            if sent.by == own && !json {
+
+            out.line(format_args!(
+                "{} has sent a message to {contact}. Check that it has arrived.",
+                sent.by
+            ))?;
+            if sent.by == own {
                 print_stderr(
                     "warning: your own board has sent it, and no other member, so you may not hear \
                      of a power cut; `hypernode status` says why",
@@ -282,7 +286,7 @@ fn request_test_alert(api: &ApiClient, json: bool, out: &mut Output) -> CommandR
         text = api.fetch_text("/v1/watch")?;
     }
 
-    let message = format!("{} could not send a message to {contact}", watchers.join(", "));
+    let message = format!("{who} could not send a message to {contact}");
     Err(Failure::new(Exit::Failed, "not_sent", message)
         .action("look at the contact; on the boards of these members `journalctl -u hypernode-watch` says why"))
 }

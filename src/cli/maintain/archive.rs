@@ -135,14 +135,19 @@ impl Push {
         })?;
 
         // A wrong URL does not end the command yet, so that it is recorded as a failed push.
-        let (url, place) = (self.url.trim(), archive_url::parse(&self.url, self.endpoint));
-        let node = Node::read(global.config());
-        let node = node.map_err(|failure| place.as_ref().err().cloned().unwrap_or(failure))?;
+        let url = self.url.trim();
+        let store = archive_url::parse(&self.url, self.endpoint);
+        let node = match Node::read(global.config()) {
+            Ok(node) => node,
+            // Without a node nothing can be recorded. If the URL is wrong too, that is reported.
+            Err(failure) => return Err(store.err().unwrap_or(failure)),
+        };
 
-        let (data_dir, now) = (&node.config.data_dir, || SystemClock::start().now().wall.0 / 1000);
+        let data_dir = &node.config.data_dir;
+        let now = || SystemClock::start().now().wall.0 / 1000;
         // An error is ignored here, because `record_end` will fail too and is reported.
         let _ = ArchiveState::record_start(data_dir, now());
-        let pushed = place.and_then(|place| push(&node, url, &place, size * 1024));
+        let pushed = store.and_then(|store| push(&node, url, &store, size * 1024));
         let error = pushed.as_ref().err().map(Failure::message);
         warn_if_unwritten(
             "the result of this push",

@@ -210,10 +210,12 @@ impl InspectedDb {
             return Err(Failure::new(Exit::Missing, "database_missing", message).action(action));
         }
 
-        let (mut progress, mut shown) = (Progress::new(), None);
+        let mut progress = Progress::new();
+        let mut shown_percent = None;
         let found = inspect(&dir, network, depth, &mut |done, all| {
             let percent = done.saturating_mul(100) / all.max(1);
-            if shown.replace(percent) != Some(percent) {
+            if shown_percent != Some(percent) {
+                shown_percent = Some(percent);
                 progress.show(format_args!("checked {percent} %"));
             }
         });

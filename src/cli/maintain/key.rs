@@ -103,7 +103,8 @@ impl Key {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         // The subcommands fill these in for the report at the end: the configuration, and the
         // network that --network names.
-        let (mut layers, mut named) = (None, None);
+        let mut layers = None;
+        let mut named_network = None;
         let mut key_path = |file: Option<PathBuf>| match file {
             Some(file) => {
                 layers = global.config().and_then(|it| Layers::read(Some(it)).ok());
@@ -121,7 +122,7 @@ impl Key {
             }
             Action::Show(Show { network, file }) => {
                 let file = key_path(file)?;
-                named = network.as_deref().map(network_file::load).transpose()?;
+                named_network = network.as_deref().map(network_file::load).transpose()?;
                 let key = secret::read(&file)?;
                 ("key.show", file, key)
             }
@@ -149,16 +150,22 @@ impl Key {
             }
         };
 
-        // A founder makes the key before the network file exists, so a missing one is no error.
-        let layers = layers.filter(|it| it.raw.get(SettingKey::Network).is_some());
-        let own = layers.filter(|_| named.is_none()).and_then(|it| it.network().ok());
-        let networks = named.map_or_else(|| vec![Network::main(), Network::test()], |it| vec![it]);
+        let (networks, own_network) = match named_network {
+            Some(network) => (vec![network], None),
+            None => {
+                // A founder makes the key before the network file exists, so a missing one is no
+                // error.
+                let layers = layers.filter(|it| it.raw.get(SettingKey::Network).is_some());
+                let own_network = layers.and_then(|it| it.network().ok());
+                (vec![Network::main(), Network::test()], own_network)
+            }
+        };
 
         let public_key = key.public();
-        let on =
+        let address_on =
             |it: Network| NetworkAddress { address: it.address_of(&public_key), network: it.name };
-        let addresses = networks.into_iter().map(on).collect();
-        let report = KeyReport { file, public_key, addresses, own: own.map(on) };
+        let addresses = networks.into_iter().map(address_on).collect();
+        let report = KeyReport { file, public_key, addresses, own: own_network.map(address_on) };
 
         if global.json {
             out.json(command, &report)?;

@@ -123,11 +123,12 @@ fn find_old_format_path(line: &CommandLine<'_>) -> Option<(PathBuf, Option<PathB
         return None;
     }
 
-    // What comes through a pipe can be read only once.
-    let is_plain = config.as_ref().is_none_or(|path| path.is_file() || path.is_dir());
-    (line.declares("--config") && is_plain)
-        .then(|| find_old_path_in_config(config.as_deref()))
-        .flatten()
+    // A configuration that comes through a pipe can be read only once, and the command needs it.
+    let can_read_twice = config.as_ref().is_none_or(|path| path.is_file() || path.is_dir());
+    if !line.declares("--config") || !can_read_twice {
+        return None;
+    }
+    find_old_path_in_config(config.as_deref())
 }
 
 fn find_old_path_in_config(config: Option<&Path>) -> Option<(PathBuf, Option<PathBuf>)> {

@@ -146,8 +146,10 @@ fn export(out: &mut Output, retire: bool, config: Option<&Path>) -> CommandResul
 
     let state = guard.state();
     if let ProtectionState::Unproven(reason) = state.protection {
-        // An unproven state must not be exported: after the import it would look complete.
-        if !(retire && reason == UnprovenReason::Retired) {
+        // An unproven state must not be exported: after the import it would look complete. One
+        // that was retired is complete, so retiring may be repeated.
+        let is_retired_again = retire && reason == UnprovenReason::Retired;
+        if !is_retired_again {
             return Err(
                 Failure::new(Exit::Failed, "unproven", reason.to_string()).action(advice(reason))
             );
@@ -203,11 +205,13 @@ fn import(
     })?;
 
     // If neither state is known to be complete, the node must listen before it signs.
-    let state =
-        match [guard.state().protection, brought.protection].contains(&ProtectionState::Proven) {
-            true => sign::SignState { protection: ProtectionState::Proven, ..merged },
-            false => merged.waiting(),
-        };
+    let is_either_proven = guard.state().protection == ProtectionState::Proven
+        || brought.protection == ProtectionState::Proven;
+    let state = if is_either_proven {
+        sign::SignState { protection: ProtectionState::Proven, ..merged }
+    } else {
+        merged.waiting()
+    };
     guard.record(SignRecord::Correction(state)).map_err(sign_state_failure)?;
 
     let look = Look { network_id: config.network.id(), public_key: key, state: guard.state() };

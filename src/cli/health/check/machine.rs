@@ -121,24 +121,26 @@ fn check_key_file(path: &Path, user: InvokingUser) -> Finding {
 
 fn check_directory(subject: &'static str, path: &Path, user: InvokingUser) -> Finding {
     let shown = path.display();
-    let all = Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK;
-    let found = fs::metadata(path).and_then(|found| match found.is_dir() {
-        true => Ok(access(path, all)?),
-        false => Err(ErrorKind::NotADirectory.into()),
+    let full_access = Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK;
+    let usable = fs::metadata(path).and_then(|metadata| {
+        if !metadata.is_dir() {
+            return Err(ErrorKind::NotADirectory.into());
+        }
+        Ok(access(path, full_access)?)
     });
 
-    match found {
-        Ok(()) => match file_permissions::stranger(path)
-            .or_else(|| file_permissions::stranger(&path.join("chain")))
-        {
-            None => Finding::good(subject, shown.to_string()),
-            Some(file) => {
-                let message =
-                    format!("{} does not belong to the owner of its directory", file.display());
-                let action = format!("give it back: `sudo chown -R --reference={shown} {shown}`");
-                Finding::critical(subject, message, &action)
-            }
-        },
+    match usable {
+        Ok(()) => {
+            // The node may be unable to open a file that belongs to another user.
+            let foreign_file = file_permissions::stranger(path)
+                .or_else(|| file_permissions::stranger(&path.join("chain")));
+            let Some(file) = foreign_file else { return Finding::good(subject, shown.to_string()) };
+
+            let message =
+                format!("{} does not belong to the owner of its directory", file.display());
+            let action = format!("give it back: `sudo chown -R --reference={shown} {shown}`");
+            Finding::critical(subject, message, &action)
+        }
         Err(error) if file_permissions::is_denied(&error) => user.permission_finding(subject, path),
         Err(error) if error.kind() == ErrorKind::NotADirectory => {
             let action = "move it away, or name another directory";

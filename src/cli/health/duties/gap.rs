@@ -25,32 +25,34 @@ const WAIT_SLOTS_MAX: u64 = 2;
 const REBOOT_MS: u64 = 120_000;
 
 /// Waits for a gap that fits a reboot, if one comes within a round. Otherwise a short one must do.
-pub(super) fn wait_for_reboot(api: &ApiClient) -> Result<Schedule, Failure> {
+pub(super) fn wait_for_reboot_gap(api: &ApiClient) -> Result<Schedule, Failure> {
     let mut schedule = Schedule::fetch(api)?;
+    // Only a coin's network has gaps that fit a reboot, and only a member has duties to miss.
     if schedule.status.ledger.is_none() || !schedule.status.masternode {
-        return wait_for_restart(api, schedule);
+        return wait_for_short_gap(api, schedule);
     }
 
     let needed_ms = REBOOT_MS + schedule.status.slot_ms;
     let latest = schedule.status.time.plus(schedule.status.round_ms);
-    let mut has_said_so = false;
+    let mut has_announced_wait = false;
     loop {
         let now = schedule.status.time;
-        let Some(gap) = find_gap(&schedule.rounds, now, needed_ms).filter(|it| *it <= latest)
-        else {
+        let gap_start = find_gap(&schedule.rounds, now, needed_ms);
+        let Some(gap_start) = gap_start.filter(|start| *start <= latest) else {
             print_stderr(format_args!(
                 "warning: a reboot takes about {}, and this node is not free for so long within a \
                  round. It may miss a turn or a vote",
                 words(needed_ms)
             ));
-            return wait_for_restart(api, schedule);
+            return wait_for_short_gap(api, schedule);
         };
-        if gap == now {
+        if gap_start == now {
             return Ok(schedule);
         }
 
-        if !std::mem::replace(&mut has_said_so, true) {
-            let wait = words(gap.since(now).max(1_000));
+        if !has_announced_wait {
+            has_announced_wait = true;
+            let wait = words(gap_start.since(now).max(1_000));
             print_stderr(format_args!("waiting about {wait} for a gap that fits a reboot"));
         }
         sleep(POLL_INTERVAL);
@@ -59,7 +61,7 @@ pub(super) fn wait_for_reboot(api: &ApiClient) -> Result<Schedule, Failure> {
 }
 
 /// Polls until the program could be restarted without missing a slot or a vote.
-pub(super) fn wait_for_restart(
+pub(super) fn wait_for_short_gap(
     api: &ApiClient,
     mut schedule: Schedule,
 ) -> Result<Schedule, Failure> {

@@ -31,7 +31,8 @@ pub(super) fn add_holder(
     } else {
         add_standing(lines, registration);
     }
-    add_registration(lines, document, 1, now, config);
+    let default_weight = 1;
+    add_registration(lines, document, default_weight, now, config);
     if registration.voting || turn.every_ms.is_some() || registration.stage == Stage::Active {
         lines.add("turn", &turn.message, true);
     }
@@ -115,8 +116,8 @@ pub(super) fn add_halted_standing(lines: &mut Lines) {
     );
 }
 
-/// Adds the details of the registration, and what to send. `weight` counts only where the
-/// transaction names it.
+/// Adds the details of the registration, and what to send. If the coin's wallet offers a transaction
+/// for each weight, `weight` says which one is shown.
 pub(crate) fn add_registration(
     lines: &mut Lines,
     document: &MasternodeDocument,

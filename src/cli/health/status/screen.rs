@@ -3,8 +3,6 @@
 //! The answers to the daily questions always have their place. Problems and advice share the rows
 //! that are left, the most urgent first, and the last line counts those that found no room.
 
-use std::cell::Cell;
-
 use hypernode_core::internal::report::ages::seal_age;
 use hypernode_core::internal::report::health::Health;
 use hypernode_core::internal::report::holder::Stage;
@@ -17,7 +15,7 @@ use super::holder::{
 };
 use super::{Lines, Paragraph, describe_seal, describe_sync, paint, round_and_slot, wrapped};
 use crate::base::text::wrap::{COLUMNS, width, wrap};
-use crate::cli::health::duties::{describe_counts, may_draw_change};
+use crate::cli::health::duties::{describe_counts, schedule_may_change};
 use crate::documents::{MasternodeDocument, StatusDocument};
 use crate::units::date::format_to_second;
 use crate::units::duration::words;
@@ -43,6 +41,26 @@ const TRANSACTION_LABELS: [&str; 11] = [
 ];
 /// The command that gives the node what it needs before a transaction is sent.
 const FIRST_STEP_LABEL: &str = "first run";
+
+/// The rows that problems and advice share.
+struct SpareRows {
+    remaining: usize,
+    /// How many texts did not fit.
+    left_out: u64,
+}
+
+impl SpareRows {
+    /// Takes rows for the text and returns it, if it fits. Otherwise counts it as left out.
+    fn fit(&mut self, text: String) -> Option<String> {
+        let needed = rows(&text);
+        if needed > self.remaining {
+            self.left_out += 1;
+            return None;
+        }
+        self.remaining -= needed;
+        Some(text)
+    }
+}
 
 /// Makes the short status. `full` is the long one, from which problems and advice are taken.
 pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
@@ -70,22 +88,16 @@ pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
 
     // The last line takes a row too.
     let spare_rows = ROWS.saturating_sub(screen.len() + rows(&daily) + 1);
-    let (room, mut left_out) = (Cell::new(spare_rows), 0);
-    // Returns the text if it fits into the rows that are left. Otherwise counts it as left out.
-    let mut fit = |text: String| {
-        let rest = room.get().checked_sub(rows(&text));
-        room.set(rest.unwrap_or(room.get()));
-        left_out += u64::from(rest.is_none());
-        rest.map(|_| text)
-    };
+    let mut spare = SpareRows { remaining: spare_rows, left_out: 0 };
 
+    // The reasons for the present health come first, and those that are no trouble come last.
     let mut reasons: Vec<_> = answer.verdict.reasons.iter().collect();
     reasons.compact_sort_by_key(|it| (it.health != health, it.health == Health::Healthy));
     for reason in reasons {
         let lines = wrapped(&reason.text).into_iter();
         let lines: Vec<_> =
             lines.map(|it| format!("{:10}{}", "", paint(reason.health, &it, style))).collect();
-        screen.extend(fit(cut(&lines.join("\n"), spare_rows)));
+        screen.extend(spare.fit(cut(&lines.join("\n"), spare_rows)));
     }
 
     screen.push(daily);
@@ -93,11 +105,14 @@ pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
     // shown even if the top of the screen then scrolls away.
     let mut notes = notes(full).into_iter();
     if full.paragraphs.iter().any(|it| it.label == "warning") {
-        screen.extend(notes.next().inspect(|it| room.set(room.get().saturating_sub(rows(it)))));
+        if let Some(warning) = notes.next() {
+            spare.remaining = spare.remaining.saturating_sub(rows(&warning));
+            screen.push(warning);
+        }
     }
-    screen.extend(notes.filter_map(fit));
+    screen.extend(notes.filter_map(|note| spare.fit(note)));
 
-    screen.push(match left_out {
+    screen.push(match spare.left_out {
         0 => style.dim("`hypernode status --all` shows the rest."),
         count => style.warn(format_args!(
             "`hypernode status --all` shows {}.",
@@ -158,7 +173,7 @@ fn add_turns(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus) {
         (Some(next), _) => {
             let is_beat = report.beats.is_none_or(|it| next.round.0 % it.beat_rounds.max(1) == 0);
             let condition = match is_beat {
-                _ if may_draw_change(report) => ", but that may still change",
+                _ if schedule_may_change(report) => ", but that may still change",
                 true => "",
                 false => ", if a block is needed",
             };

@@ -69,8 +69,12 @@ impl Cold {
             kept => {
                 let old = old_key_and_order_number(present, old)?;
                 let peers = [&members.others[..], &layers.settings()?.peers].concat();
-                let create = || ColdKeyFile::create(&self.file, &network, &peers).map(|it| it.key);
-                let (new, id) = (kept.map_or_else(create, Ok)?, network.id());
+                let new = match kept {
+                    // An earlier run has made the file, but its order has not taken effect.
+                    Some(kept) => kept,
+                    None => ColdKeyFile::create(&self.file, &network, &peers)?.key,
+                };
+                let id = network.id();
 
                 // The board's key can name only the first cold key. Each later one needs the
                 // signature of the cold key before it.
