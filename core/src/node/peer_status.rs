@@ -146,16 +146,18 @@ impl Node {
         // On a network with a PoW ledger the members are strangers. Nobody can ask another one to
         // open a port, so the facts name none.
         if self.replica.network.source == Source::Ledger {
-            let is_answered = peers.masternodes().next().is_some() || peers.has_met_full_member();
-            let are_scarce = is_answered && self.connections.lacks_open_ports();
+            // If no member has answered at all, the fault may be our own line and not their ports.
+            let has_reached_a_member =
+                peers.masternodes().next().is_some() || peers.has_met_full_member();
+            let are_scarce = has_reached_a_member && self.connections.lacks_open_ports();
 
             // The node that has the only open port does not find ports scarce, since those who have
             // dialled it serve as its substitutes. So it is recognised by its many connections.
-            let may_be_open =
+            let possibly_open_ports =
                 self.member_port_states().filter(|(_, it)| *it != Some(false)).count();
             let is_hub = peers.is_port_open() == Some(true)
                 && peers.masternodes().count() >= FULL_MESH_MEMBERS_MAX;
-            let depend_on_one_member = (are_scarce || is_hub) && may_be_open == 1;
+            let depend_on_one_member = (are_scarce || is_hub) && possibly_open_ports == 1;
             return PortFacts {
                 is_cut_off,
                 are_scarce,
@@ -164,7 +166,8 @@ impl Node {
             };
         }
 
-        let is_coming = |peer: &Peer| peer.knows_extensions() && peer.has_open_port().is_none();
+        let owes_port_report =
+            |peer: &Peer| peer.knows_extensions() && peer.has_open_port().is_none();
         PortFacts {
             is_cut_off,
             are_scarce: false,
@@ -179,7 +182,7 @@ impl Node {
                 .collect(),
             is_own_open: self.replica.is_masternode() && peers.is_port_open() == Some(true),
             are_tested: peers.is_port_open().is_some()
-                && !self.replica.member_peers().any(is_coming),
+                && !self.replica.member_peers().any(owes_port_report),
             relayed: self.member_connectivity().relayed.into_iter().map(|it| it.member).collect(),
         }
     }

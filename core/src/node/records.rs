@@ -272,7 +272,8 @@ impl Records {
         }
 
         let sender = replica.key.public();
-        let (mut signed, mut is_finished) = (Vec::new(), true);
+        let mut signed = Vec::new();
+        let mut is_out_of_signatures = false;
         for number in self.own_records.numbers_after(last) {
             let key = TxKey::Record { sender, number };
             // Peers refuse an early record, and all our later ones would wait behind it.
@@ -281,7 +282,7 @@ impl Records {
                 continue;
             }
             if ctx.budget.left_for(SignatureConsumer::Messages) == 0 {
-                is_finished = false;
+                is_out_of_signatures = true;
                 break;
             }
 
@@ -296,7 +297,8 @@ impl Records {
         }
 
         replica.blocks.push_records(ctx, &replica.peers, signed);
-        if is_finished {
+        // The next event brings a new budget for signatures, and must go on with the rest.
+        if !is_out_of_signatures {
             self.own_records.sent(round, last);
         }
     }
@@ -330,19 +332,11 @@ impl Records {
             if replica.chain().seals().adopted().is_quick()
                 && block.point.height <= replica.sealed_height().next()
             {
-                let first = block
-                    .body
-                    .messages
-                    .iter()
-                    .filter(|it| is_own(it))
-                    .filter_map(record_number)
-                    .min();
-                self.forget_sealed_records(
-                    ctx,
-                    replica,
-                    storage,
-                    first.unwrap_or(0).saturating_sub(1),
-                );
+                // The parent of this block is final, and so are all our records before this block.
+                let own_here = block.body.messages.iter().filter(|it| is_own(it));
+                let first_here = own_here.filter_map(record_number).min();
+                let last_final = first_here.unwrap_or(0).saturating_sub(1);
+                self.forget_sealed_records(ctx, replica, storage, last_final);
             }
         }
     }

@@ -148,16 +148,18 @@ impl Reserve {
         self.quorum_blocking_since =
             self.quorum_blocking_refusals(replica, own).into_iter().map(since).collect_tree();
 
-        let binding = &self.quorum_blocking_since;
-        let unforged = binding.keys().copied().chain([own]).filter(|it| *it != Refused::Nobody);
+        // Stage 1: our blocks leave out what we refuse, and what could not be sealed anyway.
+        let blocking = &self.quorum_blocking_since;
+        let unforged = blocking.keys().copied().chain([own]).filter(|it| *it != Refused::Nobody);
 
-        // Blocks are declined only under rules 2. Without its late views, voters on different
-        // chains would never seal again.
+        // Stage 2: a slot later, we also decline others' blocks with records that cannot be sealed.
+        // That may put voters on different chains, so it needs rules 2, under which a voting that
+        // keeps failing seals only the next block. Otherwise they would never seal again.
         let has_waited = |since: &Monotonic| {
             replica.blocks.chain().rule_set().late_views_seal_one_block()
                 && now.since(*since) >= replica.network.clock.slot_ms
         };
-        let declined = binding.iter().filter(|(_, since)| has_waited(since)).map(|(it, _)| *it);
+        let declined = blocking.iter().filter(|(_, since)| has_waited(since)).map(|(it, _)| *it);
 
         replica.blocks.set_refused_writers(
             unforged.collect_tree(),

@@ -623,23 +623,28 @@ impl Signing {
             is_behind,
             newcomer,
         };
+
+        // A restored key has stricter rules for what counts as listening.
         let hears_all = self
             .restore
             .as_mut()
             .is_some_and(|it| it.restrict_listening(ctx, replica, &mut inputs));
 
-        // No founder is idle before the first seal. If all of them start late, they would
+        // The listening must include a beat, since a second node with our key signs nothing between
+        // beats. Every round counts as one if a restored node hears all members. The same holds
+        // before the first seal: no founder is idle then, and if all of them start late, they would
         // otherwise all wait for the next beat.
         let is_unsealed = replica.chain().sealed().seal.index == 0;
-        let beats = match hears_all || is_unsealed {
-            true => Beats::ALWAYS,
-            false => Beats::of(replica.sealed_state(), &replica.network),
+        let beats = if hears_all || is_unsealed {
+            Beats::ALWAYS
+        } else {
+            Beats::of(replica.sealed_state(), &replica.network)
         };
         self.double_sign.set_rules(beats, replica.chain().seals().uses_quick_seals());
 
-        // After the switch of rules, proposals are not written to the sign state (§24). Before the
-        // switch, we rely on that record only up to the next seal, since a node that is behind
-        // cannot tell whether a later seal comes after the switch.
+        // Rules that allow double proposals do not write them to the sign state (§24). Under the
+        // earlier rules we rely on the sign state only up to the next seal, since a node that is
+        // behind cannot tell whether the rules have changed by a later one.
         let is_unguarded = replica.chain().rule_set().allows_double_proposals();
         let open_index = replica.chain().seals().adopted().index + 1;
         let last_guarded = if is_unguarded { 0 } else { open_index };

@@ -575,33 +575,45 @@ impl Peers {
             (ctx.now.mono >= self.next_pings_at).then(|| PingTime::new(ctx.now, &self.network));
         self.next_pings_at = pings.as_ref().map_or(self.next_pings_at, PingTime::next);
 
-        let (mut due, mut late) = (self.next_pings_at, Vec::new());
-        let (is_large_network, patience) = (self.is_large_network(), self.patience(ctx.now.mono));
+        let is_large_network = self.is_large_network();
+        let patience = self.patience(ctx.now.mono);
+        let mut due = self.next_pings_at;
+        let mut timed_out = Vec::new();
         for peer in self.peers.values_mut() {
-            let may_be_slow = is_large_network && (peer.masternode || peer.dialled);
             if pings.as_ref().is_some_and(|it| it.is_due_for(peer, &self.own_key)) {
                 let nonce = self.rng.next_u64();
                 peer.pinged(ctx.now.mono, nonce);
                 ctx.out.send(peer.id, Message::Ping { nonce });
             }
-            let deadline = || match may_be_slow {
-                true => peer.stretched_deadline(patience),
-                false => peer.deadline(0),
-            };
-            match peer.waits().then(deadline) {
-                Some(deadline) if deadline <= ctx.now.mono => late.push(peer.id),
-                Some(deadline) => due = due.min(deadline),
-                None => {}
+
+            // A peer can time out only while it owes us a hello or a pong.
+            if !peer.waits() {
+                continue;
+            }
+            // In a large network a late answer may only mean overload, so members and the peers
+            // that we have dialled get more time.
+            let may_be_slow = is_large_network && (peer.masternode || peer.dialled);
+            let deadline =
+                if may_be_slow { peer.stretched_deadline(patience) } else { peer.deadline(0) };
+            if deadline <= ctx.now.mono {
+                timed_out.push(peer.id);
+            } else {
+                due = due.min(deadline);
             }
         }
 
-        for id in late {
+        for id in timed_out {
             self.close(ctx, id, ByeReason::Timeout);
         }
         self.bans.expire(ctx.now.mono);
 
-        let (keys, is_content) = (&self.ids_by_key, self.expects_closed_ports());
-        for id in self.dialler.obsolete_connections(ctx.now.mono, &self.peers, keys, is_content) {
+        let obsolete = self.dialler.obsolete_connections(
+            ctx.now.mono,
+            &self.peers,
+            &self.ids_by_key,
+            self.expects_closed_ports(),
+        );
+        for id in obsolete {
             self.close(ctx, id, ByeReason::Rotation);
         }
 
@@ -658,10 +670,13 @@ impl Peers {
         // cut.
         let old = self.ids_by_key.get(&hello.key).and_then(|id| self.peers.get(id));
         let is_better = |old: &Peer| {
-            old.relayed.is_some()
-                || old.is_detour
-                    && peer.relayed.is_none()
+            // The new connection may replace a relayed one. It may replace a detour only if it is
+            // neither relayed nor a detour itself.
+            let leads_straight_there = || {
+                peer.relayed.is_none()
                     && !self.dialler.is_endpoint_of_other_target(&peer.endpoint, &hello.key)
+            };
+            old.relayed.is_some() || (old.is_detour && leads_straight_there())
         };
         if peer.dialled && old.is_some_and(|old| !is_better(old)) {
             return Err(ByeReason::Duplicate);

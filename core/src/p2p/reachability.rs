@@ -126,7 +126,8 @@ impl Reachability {
         for endpoint in endpoints() {
             let family = endpoint.family();
             let witnesses = self.tally_observed_own_ips(family, peers);
-            // A rival is another address that has as many witnesses as ours.
+            // A rival is another address that has as many witnesses as ours. It does not count if
+            // we have more than the word of members for ours.
             let is_rival = |ip: &IpAddr| {
                 *ip != endpoint.ip && witnesses.get(ip) == witnesses.get(&endpoint.ip)
             };
@@ -135,9 +136,10 @@ impl Reachability {
                 .copied()
                 .find(is_rival)
                 .filter(|_| !self.is_confirmed(endpoint.ip));
-            if witnesses.get(&endpoint.ip) >= Some(&2) && rival.is_none()
-                || !self.preferred_ips.contains_key(&family)
-            {
+
+            // A single witness may be a liar, so it cannot change which address wins a later tie.
+            let has_two_witnesses = witnesses.get(&endpoint.ip).is_some_and(|count| *count >= 2);
+            if (has_two_witnesses && rival.is_none()) || !self.preferred_ips.contains_key(&family) {
                 self.preferred_ips.insert(family, endpoint.ip);
             }
 
@@ -266,14 +268,16 @@ impl Reachability {
         let mapped = self.mapped_endpoint(family);
 
         let sources = [local, seen, mapped.map(|it| it.ip), last.map(|it| it.ip)];
-        let ip =
-            sources.into_iter().flatten().find(|ip| is_public(*ip)).or(bound).or(seen).or(local)?;
+        let public_ip = sources.into_iter().flatten().find(|ip| is_public(*ip));
+        // If no source has a public address, all members are in one private network.
+        let ip = public_ip.or(bound).or(seen).or(local)?;
+
         let mapped_port = mapped.filter(|_| is_public(ip)).map(|it| it.port);
         // A port that the operator has forwarded for IPv4 says nothing about IPv6, where nothing is
         // translated.
         let public_name = self.public.as_ref().filter(|it| it.name().is_some());
-        let configured_port = public_name.filter(|_| family == Family::V4).map(HostPort::port);
-        let port = configured.map(|it| it.port).or(mapped_port).or(configured_port);
+        let port_of_name = public_name.filter(|_| family == Family::V4).map(HostPort::port);
+        let port = configured.map(|it| it.port).or(mapped_port).or(port_of_name);
         let port = port.unwrap_or(self.listen.port);
         Some(Endpoint { ip, port }).filter(Endpoint::is_dialable)
     }

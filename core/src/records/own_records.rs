@@ -255,10 +255,14 @@ impl OwnRecords {
         share: u64,
         rules: RuleSet,
     ) -> Result<Vec<u64>, WriteRefusal> {
-        let (mut numbers, mut new) = (Vec::new(), Vec::new());
-        let (mut next, mut waiting) = (self.next_number(last), self.unsealed_bytes);
+        let mut numbers = Vec::new();
+        let mut new = Vec::new();
+        let mut next = self.next_number(last);
+        let mut waiting_bytes = self.unsealed_bytes;
 
+        // All writes are checked before any is stored, so that a refusal changes nothing.
         for order in orders {
+            // A write is a retry if we know its idempotency key, or its number is taken already.
             let known = self.answer_for_retry(&order).transpose()?;
             if let Some(number) = known.or(order.number.filter(|number| *number < next)) {
                 numbers.push(number);
@@ -273,8 +277,8 @@ impl OwnRecords {
                 return Err(WriteRefusal::Invalid);
             }
             let bytes = size(&record.topic, &record.content);
-            waiting += bytes;
-            if bytes > share || waiting > waiting_max(share) {
+            waiting_bytes += bytes;
+            if bytes > share || waiting_bytes > waiting_max(share) {
                 return Err(WriteRefusal::Share);
             }
 
@@ -424,8 +428,10 @@ impl OwnRecords {
         self.forget_sealed(ctx, None, last, in_chain, ctx.now.wall);
     }
 
-    /// Like [`OwnRecords::sealed`], but does not go by the wall clock. With our key `own` it also
-    /// recovers the records that have displaced others.
+    /// Forgets our records up to the number `last`, which a seal of the time `sealed_at` covers, but
+    /// keeps their idempotency keys. A displaced write gets the next free number, and `in_chain` is
+    /// our last number in the chain, sealed or not. Given our key `own`, it also recovers the
+    /// record that has displaced the write.
     pub(crate) fn forget_sealed(
         &mut self,
         ctx: &mut EventContext,
@@ -443,6 +449,8 @@ impl OwnRecords {
         for number in covered {
             let record = &self.records[&number];
             let is_displaced = record.is_displaced && record.text.is_some();
+            // The winner is the record that the chain has under the number of a displaced write.
+            // An empty one only fills the number, and has nothing to recover.
             let winner = own.filter(|_| is_displaced).and_then(|own| {
                 let Body::Record(winner) = find_in_chain(ctx, own, number)?.body else {
                     return None;
@@ -450,7 +458,8 @@ impl OwnRecords {
                 (!winner.content.is_empty()).then_some(winner)
             });
 
-            // An expired write keeps its row, so that a retry does not revive it.
+            // A displaced write gives up its number. An expiring one gets no other, so it keeps its
+            // row unless a winner needs it: otherwise a retry would revive the write.
             if is_displaced && (winner.is_some() || !record.is_expiring()) {
                 let next = self.next_number(in_chain);
                 let displaced = self.remove(ctx, number).expect("it is there");
@@ -463,11 +472,13 @@ impl OwnRecords {
             } else if record.key.is_none() {
                 self.remove(ctx, number);
             } else if record.text.is_some() {
+                // The row stays without its text, to answer a retry with the same key.
                 let record = OrderedRecord { text: None, at: record.at.max(sealed_at), ..*record };
                 self.put(ctx, number, record);
             }
         }
 
+        // Forget the oldest keys of sealed records, if they have expired or are too many.
         while let Some((&number, record)) = self.records.first_key_value() {
             let is_old = is_expired(record.at, self.expiry_time)
                 || self.numbers_by_idempotency_key.len() > IDEMPOTENCY_KEYS_MAX;

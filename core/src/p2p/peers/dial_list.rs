@@ -209,24 +209,17 @@ impl Peers {
         if peer.is_probe {
             self.end_probe(ctx, peer.endpoint, |_| None);
         } else if peer.is_direct_dial() {
-            let (ending, ready) = (DialOutcome::Closed(reason), peer.ready_since());
-            self.dialler.on_dial_ended(peer.endpoint, ending, ctx.now.mono, ready, &mut self.rng);
-
-            // A full node evicts somebody for each newcomer. If all of them came back at once, it
-            // would do nothing but shake hands.
-            if reason == Some(ByeReason::Full) && ready.is_some() {
-                let wait_ms = 2 * self.network.clock.slot_ms;
-                self.dialler.back_off(peer.endpoint, wait_ms, &mut self.rng);
-                if self.is_large_network() {
-                    let most_ms =
-                        if self.masternodes().next().is_some() { 4 * wait_ms } else { wait_ms };
-                    self.dialler.hold_back(
-                        peer.endpoint,
-                        ctx.now.mono,
-                        wait_ms..=most_ms,
-                        &mut self.rng,
-                    );
-                }
+            let outcome = DialOutcome::Closed(reason);
+            let ready_since = peer.ready_since();
+            self.dialler.on_dial_ended(
+                peer.endpoint,
+                outcome,
+                ctx.now.mono,
+                ready_since,
+                &mut self.rng,
+            );
+            if reason == Some(ByeReason::Full) && ready_since.is_some() {
+                self.delay_dial_after_eviction(ctx.now.mono, peer.endpoint);
             }
         }
 
@@ -235,6 +228,22 @@ impl Peers {
             reason.map_or_else(|| self.is_overloaded(ctx.now.mono), |it| it == ByeReason::Timeout);
         if has_timed_out && !peer.is_probe && (peer.masternode || peer.dialled) {
             self.on_too_slow(ctx.now.mono, peer.is_direct_dial().then_some(peer.endpoint));
+        }
+    }
+
+    /// Delays the next dial after a connection has ended for lack of room. A full node evicts
+    /// somebody for each newcomer. If all of them came back at once, it would do nothing but shake
+    /// hands.
+    fn delay_dial_after_eviction(&mut self, now: Monotonic, endpoint: Endpoint) {
+        let wait_ms = 2 * self.network.clock.slot_ms;
+        self.dialler.back_off(endpoint, wait_ms, &mut self.rng);
+
+        // Some paces shorten a backoff. In a large network the wait must hold whatever the pace,
+        // and it may grow as long as we are connected with some other member.
+        if self.is_large_network() {
+            let has_other_member = self.masternodes().next().is_some();
+            let longest_ms = if has_other_member { 4 * wait_ms } else { wait_ms };
+            self.dialler.hold_back(endpoint, now, wait_ms..=longest_ms, &mut self.rng);
         }
     }
 

@@ -433,17 +433,13 @@ impl Dialler {
         }
 
         self.lan_neighbours.retain(|_, (_, heard_at)| now < heard_at.plus(NEIGHBOUR_TTL_MS));
-        let is_content = connections.expects_closed_ports && !connections.is_split;
-        if !is_content && self.needs_entry_points(connections.is_unwanted) {
-            next = self
-                .start_dns_lookups(
-                    &self.configured_entry_points.clone(),
-                    None,
-                    now,
-                    connections,
-                    out,
-                )
-                .min(next);
+
+        // Entry points help to find missing members. In a large network many members are missing
+        // only because their ports are closed, which is no reason to search unless it is split.
+        let are_missing_members_normal = connections.expects_closed_ports && !connections.is_split;
+        if !are_missing_members_normal && self.needs_entry_points(connections.is_unwanted) {
+            let hosts = self.configured_entry_points.clone();
+            next = self.start_dns_lookups(&hosts, None, now, connections, out).min(next);
             next = self.dial_entry_points(now, connections, out).map_or(next, |due| next.min(due));
         }
         next

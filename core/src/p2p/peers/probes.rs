@@ -62,13 +62,17 @@ impl Peers {
             return;
         }
 
+        // A member's last probe is remembered for the long pause. It gets away with the short one
+        // only if few probes are under way, and it asks for the IP from which it is connected.
         probes.begun_at.retain(|_, at| now < at.plus(BUSY_PROBE_COOLDOWN_MS));
         let asker = (key, endpoint.family());
         let is_crowded = 2 * probes.requesters_by_endpoint.len() >= CONCURRENT_PROBES_MAX;
+        let needs_long_pause = is_crowded || endpoint.ip != ip;
         let is_too_soon = probes
             .begun_at
             .get(&asker)
-            .is_some_and(|at| is_crowded || endpoint.ip != ip || now < at.plus(PROBE_COOLDOWN_MS));
+            .is_some_and(|at| needs_long_pause || now < at.plus(PROBE_COOLDOWN_MS));
+
         // Of two dials to one endpoint we could not tell which is the probe.
         let is_taken = self.dialler.is_dialling(&endpoint, now);
         if !endpoint.is_dialable()

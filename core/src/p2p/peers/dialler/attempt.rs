@@ -194,8 +194,9 @@ impl DialHistory {
         is_for_member: bool,
         is_unwanted: &dyn Fn(&PublicKey) -> bool,
     ) -> Monotonic {
-        // After a broken connection, the node that has answered here may have moved, and another
-        // one may have its address.
+        // If the node that has answered here is one that we do not want, another dial would most
+        // likely find it again, so we wait long. That does not hold after a failure: the node may
+        // have moved, and another one may have its address.
         let has_failed = matches!(
             self.outcome,
             Some(DialOutcome::Failed(_) | DialOutcome::Closed(None | Some(ByeReason::Timeout)))
@@ -216,7 +217,8 @@ impl DialHistory {
 
         self.held_until.max(self.ended_at.plus(match pace {
             DialPace::Prompt => capped(PROMPT_BACKOFF_MAX_MS),
-            // After an answer we know that our own line works.
+            // An isolated node dials often, since its own line may come back at any moment. A peer
+            // that has answered that it is full has shown that the line works.
             DialPace::Eager if !self.was_full() => capped(ISOLATED_BACKOFF_MAX_MS),
             DialPace::Eager | DialPace::Urgent => self.jittered_backoff_ms,
             DialPace::Backoff => backoff_ms.max(self.jittered_backoff_ms),
