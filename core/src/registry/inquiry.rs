@@ -230,7 +230,8 @@ impl Inquiry {
             return;
         }
         self.next_tick_at = now.plus(ASK_INTERVAL_MIN_MS);
-        (self.peer_count, self.is_member) = (peer_count, is_member);
+        self.peer_count = peer_count;
+        self.is_member = is_member;
 
         self.asked.retain(|peer, _| peers.get(*peer).is_some());
         self.seen_at.retain(|key, _| {
@@ -242,6 +243,7 @@ impl Inquiry {
             view.as_ref().is_some_and(|it| !it.is_from_readers && it.is_fresh == Some(true));
         let entry = view.and_then(|it| it.report.facts.entry);
         self.last_seen_height = entry.map(|it| it.since).or(self.last_seen_height);
+        // Until we are registered, we also ask whether the IP that we would register is taken.
         self.question.ip = match entry {
             Some(_) => None,
             None => self.intended.ip.or(self.observed_ip(own_ip())),
@@ -254,6 +256,7 @@ impl Inquiry {
             if !has_fresh_ledger && self.reader_key(peer).is_some() {
                 self.ask(ctx, peer.id, self.question, interval_ms);
             } else if !is_member && peer.dialled {
+                // Even the answer to an empty question says at which IP the peer sees us.
                 self.ask(ctx, peer.id, Question::default(), ASK_OTHERS_INTERVAL_MS);
             }
         }

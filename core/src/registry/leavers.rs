@@ -99,7 +99,8 @@ impl Departures {
             if from <= network.first_round { 0 } else { seal_index_of(db, from.previous())? };
         let mut end = seal_index_of(db, to)?;
 
-        // Payouts must be equal on all nodes, so what is pruned must not count from memory.
+        // Payouts must be equal on all nodes. So we forget the remembered spans if the period begins
+        // in pruned rounds, or if the seals from which we read them have been replaced.
         if pruned::is_round_below(db, from)
             || self.newest.is_some_and(|it| tables::checkpoint(db, it.index) != Some(it))
         {
@@ -298,6 +299,9 @@ impl<'a> StoredSeals<'a> {
         for height in (above.0 + 1..=last.0).map(Height) {
             let point = Point { height, hash: tables::main_hash(self.db, height)? };
             let header = tables::header(self.db, &point)?.header.header;
+
+            // With strict shares, a heartbeat counts only if its tag fits a recent seal. The block
+            // before a round says which seals those are, so they are read once for each round.
             let earlier = match earlier_seals {
                 Some((round, seals)) if round == header.round => seals,
                 _ if has_strict_shares(self.network) => {
@@ -307,6 +311,8 @@ impl<'a> StoredSeals<'a> {
             };
             earlier_seals = Some((header.round, earlier));
 
+            // Neither a juror's further blocks in its slot nor a proposer's blocks count as work.
+            // Both have the same mark.
             let forger = self.network.address_of(&header.forger);
             if !header.is_further() && members.contains(&forger) {
                 let work = work.entry(forger).or_default();
@@ -314,6 +320,7 @@ impl<'a> StoredSeals<'a> {
                 work.blocks += u64::from(self.network.clock.is_forging(header.slot));
             }
 
+            // The body is read only if it can add something.
             let is_heard = |it| work.get(it).is_some_and(|it| it.heard_in == Some(header.round));
             if members.iter().all(is_heard) {
                 continue;
@@ -489,20 +496,28 @@ pub fn of_pruned_period(
     (from, to): (Round, Round),
     before: &Figures,
 ) -> Option<Period> {
-    let (start, is_first, floor) = (from.previous(), from <= network.first_round, Floor::of(db));
-    let stops = sample_rounds(db, start, to);
-    (stops.contains_key(&to) && (is_first || stops.contains_key(&start))).then_some(())?;
+    let start = from.previous();
+    let begins_at_genesis = from <= network.first_round;
+    let floor = Floor::of(db);
 
-    let by_address = |registry: Vec<Registered>| registry.into_iter().map(|hn| (hn.address, hn));
-    let (mut period, mut last) = (Period::default(), (start, Figures::default()));
-    if is_first {
-        period.entries.extend(by_address(genesis_state(network).registry));
-        last.1 = counters_at_genesis(network);
+    // A period needs a reading at both of its ends.
+    let samples = sample_rounds(db, start, to);
+    if !samples.contains_key(&to) || !(begins_at_genesis || samples.contains_key(&start)) {
+        return None;
     }
 
-    for (round, seal) in stops {
-        let (until, earlier) = last;
-        if seal.is_none_or(|it| it <= floor.seal) && pruned::are_days_apart(network, until, round) {
+    let by_address = |registry: Vec<Registered>| registry.into_iter().map(|hn| (hn.address, hn));
+    let mut period = Period::default();
+    let (mut earlier_round, mut earlier) = (start, Figures::default());
+    if begins_at_genesis {
+        period.entries.extend(by_address(genesis_state(network).registry));
+        earlier = counters_at_genesis(network);
+    }
+
+    // Each reading is compared with the one before it, to find who has left between the two.
+    for (round, seal) in samples {
+        let follows_pruned_seals = seal.is_none_or(|it| it <= floor.seal);
+        if follows_pruned_seals && pruned::are_days_apart(network, earlier_round, round) {
             return None;
         }
 
@@ -516,24 +531,29 @@ pub fn of_pruned_period(
         let (done_earlier, done) = (earlier.since(before), reading.since(before));
         for member in &earlier.members {
             let (old, new) = (period.entries.get(&member.address), entries.get(&member.address));
-            let is_handed_over = old.zip(new).is_some_and(|(old, new)| old.reward != new.reward);
-            // Only genesis has a reading without rounds.
-            let (figures, until) = match continues_counters(&reading, member, earlier.rounds) {
-                false => (&done_earlier, until),
-                true if is_handed_over => (&done, round),
-                true => continue,
+            let has_new_reward_address =
+                old.zip(new).is_some_and(|(old, new)| old.reward != new.reward);
+            // The count of rounds stands in for the index of the seal: both are 0 only at genesis.
+            let has_left = !continues_counters(&reading, member, earlier.rounds);
+
+            let (figures, until) = if has_left {
+                // What it did after the earlier reading is lost.
+                (&done_earlier, earlier_round)
+            } else if has_new_reward_address {
+                // The old address gets all up to this reading.
+                (&done, round)
+            } else {
+                continue;
             };
-            let leaver = old.zip(figures.of(&member.address));
-            period.leavers.extend(leaver.map(|(entry, it)| Leaver {
-                entry: *entry,
-                figures: *it,
-                until,
-            }));
+            if let (Some(entry), Some(figures)) = (old, figures.of(&member.address)) {
+                period.leavers.push(Leaver { entry: *entry, figures: *figures, until });
+            }
         }
 
         period.entries.extend(entries);
         period.entries.retain(|address, _| reading.of(address).is_some());
-        (period.figures, last) = (done, (round, reading));
+        period.figures = done;
+        (earlier_round, earlier) = (round, reading);
     }
     Some(period.split_repeated_members())
 }

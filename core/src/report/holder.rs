@@ -144,20 +144,24 @@ impl HolderStatus {
             Some(_) | None => None,
         };
 
-        // A registration that was rolled back is usually mined again, so the advice for that case
-        // stays.
+        // A reason not to send replaces the advice to send. But a registration that was rolled back
+        // is usually mined again, so the advice for that case stays.
         let may_be_on_its_way = registration.cause.is_some() && !would_be_refused;
         if registration.stage == Stage::NotSent && !may_be_on_its_way {
-            let as_reader =
-                inputs.own_tip.filter(|_| !would_be_refused).map_or("", |_| READER_NOTE);
-            registration.next =
-                before_sending.map(|it| format!("{it}{as_reader}")).or(registration.next);
+            if let Some(advice) = before_sending {
+                let has_own_ledger = inputs.own_tip.is_some();
+                let note = if has_own_ledger && !would_be_refused { READER_NOTE } else { "" };
+                registration.next = Some(format!("{advice}{note}"));
+            }
         }
 
+        // That the network is full replaces all advice about sending, and is added to any other.
         if inputs.is_full(0) && transaction.is_some() {
-            let next = registration.next.take().filter(|_| registration.stage != Stage::NotSent);
             let full = "The network is full, so a new registration would wait for a place.";
-            registration.next = Some(next.map_or(full.to_owned(), |it| format!("{it} {full}")));
+            registration.next = Some(match registration.next.take() {
+                Some(advice) if registration.stage != Stage::NotSent => format!("{advice} {full}"),
+                Some(_) | None => full.to_owned(),
+            });
         }
 
         let mut status = HolderStatus {

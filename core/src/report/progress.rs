@@ -49,8 +49,9 @@ pub(super) fn reduce_to_cause(facts: &Facts, reasons: &mut Vec<Reason>) {
     }
 }
 
-/// What keeps blocks or seals from coming. With a wrong clock most checks are left out, since they
-/// would blame others for being late or silent.
+/// What keeps blocks or seals from coming. Of two equally bad reasons, the first is shown as the
+/// node's main problem. With a wrong clock most checks are left out, since they would blame others
+/// for being late or silent.
 pub(super) fn check(facts: &Facts, is_clock_wrong: bool) -> [Option<Reason>; 2] {
     let status = &facts.status;
     if facts.trust.division == Some(Division::Halted) {
@@ -58,12 +59,14 @@ pub(super) fn check(facts: &Facts, is_clock_wrong: bool) -> [Option<Reason>; 2] 
         return [None, None];
     }
 
-    // The blocks of a chain that a restart has divided from ours never arrive.
+    // If a restart has divided a peer's chain from ours, its blocks never arrive. Once our seal is
+    // overdue, fetching them is no excuse.
     let is_divided =
         facts.trust.division.is_some() && seal_age(status) >= Some(SEAL_OVERDUE_ROUNDS);
     if status.is_fetching() && !is_divided {
         // An old tip and an old seal say nothing about the network while newer ones are being
-        // fetched. But a hostile member can keep us fetching blocks that never come, and that must
+        // fetched. So we expect seals only if our chain has recent blocks and has long grown without
+        // them: a hostile member can keep us fetching blocks that never come, and that must
         // not hide that sealing has stopped.
         let are_seals_due = !is_clock_wrong && grows_without_seals(status);
         return [Some(sync_reason(facts)), check_seal_progress(facts).filter(|_| are_seals_due)];
@@ -79,7 +82,8 @@ pub(super) fn check(facts: &Facts, is_clock_wrong: bool) -> [Option<Reason>; 2] 
         .or_else(|| status.beats?.lacks_voters.then(|| too_few_voters(facts)))
         .or_else(|| check_first_vote(facts));
 
-    // Frozen voters stay connected and lack our newest block, so their silence is the cause.
+    // Differing tips usually explain missing seals, and so come first. But a voter that has frozen
+    // stays connected with its old tip, so missing votes explain differing tips.
     let are_votes_missing = sealing.as_ref().is_some_and(|it| it.code == "votes_missing");
     if are_votes_missing { [sealing, tips] } else { [tips, sealing] }
 }
@@ -177,8 +181,8 @@ fn check_seal_progress(facts: &Facts) -> Option<Reason> {
     let seal = &status.seal;
     let age = seal_age(status)?;
 
-    // Votes go to masternodes only, so an observer cannot say who is missing. A node whose clock has
-    // just been set would miss its own vote.
+    // Votes go to masternodes only, so an observer cannot say who is missing. A node that distrusts
+    // its clock does not vote, and would count itself as missing.
     let can_count_votes = status.masternode && status.clock.distrust.is_none();
     let open = seal.open.as_ref().filter(|open| can_count_votes && open.late);
     if let Some(open) = open.filter(|open| open.voted_percent < open.needed_percent) {

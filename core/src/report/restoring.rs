@@ -23,11 +23,16 @@ pub(super) fn is_key_waiting(Facts { status, board, restore, .. }: &Facts) -> bo
 
 /// Says what a restore still waits for.
 pub(super) fn check(facts: &Facts) -> Option<Reason> {
-    let (status, is_waiting) = (&facts.status, is_key_waiting(facts));
+    let status = &facts.status;
+    let is_waiting = is_key_waiting(facts);
+
+    // A step may be stuck if nothing ensures that it ends by itself.
     let (text, may_be_stuck) = match facts.restore.filter(|_| is_waiting) {
+        // The cold key has named this key, and the members have yet to vote for it.
         None if is_waiting => {
             ("the other boards let it in by themselves, which takes a few minutes", false)
         }
+        // The key no longer waits for the restore, so only the monitors can be left to do.
         None if facts.board.monitors_to_restore == 0 || !status.masternode => return None,
         None => (
             "your monitors are not watched yet. This board adds them as soon as it can write",
@@ -50,9 +55,11 @@ pub(super) fn check(facts: &Facts) -> Option<Reason> {
         Some(_) => ("it makes sure that the old board no longer runs. This ends by itself", false),
     };
 
-    let patience_ms = match facts.calendar {
-        Some(_) if !is_waiting => PATIENCE_MS.max(MONITORS_PATIENCE_ROUNDS * status.round_ms),
-        Some(_) | None => PATIENCE_MS,
+    let is_coin_network = facts.calendar.is_some();
+    let patience_ms = if is_coin_network && !is_waiting {
+        PATIENCE_MS.max(MONITORS_PATIENCE_ROUNDS * status.round_ms)
+    } else {
+        PATIENCE_MS
     };
     let is_stuck = may_be_stuck && status.uptime_ms > patience_ms;
     let health = if is_stuck { Health::Degraded } else { Health::Starting };

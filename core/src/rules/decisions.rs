@@ -144,6 +144,9 @@ pub fn decide(
     let (mut settings, others): (Vec<Decision>, Vec<Decision>) = enough.partition(is_setting);
     settings.compact_sort();
 
+    // Of each group, the first decision that can be carried out is made. The first group has all
+    // but the settings, oldest first, so a seal makes at most one of those. Each setting is a group
+    // of its own.
     let (mut decided, mut made) = (before, Vec::new());
     for choice in std::iter::once(&others[..]).chain(settings.chunks(1)) {
         let mut open = choice.iter().filter(|it| !decided.is_in_effect(it));
@@ -155,6 +158,8 @@ pub fn decide(
         }
     }
 
+    // Delete the votes that are fulfilled or contradicted now, and the ballots of those who can no
+    // longer vote.
     ballots.retain(|member, choices| {
         choices.retain(|choice| {
             let is_void = made.iter().any(|made| made.excludes(&choice.decision));

@@ -59,31 +59,29 @@ impl HolderInputs<'_> {
 }
 
 /// Says what to do about a registration with another owner or reward address than the given one.
+/// `is_refused` says that the node refuses to work for that registration.
 fn advise_on_other_address(answers: &mut HolderStatus, is_refused: bool) {
-    let is_needed = answers.registration.voting && answers.quorum.state != QuorumState::Safe;
-    let mut action = match is_refused {
-        true => {
-            "The node does not work for that address. If it is yours, correct the \
-                 addresses that you gave."
-        }
-        false => {
-            "If that registration is yours, correct the addresses that you gave, or \
-                  end it and register again."
-        }
-    }
-    .to_owned();
-    if is_needed {
+    let advice = if is_refused {
+        "The node does not work for that address. If it is yours, correct the addresses that you \
+         gave."
+    } else {
+        "If that registration is yours, correct the addresses that you gave, or end it and \
+         register again."
+    };
+    let mut action = advice.to_owned();
+
+    // A new key would take this node's vote away, so we advise one only if seals can spare it.
+    let is_vote_needed = answers.registration.voting && answers.quorum.state != QuorumState::Safe;
+    if is_vote_needed {
         action += " If not, keep the node and its key for now, since seals need its vote.";
     }
 
     let differs = |it: &Warning| matches!(&*it.code, "owner_differs" | "reward_differs");
-    answers
-        .warnings
-        .iter_mut()
-        .filter(|it| differs(it))
-        .for_each(|it| it.action.clone_from(&action));
+    for warning in answers.warnings.iter_mut().filter(|it| differs(it)) {
+        warning.action.clone_from(&action);
+    }
 
-    if !is_needed && answers.warnings.iter().any(differs) {
+    if !is_vote_needed && answers.warnings.iter().any(differs) {
         answers.warnings.push(warning(
             "new_key",
             "If somebody has copied your registration, this node needs a new key.",

@@ -228,21 +228,21 @@ impl HolderInputs<'_> {
         }
 
         let is_back = |key| (self.is_back)(key) && !self.presence.is_down(key);
-        let heard =
+        let running =
             voters.iter().filter(|it| present.contains(&it.public_key) || is_back(&it.public_key));
-        let (mute, heard): (Vec<&Voter>, Vec<&Voter>) =
-            heard.partition(|it| self.would_not_vote(&it.public_key));
-        let heard: Vec<u64> = heard.iter().map(|it| u64::from(it.weight)).collect();
-        let heard_weight: u64 = heard.iter().sum();
-        let spare = heard_weight.saturating_sub(2 * weight / 3 + 1);
-        let is_thin =
-            heard.iter().any(|it| *it > spare) || 100 * spare < THIN_MARGIN_PERCENT * weight;
+        let (mute, voting): (Vec<&Voter>, Vec<&Voter>) =
+            running.partition(|it| self.would_not_vote(&it.public_key));
+        let heard_weight: u64 = voting.iter().map(|it| u64::from(it.weight)).sum();
+
+        let needed_weight = 2 * weight / 3 + 1;
+        let spare = heard_weight.saturating_sub(needed_weight);
+        let can_one_stop_seals = voting.iter().any(|it| u64::from(it.weight) > spare);
+        let is_thin = can_one_stop_seals || 100 * spare < THIN_MARGIN_PERCENT * weight;
 
         let outlook = match spare {
             0 => "Seals and rewards can stop with the next one that fails.".to_owned(),
             _ => format!(
-                "Seals need a weight of {}, and those voters have {heard_weight}.",
-                heard_weight - spare
+                "Seals need a weight of {needed_weight}, and those voters have {heard_weight}."
             ),
         };
         let mute = match mute.len() {
@@ -252,7 +252,7 @@ impl HolderInputs<'_> {
         };
         let message = format!(
             "{} of {} voters were heard lately.{mute} {outlook}{}",
-            heard.len(),
+            voting.len(),
             voters.len(),
             describe_missing_weight(missing_weight)
         );
@@ -260,7 +260,7 @@ impl HolderInputs<'_> {
         QuorumMargin {
             heard_weight: Some(heard_weight),
             spare_weight: Some(spare),
-            heard_voters: Some(heard.len() as u64),
+            heard_voters: Some(voting.len() as u64),
             ..margin(if is_thin { QuorumState::Thin } else { QuorumState::Safe }, &message)
         }
     }

@@ -171,6 +171,8 @@ impl HolderInputs<'_> {
     /// The answer while the newest seal has no registration of ours.
     fn not_in_force(&self) -> RegistrationStatus {
         let member = self.state.member(&self.address);
+        // A member without a registration is a founder, whose entry has the height 0, or a voter
+        // whose registration has ended and whose vote is still needed.
         let leaving = member.filter(|entry| entry.since > 0);
         let is_founder =
             self.network.founders.iter().any(|it| it.public_key == self.status.public_key);
@@ -183,10 +185,10 @@ impl HolderInputs<'_> {
         if let Some(entry) = &facts.entry {
             // A ledger that is behind still shows the registration that a seal has ended.
             let is_outdated = leaving.map_or(self.is_view_stale(), |it| entry.since <= it.since);
-            return match has_ended && is_outdated {
-                true => self.over(None, Some(entry)),
-                false => self.seen(entry),
-            };
+            if has_ended && is_outdated {
+                return self.over(None, Some(entry));
+            }
+            return self.seen(entry);
         }
 
         if let Some(row) = &facts.refusal {
@@ -208,6 +210,7 @@ impl HolderInputs<'_> {
         self.without_any_row(member.is_some())
     }
 
+    /// The answer if we know of no row of the ledger that concerns this node.
     fn without_any_row(&self, is_founder: bool) -> RegistrationStatus {
         if is_founder {
             let mut message =
@@ -324,6 +327,7 @@ impl HolderInputs<'_> {
         format!("The {what} in block {} was refused: {why}.{sender}", row.height)
     }
 
+    /// The answer for a registration that is in the ledger, but in no seal yet.
     fn seen(&self, entry: &Registered) -> RegistrationStatus {
         let Registered { since, weight, .. } = entry;
         let message =
@@ -333,6 +337,7 @@ impl HolderInputs<'_> {
             ..self.answer(Stage::Seen, message, Some(entry))
         };
 
+        // The ledger counts our own registration too, although it may have no place.
         if self.is_full(1) && self.has_no_place(entry) {
             let next =
                 format!("{NETWORK_IS_FULL} Keep the node running, and do not send it again.");
@@ -370,17 +375,19 @@ impl HolderInputs<'_> {
         self.state.registry.iter().filter(earlier).count() >= REGISTRY_MAX
     }
 
+    /// The answer for a registration that a seal has, while the node is not active.
     fn counted(&self, sealed: &Registered) -> RegistrationStatus {
-        let message = match self.state.figures.of(&self.address).is_some_and(|it| it.rounds > 0) {
-            true => "The registration counts, but the network has not heard this node lately.",
-            false => {
-                "The registration counts, and the network waits for the node's first heartbeat."
-            }
+        let figures = self.state.figures.of(&self.address);
+        let was_heard_before = figures.is_some_and(|it| it.rounds > 0);
+        let message = if was_heard_before {
+            "The registration counts, but the network has not heard this node lately."
+        } else {
+            "The registration counts, and the network waits for the node's first heartbeat."
         };
         let answer = self.answer(Stage::Counted, message, Some(sealed));
 
         let end_of = |round| self.network.clock.end_of_forging(round);
-        let figures = self.state.figures.of(&self.address);
+        // Find the first round in which a heartbeat can be sealed. A newcomer has to wait for it.
         let first = figures.map(|it| Round(it.since.0.saturating_add(NEWCOMER_ROUNDS)));
         let round = first.unwrap_or_default().max(self.next_round_to_seal());
 

@@ -103,7 +103,8 @@ impl HolderInputs<'_> {
         let is_by_wallet = self.network.registers_by_operation();
 
         let known_ip = intended.ip.or(self.observed_ip);
-        // Until it has heard of the ledger, a node with IPv4 may still learn its address.
+        // Where the IP is only a hint, a node that does not know its own registers 0.0.0.0. But a
+        // node with IPv4 first waits until it has heard of the ledger, since it may still learn it.
         let goes_without = self.is_ip_a_hint() && (self.has_only_ipv6 || self.view.is_some());
         let ip = known_ip.or(goes_without.then_some(Ipv4Addr::UNSPECIFIED));
 
@@ -143,7 +144,9 @@ impl HolderInputs<'_> {
             }
             judged => judged,
         };
-        message.extend(ip.filter(|ip| self.is_left_out(*ip)).map(|_| WITHOUT_IP));
+        if ip.is_some_and(|ip| self.is_left_out(ip)) {
+            message += WITHOUT_IP;
+        }
         RegisterTransaction { verdict: verdict.to_owned(), message, ..transaction }
     }
 
@@ -161,17 +164,8 @@ impl HolderInputs<'_> {
         transaction: Option<&RegisterTransaction>,
     ) -> Vec<Warning> {
         let Some(entry) = entry else {
-            let private = transaction.and_then(|it| it.ip).filter(|ip| !is_public((*ip).into()));
-            // A network on one machine, such as a devnet, needs no public address.
-            let mut founders = self.network.founders.iter().filter_map(|it| it.endpoint);
-            let is_local = founders.any(|it| it.ip.is_loopback());
-            let private =
-                private.filter(|ip| !(is_local && ip.is_loopback() || self.is_left_out(*ip)));
-            return Vec::from_iter(private.map(|ip| {
-                let message =
-                    format!("{ip} is a private address, which the internet cannot reach.");
-                Warning::new("ip_private", message, "Give the public IP that your router shows.")
-            }));
+            let ip = transaction.and_then(|it| it.ip);
+            return Vec::from_iter(ip.and_then(|ip| self.warn_of_private_ip(ip)));
         };
 
         let mut warnings = Vec::new();
@@ -234,6 +228,19 @@ impl HolderInputs<'_> {
         (view.report.question.owner == Some(owner)).then_some(view.report.balance)
     }
 
+    /// A warning if the internet cannot reach the IP that is about to be registered.
+    fn warn_of_private_ip(&self, ip: Ipv4Addr) -> Option<Warning> {
+        // A network on one machine, such as a devnet, needs no public address.
+        let mut founders = self.network.founders.iter().filter_map(|it| it.endpoint);
+        let is_on_one_machine = ip.is_loopback() && founders.any(|it| it.ip.is_loopback());
+        if is_public(ip.into()) || is_on_one_machine || self.is_left_out(ip) {
+            return None;
+        }
+
+        let message = format!("{ip} is a private address, which the internet cannot reach.");
+        Some(Warning::new("ip_private", message, "Give the public IP that your router shows."))
+    }
+
     /// Whether the ledger would accept the transaction: a code and a sentence.
     fn judge(&self, transaction: &RegisterTransaction) -> (&'static str, String) {
         let RegisterTransaction { ip, from, balance, missing, weight, .. } = transaction;
@@ -285,6 +292,8 @@ impl HolderInputs<'_> {
             return refused("ip_taken", format!("another member is registered at {ip}"));
         }
 
+        // `weight` is what the balance covers after the fee, and `missing` what the fee or the
+        // collateral still lacks. Both are `None` where the balance is not checked.
         match (weight, missing) {
             (None, None) if self.coin().is_some() => ("ok", "You can send it now.".to_owned()),
             (None, None) => ("ok", "Run the command where your wallet is.".to_owned()),
