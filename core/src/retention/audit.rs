@@ -93,6 +93,7 @@ impl MissingRecordsAudit {
         None
     }
 
+    /// Counts the records of one block as found. This is the second walk.
     fn count_block_records(
         &mut self,
         db: &mut Overlay,
@@ -100,21 +101,23 @@ impl MissingRecordsAudit {
         point: &Point,
         messages: &[Tx],
     ) {
-        let Some(covered) =
-            self.snapshot_heights.as_ref().filter(|_| calls::records(messages).next().is_some())
-        else {
+        let Some(covered) = &self.snapshot_heights else { return };
+        if calls::records(messages).next().is_none() {
             return;
-        };
+        }
 
         let path = history::inclusion(db, point.height, self.seal.height.0);
         if path.and_then(|path| path.root(point.hash.0)) != Some(self.seal.history) {
-            // The block is from before a jump. If the peers have pruned it, nobody has its path.
+            // The block is from before a jump, and nothing proves it, so it does not count. If
+            // snapshots cover it, the peers may have pruned it, and its path may never come.
             if calls::is_covered_by_snapshots(covered, point.height, messages) {
                 calls::delete(db, index, point, messages);
             }
             return;
         }
 
+        // A record that a snapshot covers was accounted for with that snapshot. Finding it only
+        // shows that it is not pruned.
         for record in calls::records(messages) {
             let is_covered = covered.get(&record.topic).is_some_and(|below| point.height < *below);
             let left = self

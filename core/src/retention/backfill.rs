@@ -203,6 +203,9 @@ impl Backfill {
     ) {
         self.may_have_number_gaps =
             sealed.state.rule_set().has_program_records() && network.source == Source::Members;
+
+        // If the fetch has passed the end of the gap and numbers are still missing, only the audit
+        // can tell whether those records were pruned or left out.
         let Some(gap) = self.missing_records.as_mut().filter(|gap| gap.from > gap.until) else {
             return self.request_next_page(ctx, &sealed.checkpoint, peers);
         };
@@ -219,10 +222,12 @@ impl Backfill {
             None => {}
             Some(true) => self.finish_record_fetch(ctx),
             Some(false) => {
+                // Records are missing, and we cannot tell where. So all are fetched again.
                 gap.from = Height(1);
                 pruned::put(&mut ctx.db, RowKind::MissingRecords, &[], gap);
                 self.current_peer.take().inspect(|turn| peers.failed(turn.peer));
-                (self.audit, self.next_request_at) = (None, ctx.now.mono.plus(RETRY_MS));
+                self.audit = None;
+                self.next_request_at = ctx.now.mono.plus(RETRY_MS);
             }
         }
     }
@@ -242,37 +247,19 @@ impl Backfill {
     ) {
         let now = ctx.now.mono;
         let is_gone = self.current_peer.is_some_and(|source| peers.get(source.peer).is_none());
-        let Some(BlockRange { from, until, with_recordless_blocks: all }) = self
-            .next_range()
-            .filter(|_| !self.is_paused && (now >= self.next_request_at || is_gone))
-        else {
+        let Some(range) = self.next_range() else { return };
+        if self.is_paused || (now < self.next_request_at && !is_gone) {
             return;
-        };
+        }
 
         // The open request has timed out, or the peer has left.
         if self.pending_request.take().is_some() || is_gone {
             self.current_peer.take().inspect(|source| peers.failed(source.peer));
         }
 
-        let has = |peer: &&Peer| {
-            let is_kept = peer
-                .has_blocks_from
-                .is_some_and(|floor| !all || !pruned::may_lack_block(floor, from));
-            is_kept && peer.tip.is_some_and(|tip| tip.seal.index >= sealed.index)
-        };
-        self.current_peer = self.current_peer.filter(|source| now < source.until).or_else(|| {
-            let holders: Vec<&Peer> = peers.ready().filter(has).collect();
-            let has_direct_source = holders.iter().any(|it| peers.is_reliable_and_direct(it));
-            let holders = holders.iter().filter(|it| it.relayed.is_none() || !has_direct_source);
-            let holders: Vec<PeerId> = holders.map(|peer| peer.id).collect();
-            let peer = self.peer_picker.draw(now, &holders, peers)?;
-            Some(PeerTurn {
-                peer,
-                until: now.plus(TIMEOUTS_PER_PEER_TURN * self.answer_timeout_ms),
-                first_requested_height: from,
-            })
-        });
-
+        if self.current_peer.is_none_or(|source| now >= source.until) {
+            self.current_peer = self.draw_next_peer(now, range, sealed, peers);
+        }
         let Some(source) = self.current_peer else {
             self.next_request_at = now.plus(RETRY_MS);
             return;
@@ -280,10 +267,40 @@ impl Backfill {
 
         self.request_count = (self.request_count + 1) % (1 << 30);
         let request = FIRST_REQUEST_ID + self.request_count;
+        let BlockRange { from, until, with_recordless_blocks: all } = range;
         let question = PastQuestion::Blocks { from, until, size: sealed.height.0, all };
         ctx.out.send(source.peer, Message::WantPast { request, question });
-        (self.pending_request, self.next_request_at) =
-            (Some((request, *sealed)), now.plus(self.answer_timeout_ms));
+        self.pending_request = Some((request, *sealed));
+        self.next_request_at = now.plus(self.answer_timeout_ms);
+    }
+
+    /// Gives the turn to a peer that has these blocks, and can prove them against `sealed`.
+    fn draw_next_peer(
+        &mut self,
+        now: Monotonic,
+        range: BlockRange,
+        sealed: &Checkpoint,
+        peers: &mut Peers,
+    ) -> Option<PeerTurn> {
+        let can_serve = |peer: &&Peer| {
+            // Pruning keeps the blocks with records, so the floor matters only for the others.
+            let has_blocks = peer.has_blocks_from.is_some_and(|floor| {
+                !range.with_recordless_blocks || !pruned::may_lack_block(floor, range.from)
+            });
+            has_blocks && peer.tip.is_some_and(|tip| tip.seal.index >= sealed.index)
+        };
+        let holders: Vec<&Peer> = peers.ready().filter(can_serve).collect();
+
+        // A relayed peer is asked only if no reliable one is connected directly.
+        let has_direct_source = holders.iter().any(|it| peers.is_reliable_and_direct(it));
+        let holders = holders.iter().filter(|it| it.relayed.is_none() || !has_direct_source);
+        let holders: Vec<PeerId> = holders.map(|peer| peer.id).collect();
+
+        Some(PeerTurn {
+            peer: self.peer_picker.draw(now, &holders, peers)?,
+            until: now.plus(TIMEOUTS_PER_PEER_TURN * self.answer_timeout_ms),
+            first_requested_height: range.from,
+        })
     }
 
     /// Verifies and stores a peer's page of old blocks. `page` is `None` if the peer has none.
@@ -318,11 +335,13 @@ impl Backfill {
         let contradicts =
             |it: &Point| tables::main_hash(&ctx.db, it.height).is_some_and(|ours| ours != it.hash);
         if points.iter().any(contradicts) {
-            (self.current_peer, self.next_request_at) = (None, Monotonic(u64::MAX));
+            // The caller halts the node, so no further page is requested.
+            self.current_peer = None;
+            self.next_request_at = Monotonic(u64::MAX);
             return PageOutcome::Contradicts;
         }
 
-        let is_stored = |(point, block): &(&Point, &OldBlock)| {
+        let try_to_store = |(point, block): &(&Point, &OldBlock)| {
             store_block_with_proof(
                 &mut ctx.db,
                 network,
@@ -332,7 +351,7 @@ impl Backfill {
                 range.with_recordless_blocks,
             )
         };
-        let stored = points.iter().zip(blocks).take_while(is_stored).count();
+        let stored = points.iter().zip(blocks).take_while(try_to_store).count();
 
         if stored == blocks.len() && self.record_page(ctx, blocks, next) {
             peers.rate(from, true, took_ms, self.answer_timeout_ms);
@@ -378,17 +397,20 @@ impl Backfill {
             }
         }
 
-        let open = || gap.writers.iter().filter(|it| it.have < it.all);
-        if open().next().is_none() {
+        let incomplete_writers = || gap.writers.iter().filter(|it| it.have < it.all);
+        if incomplete_writers().next().is_none() {
             self.finish_record_fetch(ctx);
             return true;
         }
 
+        // After the last page, a writer's missing last records are a hole too.
         if next > gap.until {
-            holes.extend(open().map(|it| it.above.next()));
+            holes.extend(incomplete_writers().map(|it| it.above.next()));
         }
         // Where pruned calls may have left holes, a hole proves nothing. The audit decides.
-        holes.retain(|_| !self.may_have_number_gaps);
+        if self.may_have_number_gaps {
+            holes.clear();
+        }
         gap.from = holes.iter().copied().min().unwrap_or(next);
         pruned::put(&mut ctx.db, RowKind::MissingRecords, &[], gap);
 
@@ -410,11 +432,11 @@ fn verify_page(
 ) -> Option<Vec<Point>> {
     let points: Vec<Point> = blocks.iter().map(|block| block.header.point()).collect();
     let heights = || points.iter().map(|point| point.height);
-    let is_in_order = match with_recordless_blocks {
-        true => heights().chain([next]).eq((from.0..).map(Height).take(points.len() + 1)),
-        false => {
-            heights().chain([next]).is_sorted_by(|a, b| a < b) && heights().all(|it| it >= from)
-        }
+    // The heights, and `next` after them, ascend from `from`. A page of all blocks skips none.
+    let is_in_order = if with_recordless_blocks {
+        heights().chain([next]).eq((from.0..).map(Height).take(points.len() + 1))
+    } else {
+        heights().chain([next]).is_sorted_by(|a, b| a < b) && heights().all(|it| it >= from)
     };
 
     let is_proven = |at: usize| {

@@ -36,7 +36,9 @@ pub(crate) struct PendingSyncBase {
 /// Reads the base of an adopted seal. `None` if it needs too many seals, or right after a jump.
 pub(crate) fn read_base(db: &dyn Reader, network: &Network, seal: &Checkpoint) -> Option<Base> {
     let sealed = tables::header(db, &seal.point())?;
-    let (first, mut headers) = (sealed.anchor.index, vec![sealed.header]);
+    let anchor_index = sealed.anchor.index;
+
+    let mut headers = vec![sealed.header];
     // We go down to the last header of an earlier round, since that one names the anchor.
     for height in (1..seal.height.0).rev() {
         let below = pruned::header_at(db, Height(height))?.header;
@@ -48,18 +50,22 @@ pub(crate) fn read_base(db: &dyn Reader, network: &Network, seal: &Checkpoint) -
     }
     headers.reverse();
 
-    let anchor = match first {
+    let anchor = match anchor_index {
         0 => Anchor::genesis(network).checkpoint,
         index => *tables::seal(db, index)?.checkpoint(),
     };
 
-    // The first and last of a run of quick seals suffice to show that it hides no round seal.
+    // We go back from one round seal to the next, down to the anchor. Of the quick seals between
+    // two of them, the first and the last suffice to show that they hide no round seal.
     let mut later = BTreeSet::new();
     let mut index = seal.index;
-    while index > first && later.len() <= SEALS_PER_BASE_MAX {
-        let before = tables::round_seal_up_to(db, index - 1);
-        later.extend([before + 1, (index - 1).max(before + 1), index]);
-        index = before;
+    while index > anchor_index && later.len() <= SEALS_PER_BASE_MAX {
+        let round_seal_before = tables::round_seal_up_to(db, index - 1);
+        // Without quick seals, both of these are `index` itself.
+        let first_quick = round_seal_before + 1;
+        let last_quick = (index - 1).max(first_quick);
+        later.extend([first_quick, last_quick, index]);
+        index = round_seal_before;
     }
     let certificates: Vec<Quorum> = later
         .into_iter()
@@ -228,23 +234,25 @@ impl PendingSyncBase {
             tables::entries(db, Table::States, Vec::new()).map(|(key, _)| key).collect();
         old.into_iter().for_each(|key| db.delete(Table::States, key));
 
+        // The base has no certificate for its anchor, so that is stored without signatures. A quick
+        // seal has no state of its own, and takes the lists of the round seal before it.
         let certificates = once(Quorum::new(*anchor, 0, &[])).chain(certificates.iter().cloned());
         let states = (0..)
             .map_while(|position| self.states.get(self.base.state_index_for_checkpoint(position)));
         for (certificate, state) in certificates.zip(states) {
             let Checkpoint { index, round, .. } = certificate.checkpoint;
-            if index > 0 {
-                if !certificate.checkpoint.is_quick() {
-                    db.put(Table::States, tables::index_key(index), state);
-                    db.put(Table::Figures, round.0.to_be_bytes().to_vec(), &state.figures);
-                }
-                let (registry, voters) = (Some(state.registry.clone()), Some(state.voters.clone()));
-                store_seal(
-                    db,
-                    Seal { certificate, registry, voters },
-                    (index == 1).then_some(anchor),
-                );
+            // Genesis follows from the network file, and is not stored.
+            if index == 0 {
+                continue;
             }
+
+            if !certificate.checkpoint.is_quick() {
+                db.put(Table::States, tables::index_key(index), state);
+                db.put(Table::Figures, round.0.to_be_bytes().to_vec(), &state.figures);
+            }
+            let (registry, voters) = (Some(state.registry.clone()), Some(state.voters.clone()));
+            let genesis = (index == 1).then_some(anchor);
+            store_seal(db, Seal { certificate, registry, voters }, genesis);
         }
 
         let (Some(header), Some(state)) = (headers.last(), self.states.last()) else { return };

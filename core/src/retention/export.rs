@@ -122,14 +122,18 @@ impl<'a> Export<'a> {
         (at.checkpoint == self.sealed).then_some(at).ok_or(ExportError::Unconnected)
     }
 
-    /// The first seal from an index on as pieces, and its index. No pieces if it does not follow
-    /// from the position.
+    /// The pieces that prove the next seal from the index `from` on to an importer that is at `at`,
+    /// which is advanced to that seal. Also returns the last index that was looked at. There are no
+    /// pieces if that seal does not follow from `at`, and the caller goes on with a later one.
     fn next_seal_pieces(&self, at: &mut Position, from: u64) -> Option<(Vec<ExportPiece>, u64)> {
         let (db, network) = (self.db, self.network);
+
+        // A seal needs no link if the importer knows the voters who have signed it, or if the
+        // network file lists it with new voters.
         let is_next = at.voters.is_some() && at.checkpoint.index + 1 == from;
         let brings_voters = network.listed(from).is_some_and(|it| it.voters.is_some());
         if let Some(stored) =
-            tables::seal(db, from).filter(|it| is_next && it.is_certified() || brings_voters)
+            tables::seal(db, from).filter(|it| (is_next && it.is_certified()) || brings_voters)
         {
             let seal = if is_next { stored.seal } else { self.seal_with_member_lists(from)? };
             at.advance_to_seal(&seal);
@@ -139,7 +143,8 @@ impl<'a> Export<'a> {
         let Some(link) = links::first_signed_seal_from(db, network, from)
             .filter(|it| it.index() <= self.sealed.index)
         else {
-            // Only a listed checkpoint can be adopted without a certificate.
+            // No signed seal is left. Our newest seal may be a listed checkpoint, which needs no
+            // certificate, so the caller tries that one last.
             return (from < self.sealed.index).then(|| (Vec::new(), self.sealed.index - 1));
         };
         let index = link.index();
@@ -147,15 +152,17 @@ impl<'a> Export<'a> {
             return Some((Vec::new(), index));
         }
 
+        // If we still have the seal with its lists, it follows its link, so that the seals after it
+        // need none.
         at.advance_to_link(&link);
-        let whole = self
-            .seal_with_member_lists(index)
-            .map(|seal| Seal { certificate: link.certificate.clone(), ..seal });
-        whole.iter().for_each(|seal| at.advance_to_seal(seal));
-        Some((
-            [ExportPiece::Link(link)].into_iter().chain(whole.map(ExportPiece::Seal)).collect(),
-            index,
-        ))
+        let certificate = link.certificate.clone();
+        let mut pieces = vec![ExportPiece::Link(link)];
+        if let Some(seal) = self.seal_with_member_lists(index) {
+            let seal = Seal { certificate, ..seal };
+            at.advance_to_seal(&seal);
+            pieces.push(ExportPiece::Seal(seal));
+        }
+        Some((pieces, index))
     }
 
     fn seal_with_member_lists(&self, index: u64) -> Option<Seal> {
@@ -236,7 +243,8 @@ impl<'a> Export<'a> {
             }
         }
 
-        // A quick seal is all that makes its block final, and a round can have thousands of them.
+        // Only a quick seal makes its block final, so all seals whose blocks we have are sent, even
+        // if a round has thousands. The limit is for those whose blocks we lack.
         let (mut last_index, mut without_block) = (sealed.index, 0);
         while let Some(stored) = tables::seal(db, last_index + 1).filter(|it| it.is_certified()) {
             without_block += u64::from(tables::main_hash(db, stored.checkpoint().height).is_none());

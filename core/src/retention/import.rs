@@ -177,7 +177,8 @@ impl Import {
     }
 
     fn add_block(&mut self, ctx: &mut EventContext, block: &OldBlock) -> Result<(), ImportError> {
-        let (point, (last, is_proven)) = (block.header.point(), self.last_block);
+        let point = block.header.point();
+        let (last, is_last_proven) = self.last_block;
         let is_next = point.height == last.height.next();
         let is_linked = !is_next || block.header.header.previous == last.hash;
         let is_new = point.height > last.height.max(self.position.checkpoint.height);
@@ -190,7 +191,9 @@ impl Import {
         if !is_next {
             // The export lacks the blocks in between, so a new run begins here.
             self.history_floor.height = point.height;
-            self.unproven_run_ends.extend((!is_proven).then_some(last.height));
+            if !is_last_proven {
+                self.unproven_run_ends.push(last.height);
+            }
             if self.unproven_run_ends.len() > UNPROVEN_BLOCK_RUNS_MAX {
                 return Err(ImportError::Block(last.height));
             }
@@ -200,9 +203,10 @@ impl Import {
         // A block with records counts as proven, since its path is checked at the end.
         self.last_block = (point, !numbers.is_empty());
         for (writer, (low, high)) in numbers {
-            self.has_record_gaps |=
-                self.last_record_numbers.insert(writer, high).unwrap_or(0).checked_add(1)
-                    != Some(low);
+            let previous = self.last_record_numbers.insert(writer, high).unwrap_or(0);
+            if previous.checked_add(1) != Some(low) {
+                self.has_record_gaps = true;
+            }
         }
 
         old_blocks::store(&mut ctx.db, &point, block);
@@ -261,16 +265,18 @@ impl Import {
         };
 
         // A seal may leave out a list only if the seal before it is here and has the same one.
-        let same = |was: Hash| voters.map(|_| was);
-        let has_lists = seal.registry.as_deref().map(registry_digest).or(same(before.registry))
-            == Some(checkpoint.registry)
-            && seal.voters.as_deref().map(voters_digest).or(same(before.voters))
-                == Some(checkpoint.voters);
+        let inherited = |digest: Hash| voters.is_some().then_some(digest);
+        let registry_hash =
+            seal.registry.as_deref().map(registry_digest).or(inherited(before.registry));
+        let voters_hash = seal.voters.as_deref().map(voters_digest).or(inherited(before.voters));
+        let has_lists =
+            registry_hash == Some(checkpoint.registry) && voters_hash == Some(checkpoint.voters);
 
         if !is_certified || !has_lists {
             return Err(ImportError::Seal(checkpoint.index));
         }
 
+        // The seals before this one are missing, so the complete history begins after it.
         if voters.is_none() {
             self.history_floor.height = self.history_floor.height.max(checkpoint.height);
             self.history_floor.seal = checkpoint.index + 1;
@@ -315,23 +321,19 @@ impl Import {
         let last_numbers = state.writers.iter().map(|it| (&it.public_key, &it.last));
         let has_holes = self.has_record_gaps || !last_numbers.eq(&self.last_record_numbers);
 
+        // The export may lack old blocks, and we may have pruned more during the import.
         let pruned_to = Floor::of(db);
-        let (height, first) = (
-            self.history_floor.height.max(pruned_to.height),
-            self.history_floor.seal.max(pruned_to.seal),
-        );
+        let height = self.history_floor.height.max(pruned_to.height);
         if height == Height(0) {
             // Nothing is pruned, so no record may be missing.
-            return (!has_holes).then_some(()).ok_or(ImportError::Records);
+            return if has_holes { Err(ImportError::Records) } else { Ok(()) };
         }
+        let first_seal = self.history_floor.seal.max(pruned_to.seal).min(seal.index);
+        let floor = Floor { height, seal: first_seal, is_weight_borrowed: true };
+        pruned::put(db, RowKind::Floor, &[], &floor);
 
-        pruned::put(
-            db,
-            RowKind::Floor,
-            &[],
-            &Floor { height, seal: first.min(seal.index), is_weight_borrowed: true },
-        );
-
+        // Where blocks are missing, hashes do not link the others to the seal. So each block with
+        // records needs a path, and so does the end of each run that no seal has proven.
         let mut from = Height(0);
         while let Some(point) = pruned::block_from(db, from) {
             let messages = tables::body(db, &point).unwrap_or_default();
@@ -345,10 +347,18 @@ impl Import {
             from = point.height.next();
         }
 
-        let (mut audit, mut index) = (MissingRecordsAudit::new(seal, state), RecordIndex::open(db));
-        let mut steps = std::iter::repeat_with(|| audit.step(db, &self.network, &mut index));
-        let is_whole = !has_holes || steps.find_map(|verdict| verdict) == Some(true);
-        is_whole.then_some(()).ok_or(ImportError::Records)
+        if !has_holes {
+            return Ok(());
+        }
+
+        // Holes in the numbers are fine if snapshots stand for the missing records.
+        let mut audit = MissingRecordsAudit::new(seal, state);
+        let mut index = RecordIndex::open(db);
+        loop {
+            if let Some(is_complete) = audit.step(db, &self.network, &mut index) {
+                return if is_complete { Ok(()) } else { Err(ImportError::Records) };
+            }
+        }
     }
 
     fn add_head_piece(
@@ -422,14 +432,20 @@ impl Import {
         match piece {
             ExportPiece::Certified(seal) => {
                 let checkpoint = seal.certificate.checkpoint;
-                (certificates.add(ctx, seal) == AddSealResult::Added).then_some(())?;
+                if certificates.add(ctx, seal) != AddSealResult::Added {
+                    return None;
+                }
                 chain.certified(&checkpoint, &ctx.db);
             }
             ExportPiece::Unsealed(Block { header, messages }) => {
                 let hash = header.hash();
-                let verdict = chain.add_header(ctx.now, Rc::new(header), true, &ctx.db);
-                (!matches!(verdict, HeaderVerdict::Refused(why) if why.is_provable()))
-                    .then_some(())?;
+                // The exporting node has stored this block, so we take it even if its juror has
+                // forged others for the same slot.
+                let is_wanted = true;
+                let verdict = chain.add_header(ctx.now, Rc::new(header), is_wanted, &ctx.db);
+                if matches!(verdict, HeaderVerdict::Refused(why) if why.is_provable()) {
+                    return None;
+                }
                 chain.add_body(&hash, &messages, &mut ctx.db).ok()?;
             }
             ExportPiece::Prepared(quorum)

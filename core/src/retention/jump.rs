@@ -49,6 +49,10 @@ const DISPUTE_WINDOW_ROUNDS: u64 = 16;
 /// The pause between attempts, and the base of the exponential backoff for peers that fail.
 const BACKOFF_MS: u64 = 250;
 const BACKOFF_DOUBLINGS_MAX: u32 = 9;
+/// How often a peer's backoff doubles if its answer is of no use.
+const DOUBLINGS_FOR_BAD_ANSWER: u32 = 1;
+/// How often a peer's backoff doubles if it lets us wait in vain, which holds up the whole attempt.
+const DOUBLINGS_FOR_TIMEOUT: u32 = BACKOFF_DOUBLINGS_MAX - 1;
 /// The most peers whose failures are remembered.
 const BACKOFF_PEERS_MAX: usize = 256;
 /// The jump numbers its requests from here, so that they differ from those of sync.
@@ -150,7 +154,9 @@ impl Jump {
     ) -> Option<VerifiedJump> {
         let now = ctx.now.mono;
         let wanted = self.trigger.evaluate(now, chain, peers, avoids_jumps, self.answer_timeout_ms);
-        // A peer that keeps reconnecting must not delay the ordinary fetching of seals each time.
+
+        // The ordinary fetching of seals pauses for a while after `wanted_since`. That time is kept
+        // for longer, or a peer that keeps reconnecting could begin a new pause each time.
         let is_recent = |since: &Monotonic| {
             now.since(*since) < 8 * SLOW_PEER_GRACE_TIMEOUTS * self.answer_timeout_ms
         };
@@ -172,7 +178,7 @@ impl Jump {
             .iter()
             .filter(|(id, (_, until))| *until <= now || peers.get(**id).is_none());
         for peer in late.map(|(id, _)| *id).collect::<Vec<_>>() {
-            self.drop_failed_peer(&mut attempt, peers, peer, now, BACKOFF_DOUBLINGS_MAX - 1);
+            self.drop_failed_peer(&mut attempt, peers, peer, now, DOUBLINGS_FOR_TIMEOUT);
         }
 
         if attempt.download.is_none() && self.advance_searches(ctx, &mut attempt, peers) {
@@ -180,7 +186,8 @@ impl Jump {
         }
         let landing = self.advance_download(ctx, &mut attempt, peers);
 
-        if landing.is_none() && (attempt.download.is_some() || !attempt.searches.is_empty()) {
+        let has_peers_left = attempt.download.is_some() || !attempt.searches.is_empty();
+        if landing.is_none() && has_peers_left {
             let deadlines = attempt.pending_requests.values().map(|(_, until)| *until);
             self.due = deadlines.chain(attempt.search_deadline).chain(self.due).min();
             self.attempt = Some(attempt);
@@ -230,7 +237,7 @@ impl Jump {
         };
 
         if !is_good {
-            self.drop_failed_peer(&mut attempt, peers, from, now, 1);
+            self.drop_failed_peer(&mut attempt, peers, from, now, DOUBLINGS_FOR_BAD_ANSWER);
         }
         self.attempt = Some(attempt);
         true
@@ -298,7 +305,7 @@ impl Jump {
                         .get_or_insert(now.plus(SLOW_PEER_GRACE_TIMEOUTS * self.answer_timeout_ms));
                 }
                 Err(failure) => {
-                    self.drop_failed_peer(attempt, peers, peer, now, 1);
+                    self.drop_failed_peer(attempt, peers, peer, now, DOUBLINGS_FOR_BAD_ANSWER);
                     if let SearchFailure::Invalid { checked_signatures } = failure {
                         ctx.budget.note_wasted(peer, checked_signatures);
                         peers.ban(ctx, peer, ByeReason::Invalid);
@@ -308,21 +315,23 @@ impl Jump {
         }
 
         let Some(until) = attempt.search_deadline else { return false };
-        // Strangers can come in any number, so nobody waits for them.
-        let counts =
+        // One search is complete, and the others have until the deadline. Strangers can come in any
+        // number, so we do not wait for them.
+        let is_worth_waiting_for =
             |id: &PeerId| peers.get(*id).is_some_and(|peer| peer.dialled || peer.masternode);
-        let open = attempt
+        let awaited: Vec<PeerId> = attempt
             .searches
             .iter()
-            .filter(|(id, search)| search.peer_newest_seal().is_none() && counts(id));
-        let open: Vec<PeerId> = open.map(|(id, _)| *id).collect();
-        if now < until && !open.is_empty() {
+            .filter(|(id, search)| search.peer_newest_seal().is_none() && is_worth_waiting_for(id))
+            .map(|(id, _)| *id)
+            .collect();
+        if now < until && !awaited.is_empty() {
             return false;
         }
 
-        open.into_iter().for_each(|peer| {
-            self.drop_failed_peer(attempt, peers, peer, now, BACKOFF_DOUBLINGS_MAX - 1)
-        });
+        for peer in awaited {
+            self.drop_failed_peer(attempt, peers, peer, now, DOUBLINGS_FOR_TIMEOUT);
+        }
         true
     }
 
@@ -409,7 +418,13 @@ impl Jump {
                 Some(false) => self.due = Some(ctx.now.mono),
                 None => {
                     // The base may hold the unsigned checkpoint of a restart that we do not know.
-                    self.drop_failed_peer(attempt, peers, peer, ctx.now.mono, 1);
+                    self.drop_failed_peer(
+                        attempt,
+                        peers,
+                        peer,
+                        ctx.now.mono,
+                        DOUBLINGS_FOR_BAD_ANSWER,
+                    );
                     return None;
                 }
             }

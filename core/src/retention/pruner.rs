@@ -110,30 +110,33 @@ impl Pruner {
         let sealed = chain.sealed();
         let (limit, before) = self.current_pass.unwrap_or_else(|| self.begin_pass(&ctx.db, chain));
 
-        // Unless room is short, we keep the blocks that a member with an older program still needs.
+        // A member whose program is too old to jump needs all blocks to catch up, so we keep them
+        // unless room is short. Such a member is connected and has reported no floor, or a
+        // heartbeat in the block shows its version and it has not updated since.
         let must_prune = self.retention.room >= Room::Short;
-        let connected = peers
+        let old_peer = peers
             .ready()
             .find(|peer| peer.masternode && peer.has_blocks_from.is_none() && peer.tip.is_some());
+        let is_still_old_member = |key: &PublicKey| {
+            versions.runs_version_since(key, FIRST_WITH_CHECKPOINT_SYNC).is_none()
+                && sealed.state.member(&network.address_of(key)).is_some()
+        };
         let needed_by = |messages: &[Tx]| {
-            let mut old = versions::heartbeat_versions(messages)
-                .filter(|it| it.1 < FIRST_WITH_CHECKPOINT_SYNC)
-                .map(|it| it.0);
-            let is_member =
-                |key: &PublicKey| sealed.state.member(&network.address_of(key)).is_some();
-            let heard = old.find(|key| {
-                versions.runs_version_since(key, FIRST_WITH_CHECKPOINT_SYNC).is_none()
-                    && is_member(key)
-            });
-            connected.and_then(|peer| peer.key).or(heard).filter(|_| !must_prune)
+            let old_sender = versions::heartbeat_versions(messages)
+                .filter(|(_, version)| *version < FIRST_WITH_CHECKPOINT_SYNC)
+                .map(|(sender, _)| sender)
+                .find(is_still_old_member);
+            if must_prune { None } else { old_peer.and_then(|peer| peer.key).or(old_sender) }
         };
 
+        // A pass first deletes old blocks without records. Then it deletes those whose records a
+        // snapshot covers, unless records are still being fetched.
         let mut progress = match &mut self.snapshotted_blocks {
             Some(calls) => calls.step(&mut ctx.db, index),
             None => sweep::prune_step(&mut ctx.db, network, limit, &needed_by),
         };
-        let is_whole = pruned::missing_records(&ctx.db).is_none();
-        if progress == PruneStepOutcome::Done && self.snapshotted_blocks.is_none() && is_whole {
+        let has_no_gap = pruned::missing_records(&ctx.db).is_none();
+        if progress == PruneStepOutcome::Done && self.snapshotted_blocks.is_none() && has_no_gap {
             progress = self
                 .snapshotted_blocks
                 .insert(SnapshottedBlockPruner::new(&ctx.db, limit))

@@ -53,6 +53,8 @@ impl HistoryServer<'_> {
         (codec::encode(&answer).len() + size_of::<u64>() <= BODIES_BYTES_MAX).then_some(answer)
     }
 
+    /// Reads one page of the blocks from `next` to `until`: `all` of them, or those with records.
+    /// Their paths lead to the root over the first `size` blocks. `None` if we lack some data.
     fn read_page(
         &self,
         mut next: Height,

@@ -106,8 +106,10 @@ struct PruneStep<'a, 'b> {
 
 impl PruneStep<'_, '_> {
     fn run(&mut self, limit: PruneLimit, needed_by: FindMemberNeedingBlock) -> PruneStepOutcome {
-        let (end, mut read) = (self.db.written() + ROWS_PER_STEP_MAX - ROWS_PER_PRUNED_ITEM_MAX, 0);
-        while self.db.written() <= end && read < MESSAGES_PER_STEP_MAX {
+        // We stop while there is still room for the rows of one more block or seal.
+        let written_max = self.db.written() + ROWS_PER_STEP_MAX - ROWS_PER_PRUNED_ITEM_MAX;
+        let mut read = 0;
+        while self.db.written() <= written_max && read < MESSAGES_PER_STEP_MAX {
             let Some(point) = pruned::block_from(self.db, self.progress.height) else {
                 return PruneStepOutcome::Done;
             };
@@ -115,6 +117,7 @@ impl PruneStep<'_, '_> {
                 return PruneStepOutcome::Done;
             };
 
+            // No remaining block needs the seals before this block's anchor, so they go first.
             let seal = self.db.next(Table::Seals, &tables::index_key(self.progress.seal + 1));
             let seal = seal.and_then(|(_, value)| tables::parse::<StoredSeal>(&value));
             if let Some(seal) = seal.filter(|it| it.checkpoint().index < stored.anchor.index) {
@@ -128,6 +131,7 @@ impl PruneStep<'_, '_> {
                 return PruneStepOutcome::Done;
             }
 
+            // The duties of earlier rounds go before the block. Their keys begin with the round.
             let duty = self.db.next(Table::Duties, &[]).map(|(key, _)| key);
             if let Some(key) = duty.filter(|key| key[..] < round.0.to_be_bytes()[..]) {
                 self.db.delete(Table::Duties, key);

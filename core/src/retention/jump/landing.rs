@@ -78,23 +78,9 @@ impl VerifiedJump {
         state: &SealedState,
         index: &RecordIndex,
     ) -> MissingRecords {
-        let sealed = adopted.checkpoint.height;
-        let mut gap = pruned::get(db, RowKind::MissingRecords, &[]).unwrap_or_else(|| {
-            let last = last_block_with_records(db, sealed, index);
-            let from = last.as_ref().map_or(Height(1), |(point, _)| point.height);
-            let numbers = last.map(|(_, messages)| old_blocks::record_number_ranges(&messages));
-            let writers = adopted.state.writers.iter().filter_map(|it| {
-                let first =
-                    numbers.as_ref()?.get(&it.public_key).map_or(it.last + 1, |(low, _)| *low);
-                Some(WriterFetchProgress {
-                    writer: it.public_key,
-                    have: first - 1,
-                    all: 0,
-                    above: Height(from.0 - 1),
-                })
-            });
-            MissingRecords { from, until: sealed, writers: writers.collect() }
-        });
+        // The gap of an earlier jump may still be open, and is then extended.
+        let mut gap = pruned::get(db, RowKind::MissingRecords, &[])
+            .unwrap_or_else(|| gap_from_last_block_with_records(db, adopted, index));
 
         // A new writer has written nothing up to where the gap ended before.
         let above = if gap.writers.is_empty() { Height(0) } else { gap.until };
@@ -106,6 +92,29 @@ impl VerifiedJump {
         (gap.writers, gap.until) = (writers.collect(), self.base.seal().height);
         gap
     }
+}
+
+/// A gap from our last block with records up to the adopted seal, or from the first block if we find
+/// none. The caller fills in how many records each writer has in all.
+fn gap_from_last_block_with_records(
+    db: &dyn Reader,
+    adopted: &Anchor,
+    index: &RecordIndex,
+) -> MissingRecords {
+    let until = adopted.checkpoint.height;
+    let Some((point, messages)) = last_block_with_records(db, until, index) else {
+        return MissingRecords { from: Height(1), until, writers: Vec::new() };
+    };
+
+    // The records of that block count as missing, so that it is fetched again.
+    let numbers = old_blocks::record_number_ranges(&messages);
+    let writers = adopted.state.writers.iter().map(|it| WriterFetchProgress {
+        writer: it.public_key,
+        have: numbers.get(&it.public_key).map_or(it.last, |(low, _)| low - 1),
+        all: 0,
+        above: Height(point.height.0 - 1),
+    });
+    MissingRecords { from: point.height, until, writers: writers.collect() }
 }
 
 fn last_block_with_records(

@@ -167,6 +167,8 @@ impl SealChainSearch {
         if self.verified_links.len() > LINKS_PER_PROOF_MAX {
             return Err(SearchFailure::Unconnected);
         }
+        // Without a target left, this link was the target. If it was that for a listed checkpoint,
+        // the search goes on to the peer's newest seal.
         if self.target_seal.is_none() {
             self.is_complete = self.required_checkpoint.take().is_none();
         }

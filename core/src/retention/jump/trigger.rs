@@ -53,6 +53,7 @@ impl JumpTrigger {
         answer_ms: u64,
     ) -> Option<(JumpCause, Monotonic)> {
         let sealed = chain.seals().adopted();
+        // If there was no reason to jump and nothing has changed, there is still none.
         let inputs = Some((peers.changes(), sealed.index, avoids_jumps));
         if self.idle_with == inputs {
             return None;
@@ -61,16 +62,17 @@ impl JumpTrigger {
         let is_pruned = |peer: &Peer| {
             peer.has_blocks_from.is_some_and(|it| pruned::may_lack_block(it, sealed.height))
         };
-        let shows = |peer: &Peer, cause: JumpCause| {
+        let is_far_enough_ahead = |peer: &Peer, cause: JumpCause| {
             peer.tip.is_some_and(|tip| tip.seal.index >= cause.min_target_seal_index(sealed.index))
         };
         let is_far = !avoids_jumps
-            && peers
-                .ready()
-                .any(|it| it.has_blocks_from.is_some() && shows(it, JumpCause::FarBehind));
+            && peers.ready().any(|it| {
+                it.has_blocks_from.is_some() && is_far_enough_ahead(it, JumpCause::FarBehind)
+            });
         self.far_behind_since = is_far.then(|| self.far_behind_since.unwrap_or(now));
 
-        let ahead = || peers.ready().filter(|peer| shows(peer, JumpCause::Pruned));
+        // The wait begins again with each seal that we adopt, since somebody still sends us blocks.
+        let ahead = || peers.ready().filter(|peer| is_far_enough_ahead(peer, JumpCause::Pruned));
         let since = self.needed_blocks_pruned_since.filter(|(_, index)| *index == sealed.index);
         self.needed_blocks_pruned_since =
             ahead().any(is_pruned).then(|| since.unwrap_or((now, sealed.index)));
@@ -79,15 +81,14 @@ impl JumpTrigger {
             .far_behind_since
             .map(|since| (JumpCause::FarBehind, since.plus(WAIT_FOR_MORE_PEERS_MS)));
         let pruned = self.needed_blocks_pruned_since.map(|(since, _)| {
-            let is_offered = avoids_jumps || ahead().any(|peer| !is_pruned(peer));
-            (
-                JumpCause::Pruned,
-                since.plus(if is_offered {
-                    TIMEOUTS_BEFORE_JUMP * answer_ms
-                } else {
-                    WAIT_FOR_MORE_PEERS_MS
-                }),
-            )
+            // We wait longer for the blocks if a peer may still have them, or we avoid jumps.
+            let waits_for_blocks = avoids_jumps || ahead().any(|peer| !is_pruned(peer));
+            let wait_ms = if waits_for_blocks {
+                TIMEOUTS_BEFORE_JUMP * answer_ms
+            } else {
+                WAIT_FOR_MORE_PEERS_MS
+            };
+            (JumpCause::Pruned, since.plus(wait_ms))
         });
 
         self.idle_with = inputs.filter(|_| pruned.is_none() && far.is_none());
