@@ -133,9 +133,13 @@ impl WatchService {
     ) -> CommandResult {
         let mut poller = Poller::new(api, config);
         poller.has_unreported_loss = self.memory.was_lost;
-        poller.down_monitors.take_if(|_| self.worker.is_some());
+        if self.worker.is_some() {
+            // The worker's alerts already say which monitors are down.
+            poller.down_monitors = None;
+        }
 
         loop {
+            // The poll blocks, so it runs on another thread while this one goes on sending alerts.
             let request = self.prepare_poll();
             let reported = request.order.sent.len();
             let mut poll = smol::unblock(move || (poller.poll(request), poller));
@@ -147,6 +151,7 @@ impl WatchService {
             };
 
             let findings = result?;
+            // A poll has no findings if the node has answered that nothing has changed.
             let has_answered = findings.as_ref().is_none_or(|(facts, _)| facts.node_answered);
             if has_answered {
                 self.unreported_sent_notices.drain(..reported);
@@ -156,11 +161,14 @@ impl WatchService {
                 messages.iter().chain(&monitor_messages).try_for_each(&mut *print)?;
             }
 
-            // The node must learn of a sent notice at once, or another member would write as well.
             let mut pause = Timer::after(POLL_INTERVAL);
-            while (self.unreported_sent_notices.is_empty() || !has_answered)
-                && self.serve_once(&mut pause, print)?.is_none()
-            {}
+            loop {
+                // The node must learn of a sent notice at once, or another member would write as well.
+                let must_report = has_answered && !self.unreported_sent_notices.is_empty();
+                if must_report || self.serve_once(&mut pause, print)?.is_some() {
+                    break;
+                }
+            }
         }
     }
 

@@ -113,29 +113,35 @@ impl Outbox {
             return;
         }
 
-        // Times in the future are from a clock that was ahead.
+        // Times in the future are from a clock that was ahead, so they are not kept.
         self.counts.retain(|_, (day, _)| (*day..*day + DAY_SECONDS).contains(&now));
-        self.waiting.iter_mut().for_each(|it| it.since = Some(it.since.unwrap_or(now).min(now)));
+        for waiting in &mut self.waiting {
+            waiting.since = Some(waiting.since.unwrap_or(now).min(now));
+        }
 
-        let (counts, is_muted) = (&self.counts, is_muted || self.has_no_contact);
-        let left = |message: &Message| {
-            let sent = counts.get(&rate_limit_key(message)).map_or(0, |(_, count)| *count);
+        let is_muted = is_muted || self.has_no_contact;
+        let left_today = |message: &Message| {
+            let sent = self.counts.get(&rate_limit_key(message)).map_or(0, |(_, count)| *count);
             daily_max(message.event).saturating_sub(sent)
         };
-        let is_held = |it: &Waiting| {
+        let is_held_now = |it: &Waiting| {
             let is_doubted = it.condition.as_ref().is_some_and(|key| doubted.contains(key));
             let has_waited = it.since.is_some_and(|at| now >= at + OVER_LIMIT_WAIT_MS / 1000);
-            is_muted || is_doubted || left(&it.message) == 0 && !has_waited
+            is_muted || is_doubted || (left_today(&it.message) == 0 && !has_waited)
         };
-        self.waiting.iter_mut().for_each(|it| it.is_held |= is_held(it));
+
+        // The mark stays, so that `end_condition` drops an alarm that was ever held back.
+        self.waiting.iter_mut().for_each(|it| it.is_held |= is_held_now(it));
+        // These report a single event. Nothing of them can still hold later, so they do not wait.
         self.waiting.retain(|it| {
-            !(it.is_held
-                && matches!(it.message.event, Event::SlotMissed | Event::Outage | Event::Test))
+            let is_single_event =
+                matches!(it.message.event, Event::SlotMissed | Event::Outage | Event::Test);
+            !(it.is_held && is_single_event)
         });
 
-        let Some(next) = self.waiting.iter().find(|it| !is_held(it)) else { return };
+        let Some(next) = self.waiting.iter().find(|it| !is_held_now(it)) else { return };
         let mut message = next.message.clone();
-        if left(&message) == 1 {
+        if left_today(&message) == 1 {
             message.text += " There were many messages like this one. For a day, you hear only of what lasts half an hour.";
         }
         if offer(message, &next.except) {

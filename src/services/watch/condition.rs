@@ -200,19 +200,22 @@ impl PollFindings {
             Condition::new(Event::Update, Some(text.clone()), word_for_phone(&text, SEE_PAGE))
         }));
 
-        let documents = (api.fetch_json("/v1/status"), fetch_followed_members(api));
-        if let Some(failure) = documents.0.as_ref().ok().and_then(storage_condition) {
+        let status = api.fetch_json("/v1/status");
+        let members = fetch_followed_members(api);
+        if let Some(failure) = status.as_ref().ok().and_then(storage_condition) {
             facts.conditions.push(failure);
             return facts;
         }
 
-        if let (Ok(answer), (Ok(status), Some(members))) = (answer, documents) {
+        if let (Ok(answer), Ok(status), Some(members)) = (answer, status, members) {
             facts.is_public = members.public;
             let StatusWithHolder { status, holder } = status;
             facts.line = fetch_line(api);
             let own = status.status.as_ref().map(|it| (it.public_key, it.round_ms));
             facts.add_node_conditions(&answer.watch, status, &members);
             facts.add_absences(answer);
+
+            // Only a node on a coin's network reports on its holder.
             if let Some((HolderWithChange { holder, change }, (key, round_ms))) = holder.zip(own) {
                 facts.coin_round_seconds = round_ms / 1000;
                 facts.conditions.retain(|it| {
@@ -223,6 +226,8 @@ impl PollFindings {
                     .conditions
                     .extend(switch_off::find(&holder, change.as_ref()).map(notice_condition));
             }
+
+            // A node that is still catching up may not have seen a followed member's registration yet.
             facts.members.extend_from_slice(&members.follow_missing);
             if !facts.is_starting_or_syncing {
                 facts
@@ -353,8 +358,7 @@ impl PollFindings {
             return self.is_starting_or_syncing || reasons.next().is_some();
         }
 
-        // A warning about the network or the registration also vanishes while the node knows too
-        // little, or when a standstill has taken its place.
+        // The node can find these only after it has been connected for a while.
         let kind = ReasonKind::of(subject.map_or("", String::as_str));
         if matches!(kind.code, "unwatched" | "clock_differs") && !self.is_settled {
             return true;
@@ -363,10 +367,13 @@ impl PollFindings {
         if kind.code == "port_blocked" {
             return !self.is_settled || !self.causes.running.is_empty();
         }
+
+        // A warning about the network or the registration also vanishes while the node knows too
+        // little, or when a standstill has taken its place.
         let is_stalled = self.reasons.iter().any(|(event, _)| *event == Event::SealLate);
-        let is_hidden = !self.is_settled || kind.is_about_network && is_stalled;
-        if self.is_public && !kind.code.is_empty() && condition.event == Event::Trouble && is_hidden
-        {
+        let is_hidden = !self.is_settled || (kind.is_about_network && is_stalled);
+        let is_health_warning = condition.event == Event::Trouble && !kind.code.is_empty();
+        if self.is_public && is_health_warning && is_hidden {
             return true;
         }
 
@@ -374,7 +381,7 @@ impl PollFindings {
             return self.isolation != IsolationLevel::None;
         }
         let may_be_away = is_listed(&self.members) && !is_listed(&self.there);
-        condition.event == Event::MemberAway && may_be_away
+        (condition.event == Event::MemberAway && may_be_away)
             || reasons.any(|(_, code)| Some(code) == subject)
     }
 
@@ -416,7 +423,9 @@ impl PollFindings {
     pub(super) fn add_absences(&mut self, answer: WatchAnswer) {
         let WatchAnswer { watch, suspected, owners, causes } = answer;
         self.causes = causes;
-        (self.owners, self.notices, self.muted_until) = (owners, watch.notices, watch.muted_until);
+        self.owners = owners;
+        self.notices = watch.notices;
+        self.muted_until = watch.muted_until;
         if self.owners.is_empty() {
             // An old node names only the contact.
             let contacts = Vec::from_iter(watch.contact);
@@ -428,11 +437,11 @@ impl PollFindings {
         self.tested_at =
             watch.last_test.filter(|it| it.by != self.owners[0].member).map(|it| it.at);
 
-        // If all strangers fall silent at once, the trouble is ours.
+        // The `suspected` members are away unless our own line is down. On a public network they are
+        // left out: if all strangers fall silent at once, the trouble is ours.
         let absent = watch.away.iter().chain(suspected.iter().filter(|_| !self.is_public));
-        for AwayDocument { member, since, switched_off } in
-            absent.filter(|it| !self.is_public || self.members.contains(&it.member))
-        {
+        let followed = absent.filter(|it| !self.is_public || self.members.contains(&it.member));
+        for AwayDocument { member, since, switched_off } in followed {
             let Some(cause) = self.cause_of_absence(member, *switched_off) else { continue };
             let text =
                 Wording::for_owner(&self.owners[0]).alarm(Board::Other(member), *since, cause);
@@ -463,12 +472,14 @@ impl PollFindings {
         let title = |member: &MemberDocument| title(member.name, &member.address);
         self.members = members.iter().map(title).collect();
 
+        // A seal needs more than two thirds of the voters' weight, so a missing third prevents it.
         let others = || members.iter().filter(|it| it.address != members.own);
-        let weight = |it: &MemberDocument| u64::from(it.votes) * u64::from(it.weight);
+        let weight = |it: &MemberDocument| if it.votes { u64::from(it.weight) } else { 0 };
         let missing: u64 =
             others().filter(|it| !watch.there.contains(&title(it))).map(weight).sum();
         self.lacks_friends =
             !self.is_public && 3 * missing >= members.iter().map(weight).sum::<u64>().max(1);
+
         let has_others = self.is_public || others().next().is_some();
         if watch.cut_off.is_some() {
             self.isolation = IsolationLevel::CutOff;
@@ -504,9 +515,15 @@ impl PollFindings {
             self.is_settled = !self.has_just_started
                 && !self.is_starting_or_syncing
                 && self.isolation == IsolationLevel::None;
-            // For a while after a start, the node does not know how fast its database grows.
+
+            // For a while after a start, the node does not know how fast its database grows. Listing
+            // the reason keeps an earlier alarm about that from being declared over.
             let is_unknown = disk.is_none_or(|disk| disk.growth_bytes_per_day.is_none());
-            self.reasons.extend(is_unknown.then(|| (Event::Disk, "disk_fills".to_owned())));
+            if is_unknown {
+                self.reasons.push((Event::Disk, "disk_fills".to_owned()));
+            }
+
+            // What the sealed chain says about our turns replaces the node's own record of them.
             self.slots = duties.recent;
             if let Some(turns) = status.turns {
                 self.turns = turns.recent;
@@ -621,20 +638,25 @@ fn open_decisions(document: &MemberList, is_public: bool) -> Vec<Condition> {
         (name.to_string(), text)
     });
 
-    let wanted = |name: &String| document.requests.iter().any(|it| it.name.as_str() == name);
+    let has_asked_to_join =
+        |name: &String| document.requests.iter().any(|it| it.name.as_str() == name);
     let others = document.decisions.iter().filter(|decision| {
-        let is_request =
-            decision.kind == "admit" && decision.name.is_some_and(|it| wanted(&it.to_string()));
+        // An admission that somebody has asked for is reported above, as a request.
+        let is_request = decision.kind == "admit"
+            && decision.name.is_some_and(|it| has_asked_to_join(&it.to_string()));
+
         // Under rules 2 the nodes vote on an upgrade by themselves.
         let has_rules_2 = document.rules.as_ref().is_some_and(|it| it.upgrade.is_none());
         let needs_nobody = decision.kind == "upgrade" && has_rules_2;
-        let is_ours = document.iter().any(|it| title(it.name, &it.address) == decision.subject);
+
+        // On a public network, the list has only this node and the members that its owner follows.
+        let is_about_followed =
+            document.iter().any(|it| title(it.name, &it.address) == decision.subject);
         let is_notable = decision.percent >= NOTABLE_DECISION_PERCENT
             && !matches!(decision.kind.as_str(), "void" | "unvoid");
-        (!is_public || is_ours || is_notable)
-            && !decision.yes.contains(&own)
-            && !is_request
-            && !needs_nobody
+        let concerns_owner = !is_public || is_about_followed || is_notable;
+
+        concerns_owner && !decision.yes.contains(&own) && !is_request && !needs_nobody
     });
 
     let others = others.map(|decision| {

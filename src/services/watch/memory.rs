@@ -167,13 +167,15 @@ impl Memory {
         let doubted = self.said.iter().filter(|(_, it)| self.is_doubted(now, it, facts));
         self.doubted = doubted.map(|(key, _)| key.clone()).collect();
 
+        // Reports of what is over, each with whether a watcher has told the owner already.
         let mut past = self.own_outages.review(now, facts, &self.owner);
         if facts.node_answered {
-            // Turns that a trouble costs are no second trouble. But a holder who has had no alarm
-            // has only them to go by.
+            // Turns that are missed because of a known trouble need no alert of their own. On a public
+            // network that holds only after an alarm about the trouble, or the owner would hear nothing.
             let is_explained = self.has_said(Event::Clock)
-                || facts.is_unwell && (!facts.is_public || self.has_said_reason(facts));
+                || (facts.is_unwell && (!facts.is_public || self.has_said_reason(facts)));
             messages.extend(self.queue_all_clears(now, facts));
+
             // A private network sends a former member no more seals, so it still expects slots.
             let is_dropped = facts.reasons.iter().any(|(_, code)| code == "dropped");
             let is_excused =
@@ -181,9 +183,12 @@ impl Memory {
             if is_excused {
                 self.excused_until = facts.time;
             }
-            past.extend(
-                self.missed_slots_message(facts).filter(|_| !is_excused).map(|it| (it, false)),
-            );
+            // Excused slots are looked at too, so that a later poll does not take them for new.
+            let missed = self.missed_slots_message(facts);
+            if let Some(message) = missed.filter(|_| !is_excused) {
+                let is_told_by_watcher = false;
+                past.push((message, is_told_by_watcher));
+            }
             self.pass_on_test(facts);
         }
 
@@ -195,9 +200,12 @@ impl Memory {
         messages
     }
 
+    /// Queues an alarm for each condition that has lasted long enough and is news to the owner.
     fn queue_alarms(&mut self, now: u64, facts: &PollFindings) -> Vec<Message> {
-        let (before, mut messages) = (std::mem::take(&mut self.lasting), Vec::new());
-        // That alert names the repair, and one about the halt would tell the owner to wait.
+        let before = std::mem::take(&mut self.lasting);
+        let mut messages = Vec::new();
+        // The alarm about a voided restart names the repair. A second one, about the halt that comes
+        // with it, would tell the owner to wait.
         let is_left_behind = facts.conditions.iter().any(|it| it.code() == "restart_voided");
 
         for condition in &facts.conditions {
@@ -218,9 +226,10 @@ impl Memory {
             let grace = grace.max(patience);
             let is_due = condition.is_certain || now >= begun + grace;
 
-            let is_symptom = event == Event::SealLate && self.has_said(Event::SealLate)
-                || event == Event::CutOff && !facts.is_public && self.has_explained_isolation()
-                || condition.code() == "halted" && is_left_behind
+            // A condition gets no alarm if another alarm covers it.
+            let is_symptom = (event == Event::SealLate && self.has_said(Event::SealLate))
+                || (event == Event::CutOff && !facts.is_public && self.has_explained_isolation())
+                || (condition.code() == "halted" && is_left_behind)
                 || self.has_said_notice(condition);
             if !is_due
                 || is_symptom
@@ -231,6 +240,7 @@ impl Memory {
             }
 
             let mut condition = condition.clone();
+            // A watcher sees that our node has stopped, and writes to the public contacts itself.
             if subject == Some("node") && facts.is_node_stopped && self.is_watched {
                 condition.except = self.public_contacts();
             }
@@ -244,8 +254,11 @@ impl Memory {
         messages
     }
 
+    /// Queues an all-clear for each reported condition that is over, and forgets the condition.
     fn queue_all_clears(&mut self, now: u64, facts: &PollFindings) -> Vec<Message> {
-        let (before, mut messages) = (std::mem::take(&mut self.ending), Vec::new());
+        let before = std::mem::take(&mut self.ending);
+        let mut messages = Vec::new();
+
         for (key, condition) in self.said.clone() {
             // While an outage hides a trouble, nobody knows whether it is over.
             let is_hidden = condition.needs_members() && facts.doubts_own_line;
@@ -254,10 +267,10 @@ impl Memory {
             }
 
             // If seals were late for several reasons, only the last one to end gives an all-clear.
-            let mut similar = self.said.values().filter(|it| it.event == condition.event);
+            let similar = self.said.values().filter(|it| it.event == condition.event);
             let is_silent = facts.is_about_former_member(&condition)
                 || condition.is_unsteady()
-                || condition.event == Event::SealLate && similar.nth(1).is_some();
+                || (condition.event == Event::SealLate && similar.count() > 1);
 
             let ended_at = before.get(&key).copied().unwrap_or(now);
             let to = Timestamp(facts.time.0.saturating_sub(1000 * (now - ended_at)));
@@ -268,10 +281,12 @@ impl Memory {
             let outage =
                 member.zip(outage).map(|(member, it)| facts.correct_start(member, it, from));
 
+            // The condition is kept for now if a member has yet to say why it was away, if it is of a
+            // kind that often comes back, or if we do not know yet whether its alarm has arrived.
             let awaits_cause =
                 member.is_some() && outage.is_none() && now < ended_at + CAUSE_WAIT_SECONDS;
             let may_return = condition.is_unsteady() && now < ended_at + UNSTEADY_MEMORY_SECONDS;
-            if awaits_cause && !is_silent || may_return || self.outbox.is_sending(&key) {
+            if (awaits_cause && !is_silent) || may_return || self.outbox.is_sending(&key) {
                 self.doubted.push(key.clone());
                 self.ending.insert(key, ended_at);
                 continue;
@@ -341,6 +356,7 @@ impl Memory {
         let before = std::mem::replace(&mut self.slot, newest);
         // Slots that were missed before the first poll are not reported.
         let before = before?;
+
         let new = facts.slots.iter().filter(|duty| (duty.round, duty.slot) > before);
         // A node that may not sign yet, as after a restore, says so in its health.
         let new = new.filter(|duty| duty.missed != Some(MissReason::SignState));
@@ -355,6 +371,7 @@ impl Memory {
         let new = new.filter(|duty| turn_of(duty).is_none_or(is_news));
         let missed: Vec<_> = new.filter_map(|duty| Some((duty, duty.missed?))).collect();
         let (last, why) = missed.last()?;
+
         // In a standstill turns fail for lack of peers, and the standstill has its own alert.
         let is_standstill =
             facts.reasons.iter().any(|(_, code)| ReasonKind::of(code).is_about_network);
@@ -398,7 +415,8 @@ fn closing_messages(
     owner: &OwnerDocument,
 ) -> Option<(Message, Message)> {
     let (wording, at) = (Wording::for_owner(owner), outage.to.0 / 1000);
-    // The advice is left out: a holder who followed it again would pay a second fee.
+    // Only the alarm's first sentence is repeated. The rest is advice, and a holder who followed that
+    // again would pay a second fee.
     let fact = condition.text.split(". ").next().unwrap_or_default().trim_end_matches('.');
     let all_clear = match condition.event {
         Event::MemberAway => {

@@ -140,6 +140,7 @@ impl OwnOutages {
             it.kind == VerdictKind::PowerOff || it.to.since(it.from) >= ALARM_AFTER_MS
         };
         let mut outages: Vec<PastOutage> = facts.own_outages().filter(is_notable).collect();
+        // Without a memory, we assume that the owner knows of all but the latest outages.
         let settled = self.settled.get_or_insert_with(|| {
             let is_old = |at: &Timestamp| facts.time.since(*at) > FIRST_REPORT_AGE_MS_MAX;
             let old = outages.iter().filter(|it| is_old(&it.to)).map(|it| it.from);
@@ -150,22 +151,30 @@ impl OwnOutages {
             outages.iter().map(|it| it.from).chain(owner.alarmed_at).collect();
         outages.retain(|it| !settled.contains(&it.from));
 
+        // An alarm is open if a watcher has written that we are away, and nobody that we are back.
         let has_open_alarm = owner.alarmed_at > owner.cleared_at
             && owner.alarmed_at.is_some_and(|at| !settled.contains(&at));
         let has_news = (has_open_alarm || !outages.is_empty()) && !facts.is_line_down();
-        self.waiting_since = self.waiting_since.or(Some(now)).filter(|_| has_news);
-        let Some(waited) = self.waiting_since.map(|since| now - since) else { return Vec::new() };
-        let has_heard = waited.min(now - self.last_isolated_at) >= WATCHERS_NEWS_SECONDS;
-        let is_due = match has_open_alarm {
-            true => waited >= ALL_CLEAR_WAIT_SECONDS,
-            false => !facts.has_watchers || has_heard || waited >= RECONNECT_WAIT_SECONDS,
+        if !has_news {
+            self.waiting_since = None;
+            return Vec::new();
+        }
+
+        // Wait for the watchers, so that the owner does not hear the same from them and from us.
+        let waited = now - *self.waiting_since.get_or_insert(now);
+        let has_heard_watchers = waited.min(now - self.last_isolated_at) >= WATCHERS_NEWS_SECONDS;
+        let is_due = if has_open_alarm {
+            waited >= ALL_CLEAR_WAIT_SECONDS
+        } else {
+            !facts.has_watchers || has_heard_watchers || waited >= RECONNECT_WAIT_SECONDS
         };
         if !is_due {
             return Vec::new();
         }
 
         *settled = listed;
-        let (wording, board) = (Wording::for_owner(owner), Board::Own(owner.title(&owner.member)));
+        let wording = Wording::for_owner(owner);
+        let board = Board::Own(owner.title(&owner.member));
         let message = |event, at: Timestamp, text| Message {
             event,
             member: Some(owner.member.clone()),
@@ -173,17 +182,18 @@ impl OwnOutages {
             text,
         };
         if outages.is_empty() {
-            return vec![(
-                message(Event::MemberBack, facts.time, wording.all_clear(board, None)),
-                false,
-            )];
+            // We know of no outage that explains the open alarm, so the all-clear names no cause.
+            let all_clear = message(Event::MemberBack, facts.time, wording.all_clear(board, None));
+            let is_told = false;
+            return vec![(all_clear, is_told)];
         }
 
-        // An all-clear has no daily limit.
+        // A report that ends an alarm goes as an all-clear, which the daily limit does not hold back.
         let event = if has_open_alarm { Event::MemberBack } else { Event::Outage };
         let report = |it: PastOutage| {
-            let is_told =
-                !has_open_alarm && owner.cleared_at > Some(Timestamp(it.from.0.midpoint(it.to.0)));
+            // A watcher's all-clear from after the middle of an outage is taken to cover that outage.
+            let middle = Timestamp(it.from.0.midpoint(it.to.0));
+            let is_told = !has_open_alarm && owner.cleared_at > Some(middle);
             (message(event, it.from, wording.report(board, it)), is_told)
         };
         outages.into_iter().map(report).collect()

@@ -112,15 +112,18 @@ impl Poller {
         let answer_text = text.as_ref().ok().cloned();
         let answer = text.and_then(|text| api::parse::<WatchAnswer>(&text));
         let answer = match (self.has_answered.replace(answer.is_ok()), answer) {
+            // At the first poll, only a node that is down or whose storage has failed is waited for.
             (None, Err(it)) if !matches!(it.exit(), Exit::Unreachable | Exit::Storage) => {
                 return Err(it);
             }
+            // A failure is logged when it begins, and not at each poll.
             (None | Some(true), Err(failure)) => {
                 print_stderr(format_args!("{}; waiting for it", failure.line()));
                 Err(failure)
             }
             (_, answer) => answer,
         };
+
         if self.has_unreported_loss && answer.is_ok() {
             let report = self.api.post("/v1/watch?memory_lost=1", &WatchOrder::default());
             // A node up to 0.4.0 does not know this option.
@@ -130,10 +133,10 @@ impl Poller {
         let mut facts = PollFindings::gather(&self.api, self.config.as_deref(), answer);
         // The node may have reconnected between two requests of this poll, so the previous poll
         // counts too.
-        let isolation =
-            facts.isolation.max(std::mem::replace(&mut self.isolation, facts.isolation));
+        let isolation = facts.isolation.max(self.isolation);
+        self.isolation = facts.isolation;
         facts.doubts_own_line = !facts.node_answered
-            || isolation != IsolationLevel::None && !self.does_line_work(&request, &facts);
+            || (isolation != IsolationLevel::None && !self.does_line_work(&request, &facts));
         self.lull = answer_text.and_then(|text| Lull::after(request.now, text, &facts));
 
         let monitors = self.down_monitors.as_mut().filter(|_| facts.node_answered);
