@@ -128,26 +128,29 @@ impl Preseed {
 
         // A card without a report is new, and its owner has to be told what to do.
         let is_set_up = !self.is_dry_run && file::exists(&report)?;
-        let (has_file, unread) = (file::exists(&self.file)?, self.ignored_file_warnings());
-        let copied = card_network::find_copied_file(folder_of(&self.file))
+        let has_file = file::exists(&self.file)?;
+        let warnings = self.ignored_file_warnings();
+        let network_file = card_network::find_copied_file(folder_of(&self.file))
             .filter(|_| page == PageState::WithoutNode);
-        if is_set_up && !has_file && unread.is_empty() && copied.is_none() {
+        if is_set_up && !has_file && warnings.is_empty() && network_file.is_none() {
             return Ok(None);
         }
 
         // A missing file is a mistake only on a new card that cannot ask on a page.
-        let is_needed = has_file || !is_set_up && page == PageState::Absent;
+        let is_needed = has_file || (!is_set_up && page == PageState::Absent);
         let mut results = if is_needed { self.apply_file() } else { SectionResults::default() };
-        results.mistakes.extend(unread);
+        results.mistakes.extend(warnings);
 
         if !self.is_dry_run {
             let has_taken_some = !results.applied.is_empty() || !results.ignored.is_empty();
             let is_file_used = has_file && (results.mistakes.is_empty() || has_taken_some);
-            // Whatever the owner has written comes first, also if it has yet to be corrected.
-            let may_have_wish = has_file && !is_file_used
+
+            // A network file that was copied to the card says which network to join. But a choice that
+            // the owner has written comes first, even if it has yet to be corrected.
+            let may_have_chosen = (has_file && !is_file_used)
                 || results.failed_sections.contains_key("hypernode")
                 || Path::new(join::PENDING_JOIN_FILE).exists();
-            if let Some(name) = copied.filter(|_| !may_have_wish) {
+            if let Some(name) = network_file.filter(|_| !may_have_chosen) {
                 match card_network::save_wish(&self.file.with_file_name(name)) {
                     Ok(()) => results.applied.push(name.to_owned()),
                     Err(why) => results.mistakes.push(format!("{name}: {why}")),
@@ -217,7 +220,8 @@ impl Preseed {
     fn report(&self, results: &SectionResults, page: PageState) -> String {
         let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
         let file = self.file.file_name().unwrap_or_default().to_string_lossy();
-        let accounts = Accounts::new(&Table::new(), true);
+        let of_this_machine = true;
+        let accounts = Accounts::new(&Table::new(), of_this_machine);
         let login_user = accounts.login_user().filter(|_| Path::new(SSHD_CONFIG_FILE).exists());
 
         let mut text = format!("This board is called {name}.\n");

@@ -77,8 +77,8 @@ pub(crate) fn migrate(layers: &Layers) -> Result<Migration, Failure> {
     if let Some(database) = old_database {
         let export = database.export()?;
         if export.damaged > 0 {
-            let (places, file) =
-                (format_count(export.damaged as u64, "place"), export.file.display());
+            let places = format_count(export.damaged as u64, "place");
+            let file = export.file.display();
             report
                 .warnings
                 .push(format!("the old database is damaged in {places}; {file} lists them"));

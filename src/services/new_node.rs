@@ -127,14 +127,11 @@ impl NewNode {
             options,
         };
 
-        let with_advice = |failure: Failure| {
-            match node.options.dir {
+        let advice = "use sudo if hypernode is installed as a package; otherwise keep the node in \
+                      a directory of your own: --dir ~/village";
+        let with_advice = |failure: Failure| match node.options.dir {
             Some(_) => failure,
-            None => failure.action(
-                "use sudo if hypernode is installed as a package; otherwise keep the node in a directory of your own: \
-                 --dir ~/village",
-            ),
-        }
+            None => failure.action(advice),
         };
 
         node.config_existed = file::exists(&node.config).map_err(with_advice)?;
@@ -153,6 +150,7 @@ impl NewNode {
         node.key_existed = file::exists(&node.key).map_err(with_advice)?;
         if !node.key_existed {
             let key = secret::generate()?;
+            // The marker is written first, so that a power cut cannot leave the new key without it.
             if !node.config_existed {
                 let mark = node.sign_state_dir.join(UNUSED_KEY_MARKER_FILE);
                 let text = key.public().to_string();

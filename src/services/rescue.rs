@@ -90,6 +90,7 @@ pub(crate) fn supervise(
         return run_node(layers, None);
     }
 
+    // Installing a prepared change may replace the configuration, so that is read again.
     let installed = install::all(&layers);
     let board = Board::new(config, review(config)?)?;
     match installed {
@@ -101,7 +102,7 @@ pub(crate) fn supervise(
         }
     }
 
-    // After a start has failed, no step is another start.
+    // `run_node` can be called only once. After a failed start, `next_step` never asks for another.
     let mut run_node = Some(run_node);
     loop {
         match board.next_step() {

@@ -78,8 +78,10 @@ pub(crate) fn all(layers: &Layers) -> Result<Installed, Failure> {
     let sign_dir = layers.sign_state_dir();
     let next = NextFolder::in_dir(&sign_dir);
     let Some(plan) = next.read_plan() else { return Ok(Installed::All) };
+
     if plan == Plan::SignAgain {
-        let waits = repair::begin_wait(layers, true);
+        let has_kept_chain = true;
+        let waits = repair::begin_wait(layers, has_kept_chain);
         return match waits.and_then(|()| repair::mark_sign_state_incomplete(layers)) {
             Ok(()) => next.clear().map(|()| Installed::All),
             Err(failure) if failure.exit() == Exit::Later => Err(failure),
@@ -100,6 +102,7 @@ pub(crate) fn all(layers: &Layers) -> Result<Installed, Failure> {
         Err(failure) => return give_up(&next, failure),
     };
     match replace_files(&files) {
+        // If not even the first file was replaced, nothing has changed and the old node can run on.
         Err(failure) if files.first().is_some_and(|it| !has_text(it)) => {
             return give_up(&next, failure.action(INSTALL_ADVICE));
         }
@@ -107,7 +110,8 @@ pub(crate) fn all(layers: &Layers) -> Result<Installed, Failure> {
     }
 
     if plan == Plan::FetchChain {
-        repair::set_chain_aside(layers, false)?;
+        let is_automatic = false;
+        repair::set_chain_aside(layers, is_automatic)?;
     }
     if let Plan::StartOver(number) = plan {
         replace_data(layers, &next, number)?;

@@ -63,27 +63,35 @@ fn find_first_unpaid_round(reader: &Path) -> Option<Round> {
     Some(holder.shares.last_payout.map_or(Round(0), |it| it.report.to.next()))
 }
 
-/// Returns the first round of the next payout, or `None` if it is too early for this one.
+/// Pays for the sealed rounds that begin at `from`. Returns the first round of the next payout, or
+/// `None` if this one cannot be made yet.
 fn pay(reader: &Path, ledger: &Path, from: Round) -> Option<Round> {
     let period: PeriodDocument = get(reader, &format!("/v1/figures?from={from}&left=1")).ok()?;
     let (from, to, rounds) = (period.figures.from, period.figures.to, period.figures.rounds);
-    let (amount, payees) = (i128::from(rounds * COINS_PER_ROUND) * COIN, period.into_payees());
+    let amount = i128::from(rounds * COINS_PER_ROUND) * COIN;
+    let payees = period.into_payees();
     let total = amount.try_into().ok()?;
     let sums = sum_by_address(total, &payees);
-
-    let ledger = (rounds >= ROUNDS_PER_PAYOUT && !sums.is_empty())
-        .then(|| DummyLedger::open(ledger))?
-        .ok()?;
+    if rounds < ROUNDS_PER_PAYOUT || sums.is_empty() {
+        return None;
+    }
 
     // A payment that fails is left out, so that the others are not made twice.
-    let has_failed = |(address, sum): &(&str, u64)| {
-        let (sender, recipient, data) =
-            ("maintainer".to_owned(), (*address).to_owned(), format!("{from}-{to}"));
-        let operation = "hypernode:payout".to_owned();
-        ledger
-            .send(&Sent { sender, recipient, amount: (*sum).into(), fee: 0, operation, data })
-            .is_err()
-    };
+    let ledger = DummyLedger::open(ledger).ok()?;
+    let mut unpaid = Vec::new();
+    for (address, sum) in sums {
+        let payment = Sent {
+            sender: "maintainer".to_owned(),
+            recipient: address.to_owned(),
+            amount: sum.into(),
+            fee: 0,
+            operation: "hypernode:payout".to_owned(),
+            data: format!("{from}-{to}"),
+        };
+        if ledger.send(&payment).is_err() {
+            unpaid.push(address.to_owned());
+        }
+    }
 
     let report = PayoutReport {
         from,
@@ -93,11 +101,7 @@ fn pay(reader: &Path, ledger: &Path, from: Round) -> Option<Round> {
         all_shares: payees.iter().map(|it| it.shares).sum(),
         // The ledger of a devnet has no ids.
         transactions: Vec::new(),
-        except: sums
-            .into_iter()
-            .filter(has_failed)
-            .map(|(address, _)| address.to_owned())
-            .collect(),
+        except: unpaid,
         last_rounded_up: find_last_rounded_up(total, &payees),
     };
 

@@ -94,40 +94,39 @@ fn poll_forever(
     sender: &Sender<PollResult>,
 ) {
     let mut tip = None;
-    let mut wrote_in = None;
+    let mut last_record_round = None;
     let mut polls = 0_u32;
 
     loop {
         let answer: Option<StatusDocument> = get(socket, "/v1/status").ok();
         let health = answer.as_ref().map(|it| it.verdict.health);
         let lost = answer.as_ref().and_then(|it| it.turns.as_ref()).map_or(0, |it| it.counts.lost);
-        let (mut answer, holder) =
+        let (mut status, holder) =
             answer.map_or((None, None), |it| (it.status, it.holder.map(Box::new)));
         // The display counts a turn whose block the chain has left out as missed.
-        if let Some(status) = &mut answer {
+        if let Some(status) = &mut status {
             status.duties.missed += lost;
         }
 
         let mut blocks = Vec::new();
-        if let Some(status) = &answer {
-            let moved = tip.replace(status.tip.point) != Some(status.tip.point);
-            if moved || polls % POLLS_PER_BLOCK_FETCH == 0 {
+        if let Some(status) = &status {
+            let has_tip_moved = tip.replace(status.tip.point) != Some(status.tip.point);
+            if has_tip_moved || polls % POLLS_PER_BLOCK_FETCH == 0 {
                 let path = format!("/v1/blocks/recent?count={BLOCKS_PER_REQUEST}");
                 blocks =
                     get(socket, &path).map_or(Vec::new(), |answer: RecentDocument| answer.blocks);
             }
-        }
 
-        let is_new_round = |it: &&NodeStatus| it.round != wrote_in && !it.seal_slot;
-        if let Some(status) = answer.as_ref().filter(|it| records && is_new_round(it)) {
-            if write_sample_record(socket, status) {
-                wrote_in = status.round;
+            // Each node writes one sample record in a round, during the forging slots.
+            let needs_record = records && status.round != last_record_round && !status.seal_slot;
+            if needs_record && write_sample_record(socket, status) {
+                last_record_round = status.round;
             }
         }
 
         polls = polls.wrapping_add(1);
-        let answer = PollResult { node, health, holder, status: answer.map(Box::new), blocks };
-        if sender.send_blocking(answer).is_err() {
+        let result = PollResult { node, health, holder, status: status.map(Box::new), blocks };
+        if sender.send_blocking(result).is_err() {
             return;
         }
         std::thread::sleep(pause);

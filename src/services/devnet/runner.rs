@@ -138,38 +138,40 @@ impl Runner {
         self.view.print_title();
         self.view.add_hints(&self.page_hints());
         if let Some((reader, ledger)) = self.payments.take() {
-            // The devnet shows everything else without it.
+            // If the payer cannot start, the devnet runs without payouts.
             let _ = payer::start(reader, ledger);
         }
 
         let clock = self.files.network.clock;
         let base = clock.at(self.now()).map_or(Round(0), |(round, _)| round);
         let last = rounds.map(|rounds| Round(base.0 + rounds - 1));
-        let stopped = loop {
+        // The last round if the run has reached its end, and `None` if it was interrupted.
+        let finished = loop {
             if last.is_some_and(|last| clock.is_finished(last, self.now())) {
-                break false;
+                break last;
             }
             self.announce_readiness();
             if self.is_interrupted || self.wait_and_redraw() == Wakeup::Interrupted {
-                break true;
+                break None;
             }
         };
 
-        let (rounds, since, until) = match (stopped, last) {
-            (false, Some(last)) => {
-                let seal = clock.end_of_forging(last);
+        // The nodes have from `since` to `until` to show the same tip.
+        let (rounds, since, until) = match finished {
+            Some(last) => {
+                let forged_until = clock.end_of_forging(last);
                 let end = clock.start_of(last.next(), Slot(0));
-                let wait_ms = TIP_AGREEMENT_TIMEOUT_MS.max(end.since(seal));
-                (last.0 - base.0 + 1, seal, self.now().plus(wait_ms))
+                let wait_ms = TIP_AGREEMENT_TIMEOUT_MS.max(end.since(forged_until));
+                (last.0 - base.0 + 1, forged_until, self.now().plus(wait_ms))
             }
             // After an interruption only the completed rounds count.
-            _ => {
+            None => {
                 let rounds = clock.at(self.now()).map_or(0, |(round, _)| round.0 - base.0);
                 (rounds, self.now(), self.now().plus(TIP_AGREEMENT_TIMEOUT_MS))
             }
         };
         let tips = self.wait_for_matching_tips(since, until);
-        if let Some(last) = last.filter(|_| !stopped) {
+        if let Some(last) = finished {
             self.wait_until_sealed(last);
         }
 
@@ -195,7 +197,8 @@ impl Runner {
         let signals = Signals::new([Signal::Int, Signal::Term, Signal::Hup, Signal::Quit]);
         let signals = signals.map_err(failed)?;
 
-        let (clock, ledger) = (SystemClock::start(), directory.path().join(LEDGER_FILE));
+        let clock = SystemClock::start();
+        let ledger = directory.path().join(LEDGER_FILE);
         let is_coin = files.kind == Kind::Coin;
         let newcomer =
             is_coin.then(|| Newcomer::open(&ledger, &files, clock.now().wall)).transpose()?;
@@ -209,7 +212,8 @@ impl Runner {
         let sockets = files.nodes.iter().map(|node| node.socket()).collect();
         let answers = poll::start(sockets, pause, options.records && !is_coin).map_err(failed)?;
 
-        // In a coin's devnet the second node is a reader, and the last one an ordinary member.
+        // The hints name a node that the user may stop, usually the second. In a coin's devnet that
+        // one is a reader, so they name the last, which is an ordinary member.
         let victim = if is_coin { files.nodes.len() } else { files.nodes.len().min(2) } - 1;
         let hints = hints(&files, options, victim, processes.id(victim));
         let view = DevnetView::new(&files, options.json, hints).map_err(failed)?;
@@ -326,7 +330,7 @@ impl Runner {
             Timer::after(Duration::from_millis(REDRAW_INTERVAL_MS)).await;
             Wakeup::Elapsed
         };
-        let pause = smol::block_on(stop.or(pause));
+        let wakeup = smol::block_on(stop.or(pause));
 
         while let Ok(answer) = self.answers.try_recv() {
             let news = self.observed.observe(answer);
@@ -351,7 +355,7 @@ impl Runner {
         self.view.draw(&snapshot, &self.observed);
 
         // Stop if the output is closed (`| head`), unless a JSON summary is still expected.
-        if self.view.is_closed() && !self.options.json { Wakeup::Interrupted } else { pause }
+        if self.view.is_closed() && !self.options.json { Wakeup::Interrupted } else { wakeup }
     }
 
     fn update_process_states(&mut self) {

@@ -74,13 +74,15 @@ impl DevnetView {
     /// Creates the display. With `json` it writes to standard error, since standard output is for
     /// the summary.
     pub(crate) fn new(files: &DevnetFiles, json: bool, hints: String) -> io::Result<DevnetView> {
-        let (writer, is_terminal) = match json {
-            true => (NonblockingWriter::new(io::stderr())?, io::stderr().is_terminal()),
-            false => (NonblockingWriter::new(io::stdout())?, io::stdout().is_terminal()),
+        let (writer, is_terminal) = if json {
+            (NonblockingWriter::new(io::stderr())?, io::stderr().is_terminal())
+        } else {
+            (NonblockingWriter::new(io::stdout())?, io::stdout().is_terminal())
         };
-        let sink = match is_terminal {
-            true => Sink::Terminal(writer),
-            false => Sink::Lines(LineWriter::new(writer, "")),
+        let sink = if is_terminal {
+            Sink::Terminal(writer)
+        } else {
+            Sink::Lines(LineWriter::new(writer, ""))
         };
 
         let clock = files.network.clock;
@@ -265,7 +267,10 @@ impl DevnetView {
             lines.extend(to_come.map(|step| style.dim(format!("     ·  {step}"))));
             lines.push(String::new());
         }
-        lines.extend(self.collateral.map(|_| ledger_line(observed)));
+        let has_ledger = self.collateral.is_some();
+        if has_ledger {
+            lines.push(ledger_line(observed));
+        }
         lines.push(self.round_line(snapshot, observed));
         lines.push(style.dim(LEGEND));
         lines.push(self.seal_status_line(observed));
@@ -276,9 +281,12 @@ impl DevnetView {
             self.hints.lines().map(|line| wrap::width(line).div_ceil(width)).sum();
         let room = height.saturating_sub(hint_lines + lines.len() + 3);
         let table = self.table(snapshot, observed, room.saturating_sub(2).max(NODES_SHOWN_MIN));
-        let room = SLOTS_SHOWN.min(room.saturating_sub(table.len()));
-        let table_starts_at = lines.len() + room + 1;
-        let slots = snapshot.clock.at(snapshot.now).map(|now| observed.newest_slots(now, room));
+        let slot_lines = SLOTS_SHOWN.min(room.saturating_sub(table.len()));
+
+        // Blank lines fill in for missing slots, so that the table does not move as slots come.
+        let table_starts_at = lines.len() + slot_lines + 1;
+        let slots =
+            snapshot.clock.at(snapshot.now).map(|now| observed.newest_slots(now, slot_lines));
         lines.extend(slots.iter().flatten().map(|slot| slot_line(slot, observed, style)));
         lines.resize(table_starts_at, String::new());
         lines.extend(table);

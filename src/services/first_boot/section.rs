@@ -294,7 +294,7 @@ impl UserSection {
         let mut changes = Vec::new();
         if accounts.uid_of(&name).is_none() {
             // useradd fails if a group has the name already, such as `operator`. That person gets
-            // the group `etc_passwd`.
+            // the group `users`.
             let group = if accounts.has_group(&name) { "--no-user-group" } else { "--user-group" };
             let words = ["useradd", "--create-home", group, "--shell", "/bin/bash", &name];
             changes.push(SystemChange::command(&words));
@@ -306,7 +306,7 @@ impl UserSection {
         changes.push(SystemChange::command(&["install", "-d", "-o", &name, "-m", "700", &home]));
 
         // Whoever has only a key has no password that sudo could ask for.
-        let is_asked = password.is_some() && !passwordless_sudo;
+        let sudo_asks_password = password.is_some() && !passwordless_sudo;
         if let Some(password) = password {
             let is_hash = password.starts_with('$') && !password.contains(':');
             if password.is_empty()
@@ -321,8 +321,11 @@ impl UserSection {
         }
 
         // An empty file takes back what an earlier start has allowed.
-        let text =
-            if is_asked { String::new() } else { format!("{name} ALL=(ALL) NOPASSWD: ALL\n") };
+        let text = if sudo_asks_password {
+            String::new()
+        } else {
+            format!("{name} ALL=(ALL) NOPASSWD: ALL\n")
+        };
         let path = format!("/etc/sudoers.d/first-boot-{name}").into();
         changes.push(SystemChange::File { path, text, mode: 0o440 });
 
@@ -346,7 +349,8 @@ impl SshSection {
                         computer; take the line in the file that ends in .pub"
                 .to_owned());
         }
-        // Imager takes over all lines of a file of keys, comments too, and sshd reads past them.
+        // One valid line is enough. Raspberry Pi Imager copies all lines of a file of keys, comments
+        // too, and sshd skips those that are no keys.
         let has_key = keys.lines().any(ssh_key::is_valid);
         let takes_password = self.password_authentication && accounts.has_password;
         if !has_key && (!self.authorized_keys.is_empty() || !takes_password) {

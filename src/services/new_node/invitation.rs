@@ -71,6 +71,7 @@ async fn request_join(
 ) -> Result<JoinAnswer, Failure> {
     let seal = invitation.seal;
     let mut checkpoint = None;
+    // Seal 0 is the genesis, which follows from the network file and need not be asked for.
     if let Some(after) = seal.index.checked_sub(1) {
         client.send(&Message::WantSeals { request: 1, after });
         let seals = loop {
@@ -86,7 +87,8 @@ async fn request_join(
         }
     }
 
-    let (id, verifier) = (invitation.network_id, Verifier::default());
+    let id = invitation.network_id;
+    let verifier = Verifier::default();
     let key = invitation.one_time_key();
     let request = JoinRequest::sign(&key, invitation.voucher, applicant, name, &id, &verifier);
     client.send(&Message::Join(Box::new(request)));

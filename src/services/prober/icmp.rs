@@ -25,6 +25,8 @@ pub(super) async fn ping(address: SocketAddr, deadline: Instant) -> StepResult<D
     let mut sent_at = Vec::new();
 
     loop {
+        // The header has the type (byte 0), a code (1), the checksum (2..4), an id (4..6) and the
+        // sequence number (6..8). That number is our index into `sent_at`.
         let sequence = u16::try_from(sent_at.len()).map_err(own_fault)?;
         request[..4].copy_from_slice(&[request_type, 0, 0, 0]);
         request[6..8].copy_from_slice(&sequence.to_be_bytes());

@@ -34,14 +34,17 @@ impl WebCheck<'_> {
     pub(super) async fn run(&self, url: &str, secret_headers: &[String]) -> StepResult<Outcome> {
         let bad_redirect = Outcome::Down(Problem::BadRedirect);
         let mut url = Url::parse(url).map_err(|_| bad_redirect)?;
-        let (first_url, now) = (url.clone(), SystemClock::start().now().wall);
-        let (mut time, mut certificates) = (Duration::ZERO, Vec::new());
+        let first_url = url.clone();
+        let now = SystemClock::start().now().wall;
+        let mut time = Duration::ZERO;
+        let mut certificates = Vec::new();
         let mut cookies = CookieJar::default();
 
         for _ in 0..=REDIRECTS_MAX {
             let (host, port) =
                 url.host_str().zip(url.port_or_known_default()).ok_or(bad_redirect)?;
-            let (host, started) = (host.trim_matches(['[', ']']), instant());
+            let host = host.trim_matches(['[', ']']);
+            let started = instant();
             let found = resolve(host, port, self.scope, self.deadline).await?;
             time += started.elapsed();
 
@@ -53,13 +56,15 @@ impl WebCheck<'_> {
             certificates.extend(result.certificates);
 
             let page = result.page;
-            let location = match (self.accepts(page.status), page.body.refresh) {
-                (true, None) => {
-                    let certificate_ends = certificate::first_end(&certificates, now);
-                    return Ok(Outcome::Up { time_ms: milliseconds(time), certificate_ends });
-                }
-                (true, refresh) => refresh,
-                (false, _) => page.location,
+            let location = if !self.accepts(page.status) {
+                // `fetch` lets no other status through than that of a redirect.
+                page.location
+            } else if page.body.refresh.is_some() {
+                // The page only sends the browser on to another one.
+                page.body.refresh
+            } else {
+                let certificate_ends = certificate::first_end(&certificates, now);
+                return Ok(Outcome::Up { time_ms: milliseconds(time), certificate_ends });
             };
 
             page.cookies.iter().for_each(|header| cookies.set(&url, header, now));

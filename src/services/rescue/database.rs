@@ -74,6 +74,7 @@ pub(super) fn check(layers: &Layers) -> Checked {
         }
     };
 
+    // A database of a later release or of another network may only look damaged to us.
     let StoreMetadata { format, network, .. } = metadata(&dir);
     let is_foreign =
         format.is_some_and(|it| it > lmdb::FORMAT) || network.is_some_and(|it| it != id);

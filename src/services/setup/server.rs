@@ -98,9 +98,9 @@ impl<'a, R: Routes> Server<'a, R> {
     }
 
     async fn serve_connection(&self, stream: TcpStream, client: IpAddr) {
-        let own = stream.local_addr().map_or(self.port.at.ip, |own| own.ip());
+        let local_ip = stream.local_addr().map_or(self.port.at.ip, |it| it.ip());
         let respond = async |request| {
-            let answer = self.answer(request, client, own).await;
+            let answer = self.answer(request, client, local_ip).await;
             answer.unwrap_or_else(|error| exchange::error_response(&error))
         };
         let serving = server::serve_http1(
@@ -117,17 +117,19 @@ impl<'a, R: Routes> Server<'a, R> {
         &self,
         request: Request<Incoming>,
         client: IpAddr,
-        own: IpAddr,
+        local_ip: IpAddr,
     ) -> Result<FullResponse, ApiError> {
         let (head, body) = request.into_parts();
-        self.port.check_sender(&head, client, own)?;
+        self.port.check_sender(&head, client, local_ip)?;
 
-        let mut visitor = Visitor::new(&head, client, own);
+        let mut visitor = Visitor::new(&head, client, local_ip);
         if R::GUARDS_NODE && !self.is_owner(&head).unwrap_or(false) {
             self.port.check_forwarded_client(&head)?;
-            // A client on loopback may be a proxy that leaves no trace.
-            visitor.is_at_home &=
-                !(self.port.requires_token && client.to_canonical().is_loopback());
+            // A client on loopback may be a proxy that leaves no trace. Only a visitor at home may
+            // claim the page, so with `require_token` such a client does not count as one.
+            if self.port.requires_token && client.to_canonical().is_loopback() {
+                visitor.is_at_home = false;
+            }
         }
 
         let is_get = [Method::GET, Method::HEAD].contains(&head.method);

@@ -67,11 +67,14 @@ pub(super) fn prepare_trial(
 
     let path = package::download(package, source, &memory::path(""))?;
     let new = memory::path(NEW_PACKAGE);
-    let file = |error| write_failure(&new, &error);
-    fs::rename(path, &new).map_err(file)?;
+    let file_failure = |error| write_failure(&new, &error);
+    fs::rename(path, &new).map_err(file_failure)?;
+
+    // These obstacles are on this machine and may pass, so the release is not rejected for them.
     if let Some(why) = guards::find_unfinished_dependency(&new).or_else(|| guards::ask_apt(&new)) {
         return Err(failed(why));
     }
+    // A defect is in the package itself, so the timer must not try it again.
     if let Some(why) = system::find_defect(&new, version).map_err(failed)? {
         memory.reject(Rejected { sequence, version, why: why.clone() });
         memory.waiting = None;
@@ -83,7 +86,7 @@ pub(super) fn prepare_trial(
     memory.replaced_by = None;
     memory.write()?;
     system::repack_installed(&memory::path(OLD_PACKAGE)).map_err(failed)?;
-    let program = fs::read("/proc/self/exe").map_err(file)?;
+    let program = fs::read("/proc/self/exe").map_err(file_failure)?;
     memory::write_file(OLD_PROGRAM, 0o755, &program)?;
 
     let before = system::installed_version().unwrap_or(Version::of_this_program());
@@ -195,10 +198,10 @@ fn finish_trial(mut memory: Memory, result: TrialResult) -> Result<String, Failu
 pub(crate) fn roll_back() -> Result<Version, Failure> {
     let _lock = memory::lock()?;
     let mut memory = Memory::read()?;
-    let now = system::installed_version();
+    let installed = system::installed_version();
     let before = system::version_of(&memory::path(OLD_PACKAGE)).ok();
     // A package that is left from an earlier update may be too old to read what was written since.
-    let before = before.filter(|_| memory.trial.is_some() || now == memory.replaced_by);
+    let before = before.filter(|_| memory.trial.is_some() || installed == memory.replaced_by);
     let Some(before) = before else {
         let message = "the version before the installed one is not kept here";
         return Err(Failure::new(Exit::Missing, "no_version_before", message)
@@ -212,7 +215,7 @@ pub(crate) fn roll_back() -> Result<Version, Failure> {
         ));
     }
 
-    let installed = now.unwrap_or(Version::of_this_program());
+    let installed = installed.unwrap_or(Version::of_this_program());
     let mut trial = ending::begin_rollback(&mut memory, installed, before);
     memory.write()?;
     let mut pause = RETRY_DELAY;

@@ -120,7 +120,9 @@ impl Look {
 impl NodeReport {
     /// Reads what `hypernode status --json` has printed. `None` if no node has answered.
     pub(super) fn read(status: &Value) -> Option<NodeReport> {
-        status["health"].as_str()?;
+        if !status["health"].is_string() {
+            return None;
+        }
         let health = read_health(&status["health"]);
         let reasons = status["reasons"].as_array().map_or(&[][..], Vec::as_slice);
 
@@ -128,6 +130,7 @@ impl NodeReport {
         let mut faults = BTreeSet::new();
         for reason in reasons {
             let code = reason["code"].as_str().unwrap_or_default();
+            // A standstill of the whole network says nothing about this node.
             if ReasonKind::of(code).alert == AlertKind::SealLate {
                 continue;
             }

@@ -61,7 +61,8 @@ pub(super) fn reason_to_postpone(
             reason_not_our_turn(release, board, waiting).or_else(outside_window)
         }
         Policy::Auto | Policy::Notify => {
-            // So each inconclusive trial counts, and one consent cannot start them without end.
+            // The owner has allowed this version. An inconclusive trial counts towards the limit only
+            // if `unwell` is 0, so without this reset one consent could start trials without end.
             waiting.unwell = 0;
             outside_window()
         }

@@ -60,7 +60,7 @@ impl UpdaterReport {
         let fetched_ms = fetched_ms();
         // The settings may be older than the board: they can come with the image of its card.
         let uptime_ms = u64::try_from(sysinfo().uptime).unwrap_or_default() * 1000;
-        let trusted_ms = age_ms(config.unwrap_or(Path::new(settings::FILE)));
+        let settings_age_ms = age_ms(config.unwrap_or(Path::new(settings::FILE)));
 
         let prospect = match &settings {
             Ok(settings) => Prospect::of(settings, config.is_none(), &memory),
@@ -86,7 +86,7 @@ impl UpdaterReport {
             waiting,
             rejected,
             fetched_ms,
-            silent_ms: fetched_ms.or(trusted_ms.map(|ms| ms.min(uptime_ms))),
+            silent_ms: fetched_ms.or(settings_age_ms.map(|ms| ms.min(uptime_ms))),
             moved_to,
             problem,
         })

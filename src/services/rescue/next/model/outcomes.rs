@@ -66,7 +66,9 @@ fn describe(board: &str, world: World, reviews: &mut Reviews) -> String {
         let alone = outcome_of(harmed(world, first));
         for &second in harms.iter().filter(|(file, _)| *file > first.0) {
             let both = outcome_of(harmed(harmed(world, first), second));
-            if both != &alone | &outcome_of(harmed(world, second)) {
+            // A pair gets a line only if it needs other buttons than its two harms need separately.
+            let separately = &alone | &outcome_of(harmed(world, second));
+            if both != separately {
                 add(&format!("{:?}:{:?} ", first.0, first.1), second, both);
             }
         }

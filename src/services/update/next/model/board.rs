@@ -202,7 +202,10 @@ impl Board {
                 let (sequence, version) = (candidate.sequence, candidate.release.version);
                 let trial = Trial::new(sequence, version, self.installed.version);
                 self.write()?;
-                self.memory.trial = Some(trial.compared_with(&self.look(publishers, 999)));
+                // The version before has run for long when the update begins.
+                let uptime_minutes = 999;
+                let look = self.look(publishers, uptime_minutes);
+                self.memory.trial = Some(trial.compared_with(&look));
                 self.before = Some(Rc::clone(&self.installed));
                 self.run_trial(publishers)
             }
