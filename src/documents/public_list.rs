@@ -177,7 +177,8 @@ pub(crate) enum PublicStanding {
 }
 
 impl PublicList {
-    /// `earlier` is the list of an older seal, whose payouts need not be worked out again.
+    /// Builds the list as of the newest seal. `earlier` is the list of an older seal, whose payouts
+    /// need not be worked out again.
     pub(crate) fn read(
         db: &dyn Reader,
         node: &Node,
@@ -185,9 +186,13 @@ impl PublicList {
         departures: &mut Departures,
         earlier: Option<PublicList>,
     ) -> PublicList {
-        let (seal, state) = (node.newest_seal(), node.sealed_state());
-        let round = Some(state.round).filter(|_| seal.index > 0);
+        let seal = node.newest_seal();
+        let state = node.sealed_state();
+        // Seal 0 is the genesis, which closes no round.
+        let round = (seal.index > 0).then_some(state.round);
         let sealed_at = round.map(|it| network.clock.end_of_forging(it));
+
+        // Add up each member's shares over the last `DAYS` days, including the day of the seal.
         let days = sealed_at.map(|at| (at.0 / DAY_MS + 1).saturating_sub(DAYS)..=at.0 / DAY_MS);
         let week = days.and_then(|it| read_days(db, node, network, it, departures));
         let shares_from = week.as_ref().map(|(period, _)| period.figures.from);
@@ -195,14 +200,21 @@ impl PublicList {
         for payee in week.into_iter().flat_map(|(period, _)| period.into_payees()) {
             *shares.entry(payee.address).or_default() += payee.shares;
         }
+
         let earlier = earlier.map(|it| it.payouts).unwrap_or_default();
         let payouts = PublicPayouts::read(db, node, network, departures, earlier);
 
         let mut rows = list_members(node, network, &shares);
         rows.compact_sort_by_key(|it| Reverse((it.shares, it.weight)));
-        let is_heard = |address| was_heard_lately(node, &address);
-        let voters = state.voters.iter().map(|it| (network.address_of(&it.public_key), it.weight));
+
+        let heard_voters = state
+            .voters
+            .iter()
+            .filter(|voter| was_heard_lately(node, &network.address_of(&voter.public_key)));
+        // Founders have no registration in the ledger, and so have locked no collateral.
         let registered = state.registry.iter().filter(|it| it.since > 0);
+        let registered_weight: u128 = registered.map(|it| u128::from(it.weight)).sum();
+
         let summary = PublicSummary {
             network: network.name.clone(),
             unit: unit_of(network),
@@ -210,14 +222,12 @@ impl PublicList {
             sealed_at,
             total: rows.len(),
             active: rows.iter().filter(|it| it.standing == PublicStanding::Active).count(),
-            locked: (registered.map(|it| u128::from(it.weight)).sum::<u128>()
-                * u128::from(network.collateral()))
-            .to_string(),
+            locked: (registered_weight * u128::from(network.collateral())).to_string(),
             collateral: network.collateral().to_string(),
             weight_max: WEIGHT_MAX,
             earnings: payouts.recent_earnings(network),
             weight: state.voters.iter().map(|it| u64::from(it.weight)).sum(),
-            heard_weight: voters.filter(|it| is_heard(it.0)).map(|it| u64::from(it.1)).sum(),
+            heard_weight: heard_voters.map(|it| u64::from(it.weight)).sum(),
             all_shares: shares.values().sum(),
             shares_from,
             payouts: payouts.list(network),

@@ -314,6 +314,7 @@ impl SlotContext<'_> {
             None => (SlotState::ToCome, SlotOutcome::ToCome),
         };
 
+        // A running node records each turn that it misses, so without a record it was not running.
         if own && outcome == SlotOutcome::Missed && duty.is_none() {
             duty = Some(DutyRecord::Missed(MissReason::NotRunning));
         }

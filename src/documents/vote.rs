@@ -146,13 +146,17 @@ impl VoteOrder {
             WantedDecision::Upgrade { .. } => return Err(VoteError::NeedsRules2),
         };
 
-        match self.is_for {
-            true if state.is_decided(&decision) => Err(VoteError::IsSo),
-            true if !state.can_decide(&decision, network) => {
-                Err(why_impossible(&decision, state, network))
-            }
-            _ => Ok(decision),
+        // A vote may be withdrawn even if its decision is made or has become impossible.
+        if !self.is_for {
+            return Ok(decision);
         }
+        if state.is_decided(&decision) {
+            return Err(VoteError::IsSo);
+        }
+        if !state.can_decide(&decision, network) {
+            return Err(why_impossible(&decision, state, network));
+        }
+        Ok(decision)
     }
 }
 

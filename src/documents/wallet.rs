@@ -60,7 +60,8 @@ pub(crate) struct AddressBook<'a> {
 }
 
 impl WalletDocument {
-    /// `None` where wallets send an operation and data.
+    /// Returns `None` if the holder needs no tool, because the coin's wallet can send a registration
+    /// as an operation with data, as Bismuth's does.
     pub(crate) fn new(
         network: &Network,
         node: &Address,
@@ -68,7 +69,9 @@ impl WalletDocument {
         reward: &str,
     ) -> Option<WalletDocument> {
         let Some(coin) = Coin::of(network) else {
-            let network_file = Some(network.register_command().map(|_| network.to_toml())?);
+            // We do not know this coin's tool, but the network file may name a command for it.
+            network.register_command()?;
+            let network_file = Some(network.to_toml());
             return Some(WalletDocument { network_file, ..WalletDocument::default() });
         };
 
@@ -89,6 +92,7 @@ impl WalletDocument {
             })
         };
 
+        // Leaving is offered only while there is no registration to send.
         let entry = holder.registration.entry.as_ref().filter(|_| holder.transaction.is_none());
         Some(WalletDocument {
             coin: Some(coin.to_string()),

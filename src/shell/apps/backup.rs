@@ -121,7 +121,8 @@ async fn create(request: &ApiRequest<'_>) -> ApiResult {
 /// A backup of this moment, without the cold key.
 async fn gather(request: &ApiRequest<'_>) -> Result<Backup, ApiError> {
     let monitors = request.app::<MonitorsApp>().own_monitors(request.handle).await?;
-    let (engine, chosen) = (request.engine(), &request.handle.settings);
+    let engine = request.engine();
+    let chosen = &request.handle.settings;
     let seat = engine.seat()?;
 
     // A new board has no configuration, so what this one has there goes into the settings.
@@ -131,7 +132,9 @@ async fn gather(request: &ApiRequest<'_>) -> Result<Backup, ApiError> {
     settings.mailbox = in_force.mailbox.as_ref().map(|it| it.as_str().to_owned());
     settings.public_name = in_force.public_name().map(ToString::to_string);
     settings.registration = chosen.registration();
-    (settings.allowed_update, settings.has_asked_to_leave) = (None, false);
+    // A restored board must not act on what the owner once asked of this one.
+    settings.allowed_update = None;
+    settings.has_asked_to_leave = false;
 
     let mut peers = engine.entry_points().to_vec();
     peers.extend(seat.hosts.into_iter().filter(|it| !engine.entry_points().contains(it)));
@@ -158,9 +161,12 @@ async fn provide_cold_key(
     request: &ApiRequest<'_>,
     order: &BackupOrder,
 ) -> Result<Option<LockedColdKey>, ApiError> {
-    let (handle, dir) = (request.handle, data_dir(request.handle)?);
+    let handle = request.handle;
+    let dir = data_dir(handle)?;
     let mut last = LastBackup::read(dir).map_err(|it| file_error(&it))?;
-    let (sealed, may_name) = (sealed_cold_key(request)?, may_name_cold_key(request)?);
+    let sealed = sealed_cold_key(request)?;
+    let may_name = may_name_cold_key(request)?;
+    // The key of the last backup is useless if the chain has sealed another one.
     let kept = last.cold_key.take().filter(|it| sealed.is_none_or(|key| key == it.public_key));
     let is_first = kept.is_none();
 
@@ -175,16 +181,21 @@ async fn provide_cold_key(
         None => return Ok(None),
     };
 
-    let (password, salt) = (order.password.clone(), random::bytes()?);
+    let password = order.password.clone();
+    let salt = random::bytes()?;
     last.cold_key = Some(handle.compute(move || LockedColdKey::new(seed, &password, salt)).await);
 
     if may_name {
         let content = request.engine().sign_first_cold_order(&SecretKey::from_seed(seed)).to_text();
         let record = WriteOrder { topic: TOPIC.to_owned(), content, number: None, key: None };
-        // Only the first cold key counts, so it is saved before it is named.
+        let is_list_request = false;
+        // The chain accepts only the first cold key, so it is saved before it is named there.
         let is_named = last.write(dir).is_ok()
-            && writing::submit(request.context(), vec![record], false).await.is_ok();
-        last.cold_key.take_if(|_| is_first && !is_named);
+            && writing::submit(request.context(), vec![record], is_list_request).await.is_ok();
+        if is_first && !is_named {
+            // A key that the chain does not know could restore nothing.
+            return Ok(None);
+        }
     }
     Ok(last.cold_key)
 }

@@ -113,12 +113,14 @@ pub(crate) fn push(
     };
     for (number, digest) in segments.iter().enumerate().skip(segments.len() % step).step_by(step) {
         let name = segment_name(number, digest);
-        store.has(&name)?.then_some(()).ok_or_else(|| missing_object(&name))?;
+        if !store.has(&name)? {
+            return Err(missing_object(&name));
+        }
     }
 
     store.create_archive_dir()?;
-    let (first, mut upload) =
-        (since.checkpoint.height.next(), Uploader { store, objects_uploaded: 0, bytes: 0 });
+    let first = since.checkpoint.height.next();
+    let mut upload = Uploader { store, objects_uploaded: 0, bytes: 0 };
     let HeadInput { history_end: end, state_items, newest_snapshots, prune_floor } =
         view::stream_backup_chunks(
             database,
@@ -130,6 +132,7 @@ pub(crate) fn push(
             },
         )?;
 
+    // The head goes after all that it lists, so that a push that breaks off leaves a valid archive.
     let snapshots = stored_snapshots::push(&mut upload, source, newest_snapshots, &old, first)?;
     let head = ArchiveHead { index: Index { end, segments }, state_items, snapshots };
     upload.send(HEAD_OBJECT_NAME, &head.encode(network.id())?)?;
@@ -252,14 +255,15 @@ pub(crate) fn check(
 
     let held = || entries.iter().filter_map(|it| it.held.as_ref());
     let all = segments.len() as u64 + held().map(snapshots::part_count).sum::<u64>();
-    let (mut done, mut gaps) = (0, GapFinder::default());
-    let mut count = || {
+    let mut done = 0;
+    let mut report_progress = || {
         progress(done, all);
         done += 1;
     };
 
+    let mut gaps = GapFinder::default();
     for (number, digest) in segments.iter().enumerate() {
-        count();
+        report_progress();
         let bytes = read_segment(store, network.id(), number, digest)?;
         let mut stream = Reader::open(&bytes[..], StreamKind::Segment, network.id())?;
         while let Some(item) = stream.next()? {
@@ -269,7 +273,7 @@ pub(crate) fn check(
 
     for snapshot in held() {
         let part = |number| {
-            count();
+            report_progress();
             stored_snapshots::read_part(store, network.id(), snapshot, number)
         };
         snapshots::join_parts(snapshot, part, &mut io::sink())?;

@@ -47,7 +47,9 @@ pub(super) fn push(
         if !absent.is_empty() {
             match it.take_or_fetch_file(lacks_calls, source.data_dir, source.fetch_part) {
                 Some(file) => absent.into_iter().try_for_each(|number| {
-                    let mut part = Writer::new(StreamKind::Part, source.network.id(), false);
+                    let has_snapshot_list = false;
+                    let mut part =
+                        Writer::new(StreamKind::Part, source.network.id(), has_snapshot_list);
                     part.put(&snapshots::read_part(&file, number)?)?;
                     upload.send(&part_name(&it.agreed, number), &part.finish().0)
                 })?,

@@ -38,13 +38,16 @@ pub(super) fn stream_backup_chunks<C: AsRef<[u8]>, T>(
     mut send: impl FnMut(C) -> Result<(), ArchiveError>,
 ) -> Result<T, ArchiveError> {
     // Try to hold the whole copy in memory. The error stops `read` once it is too large for that.
-    let (reader, mut chunks, mut bytes) = (database.reader(), Vec::new(), 0);
+    let reader = database.reader();
+    let mut chunks = Vec::new();
+    let mut bytes = 0;
     let result = read(&reader, &mut |chunk| {
         bytes += chunk.as_ref().len();
         chunks.push(chunk);
-        (bytes <= SMALL_COPY_BYTES_MAX)
-            .then_some(())
-            .ok_or(ArchiveError::Export(ExportError::Stopped))
+        if bytes > SMALL_COPY_BYTES_MAX {
+            return Err(ArchiveError::Export(ExportError::Stopped));
+        }
+        Ok(())
     });
     reader.finish()?;
 
@@ -54,6 +57,7 @@ pub(super) fn stream_backup_chunks<C: AsRef<[u8]>, T>(
         return chunks.into_iter().try_for_each(send).map(|()| value);
     }
 
+    // The copy is large, so it is read again and sent chunk by chunk, once pruning has paused.
     drop(chunks);
     let before = sleep_then_read_extent(PRUNING_PAUSE_WAIT, &database);
     let extent = sleep_then_read_extent(BACKFILL_DETECTION_TIME, &database);

@@ -219,7 +219,8 @@ fn read_in_file_order(
 
     let mut gather = BlockBuilder::default();
     let mut blocks = Vec::new();
-    let (mut count, mut stray) = (0, 0);
+    let mut count = 0;
+    let mut heightless_rows = 0;
     let mut highest = tip.map(|tip| tip.height);
     loop {
         let Some(row) = rows.next().map_err(to_fault)? else {
@@ -227,13 +228,15 @@ fn read_in_file_order(
             break;
         };
         let Some(raw) = ParsedRow::read(row).map_err(to_fault)? else {
-            count_heightless_row(&mut stray)?;
+            count_heightless_row(&mut heightless_rows)?;
             continue;
         };
-        stray = 0;
+        heightless_rows = 0;
 
+        // A mirror row has the negative height of its block.
         let height = raw.height.unsigned_abs();
-        if gather.height() != Some(height) {
+        let begins_block = gather.height() != Some(height);
+        if begins_block {
             if highest == Some(height) && blocks.is_empty() && gather.height().is_none() {
                 // The tip has gained rows since it was read, so it must be read again.
                 let id = tip.expect("it has this height").id;
@@ -247,14 +250,17 @@ fn read_in_file_order(
             blocks.extend(gather.finish());
             let is_over = count >= ROWS_PER_READ || now() >= until;
             if is_over && !blocks.is_empty() {
-                return Ok(to_read_result(tip, blocks, false));
+                let is_at_end = false;
+                return Ok(to_read_result(tip, blocks, is_at_end));
             }
         }
 
         gather.push(raw)?;
         count += 1;
     }
-    Ok(to_read_result(tip, blocks, true))
+
+    let is_at_end = true;
+    Ok(to_read_result(tip, blocks, is_at_end))
 }
 
 fn to_read_result(tip: Option<PowBlockRef>, blocks: Vec<PowBlock>, end: bool) -> ReadResult {
@@ -301,11 +307,12 @@ fn block_ending_at(
     Ok(gather.finish())
 }
 
-/// Reads the blocks after `tip` by height, whatever their order in the file.
+/// Reads the blocks after `tip` by height, whatever their order in the file. The first query covers
+/// `width` heights.
 fn read_by_height(
     connection: &Connection,
     tip: Option<PowBlockRef>,
-    width: u64,
+    mut width: u64,
     until: Instant,
 ) -> Result<ReadResult, LedgerFault> {
     if !can_read_by_height(connection)? {
@@ -328,8 +335,9 @@ fn read_by_height(
     }
 
     let mut from = tip.map_or(0, |tip| tip.height.saturating_add(1));
-    let (mut width, mut blocks, mut count) = (width, Vec::new(), 0);
-    let end = loop {
+    let mut blocks = Vec::new();
+    let mut count = 0;
+    let is_at_end = loop {
         let Some(next) = next_height(connection, from)? else { break true };
         debug_assert!((1..=HEIGHTS_PER_QUERY_MAX).contains(&width));
 
@@ -346,13 +354,13 @@ fn read_by_height(
         width =
             if is_expensive { (width / 2).max(1) } else { (width * 2).min(HEIGHTS_PER_QUERY_MAX) };
 
-        if now() >= until && !blocks.is_empty() || count >= ROWS_PER_READ {
+        if (now() >= until && !blocks.is_empty()) || count >= ROWS_PER_READ {
             break false;
         }
     };
 
     let next_read_order = Some(ReadOrder::Height { width });
-    Ok(ReadResult { next_read_order, ..to_read_result(tip, blocks, end) })
+    Ok(ReadResult { next_read_order, ..to_read_result(tip, blocks, is_at_end) })
 }
 
 fn last_row_id(connection: &Connection) -> Result<i64, LedgerFault> {
@@ -422,18 +430,17 @@ fn read_height_range(
 
     // Merge the two queries by absolute height, one whole block at a time.
     let mut heads = [next_block_row(&mut sides[0])?, next_block_row(&mut sides[1])?];
-    let (mut gather, mut blocks, mut count) = (BlockBuilder::default(), Vec::new(), 0);
-    while let Some(height) = heads
-        .iter()
-        .flatten()
-        .map(|raw| raw.height.unsigned_abs())
-        .min()
-        .filter(|_| count < ROWS_PER_READ)
-    {
+    let mut gather = BlockBuilder::default();
+    let mut blocks = Vec::new();
+    let mut count = 0;
+    while count < ROWS_PER_READ {
+        let lowest = heads.iter().flatten().map(|raw| raw.height.unsigned_abs()).min();
+        let Some(height) = lowest else { break };
         for (head, side) in heads.iter_mut().zip(&mut sides) {
             while let Some(raw) = head.take_if(|raw| raw.height.unsigned_abs() == height) {
                 gather.push(raw)?;
-                (*head, count) = (next_block_row(side)?, count + 1);
+                *head = next_block_row(side)?;
+                count += 1;
             }
         }
         blocks.extend(gather.finish());

@@ -14,8 +14,10 @@ pub(super) struct Home {
     pub mailbox: Option<MailboxChoice>,
 }
 
+/// Returns a warning if the homes could not find each other again after their IP addresses change.
 pub(super) fn find_warning(own: &Home, others: &[Home]) -> Option<Reason> {
     let all = || others.iter().chain([own]);
+    // A home with a DNS name can always be found, unless its port is closed.
     if others.is_empty() || all().any(|it| it.has_name && it.has_open_port != Some(false)) {
         return None;
     }

@@ -91,12 +91,12 @@ async fn change(request: &ApiRequest<'_>) -> ApiResult {
     let mut document = describe(request)?;
     if let Some(PeerRecord { key, hosts, .. }) = theirs {
         request.handle.engine_mut().tell(Input::MemberMoved { member: key, hosts: hosts.clone() });
-        (document.dialling, document.hosts) =
-            (Some(display_name(request.engine().names(), &key)), hosts);
+        document.dialling = Some(display_name(request.engine().names(), &key));
+        document.hosts = hosts;
     }
     if let Some(record) = ours {
-        (document.line, document.hosts) =
-            (Some(letter::encode_address_card(&record)), record.hosts);
+        document.line = Some(letter::encode_address_card(&record));
+        document.hosts = record.hosts;
     }
     ok(SCHEMA, document)
 }

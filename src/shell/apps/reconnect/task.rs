@@ -105,8 +105,9 @@ impl Task {
     async fn tick(&self) {
         self.handle.ticker.next().await;
 
-        let (server, mut search) =
-            (self.handle.settings.in_force().mailbox_server(), self.search.borrow_mut());
+        let server = self.handle.settings.in_force().mailbox_server();
+        let mut search = self.search.borrow_mut();
+        // With another server the search begins anew, and all members must be told of it.
         if self.server.replace(server.clone()) != server {
             *search = Search::default();
             self.told.take();
@@ -119,6 +120,7 @@ impl Task {
             let missing = members.iter().filter(|it| it.is_missing && server.is_some());
             let mut missing: Vec<PublicKey> = missing.map(|it| it.key).collect();
             match node.restore_progress() {
+                // Without a mailbox, we search for nobody.
                 _ if server.is_none() => {}
                 // A board that is restored from a backup has no chain yet, and so knows the members
                 // only from its settings.
@@ -212,10 +214,8 @@ impl Task {
     ) -> Result<(), MailboxError> {
         let engine = &self.handle.context.engine;
         let pair = |key| Some((key, Pair::new(&engine.borrow().shared_secret(&key)?)));
-        let (own_key, pairs) = (
-            engine.borrow().public_key(),
-            members.into_iter().filter_map(pair).collect::<Vec<_>>(),
-        );
+        let own_key = engine.borrow().public_key();
+        let pairs: Vec<_> = members.into_iter().filter_map(pair).collect();
         let newest_letters_s = vec![Cell::new(0); pairs.len()];
         let (has_new_letter, has_written) = Default::default();
         let subscription =
@@ -240,6 +240,8 @@ impl Task {
             .await
     }
 
+    /// Passes the letters among `events` to the search. `opened_at_s` is when the subscription began,
+    /// by the server's clock.
     async fn read(
         &self,
         subscription: &Subscription<'_>,
@@ -262,6 +264,7 @@ impl Task {
 
             if let Some(hosts) = pair.decrypt(member, text) {
                 let posted_at_s = event["time"].as_u64().unwrap_or(0);
+                // The catch-up repeats old letters, whose addresses must not replace newer ones.
                 if posted_at_s < newest_s.get() {
                     continue;
                 }
@@ -278,6 +281,7 @@ impl Task {
                     call.on_heard(self.now());
                 }
             } else if let Some(hosts) = pair.decrypt(own_key, text).filter(|_| !has_written.get()) {
+                // The server still has an earlier letter of ours, so we may not need to write again.
                 let lasts_s = event["expires"].as_u64().unwrap_or(0).saturating_sub(opened_at_s);
                 self.search.borrow_mut().on_own_letter(
                     member,
@@ -288,16 +292,20 @@ impl Task {
         }
     }
 
+    /// Keeps track of our public address, and posts it to each member that the search names.
     async fn write(&self, subscription: &Subscription<'_>) -> Result<(), MailboxError> {
         let Subscription { server, own_key, pairs, has_new_letter, has_written, .. } = subscription;
-        let (mut outer_ip, mut looked_up_at, mut pause_ms) = (None, Monotonic(0), 0);
+        let mut outer_ip = None;
+        let mut looked_up_at = Monotonic(0);
+        let mut pause_ms = 0;
+
         loop {
             // During the first pause, the letters arrive that the server has kept.
             Timer::after(WRITE_INTERVAL).await;
 
             let passed_ms = self.now().since(looked_up_at);
-            if passed_ms >= pause_ms || has_new_letter.get() && passed_ms >= LOOKUP_INTERVAL_MIN_MS
-            {
+            let may_look_up_early = has_new_letter.get() && passed_ms >= LOOKUP_INTERVAL_MIN_MS;
+            if passed_ms >= pause_ms || may_look_up_early {
                 has_new_letter.set(false);
                 outer_ip = self.handle.look_up_outer_ip().await.or(outer_ip);
                 looked_up_at = self.now();
