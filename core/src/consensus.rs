@@ -293,6 +293,7 @@ impl Consensus {
             outcomes.push(ConsensusOutcome::NeedsBlock);
         }
 
+        // An event writes the sign state only once, so a further vote waits for the next event.
         if inputs.may_sign && !ctx.out.writes_sign_state() {
             open.sign_and_send_next_vote(
                 ctx,

@@ -325,8 +325,11 @@ impl Chain {
             return verdict;
         }
 
+        // Only jurors are limited in how many blocks they sign for a slot. A proposer may sign any
+        // number without an offence (`proposed.rs`).
         let anchor = parent.as_parent().anchor_of(fields.round);
-        if !(fields.is_further() && self.seals.is_by_proposers(&anchor)) {
+        let is_by_proposer = fields.is_further() && self.seals.is_by_proposers(&anchor);
+        if !is_by_proposer {
             if self.is_surplus(&header) && !is_wanted {
                 return HeaderVerdict::Surplus;
             }
@@ -334,7 +337,8 @@ impl Chain {
             self.first_headers.find_equivocation(&header, &self.store.tree, self.rule_set());
         }
 
-        self.insert(point, header, &parent, false, now.mono, db);
+        let is_proven = false;
+        self.insert(point, header, &parent, is_proven, now.mono, db);
         if self.awaits_seal() {
             self.enforce_if_sealed(&point, db);
         }

@@ -46,6 +46,8 @@ impl RuleCondition {
         });
         all.extend(judged);
 
+        // `candidate` is `Some` if it is our turn to propose, and holds our own value once we know
+        // it. A value that a quorum has prepared in an earlier view goes before our own.
         let candidate = state.value_to_propose.filter(|_| !state.has_proposed);
         match (candidate, &state.valid_value) {
             (Some(_), Some(valid)) if valid.view < view => {

@@ -142,8 +142,9 @@ impl OpenInstance {
         db: &dyn Reader,
     ) -> OpenInstance {
         let index = chain.seals().adopted().index + 1;
-        let (may_vote, gossip) = (own.is_some(), VoteGossip::new(index, own));
-        let own = own.and_then(|own| electorate.position(&own));
+        let may_vote = own.is_some();
+        let gossip = VoteGossip::new(index, own);
+        let own_voter_index = own.and_then(|own| electorate.position(&own));
         let slot_ms = chain.network().clock.slot_ms;
 
         let mut open = OpenInstance {
@@ -152,9 +153,9 @@ impl OpenInstance {
             beacon: chain.sealed().state.beacon,
             slot_ms,
             may_vote,
-            own_voter_index: own,
+            own_voter_index,
             cached_proposer: Cell::new(None),
-            instance: Instance::new(index, electorate.clone(), own),
+            instance: Instance::new(index, electorate.clone(), own_voter_index),
             started: None,
             view_entered_at: now.mono,
             earliest_start: now.mono,
@@ -188,7 +189,7 @@ impl OpenInstance {
         open.highest_prepare_quorum = stored;
 
         let record = signed.filter(|record| record.index == index);
-        if let (Some(record), Some(own)) = (record, own) {
+        if let (Some(record), Some(own)) = (record, own_voter_index) {
             let (instance, outputs) =
                 Instance::restore(&record, held, open.electorate.clone(), own);
             open.instance = instance;

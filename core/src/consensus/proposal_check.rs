@@ -320,9 +320,10 @@ impl ProposalCheck {
         // Nothing is wrong with the block. Whether the proposal is right we can say only by our own
         // candidate. If that is still being computed, it may turn out to be the same, so we wait.
         // If we have none, there is nothing to wait for.
-        let ours = match cache_key.is_late_view {
-            true => self.round_end_candidate(cache_key, inputs),
-            false => self.candidate(cache_key, inputs),
+        let ours = if cache_key.is_late_view {
+            self.round_end_candidate(cache_key, inputs)
+        } else {
+            self.candidate(cache_key, inputs)
         };
         let Some(ours) = ours else {
             return if self.is_computing_state { Verdict::Unknown } else { Verdict::Sound };

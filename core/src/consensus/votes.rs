@@ -118,8 +118,8 @@ impl Votes {
             return if value == vote.value { Added::Known } else { Added::Equivocation(first) };
         }
 
-        let (signed, steps_done) =
-            ((vote.value, vote.signature), of_voter.prepare_and_commit_done(self.view));
+        let signed = (vote.value, vote.signature);
+        let steps_done = of_voter.prepare_and_commit_done(self.view);
         let weight = self.electorate.weight(vote.voter);
         if self.view == Some(vote.view) {
             *of_voter.current.entry(vote.step) = Some(signed);
@@ -142,13 +142,13 @@ impl Votes {
             // latest until now moves there. Either way the weight has to follow.
             let before = of_voter.last_commit;
             let kept = of_voter.store_other_view(self.view, vote.view, vote.step, signed);
-            if let (Some((view, value, _)), true) = (before, of_voter.last_commit != before) {
-                subtract_weight(&mut self.commit_weights_by_view, (view, value), weight);
-            }
-            if let (Some((view, value, _)), true) =
-                (of_voter.last_commit, of_voter.last_commit != before)
-            {
-                *self.commit_weights_by_view.entry((view, value)).or_default() += weight;
+            if of_voter.last_commit != before {
+                if let Some((view, value, _)) = before {
+                    subtract_weight(&mut self.commit_weights_by_view, (view, value), weight);
+                }
+                if let Some((view, value, _)) = of_voter.last_commit {
+                    *self.commit_weights_by_view.entry((view, value)).or_default() += weight;
+                }
             }
             if !kept {
                 return Added::Ignored;

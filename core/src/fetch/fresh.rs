@@ -136,6 +136,8 @@ impl FreshReads {
         let may_succeed = is_quorum(voters, asked.keys().chain([&own]));
 
         self.last_request_number = self.last_request_number.wrapping_add(1);
+
+        // Polls that we have not used in the last `POLL_BURST_MS` may be sent without a pause.
         let burst_start = Monotonic(now.0.saturating_sub(POLL_BURST_MS));
         self.next_poll_at = self.next_poll_at.max(burst_start).plus(POLL_INTERVAL_MS);
         if may_succeed {

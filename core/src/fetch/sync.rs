@@ -71,6 +71,8 @@ const ASK_AGAIN_TIMEOUT_FACTOR: u64 = 4;
 const TIP_CHECK_INTERVAL_MS: u64 = 100;
 /// The span over which the rate of blocks is measured.
 const BLOCK_RATE_WINDOW_MS: u64 = 10_000;
+/// The least time between two samples of our height, from which that rate is computed.
+const HEIGHT_SAMPLE_INTERVAL_MS: u64 = 500;
 
 /// Fetches the headers and bodies that peers have and we lack.
 pub(crate) struct Sync {
@@ -312,9 +314,9 @@ impl Sync {
         // A tip that seems lighter may still be better if our weights are wrong. After a jump they
         // are unverified, and under rules 2 those of proven headers can be off.
         let is_unsealed = tip.point.height > inputs.chain.seals().adopted().height;
-        let is_off =
+        let may_weights_be_off =
             || inputs.chain.rule_set().has_idle_rounds() || Floor::of(&ctx.db).is_weight_borrowed;
-        let may_be_better = !is_lighter || is_unsealed && is_off();
+        let may_be_better = !is_lighter || (is_unsealed && may_weights_be_off());
         if !may_be_better || inputs.chain.knows(&tip.point, &ctx.db) {
             self.unknown_tip_since.remove(&peer);
             return false;
@@ -329,7 +331,7 @@ impl Sync {
             }
         };
 
-        // A peer that is one block ahead is the daily case, and its block will be announced to us.
+        // A peer that is one block ahead is the usual case, and its block will be announced to us.
         // So we wait a little.
         let far = tip.point.height.0 > inputs.chain.tip().point.height.0 + 1;
         let ready_at = if far { since } else { since.plus(RELAY_GRACE_MS) };
@@ -370,6 +372,7 @@ impl Sync {
         self.last_request_number
     }
 
+    /// Reports when sync starts and finishes, and samples our height to measure its speed.
     fn track_progress(&mut self, ctx: &mut EventContext, inputs: &SyncInputs) {
         let behind = !self.bodies_to_request.is_empty()
             || !self.bodies.is_empty()
@@ -394,15 +397,12 @@ impl Sync {
 
         if behind {
             let since = |at: &Monotonic| now.since(*at);
-            if self.height_samples.back().is_none_or(|(at, _)| since(at) >= 500) {
-                self.height_samples.push_back((now, height));
+            let samples = &mut self.height_samples;
+            if samples.back().is_none_or(|(at, _)| since(at) >= HEIGHT_SAMPLE_INTERVAL_MS) {
+                samples.push_back((now, height));
             }
-            while self
-                .height_samples
-                .front()
-                .is_some_and(|(at, _)| since(at) > BLOCK_RATE_WINDOW_MS)
-            {
-                self.height_samples.pop_front();
+            while samples.front().is_some_and(|(at, _)| since(at) > BLOCK_RATE_WINDOW_MS) {
+                samples.pop_front();
             }
         }
     }

@@ -237,7 +237,9 @@ impl Certificates {
             return Ok(SealRelation::Gap);
         }
 
-        let (counts, electorate) = if checkpoint.index < next {
+        // `binding` is the checkpoint that we are already bound to, if any: the one that we hold for
+        // this index, or a listed one that forbids this seal.
+        let (binding, electorate) = if checkpoint.index < next {
             let Some(held) = self.stored_checkpoint(checkpoint.index, db) else {
                 return Ok(SealRelation::Gap);
             };
@@ -253,11 +255,11 @@ impl Certificates {
         };
         electorate.check_weight(&seal.certificate).map_err(SealError::Quorum)?;
 
-        if counts == Some(*checkpoint) {
+        if binding == Some(*checkpoint) {
             return Ok(SealRelation::Uncertified(electorate));
         }
-        if let Some(counts) = counts {
-            return Ok(SealRelation::Conflict(Box::new(counts), electorate));
+        if let Some(binding) = binding {
+            return Ok(SealRelation::Conflict(Box::new(binding), electorate));
         }
 
         if !self.last.may_precede(checkpoint) {

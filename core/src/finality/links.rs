@@ -53,7 +53,8 @@ impl SealBisection {
     }
 }
 
-/// The links from a trusted seal to the one of the index `newest`.
+/// The links from a trusted seal to the one of the index `newest`. `None` if a link is missing, or
+/// if a proof cannot hold as many as are needed.
 pub(crate) fn find_links(
     db: &dyn Reader,
     network: &Network,
@@ -75,12 +76,16 @@ pub(crate) fn find_links(
             if link.index() < newest && trusted.leads_to(&link) {
                 break link;
             }
-            probe.try_next(link.index()).then_some(())?;
+            if !probe.try_next(link.index()) {
+                return None;
+            }
         };
 
         trusted.advance(&link);
         links.push(link);
-        (links.len() < LINKS_PER_PROOF_MAX).then_some(())?;
+        if links.len() >= LINKS_PER_PROOF_MAX {
+            return None;
+        }
     }
 
     links.push(goal);

@@ -95,13 +95,15 @@ impl Restarts {
             file,
         };
 
-        // The file has no signatures, so a stored restart overrules what we conclude from it.
+        // The file's restarts are its checkpoints that bring voters. They have no signatures, so we
+        // judge them first, and a stored copy of the same restart then replaces that judgement.
         let mut all = Vec::from_iter(trusted.checkpoints.iter().cloned());
         all.retain(|it| it.voters.is_some());
         for listed in &all {
-            let standing = match restarts.file.checkpoints.contains(listed) {
-                true => RestartStanding::Counts,
-                false => RestartStanding::Voided { is_by_present_keys: false },
+            let standing = if restarts.file.checkpoints.contains(listed) {
+                RestartStanding::Counts
+            } else {
+                RestartStanding::Voided { is_by_present_keys: false }
             };
             restarts.learn(listed.checkpoint, standing, db);
         }

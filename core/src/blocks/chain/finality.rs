@@ -231,6 +231,7 @@ impl Chain {
             }
 
             if let Some(why) = self.store.why_invalid(&point.hash) {
+                // The voters have sealed a chain with a block that we have found invalid.
                 let Some((_, next)) = self.unproven(db) else { return };
                 self.finality.record_breach(Breach::Refused { index: next.index, why });
                 return;
@@ -240,12 +241,14 @@ impl Chain {
             self.insert(point, Rc::new(header), &parent, true, now, db);
         }
 
+        // Enforce, in their order, the certified seals whose headers are here now.
         while let Some(seal) = self.seal_after(self.finality.newest_seal_with_header.index, db) {
             if !self.knows(&seal.point(), db) {
                 break;
             }
             self.enforce_seal(&seal, db);
             if self.finality.newest_seal_with_header.index < seal.index {
+                // No path to its block was found, so the next pass would try the same seal again.
                 break;
             }
         }
@@ -278,7 +281,8 @@ impl Chain {
         let path = self.path_to(&seal.point(), db);
         let is_followed = path.as_ref().is_some_and(|path| path.fork == seal.point());
         if is_followed {
-            // The sealed block is on the best chain. Cancel a rollback that would undo it as early.
+            // The sealed block is on the best chain and has to stay there. A rollback may be about
+            // to undo it, because its slot has not begun by our clock (`early.rs`).
             self.finality.pending_rollback_to.take_if(|to| to.height < seal.height);
         }
 
@@ -531,6 +535,8 @@ impl Chain {
         }
     }
 
+    /// Deletes the blocks above `from`, and no higher than `up_to`, that conflict with the adopted
+    /// seal. Chooses another target for the best chain if the present one is among them.
     fn delete_conflicting_blocks_between(&mut self, from: Height, up_to: Height, db: &mut Overlay) {
         let seal = *self.seals.adopted();
         let mut survivors = BlocksSurvivingSeal {
@@ -562,6 +568,7 @@ impl Chain {
                 self.store.delete_branch(point, None, db);
             }
 
+            // Go on with the smallest key after this one.
             key = found;
             key.push(0);
         }

@@ -25,12 +25,13 @@ impl Placement<'_> {
         let parent = &self.parent.point;
         let conflicting = Some(HeaderVerdict::Refused(Refusal::ConflictsWithSeal));
 
-        let listed = chain.network.checkpoints.iter().map(|listed| &listed.checkpoint);
-        let unlisted = |it: &Checkpoint| it.height == point.height && it.block != point.hash;
-        if point.height <= chain.seals.adopted().height || listed.into_iter().any(unlisted) {
+        let mut listed = chain.network.checkpoints.iter().map(|listed| &listed.checkpoint);
+        let names_rival = |it: &Checkpoint| it.height == point.height && it.block != point.hash;
+        if point.height <= chain.seals.adopted().height || listed.any(names_rival) {
             return conflicting;
         }
 
+        // The rest concerns seals that are certified, but not adopted yet.
         if !chain.awaits_seal() {
             return None;
         }
@@ -49,12 +50,10 @@ impl Placement<'_> {
         // seal is certified. A parent that is only in the database may be left over from a chain
         // that was dropped. It is good when it is on the best chain and is not about to be rolled
         // back.
-        let kept = chain.finality.keeps(parent.height);
-        match chain.is_main(parent, db) {
-            true if kept => None,
-            true => conflicting,
-            false => Some(HeaderVerdict::Orphan),
+        if !chain.is_main(parent, db) {
+            return Some(HeaderVerdict::Orphan);
         }
+        if chain.finality.keeps(parent.height) { None } else { conflicting }
     }
 
     /// Checks whether a valid header may stand on its parent now. `None` means no objection.
@@ -63,6 +62,7 @@ impl Placement<'_> {
         let is_parent_final = parent.point == chain.seals.adopted().point();
         let is_parent_proposed = chain.is_proposers_block(&parent.point, db);
         if is_parent_proposed && !is_parent_final {
+            // No block is taken on a proposer's block before that one is final.
             return Some(HeaderVerdict::Orphan);
         }
 
@@ -77,6 +77,8 @@ impl Placement<'_> {
             return Some(HeaderVerdict::Refused(Refusal::Timestamp));
         }
 
+        // A proposer can sign any number of blocks, so we take only one that the voting or a
+        // certificate names.
         let is_proposed = header.is_further();
         if is_proposed {
             let is_named_by_voters =

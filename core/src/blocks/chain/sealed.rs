@@ -205,6 +205,7 @@ impl Chain {
         settings: &[(Parameter, u32)],
         db: &dyn Reader,
     ) -> Option<Listed> {
+        // One call of `state_at` reads a limited number of blocks, and the next goes on from there.
         let Point { height, hash } = point;
         let blocks = height.0.checked_sub(self.sealed().checkpoint.height.0)?;
         let calls = blocks.div_ceil(BLOCKS_READ_PER_CALL_MAX as u64);

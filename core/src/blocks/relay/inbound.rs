@@ -157,17 +157,17 @@ impl TxFetcher {
         let waits = |name: &&TxName| messages.get(*name).is_some_and(|it| it.asked.is_none());
         self.to_retry.extend(source.announced.iter().filter(waits).take(TX_IDS_PER_REQUEST_MAX));
 
-        // If the request was late, `tick` has already given up on this peer for its messages.
-        let mut kept_back = request.names;
-        kept_back.retain(|name| match name {
+        let mut undelivered = request.names;
+        undelivered.retain(|name| match name {
             TxName::Id(id) => !ids.contains(id),
             TxName::Number(..) => !numbers.contains(name),
         });
+        // If the request was late, `tick` has already given up on this peer for its messages.
         if !request.is_late {
-            if !kept_back.is_empty() {
+            if !undelivered.is_empty() {
                 source.delivered_since_failure = 0;
             }
-            for name in kept_back {
+            for name in undelivered {
                 self.mark_undelivered(from, name);
             }
         }

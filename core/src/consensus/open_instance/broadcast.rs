@@ -22,7 +22,8 @@ use crate::types::version::FIRST_THAT_PULLS;
 
 impl OpenInstance {
     /// Signs the next of our votes. It is written to disk first, then sent, and then counted like
-    /// everybody's. After the switch a proposal is not written, since a second one is no offence.
+    /// everybody's. A proposal is not written if the rules allow a second one for the same view
+    /// (§22).
     pub(crate) fn sign_and_send_next_vote(
         &mut self,
         ctx: &mut EventContext,

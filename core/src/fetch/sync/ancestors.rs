@@ -78,9 +78,10 @@ impl Sync {
         self.wake();
     }
 
-    /// Asks a member for the next headers, if the prepared block is missing. We cannot tell who has
-    /// it, so the member is drawn at random. Failure scores play no part, because a hostile peer
-    /// can clear its score with cheap answers.
+    /// Asks a member for the next headers, if the prepared block is missing. Its proposer is asked
+    /// first, if we know it. We cannot tell who else has the block, so the other members are drawn
+    /// at random. Failure scores play no part, because a hostile peer can clear its score with cheap
+    /// answers.
     pub(super) fn ask_ancestors(
         &mut self,
         ctx: &mut EventContext,
@@ -170,15 +171,16 @@ impl Sync {
         }
         search.ask_at = ctx.now.mono;
 
-        // The step of a late view must be here within the view. So we ask for its body at once,
-        // from the peer that has sent its header.
-        let is_step = |it: &&Entry| {
+        // A late view seals only the block after the adopted seal, and that block must be here
+        // before the view ends. So we ask for its body at once, from the peer that has sent its
+        // header.
+        let is_next_to_seal = |it: &&Entry| {
             chain.rule_set().late_views_seal_one_block()
                 && it.point.height == chain.seals().adopted().height.next()
         };
-        let step = chain.wanted_entry().filter(is_step).filter(|it| !it.stored);
-        if let Some(step) = step.filter(|_| !self.bodies.contains_key(&from)) {
-            self.request_bodies(ctx, from, vec![step.point], BodyRequestPurpose::OtherChain);
+        let urgent = chain.wanted_entry().filter(is_next_to_seal).filter(|it| !it.stored);
+        if let Some(block) = urgent.filter(|_| !self.bodies.contains_key(&from)) {
+            self.request_bodies(ctx, from, vec![block.point], BodyRequestPurpose::OtherChain);
         }
 
         self.wake();

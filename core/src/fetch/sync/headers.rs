@@ -140,9 +140,9 @@ impl Sync {
         for peer in peers.ready() {
             let Some(tip) = peer.tip else { continue };
             let asked = self.asked_tips.get(&peer.id).filter(|(hash, _)| *hash == tip.point.hash);
-            if let Some(again_at) = asked.map(|(_, asked_at)| {
-                asked_at.plus(super::ASK_AGAIN_TIMEOUT_FACTOR * self.answer_timeout_ms)
-            }) {
+            if let Some((_, asked_at)) = asked {
+                let pause_ms = super::ASK_AGAIN_TIMEOUT_FACTOR * self.answer_timeout_ms;
+                let again_at = asked_at.plus(pause_ms);
                 if again_at > ctx.now.mono {
                     self.due = self.due.min(again_at);
                     continue;
@@ -282,10 +282,11 @@ impl Sync {
             }
         }
 
-        let (above, full, more) = (*above, *full, !left.is_empty());
-        let (promised, took_ms) = (request.announced_tip, request.took_ms);
+        let is_out_of_budget = !left.is_empty();
+        let (above, full) = (*above, *full);
+        let HeaderRequest { announced_tip: promised, took_ms, .. } = request;
         self.headers = Some(request);
-        if more {
+        if is_out_of_budget {
             return None;
         }
 

@@ -74,8 +74,8 @@ impl Sync {
 
         let number = self.next_request_number();
         ctx.out.send(peer, Message::WantHeaders { request: number, above });
-        let (asked, sent) = (HeaderRequestStage::Above(above), ctx.now.mono);
-        let request = HeaderRequest::new(peer, number, sent, asked, promised);
+        let stage = HeaderRequestStage::Above(above);
+        let request = HeaderRequest::new(peer, number, ctx.now.mono, stage, promised);
         self.headers = Some(HeaderRequest { unproven_batch_ends: Some(Vec::new()), ..request });
     }
 
@@ -142,14 +142,18 @@ impl Sync {
         chain: &Chain,
         ctx: &EventContext,
     ) -> BatchProof {
+        let index_in_batch = |point: &Point| {
+            let offset = point.height.0.checked_sub(above.height.0 + 1)?;
+            usize::try_from(offset).ok().filter(|at| *at < points.len())
+        };
+
+        // A proven point that is in the batch proves all headers up to itself. One below or above
+        // the batch says nothing about it.
         let mut proven = 0;
         let mut fits = |point: &Point| {
-            let Some(offset) = point.height.0.checked_sub(above.height.0 + 1) else { return true };
-            let Some(found) = usize::try_from(offset).ok().and_then(|at| points.get(at)) else {
-                return true;
-            };
-            proven = proven.max(usize::try_from(offset).map_or(0, |at| at + 1));
-            found == point
+            let Some(at) = index_in_batch(point) else { return true };
+            proven = proven.max(at + 1);
+            points[at] == *point
         };
 
         if !self.skeleton.iter().all(&mut fits) {

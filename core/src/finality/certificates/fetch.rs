@@ -352,17 +352,18 @@ impl Certificates {
             return Ok(true);
         }
 
-        let is_complete = seals.last().is_some_and(|it| {
-            Some(it.certificate.checkpoint.index) >= request.announced_seal_index
-        }) || seals.len() == SEALS_MAX
+        // The peer has held nothing back if it has sent all that it showed, or a full answer.
+        let last_index = seals.last().map(|it| it.certificate.checkpoint.index);
+        let is_complete = last_index >= request.announced_seal_index
+            || seals.len() == SEALS_MAX
             || codec::encode(&seals).len() > SEALS_BYTES_MAX / 2;
         let response_time_ms = ctx.now.mono.since(request.sent);
-        let (unverified, has_common_seal) = (seals.to_vec().into(), request.after_index == 0);
         self.fetch.page = Some(SealPage {
             from,
-            unverified,
+            unverified: seals.to_vec().into(),
             verified_signatures: 0,
-            has_common_seal,
+            // All nodes have genesis in common.
+            has_common_seal: request.after_index == 0,
             has_new_seal: false,
             is_complete,
             response_time_ms,
