@@ -168,19 +168,21 @@ impl<'a> AdmissionForecast<'a> {
 
         let accepted = self.accepted_newcomers.get(&address);
         let ballots = accepted.map_or(&self.ballots, |(_, ballots)| ballots);
-        let (admission, request) =
-            (self.leading_admission(&address, ballots), requests.undecided_request(applicant));
+        let admission = self.leading_admission(&address, ballots);
+        let request = requests.undecided_request(applicant);
         let mut report = self.tally_voters(admission, ballots, &requests.decliners(applicant, own));
         report.name = match admission {
             Some(Decision::Admit { name, .. }) => Some(name),
             _ => request.map(|it| it.name),
         };
 
+        // Enough votes admit a key, whatever has become of its request.
+        if report.stage == JoinStage::Accepted {
+            report.expected = accepted.and_then(|(round, _)| sealed_at(*round));
+            return report;
+        }
+
         match (requests.end_reason(applicant), request) {
-            _ if report.stage == JoinStage::Accepted => {
-                report.expected = accepted.and_then(|(round, _)| sealed_at(*round));
-                report
-            }
             (Some(JoinEndReason::Revoked { by }), None) => JoinReport {
                 no: vec![self.network.address_of(&by)],
                 is_revoked: true,
@@ -246,10 +248,14 @@ impl<'a> AdmissionForecast<'a> {
 
         let weight = |voters: &[&Voter]| voters.iter().map(|it| u64::from(it.weight)).sum::<u64>();
         let total = weight(&yes) + weight(&no) + weight(&silent);
-        let (mut reached, mut needed) = (weight(&yes), 0);
+
+        // The fewest votes are needed if the heaviest of the silent voters say yes.
+        let mut reached = weight(&yes);
+        let mut needed = 0;
         for voter in &silent {
             if !is_two_thirds(reached, total) {
-                (reached, needed) = (reached + u64::from(voter.weight), needed + 1);
+                reached += u64::from(voter.weight);
+                needed += 1;
             }
         }
 
@@ -260,10 +266,13 @@ impl<'a> AdmissionForecast<'a> {
             no: named(&no),
             ..JoinReport::with_stage(stage)
         };
-        match needed {
-            _ if !is_two_thirds(reached, total) => report(JoinStage::Declined),
-            0 => report(JoinStage::Accepted),
-            _ => JoinReport { waits_for: named(&silent), needed, ..report(JoinStage::Waiting) },
+        if !is_two_thirds(reached, total) {
+            // Even the votes of all silent voters would not be enough.
+            report(JoinStage::Declined)
+        } else if needed == 0 {
+            report(JoinStage::Accepted)
+        } else {
+            JoinReport { waits_for: named(&silent), needed, ..report(JoinStage::Waiting) }
         }
     }
 }

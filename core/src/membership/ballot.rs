@@ -214,16 +214,18 @@ impl BallotKeeper {
             None => shown.iter().map(counted_vote).collect(),
         };
 
+        // Votes for the switch and for rules 2 do not belong among the stored ones (`upgrade.rs`).
+        // The former is dropped. The latter is handed to `self.upgrade` if we have just learned of
+        // it from the seal.
         votes.retain(|it| {
             !matches!(it.decision, Decision::Set(Setting { parameter: SWITCH_PARAMETER_ID, .. }))
         });
-        if let Some(at) = votes
-            .iter()
-            .position(is_for_rules_2)
-            .filter(|_| self.ballot.is_none() && !state.has_rules_2())
-        {
-            self.upgrade.vote(&mut ctx.db, state, true, votes.remove(at).since, network);
-            self.store(ctx, votes.clone(), None);
+        if self.ballot.is_none() && !state.has_rules_2() {
+            if let Some(at) = votes.iter().position(is_for_rules_2) {
+                let is_for = true;
+                self.upgrade.vote(&mut ctx.db, state, is_for, votes.remove(at).since, network);
+                self.store(ctx, votes.clone(), None);
+            }
         }
 
         if !state.may_send(&network.address_of(&self.own), network) {

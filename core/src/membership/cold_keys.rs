@@ -53,6 +53,7 @@ impl ColdKeys {
         verifier: &Verifier,
     ) {
         let ColdOrder { role, number, cold, named, .. } = *order;
+        // A seat begins with an order that the node writes itself, and that names the node's own key.
         let is_first = (role, number, named) == (Role::Board, 1, sender)
             && cold != named
             && !self.seat_of.contains_key(&cold)

@@ -133,16 +133,20 @@ impl JoinRequests {
         let counts =
             |it: &&Invited| it.revocation().is_none() || request.voucher.may_be_of(&it.inviter);
         if let Some(held) = self.requests.get(&request.invitation).filter(counts) {
-            return match held.request.applicant == request.applicant {
-                true if is_member => JoinVerdict::Member,
-                true if !held.is_admitted => pending_verdict(held.request.name, state),
-                true | false => JoinVerdict::Used,
+            // An invitation admits one applicant, and only once.
+            let is_same_applicant = held.request.applicant == request.applicant;
+            return if is_same_applicant && is_member {
+                JoinVerdict::Member
+            } else if is_same_applicant && !held.is_admitted {
+                pending_verdict(held.request.name, state)
+            } else {
+                JoinVerdict::Used
             };
         }
 
         // Members may pass a request on for as long as it is kept.
-        let (until, grace) =
-            (request.voucher.until(), if from.masternode { INVITATION_MS } else { 0 });
+        let until = request.voucher.until();
+        let grace = if from.masternode { INVITATION_MS } else { 0 };
         if ctx.now.wall >= until.plus(grace) {
             return JoinVerdict::Expired;
         }

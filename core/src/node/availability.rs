@@ -414,17 +414,19 @@ impl Availability {
     pub(super) fn track_progress(&mut self, replica: &Replica, storage: &Storage, now: Monotonic) {
         let chain = replica.chain();
         let tip = chain.tip().point;
-        let round = chain
-            .tip()
-            .at
-            .map(|(round, _)| round)
-            .filter(|_| tip.height > chain.sealed().checkpoint.height);
-        let is_open = |since: &Round| round.is_some() && !chain.sealed().checkpoint.closes(*since);
-        self.progress.unsealed_since = self.progress.unsealed_since.filter(is_open).or(round);
+        let sealed = &chain.sealed().checkpoint;
+
+        // `unsealed_since` keeps its round until a seal closes that round or reaches our tip.
+        let unsealed_round =
+            chain.tip().at.map(|(round, _)| round).filter(|_| tip.height > sealed.height);
+        let is_open = |since: &Round| unsealed_round.is_some() && !sealed.closes(*since);
+        self.progress.unsealed_since =
+            self.progress.unsealed_since.filter(is_open).or(unsealed_round);
 
         let position = (tip, chain.certified_index(), storage.is_behind(replica, now));
         if self.progress.chain_position != position {
-            (self.progress.chain_position, self.progress.last_progress_at) = (position, now);
+            self.progress.chain_position = position;
+            self.progress.last_progress_at = now;
             self.progress.peer_changes_at_last_check = None;
             // A quorum has just certified our tip. Under load it moves on before peers announce it.
             if chain.is_tip_final() {

@@ -447,7 +447,8 @@ impl Blocks {
     ) {
         let (header, point) = (&block.header, block.point);
         ctx.budget.spend(1);
-        let verdict = self.chain.add_header(ctx.now, header.clone(), false, &ctx.db);
+        let is_wanted = false;
+        let verdict = self.chain.add_header(ctx.now, header.clone(), is_wanted, &ctx.db);
         self.forward_equivocation(ctx, peers, &block);
 
         match verdict {
@@ -476,6 +477,7 @@ impl Blocks {
                 self.report_refused_block(ctx, peers, Some(block.from), point, why)
             }
             HeaderVerdict::Orphan if self.may_await_seal(header) && !block.awaits_parent_seal => {
+                // The block may be taken once its parent is final. It waits for that only once.
                 self.early_blocks.keep(
                     ctx.now,
                     peers,

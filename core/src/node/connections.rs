@@ -43,6 +43,10 @@ const ENTRY_POINT_DRAW_INTERVAL_MS: u64 = 15_000;
 const ROTATION_MS_MAX: u64 = 3_000;
 /// A node that is no member asks for the readers' records this often, and at least once a round.
 const READER_RECORDS_INTERVAL_MS: u64 = 5 * 60_000;
+/// A peer that asks for address records is charged this many times the size of the answer. The
+/// request has three bytes, and the answer may have half a megabyte. The rate is higher than for
+/// blocks, because an honest member asks only once in a round.
+const ADDRESS_ANSWER_COST_FACTOR: u64 = 16;
 
 /// Owns the addresses of the members and our own, and chooses whom to dial.
 pub(super) struct Connections {
@@ -189,7 +193,9 @@ impl Connections {
         }
 
         let count = state.member(&replica.own_address).map(|_| state.members().count());
-        let absentees = if replica.peers.set_member_count(count) {
+        let is_small_network = replica.peers.set_member_count(count);
+        let extra_targets = if is_small_network {
+            // Every pair of members is connected, so we also dial all that are not on the list.
             let unlisted = state.active().filter(|it| it.address != replica.own_address);
             let unlisted = unlisted.filter(|it| list.iter().all(|on| on.key != it.public_key));
             let unlisted = unlisted.filter_map(|it| self.dial_target(state, &it.address));
@@ -209,10 +215,12 @@ impl Connections {
         }
 
         // Connections of the round before stay open for one more slot, so that nobody is without
-        // peers in between. In a large network substitutes see to that, and all heartbeats come now.
+        // peers in between. A large network closes them sooner: substitutes bridge the gap there,
+        // and the round's heartbeats, which are sent just now, would be announced to twice as many
+        // peers.
         let most_ms = if replica.peers.is_large_network() { ROTATION_MS_MAX } else { u64::MAX };
         let rotate_at = now.mono.plus(replica.network.clock.slot_ms.min(most_ms));
-        replica.peers.set_targets(list, absentees, rotate_at);
+        replica.peers.set_targets(list, extra_targets, rotate_at);
 
         replica.peers.set_member_ips(state.members().flat_map(|it| self.address_book.ips_of(it)));
         replica.peers.set_round(anchor, plan);
@@ -260,12 +268,12 @@ impl Connections {
         signing: &Signing,
         presence: &Presence,
     ) {
-        let Some(round) = replica.blocks.round().filter(|_| {
-            ctx.now.mono >= self.addresses_reviewed_at.plus(ADDRESS_REVIEW_INTERVAL_MS)
-        }) else {
+        let Some(round) = replica.blocks.round() else { return };
+        if ctx.now.mono < self.addresses_reviewed_at.plus(ADDRESS_REVIEW_INTERVAL_MS) {
             return;
-        };
-        (self.addresses_reviewed_at, self.has_address_news) = (ctx.now.mono, false);
+        }
+        self.addresses_reviewed_at = ctx.now.mono;
+        self.has_address_news = false;
 
         if replica.sealed_state().member(&replica.own_address).is_some() {
             let hosts = self.own_hosts(replica);
@@ -293,9 +301,10 @@ impl Connections {
         }
         replica.peers.set_partitioned(presence.is_split(&replica.peers, replica.sealed_state()));
 
-        if self.address_book.tick(ctx, &replica.peers) {
-            let (state, book) =
-                (&replica.blocks.chain().anchor_of(round).state, &self.address_book);
+        let has_target_changed = self.address_book.tick(ctx, &replica.peers);
+        if has_target_changed {
+            let state = &replica.blocks.chain().anchor_of(round).state;
+            let book = &self.address_book;
             let find =
                 |key| Some(book.dial_target(state.member(&replica.network.address_of(&key))?, key));
             replica.peers.update_targets(find);
@@ -373,9 +382,11 @@ impl Connections {
 
         if !replica.is_masternode_peer(from) {
             if matches!(message, AddressMessage::Want { .. }) {
-                let (before, readers) = (ctx.out.count(), replica.network.readers());
+                let before = ctx.out.count();
+                let readers = replica.network.readers();
                 self.address_book.send_records_of(ctx, from, readers.iter().map(|it| it.key));
-                replica.peers.charge(ctx, from, 16 * ctx.out.frame_bytes_from_output(before));
+                let answer_bytes = ctx.out.frame_bytes_from_output(before);
+                replica.peers.charge(ctx, from, ADDRESS_ANSWER_COST_FACTOR * answer_bytes);
             }
             return;
         }
@@ -386,12 +397,10 @@ impl Connections {
                 self.address_book.request_differing_buckets(ctx, from, digests)
             }
             AddressMessage::Want { buckets } => {
-                // The request has three bytes, and the answer may have half a megabyte. It is
-                // charged at a higher rate than blocks, because an honest member asks only once in
-                // a round.
                 let before = ctx.out.count();
                 self.address_book.send_buckets(ctx, from, *buckets);
-                replica.peers.charge(ctx, from, 16 * ctx.out.frame_bytes_from_output(before));
+                let answer_bytes = ctx.out.frame_bytes_from_output(before);
+                replica.peers.charge(ctx, from, ADDRESS_ANSWER_COST_FACTOR * answer_bytes);
             }
             AddressMessage::Records(records) => {
                 let state = replica.sealed_state();

@@ -83,7 +83,8 @@ impl Node {
 
         let mono = replica.started_at.plus(status.uptime_ms);
         let now = Now { wall: status.time, mono, synchronised: status.clock.synchronised };
-        let (inquiry, (own_ip, port)) = (members.inquiry(), connections.own_ipv4_and_port(replica));
+        let inquiry = members.inquiry();
+        let (own_ip, port) = connections.own_ipv4_and_port(replica);
 
         let inputs = HolderInputs {
             network: &replica.network,

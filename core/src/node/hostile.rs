@@ -185,7 +185,7 @@ impl Fixture {
             15..=19 => self.forge(),
             _ => {
                 if let Some((peer, ..)) = self.pick_peer() {
-                    let message = self.say();
+                    let message = self.random_peer_message();
                     let bytes = u32::try_from(message.to_frame().len()).expect("short");
                     self.handle(Event::Received { peer, message: Rc::new(message), bytes });
                 }
@@ -329,18 +329,23 @@ impl Fixture {
             None => Checkpoint { index: held.index + self.rng.below(3), ..held },
         };
 
-        // The three other founders are a quorum. A corrupted checkpoint gets at most two of their
-        // votes, so it is never certified.
-        let mut most = 4;
+        let mut is_corrupted = true;
         match self.rng.below(8) {
-            0 => (checkpoint.height, most) = (Height(u64::MAX), 3),
-            1 => (checkpoint.voters, most) = (Hash([1; 32]), 3),
-            2 => (checkpoint.index, most) = (u64::MAX, 3),
-            _ => {}
+            0 => checkpoint.height = Height(u64::MAX),
+            1 => checkpoint.voters = Hash([1; 32]),
+            2 => checkpoint.index = u64::MAX,
+            _ => is_corrupted = false,
         }
 
-        let is_good = most == 4 && !self.rng.one_in(4);
-        let count = if is_good { 3 } else { self.rng.index(most) };
+        // The three other founders are a quorum. A corrupted checkpoint gets at most two of their
+        // votes, so it is never certified. Any other mostly gets all three.
+        let count = if is_corrupted {
+            self.rng.index(3)
+        } else if self.rng.one_in(4) {
+            self.rng.index(4)
+        } else {
+            3
+        };
         let electorate = self.node.replica.blocks.certificates().electorate().clone();
         let at = (checkpoint.index, 0, Step::Commit);
         let (network, verifier) = (&self.builder.network, &self.builder.verifier);
@@ -361,7 +366,7 @@ impl Fixture {
         first.into_iter().chain([Seal { certificate, registry: None, voters }]).collect()
     }
 
-    fn say(&mut self) -> Message {
+    fn random_peer_message(&mut self) -> Message {
         let request = self.requests[self.rng.index(self.requests.len())];
         let points = (0..=self.rng.below(3)).map(|_| self.point()).collect();
         let first = self.rng.index(self.blocks.len().max(1));

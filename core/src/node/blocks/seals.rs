@@ -147,7 +147,9 @@ impl Blocks {
             for vote in ours.votes(Step::Commit, key_at) {
                 let twice = theirs.iter().find(|it| it.voter == vote.voter);
                 let evidence = twice.and_then(|it| Evidence::of_votes(&vote, it));
-                evidence.map(|evidence| self.keep_evidence(ctx, evidence));
+                if let Some(evidence) = evidence {
+                    self.keep_evidence(ctx, evidence);
+                }
             }
         }
 
@@ -172,7 +174,8 @@ impl Blocks {
         if contradiction.is_some_and(|(_, held)| held.index > self.chain.seals().adopted().index) {
             // We have not adopted the contradicted seal, and its block may even be lost for good.
             // So we follow the network file instead of halting.
-            self.chain.discard(false);
+            let is_proven_false = false;
+            self.chain.discard(is_proven_false);
             self.drop_discarded_seals(ctx, peers);
             return;
         }

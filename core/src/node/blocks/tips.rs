@@ -22,6 +22,7 @@ impl Blocks {
     /// itself when it follows the tip that it announced last. In all other cases the tip is enough:
     /// whoever lacks the blocks asks for them.
     pub(super) fn announce_tip(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
+        // Voters that an earlier call has left out (see below) get our tip after a delay.
         if !self.chain.has_work() && self.delayed_tip_at.take_if(|at| *at <= ctx.now.mono).is_some()
         {
             let members = peers.masternodes().map(|peer| peer.id).collect();
@@ -29,8 +30,9 @@ impl Blocks {
         }
 
         let best = *self.chain.tip();
-        let sealed = self.chain.certified_index() != self.announced_seal_index;
-        if best.point == self.announced_tip && !sealed || self.chain.has_work() {
+        let has_new_seal = self.chain.certified_index() != self.announced_seal_index;
+        let has_news = best.point != self.announced_tip || has_new_seal;
+        if !has_news || self.chain.has_work() {
             return;
         }
 
@@ -43,7 +45,8 @@ impl Blocks {
         }
 
         let mut to: Vec<PeerId> = peers.ready().map(|peer| peer.id).collect();
-        let step = || Some((self.header_to_announce(peers)?, ctx.db.body(&best.point)?));
+        let block_to_announce =
+            || Some((self.header_to_announce(peers)?, ctx.db.body(&best.point)?));
         if self.chain.is_proposers_block(&best.point, &ctx.db) && !self.chain.awaits_seal() {
             // The block has come with its proposal. Those who take part in the voting are about to
             // make the same certificate, and would only ask us for it.
@@ -51,13 +54,13 @@ impl Blocks {
             let is_voting = |peer: &Peer| peer.voted_on_seal.is_some_and(|it| it >= index - 1);
             to.retain(|peer| !peers.get(*peer).is_some_and(is_voting));
             self.delayed_tip_at.get_or_insert(ctx.now.mono.plus(VOTERS_TIP_DELAY_MS));
-        } else if let Some((header, body)) = step() {
+        } else if let Some((header, body)) = block_to_announce() {
             let ids = body.ids().to_vec();
             let told = self.relay.announce_block(ctx, best.point.hash, &header, ids, peers);
             // Peers that hold the block already must learn that we share their tip, so that they
             // may forge. And all peers must learn of a new seal, since that is how certificates
             // spread.
-            to.retain(|peer| sealed || !told.contains(peer));
+            to.retain(|peer| has_new_seal || !told.contains(peer));
         }
 
         self.announced_tip = best.point;

@@ -151,6 +151,7 @@ impl Substitutes {
         connected
     }
 
+    /// Begins a search if none is running, and tries the next candidate when its time has come.
     fn search(&mut self, now: Monotonic, peers: &Peers, rank: impl FnOnce() -> Vec<PublicKey>) {
         let is_alone = peers.masternodes().next().is_none();
         // Dials that failed while we reached nobody say nothing about the others' ports, so the
@@ -172,6 +173,7 @@ impl Substitutes {
         }
 
         if search.untried.is_empty() {
+            // The next pass begins only when the last trials of this one have ended.
             if !self.trials.is_empty() {
                 return;
             }
@@ -182,8 +184,8 @@ impl Substitutes {
             search.untried.reverse();
         }
 
-        let gap_ms =
-            (CANDIDATE_GAP_MIN_MS * peers.patience(now)) << (2 * (search.passes - 1).min(8));
+        let failed_passes = (search.passes - 1).min(8);
+        let gap_ms = CANDIDATE_GAP_MIN_MS * peers.patience(now) * 4_u64.pow(failed_passes);
         search.next_trial_at = now.plus(gap_ms.min(CANDIDATE_GAP_MAX_MS));
 
         let next = search.untried.pop().filter(|key| !self.kept.contains(key));

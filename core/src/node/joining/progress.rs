@@ -167,10 +167,15 @@ impl Joining {
         availability: &Availability,
         members: &Members,
     ) {
+        // A peer needs no more reports once it knows that it is admitted, and we treat it as a
+        // member.
         let waiting = self.join_reports.sent.iter().filter_map(|(id, told)| {
             let peer = replica.peers.get(*id)?;
             let is_told = told.as_ref().is_some_and(|it| it.stage == JoinStage::Admitted);
-            (!(is_told && peer.masternode)).then_some((*id, peer.key?))
+            if is_told && peer.masternode {
+                return None;
+            }
+            Some((*id, peer.key?))
         });
         let (peers, keys): (Vec<PeerId>, Vec<PublicKey>) = waiting.unzip();
 
@@ -184,14 +189,8 @@ impl Joining {
         }
 
         self.join_reports.next_refresh_at = ctx.now.mono.plus(JOIN_REPORT_INTERVAL_MS);
-        for (peer, report) in peers.into_iter().zip(self.reports_on(
-            replica,
-            signing,
-            availability,
-            members,
-            &keys,
-            ctx.now,
-        )) {
+        let reports = self.reports_on(replica, signing, availability, members, &keys, ctx.now);
+        for (peer, report) in peers.into_iter().zip(reports) {
             let told = self.join_reports.sent.entry(peer).or_default();
             if told.as_ref() != Some(&report) {
                 *told = Some(report.clone());

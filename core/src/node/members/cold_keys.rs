@@ -208,6 +208,7 @@ impl Members {
         found.copied().ok_or(why)
     }
 
+    /// Checks a cold key's order and writes it as a record. Repeating the same order does no harm.
     fn write_cold_order(
         &mut self,
         ctx: &mut EventContext,
@@ -217,15 +218,16 @@ impl Members {
         records: &mut Records,
         order: &ColdOrder,
     ) -> Result<ColdKey, ColdRefusal> {
-        let (cold, seat) =
-            (self.find_cold_key(replica, records, &order.cold)?, self.cold_keys.keys.check(order)?);
+        let cold = self.find_cold_key(replica, records, &order.cold)?;
+        let seat = self.cold_keys.keys.check(order)?;
         if replica.sealed_state().registered(&replica.network.address_of(&order.named)).is_some() {
             return Err(ColdRefusal::Used);
         }
 
-        if let Some(last) =
-            self.cold_keys.last_written_by_seat.get(&seat).filter(|it| it.number == order.number)
-        {
+        // We may have written an order with this number that is not sealed yet. Only one of the two
+        // could count.
+        let last_written = self.cold_keys.last_written_by_seat.get(&seat);
+        if let Some(last) = last_written.filter(|it| it.number == order.number) {
             return if last == order { Ok(cold) } else { Err(ColdRefusal::Later) };
         }
 

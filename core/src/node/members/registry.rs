@@ -235,10 +235,14 @@ impl RegistryTracker {
         let should_agree = needed > 0
             && present > replica.network.first_round
             && now.mono.since(self.isolated_at) >= READER_DIAL_GRACE_MS;
-        let stuck = match agreed {
-            None if should_agree => Some(why_readers_fail(&readers, needed)),
-            _ if differs || self.ignoring_seals < IGNORING_SEALS_MAX => None,
-            _ => Some(StuckCause::VotersUnaware),
+        let stuck = if should_agree && agreed.is_none() {
+            Some(why_readers_fail(&readers, needed))
+        } else if self.ignoring_seals >= IGNORING_SEALS_MAX && !differs {
+            // We blame the voters only if nobody contradicts our registry, since otherwise the
+            // mistake may be ours.
+            Some(StuckCause::VotersUnaware)
+        } else {
+            None
         };
 
         RegistryStatus {
