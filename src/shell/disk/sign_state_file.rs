@@ -139,20 +139,20 @@ impl SignStateFile {
         create(&path, content).map_err(SignStateError::io(&path, "make"))
     }
 
-    /// Opens the file. If there is none, makes one in the state `missing`, or fails when that is
-    /// `None`.
+    /// Opens the file. If there is none, makes one with the protection `if_missing`, or fails when
+    /// that is `None`.
     fn open_or_make(
         dir: &Path,
         network_id: Hash,
         public_key: PublicKey,
-        missing: Option<ProtectionState>,
+        if_missing: Option<ProtectionState>,
     ) -> Result<SignStateFile, SignStateError> {
         let path = dir.join(FILE);
         let io = |doing| SignStateError::io(&path, doing);
         let lock_path = dir.join(LOCK_FILE);
 
         let is_there = path.try_exists().map_err(io("open"))?;
-        if !is_there && missing.is_none() {
+        if !is_there && if_missing.is_none() {
             return Err(SignStateError::Missing { path });
         }
         directory::make(dir).map_err(io("make"))?;
@@ -170,7 +170,9 @@ impl SignStateFile {
         }
 
         let lock = take_lock(&path, &lock_path)?;
-        if let (false, Some(protection)) = (path.try_exists().map_err(io("open"))?, missing) {
+        // Another process may have made the file before we got the lock.
+        let is_still_missing = !path.try_exists().map_err(io("open"))?;
+        if let Some(protection) = if_missing.filter(|_| is_still_missing) {
             let protection = if was_used {
                 ProtectionState::Unproven(UnprovenReason::Missing)
             } else {

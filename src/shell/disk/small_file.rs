@@ -89,12 +89,14 @@ impl<'a> SmallFile<'a> {
             // An editor has saved a new file, and has left the old checksum in it.
             (Some(false), SecondCopy::Void { .. }) => true,
             (Some(matches), _) => matches,
-            // A file that was cut short has lost its checksum, and may still be valid TOML.
+            // A file that was cut short has lost its checksum, and may still be valid TOML. It shows
+            // by being only the beginning of its copy.
             (None, SecondCopy::Valid { text, .. }) => *text == bytes || !text.starts_with(&bytes),
             (None, _) => true,
         };
 
-        // Root may run this in the node's directory, and must not copy what a link leads to.
+        // Root may run this in the node's directory, and must not copy what a link leads to. So we
+        // repair only if the path itself is the file that we have read.
         let may_repair = fs::symlink_metadata(self.path)
             .is_ok_and(|it| (it.dev(), it.ino()) == (metadata.dev(), metadata.ino()));
         if let Some(value) = parse(&bytes).filter(|_| is_intact) {
@@ -104,6 +106,7 @@ impl<'a> SmallFile<'a> {
             return Ok(Contents::Valid(value));
         }
 
+        // The original is damaged, so only the copy can help.
         let SecondCopy::Valid { text, .. } = copy else { return Ok(Contents::Lost) };
         let Some(value) = parse(&text) else { return Ok(Contents::Lost) };
         if may_repair {

@@ -83,11 +83,15 @@ pub(crate) fn simplify_error_message(message: &str) -> String {
     message.chars().take(ERROR_MESSAGE_CHARS_MAX).collect()
 }
 
+/// Guesses which common mistake has made the parser refuse `line` with `message`, and returns advice.
+/// Of several that fit, the first one below wins.
 fn guess_cause(line: &str, message: &str) -> Option<&'static str> {
     let code: String =
         classify_chars(line).filter(|it| it.1 == SyntaxRegion::Code).map(|it| it.0).collect();
-    let (key, value) =
-        code.split_once('=').map_or((code.trim(), None), |(a, b)| (a.trim(), Some(b.trim())));
+    let (key, value) = match code.split_once('=') {
+        Some((key, value)) => (key.trim(), Some(value.trim())),
+        None => (code.trim(), None),
+    };
     let has_backslash = classify_chars(line).any(|it| it == ('\\', SyntaxRegion::Text('"')));
 
     Some(match value {

@@ -44,8 +44,8 @@ impl LedgerOpener {
         &self.path
     }
 
-    /// Runs `query` in one read transaction. Its flag says whether the file is new since the last
-    /// read.
+    /// Runs `query` in one read transaction. Its second argument is true unless the last successful
+    /// read was of the same file.
     pub(crate) fn read<T>(
         &mut self,
         query: impl FnOnce(&Connection, bool) -> Result<T, LedgerFault>,
@@ -66,9 +66,11 @@ impl LedgerOpener {
                 .map_err(|_| LedgerFault::Locked)?;
         }
 
-        // The ledger is at rest if its write-ahead log is absent or empty.
+        // The ledger is at rest if its write-ahead log is absent or empty. The main file then has
+        // all rows, and is opened as immutable, so that SQLite creates no log.
         let before = change_stamp(&path);
-        let is_at_rest = is_wal && before[1].is_none_or(|(_, bytes, ..)| bytes == 0);
+        let [_, wal_stamp] = before;
+        let is_at_rest = is_wal && wal_stamp.is_none_or(|(_, bytes, ..)| bytes == 0);
         if is_wal && !is_at_rest {
             check_wal_readable(&path)?;
         }
@@ -76,9 +78,9 @@ impl LedgerOpener {
         let inode = Some((found.dev(), found.ino()));
         let result = open(&path, is_at_rest).and_then(|connection| {
             // In one transaction, nobody can change the table between the check and the read.
-            let state = connection.unchecked_transaction().map_err(to_fault)?;
-            plain::check_columns_are_stored(&state)?;
-            query(&state, inode != self.last_device_and_inode)
+            let transaction = connection.unchecked_transaction().map_err(to_fault)?;
+            plain::check_columns_are_stored(&transaction)?;
+            query(&transaction, inode != self.last_device_and_inode)
         });
 
         // SQLite was told that the file cannot change. If it has, the result may be wrong.

@@ -20,6 +20,21 @@ const HASHED_BYTES_PER_ROW: usize = 128;
 /// Texts are cut to this length: one byte over the limit, so that a long one stays invalid.
 const TRUNCATED_TEXT_BYTES: usize = DATA_MAX + 1;
 
+/// The positions of the columns, in the order in which `prepare_row_query` selects them.
+mod column {
+    pub(super) const ROW_ID: usize = 0;
+    pub(super) const HEIGHT: usize = 1;
+    pub(super) const TIME: usize = 2;
+    pub(super) const SENDER: usize = 3;
+    pub(super) const RECIPIENT: usize = 4;
+    pub(super) const AMOUNT: usize = 5;
+    pub(super) const FEE: usize = 6;
+    pub(super) const REWARD: usize = 7;
+    pub(super) const BLOCK_HASH: usize = 8;
+    pub(super) const OPERATION: usize = 9;
+    pub(super) const OPENFIELD: usize = 10;
+}
+
 /// A row that belongs to a block.
 pub(crate) struct ParsedRow {
     /// SQLite's row id.
@@ -53,13 +68,14 @@ impl ParsedRow {
 
     /// Parses a row. Returns `None` if it has no height, and so belongs to no block.
     pub(crate) fn read(row: &Row<'_>) -> rusqlite::Result<Option<ParsedRow>> {
-        // The columns are numbered in the order in which `prepare_row_query` selects them.
-        let ValueRef::Integer(height) = row.get_ref(1)? else { return Ok(None) };
+        let ValueRef::Integer(height) = row.get_ref(column::HEIGHT)? else { return Ok(None) };
+        // A mirror row has the negated height of its block, and no height negates to this.
         if height == i64::MIN {
             return Ok(None);
         }
-        let row_id: i64 = row.get(0)?;
+        let row_id: i64 = row.get(column::ROW_ID)?;
 
+        // An amount that cannot be parsed counts as 0, and the row keeps the first such error.
         let mut parse_error = None;
         let mut units = |column: usize, name: &str| -> rusqlite::Result<i128> {
             Ok(cell::parse_coin_amount(row.get_ref(column)?).unwrap_or_else(|shown| {
@@ -67,42 +83,44 @@ impl ParsedRow {
                 0
             }))
         };
-        let amount = units(5, "amount")?;
-        let fee = units(6, "fee")?;
-        let reward = units(7, "reward")?;
+        let amount = units(column::AMOUNT, "amount")?;
+        let fee = units(column::FEE, "fee")?;
+        let reward = units(column::REWARD, "reward")?;
 
-        let kind = OrderKind::parse(row.get_ref(9)?.as_str().unwrap_or_default());
+        let kind = OrderKind::parse(row.get_ref(column::OPERATION)?.as_str().unwrap_or_default());
         let order = match kind {
             Some(kind) => Some(Box::new(Order {
                 height,
-                sender: lossy_text(row.get_ref(3)?),
+                sender: lossy_text(row.get_ref(column::SENDER)?),
                 kind,
-                data: lossy_text(row.get_ref(10)?),
+                data: lossy_text(row.get_ref(column::OPENFIELD)?),
             })),
             None => None,
         };
 
-        let mined = match reward > 0 && height > 0 {
-            true => Some(MiningInfo {
-                at: cell::parse_time(row.get_ref(2)?),
-                hash: lossy_text(row.get_ref(8)?),
-            }),
-            false => None,
+        let is_mining_reward = reward > 0 && height > 0;
+        let mined = if is_mining_reward {
+            Some(MiningInfo {
+                at: cell::parse_time(row.get_ref(column::TIME)?),
+                hash: lossy_text(row.get_ref(column::BLOCK_HASH)?),
+            })
+        } else {
+            None
         };
 
         let address = |column| -> rusqlite::Result<Option<PowAddress>> {
             Ok(row.get_ref(column)?.as_str().ok().and_then(|text| AddressForms::All.read(text)))
         };
         let content = PowRow {
-            sender: address(3)?,
-            recipient: address(4)?,
+            sender: address(column::SENDER)?,
+            recipient: address(column::RECIPIENT)?,
             sent: amount + fee,
             received: amount + reward,
             order,
         };
 
-        let is_compressed_sum =
-            row.get_ref(3)?.as_str().is_ok_and(|sender| COMPRESSED_ROW_SENDERS.contains(&sender));
+        let sender = row.get_ref(column::SENDER)?.as_str();
+        let is_compressed_sum = sender.is_ok_and(|it| COMPRESSED_ROW_SENDERS.contains(&it));
         Ok(Some(ParsedRow { row_id, height, content, parse_error, mined, is_compressed_sum }))
     }
 }

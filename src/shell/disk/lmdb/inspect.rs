@@ -107,7 +107,8 @@ fn inspect_file(
     };
 
     let bytes = |pages: usize| pages as u64 * meta.page_bytes as u64;
-    (found.page_bytes, found.map_bytes) = (bytes(1), meta.map_bytes as u64);
+    found.page_bytes = bytes(1);
+    found.map_bytes = meta.map_bytes as u64;
     found.used_bytes = bytes(meta.last_page + 1);
 
     let mut flaws = Flaws::default();
@@ -131,6 +132,8 @@ fn inspect_file(
         let extent = found.tables.entry(table).or_default();
         extent.entries += 1;
         extent.bytes += (tree_key.len() + stored.len()) as u64;
+
+        // Records come in key order, so the last height and the last seal are the newest.
         match (table, key.as_slice().try_into().map(u64::from_be_bytes)) {
             (Table::Main, Ok(height)) => found.height = height,
             (Table::Seals, Ok(_)) => {

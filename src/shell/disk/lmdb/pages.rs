@@ -69,7 +69,15 @@ pub(super) struct TreeDescriptor {
 /// A branch or leaf page. Invariant: its header is checked, so its node offsets lie in `bytes`.
 pub(super) struct Page {
     pub number: usize,
+    kind: PageKind,
     bytes: Vec<u8>,
+}
+
+/// Whether the nodes of a page lead to other pages, or hold records.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum PageKind {
+    Branch,
+    Leaf,
 }
 
 /// One entry of a page, which LMDB calls a node.
@@ -125,21 +133,25 @@ pub(super) fn read_newest_meta(file: &File) -> PageResult<MetaPage> {
     Ok(newer)
 }
 
+/// Reads and checks the meta page `number`, which begins at the byte `at` of the file.
 fn read_meta(file: &File, number: usize, at: usize) -> PageResult<MetaPage> {
-    // After the header come the magic number, the version, the address and size of the map, the two
-    // trees, the last page and the transaction id (`MDB_meta`).
-    let mut bytes =
-        vec![
-            0;
-            PAGE_HEADER_BYTES + 8 + 2 * WORD_BYTES + 2 * TREE_DESCRIPTOR_BYTES + 2 * WORD_BYTES
-        ];
+    // Where the fields of `MDB_meta` are in the page.
+    const MAGIC_AT: usize = PAGE_HEADER_BYTES;
+    const VERSION_AT: usize = MAGIC_AT + 4;
+    const MAP_ADDRESS_AT: usize = VERSION_AT + 4;
+    const MAP_BYTES_AT: usize = MAP_ADDRESS_AT + WORD_BYTES;
+    const FREE_TREE_AT: usize = MAP_BYTES_AT + WORD_BYTES;
+    const MAIN_TREE_AT: usize = FREE_TREE_AT + TREE_DESCRIPTOR_BYTES;
+    const LAST_PAGE_AT: usize = MAIN_TREE_AT + TREE_DESCRIPTOR_BYTES;
+    const TRANSACTION_ID_AT: usize = LAST_PAGE_AT + WORD_BYTES;
+
+    let mut bytes = vec![0; TRANSACTION_ID_AT + WORD_BYTES];
     file.read_exact_at(&mut bytes, at as u64)?;
 
     let place = format!("metadata {number}");
-    let at = PAGE_HEADER_BYTES;
     if flags(&bytes) != META_PAGE_FLAG
-        || u32_at(&bytes, at) != MAGIC
-        || u32_at(&bytes, at + 4) != VERSION
+        || u32_at(&bytes, MAGIC_AT) != MAGIC
+        || u32_at(&bytes, VERSION_AT) != VERSION
     {
         return corrupt(format!(
             "{place}: not a database of this kind of machine (32 and 64 bits differ), or its first pages are lost"
@@ -149,24 +161,24 @@ fn read_meta(file: &File, number: usize, at: usize) -> PageResult<MetaPage> {
         return corrupt(format!("{place}: it has the number of another page"));
     }
 
-    let trees = at + 8 + 2 * WORD_BYTES;
     // LMDB keeps the page size in the first field of the first tree's description.
-    let page_bytes = u32_at(&bytes, trees) as usize;
+    let page_bytes = u32_at(&bytes, FREE_TREE_AT) as usize;
     if !page_bytes.is_power_of_two() || !(512..=32_768).contains(&page_bytes) {
         return corrupt(format!("{place}: pages of {page_bytes} bytes"));
     }
     let meta = MetaPage {
         page_bytes,
-        map_bytes: word_at(&bytes, at + 8 + WORD_BYTES),
-        free_pages_tree: parse_tree_descriptor(&bytes[trees..]),
-        main: parse_tree_descriptor(&bytes[trees + TREE_DESCRIPTOR_BYTES..]),
-        last_page: word_at(&bytes, trees + 2 * TREE_DESCRIPTOR_BYTES),
-        transaction_id: word_at(&bytes, trees + 2 * TREE_DESCRIPTOR_BYTES + WORD_BYTES),
+        map_bytes: word_at(&bytes, MAP_BYTES_AT),
+        free_pages_tree: parse_tree_descriptor(&bytes[FREE_TREE_AT..]),
+        main: parse_tree_descriptor(&bytes[MAIN_TREE_AT..]),
+        last_page: word_at(&bytes, LAST_PAGE_AT),
+        transaction_id: word_at(&bytes, TRANSACTION_ID_AT),
     };
 
     if meta.free_pages_tree.flags != FREE_TREE_FLAGS || meta.main.flags != 0 {
         return corrupt(format!("{place}: unknown flags"));
     }
+    // A file has at least the two meta pages, and its size in bytes must not overflow.
     if meta.last_page == 0 || meta.last_page > usize::MAX / page_bytes - 1 {
         return corrupt(format!("{place}: the last page cannot be {}", meta.last_page));
     }
@@ -198,25 +210,25 @@ impl TreeDescriptor {
 }
 
 impl Page {
-    /// Reads a page and checks its header. `is_leaf` says which kind of page is expected.
+    /// Reads a page and checks its header. A page of another `kind` counts as corrupt.
     pub(super) fn read(
         file: &File,
         meta: &MetaPage,
         number: usize,
-        is_leaf: bool,
+        kind: PageKind,
     ) -> PageResult<Page> {
         let mut bytes = vec![0; meta.page_bytes];
         file.read_exact_at(&mut bytes, offset(meta, number)?)?;
-        let page = Page { number, bytes };
+        let page = Page { number, kind, bytes };
 
+        let is_leaf = kind == PageKind::Leaf;
         let expected = if is_leaf { LEAF_PAGE_FLAG } else { BRANCH_PAGE_FLAG };
         if word_at(&page.bytes, 0) != number || flags(&page.bytes) != expected {
             let kind = if is_leaf { "leaf" } else { "branch" };
             return corrupt(format!("it is no {kind} of this number"));
         }
 
-        let (lower, upper) =
-            (page.free_space_start(), usize::from(u16_at(&page.bytes, PAGE_HEADER_BYTES - 2)));
+        let (lower, upper) = (page.free_space_start(), page.free_space_end());
         if lower < PAGE_HEADER_BYTES || lower % 2 != 0 || lower > upper || upper > meta.page_bytes {
             return corrupt("its bounds are not those of a page");
         }
@@ -232,11 +244,12 @@ impl Page {
     }
 
     /// Parses the node with the index `number`, which must be below `node_count`.
-    pub(super) fn node(&self, number: usize, is_leaf: bool) -> PageResult<PageNode<'_>> {
+    pub(super) fn node(&self, number: usize) -> PageResult<PageNode<'_>> {
         debug_assert!(number < self.node_count());
+
+        // After its header a page has a 16-bit offset for each node, free space, and the nodes.
         let at = usize::from(u16_at(&self.bytes, PAGE_HEADER_BYTES + 2 * number));
-        let upper = usize::from(u16_at(&self.bytes, PAGE_HEADER_BYTES - 2));
-        if at < upper || at % 2 != 0 || at + NODE_HEADER_BYTES > self.bytes.len() {
+        if at < self.free_space_end() || at % 2 != 0 || at + NODE_HEADER_BYTES > self.bytes.len() {
             return corrupt(format!("node {number} is outside of the page"));
         }
 
@@ -251,12 +264,15 @@ impl Page {
             return corrupt(format!("the key of node {number} is too long"));
         };
 
-        if !is_leaf {
+        if self.kind == PageKind::Branch {
+            // On a 32-bit machine, page numbers have no top bits.
             let top = flags.checked_shl(32).unwrap_or(0);
             return Ok(PageNode { key, value: PageNodeValue::Child(low | high << 16 | top) });
         }
 
-        let (bytes, start) = (low | high << 16, start + key_bytes);
+        // After the key comes the value, or the number of its first overflow page.
+        let start = start + key_bytes;
+        let bytes = low | high << 16;
         let value = match u16::try_from(flags) {
             Ok(0) => self.bytes.get(start..start.saturating_add(bytes)).map(PageNodeValue::Inline),
             Ok(OVERFLOW_VALUE_FLAG) if start + WORD_BYTES <= self.bytes.len() => {
@@ -272,6 +288,10 @@ impl Page {
 
     fn free_space_start(&self) -> usize {
         usize::from(u16_at(&self.bytes, PAGE_HEADER_BYTES - 4))
+    }
+
+    fn free_space_end(&self) -> usize {
+        usize::from(u16_at(&self.bytes, PAGE_HEADER_BYTES - 2))
     }
 }
 

@@ -7,7 +7,7 @@ use std::path::Path;
 use hypernode_core::types::hash::Hash;
 
 use super::journal::JournalId;
-use super::pages::{self, Page, PageError, PageNodeValue};
+use super::pages::{self, Page, PageError, PageKind, PageNodeValue};
 use super::walk::{Flaws, PageWalk};
 use super::{
     CLEAN_SHUTDOWN_KEY, DATA_FILE, FORMAT_KEY, JOURNAL_SALT_KEY, NETWORK_ID_KEY,
@@ -39,24 +39,26 @@ pub(crate) fn read_metadata(dir: &Path) -> io::Result<StoreMetadata> {
     }
 }
 
+/// Reads the metadata records from the leftmost leaf of the tree. They are few and short, and their
+/// keys sort before those of all tables, so no other leaf is searched.
 fn read_first_leaf(file: &File) -> Result<StoreMetadata, PageError> {
-    let (meta, mut marks) = (pages::read_newest_meta(file)?, StoreMetadata::default());
+    let meta = pages::read_newest_meta(file)?;
+    let mut marks = StoreMetadata::default();
     if meta.main.is_empty() || meta.main.is_too_deep() {
         return Ok(marks);
     }
 
     let mut number = meta.main.page;
     for _ in 1..meta.main.depth {
-        if let PageNodeValue::Child(below) =
-            Page::read(file, &meta, number, false)?.node(0, false)?.value
-        {
-            number = below;
+        let branch = Page::read(file, &meta, number, PageKind::Branch)?;
+        if let PageNodeValue::Child(first_child) = branch.node(0)?.value {
+            number = first_child;
         }
     }
 
-    let leaf = Page::read(file, &meta, number, true)?;
+    let leaf = Page::read(file, &meta, number, PageKind::Leaf)?;
     for at in 0..leaf.node_count() {
-        let node = leaf.node(at, true)?;
+        let node = leaf.node(at)?;
         let PageNodeValue::Inline(value) = node.value else { continue };
         if node.key == layout::metadata_key(FORMAT_KEY) {
             marks.format = value.try_into().ok().map(u32::from_be_bytes);

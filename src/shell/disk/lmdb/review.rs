@@ -197,14 +197,22 @@ impl RecordChecker {
 
         let index = checkpoint.index;
         if index != self.seals.last().map_or(1, |last| last.index + 1) {
-            // Seals before this one are missing. `finish` checks whether they were pruned.
-            (self.last_seal_with_registry, self.last_seal_with_voters) =
-                (stored.registry_at, stored.voters_at);
+            // Seals before this one are missing, so we have to believe what it says about them.
+            // `finish` checks whether they were pruned.
+            self.last_seal_with_registry = stored.registry_at;
+            self.last_seal_with_voters = stored.voters_at;
         }
 
-        let (height, block, state_hash) = (checkpoint.height.0, checkpoint.block, checkpoint.state);
+        // The seal is noted before the checks below, so that a flawed one is not also reported as
+        // missing.
+        let height = checkpoint.height.0;
         let is_lower = self.seals.last().is_some_and(|last| height < last.height);
-        self.seals.push(SealSummary { index, height, block, state_hash });
+        self.seals.push(SealSummary {
+            index,
+            height,
+            block: checkpoint.block,
+            state_hash: checkpoint.state,
+        });
 
         if let Some(registry) = &stored.seal.registry {
             self.last_seal_with_registry = index;
@@ -248,13 +256,11 @@ impl RecordChecker {
         let bodies = std::mem::take(&mut self.bodies);
         let at = |hash: BlockHash| Point { height: Height(self.height), hash };
 
+        let may_be_pruned = self.pruning_floor.is_above(Height(self.height));
         for (hash, links) in &headers {
             let why = match bodies.get(hash) {
-                None if self.pruning_floor.is_above(Height(self.height))
-                    && self.main != Some(*hash) =>
-                {
-                    continue;
-                }
+                // Below the pruning floor, only the blocks of the best chain must be complete.
+                None if may_be_pruned && self.main != Some(*hash) => continue,
                 None => "it is missing",
                 Some(root) if *root != links.messages_root => "not the messages of its header",
                 Some(_) => continue,
@@ -268,12 +274,13 @@ impl RecordChecker {
         let key = || Some(describe_key(Table::Main, &point.height.0.to_be_bytes()));
         let mut add = |why: &str| flaws.add(Table::Main.name(), key(), why);
 
+        // The best chain may have gaps below the pruning floor. After a gap the parent is unknown.
         let genesis = self.network.map(|network| genesis_of(&network));
-        let expected = self.tip.map_or(1, |tip| tip.height.0 + 1);
-        let first_lost = expected.max(self.pruning_floor.height.0);
-        let parent = self.tip.or(genesis).filter(|_| self.height == expected);
-        if self.height > first_lost {
-            add(&format!("height {first_lost} is missing before it"));
+        let after_tip = self.tip.map_or(1, |tip| tip.height.0 + 1);
+        let next_required = after_tip.max(self.pruning_floor.height.0);
+        let parent = self.tip.or(genesis).filter(|_| self.height == after_tip);
+        if self.height > next_required {
+            add(&format!("height {next_required} is missing before it"));
         } else if !headers.contains_key(&hash) {
             add("its header is missing");
         } else if parent.is_some_and(|parent| parent.hash != headers[&hash].previous) {

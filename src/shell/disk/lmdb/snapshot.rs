@@ -40,15 +40,13 @@ impl ReadOnlyStore {
     /// Opens the database in `<dir>/chain`, which must be of this network.
     pub(crate) fn open(dir: &Path, network_id: Hash) -> Result<ReadOnlyStore, StoreError> {
         let dir = dir.join("chain");
-        let (io, heed) = (
-            |error| StoreError::io(&dir, "read", error),
-            |error| StoreError::from_lmdb(&dir, "read", error),
-        );
+        let io = |error| StoreError::io(&dir, "read", error);
+        let heed = |error| StoreError::from_lmdb(&dir, "read", error);
 
         let file = File::open(dir.join(DATA_FILE)).map_err(io)?;
         flock(&file, FlockOperation::LockShared).map_err(|error| io(error.into()))?;
-        // On a read-only medium LMDB reads without its table of readers. Then no node may write
-        // meanwhile.
+        // On a read-only medium LMDB reads without its table of readers, so a node would not know
+        // which pages we read. Then we take the directory's lock, which keeps a node from writing.
         let lock = match make::open_reader_table(&dir) {
             Ok(_) => None,
             Err(error) => Lock::acquire_to_read(&dir.join("lock")).map_err(|_| io(error))?,

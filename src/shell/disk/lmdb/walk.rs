@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io;
 
 use super::layout;
-use super::pages::{self, MetaPage, Page, PageError, PageNodeValue, TreeDescriptor};
+use super::pages::{self, MetaPage, Page, PageError, PageKind, PageNodeValue, TreeDescriptor};
 
 /// The most flaws that are listed. Further ones are only counted.
 const LISTED_FLAWS_MAX: usize = 100;
@@ -102,6 +102,7 @@ impl<'a> PageWalk<'a> {
     pub(super) fn check_free_pages(&mut self, flaws: &mut Flaws) -> io::Result<usize> {
         const NAME: &str = "free pages";
 
+        // Each record of this tree has a transaction id as its key, and a list of pages as its value.
         let by_number = |a: &[u8], b: &[u8]| {
             pages::parse_transaction_id(a).cmp(&pages::parse_transaction_id(b))
         };
@@ -122,7 +123,8 @@ impl<'a> PageWalk<'a> {
         )?;
 
         for page in lists.into_iter().flatten() {
-            if page < 2 || page > self.meta.last_page || !self.mark_visited(page) {
+            let is_meta_page = page < 2;
+            if is_meta_page || page > self.meta.last_page || !self.mark_visited(page) {
                 flaws.add(NAME, None, format!("page {page} is free, and in use"));
             }
             self.free_page_count += 1;
@@ -173,6 +175,7 @@ impl<'a> PageWalk<'a> {
         Ok(())
     }
 
+    /// Walks the subtree under the page `number`. It has `depth` levels, so a leaf has depth 1.
     fn descend(
         &mut self,
         tree: &mut TreeWalk<'_, '_>,
@@ -181,12 +184,11 @@ impl<'a> PageWalk<'a> {
         bounds: KeyRange<'_>,
         flaws: &mut Flaws,
     ) -> io::Result<()> {
-        let is_leaf = depth == 1;
-        let read = match self.mark_visited(number) {
-            true => Page::read(self.file, &self.meta, number, is_leaf),
-            false => {
-                Err(PageError::Corrupt("it is used twice, or there is no such page".to_owned()))
-            }
+        let kind = if depth == 1 { PageKind::Leaf } else { PageKind::Branch };
+        let read = if self.mark_visited(number) {
+            Page::read(self.file, &self.meta, number, kind)
+        } else {
+            Err(PageError::Corrupt("it is used twice, or there is no such page".to_owned()))
         };
         let page = match read {
             Ok(page) => page,
@@ -198,7 +200,7 @@ impl<'a> PageWalk<'a> {
         };
 
         self.used_page_count += 1;
-        if is_leaf {
+        if kind == PageKind::Leaf {
             tree.leaf_pages += 1;
             return self.walk_leaf(tree, &page, bounds, flaws);
         }
@@ -214,10 +216,10 @@ impl<'a> PageWalk<'a> {
         bounds: KeyRange<'_>,
         flaws: &mut Flaws,
     ) -> io::Result<()> {
-        let mut below = Vec::with_capacity(page.node_count());
+        let mut nodes = Vec::with_capacity(page.node_count());
         for number in 0..page.node_count() {
-            match page.node(number, false) {
-                Ok(node) => below.push(node),
+            match page.node(number) {
+                Ok(node) => nodes.push(node),
                 Err(PageError::Io(error)) => return Err(error),
                 Err(PageError::Corrupt(why)) => {
                     tree.report_flaw(flaws, bounds.low, format!("page {}: {why}", page.number));
@@ -226,12 +228,12 @@ impl<'a> PageWalk<'a> {
             }
         }
 
-        for (number, node) in below.iter().enumerate() {
-            // The first key of a branch is never read.
+        for (number, node) in nodes.iter().enumerate() {
+            // A child has the keys from that of its node up to that of the next. LMDB ignores the key
+            // of the first node, whose range begins where that of the whole page does.
             let low = if number == 0 { bounds.low } else { Some(node.key) };
-            let high = below.get(number + 1).map_or(bounds.high, |next| Some(next.key));
-            let apart = |low, high| (tree.compare)(low, high) == Ordering::Less;
-            if !low.zip(high).is_none_or(|(low, high)| apart(low, high)) {
+            let high = nodes.get(number + 1).map_or(bounds.high, |next| Some(next.key));
+            if low.zip(high).is_some_and(|(low, high)| (tree.compare)(low, high).is_ge()) {
                 tree.report_flaw(flaws, low, describe_disorder(page));
                 continue;
             }
@@ -249,24 +251,25 @@ impl<'a> PageWalk<'a> {
         bounds: KeyRange<'_>,
         flaws: &mut Flaws,
     ) -> io::Result<()> {
-        let mut before: Option<&[u8]> = None;
+        let mut previous_key: Option<&[u8]> = None;
         for number in 0..page.node_count() {
-            let at = before.or(bounds.low);
-            let node = match page.node(number, true) {
+            // The key of a damaged node cannot be trusted, so a nearby one names the flaw's table.
+            let nearby_key = previous_key.or(bounds.low);
+            let node = match page.node(number) {
                 Ok(node) => node,
                 Err(PageError::Io(error)) => return Err(error),
                 Err(PageError::Corrupt(why)) => {
-                    tree.report_flaw(flaws, at, format!("page {}: {why}", page.number));
+                    tree.report_flaw(flaws, nearby_key, format!("page {}: {why}", page.number));
                     continue;
                 }
             };
 
             let order = |other: &[u8]| (tree.compare)(node.key, other);
-            let is_above_low = before.is_none_or(|before| order(before) == Ordering::Greater)
-                && bounds.low.is_none_or(|low| order(low) != Ordering::Less);
-            let is_below_high = bounds.high.is_none_or(|high| order(high) == Ordering::Less);
-            if !is_above_low || !is_below_high {
-                tree.report_flaw(flaws, at, describe_disorder(page));
+            let is_in_order = previous_key.is_none_or(|previous| order(previous).is_gt())
+                && bounds.low.is_none_or(|low| order(low).is_ge())
+                && bounds.high.is_none_or(|high| order(high).is_lt());
+            if !is_in_order {
+                tree.report_flaw(flaws, nearby_key, describe_disorder(page));
                 continue;
             }
 
@@ -282,7 +285,7 @@ impl<'a> PageWalk<'a> {
                 },
                 PageNodeValue::Child(_) => {}
             }
-            before = Some(node.key);
+            previous_key = Some(node.key);
         }
         Ok(())
     }
