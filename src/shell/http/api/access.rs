@@ -70,11 +70,11 @@ impl Listener {
         request: &Parts,
         needed: Access,
     ) -> Result<AuthorizedClient, ApiError> {
-        let Listener::Port { port, client, own } = self else {
+        let Listener::Port { port, client, own: local_ip } = self else {
             let visitor = Visitor::ON_SOCKET;
             return Ok(AuthorizedClient { access: Access::Owner, token: None, visitor });
         };
-        port.check_sender(request, *client, *own)?;
+        port.check_sender(request, *client, *local_ip)?;
 
         let source = RequestSender::new(request);
         let path = request.uri.path();
@@ -92,8 +92,9 @@ impl Listener {
             login::require_json(request)?;
         }
 
-        let mut visitor = Visitor::new(request, *client, *own);
-        // A client on loopback may be a proxy that leaves no trace, and a claim would let it write.
+        let mut visitor = Visitor::new(request, *client, *local_ip);
+        // A visitor at home may claim the node, and so get write access. A client on loopback does not
+        // count as one, since it may be a proxy that forwards strangers without saying so.
         if port.requires_token && client.to_canonical().is_loopback() && access < Access::Write {
             visitor.is_at_home = false;
         }

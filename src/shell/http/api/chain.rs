@@ -143,25 +143,29 @@ pub(crate) fn serve_account(request: &ApiRequest<'_>) -> ApiResult {
     let engine = request.engine();
     let (node, network) = (engine.node()?, engine.network());
 
+    // The client may give a member's name, an address or its short form, or the address to which a
+    // member's rewards go.
     let typed = request.decoded_parameter();
     let payee = lookup::find_payee(node, network, &typed)?;
-    let address = &lookup::expand_member(node, payee.as_deref().unwrap_or(&typed), Purpose::Show)?;
-    let member = find_member(node.sealed_state().members(), address).map(|hn| Ok(hn.address));
-    let address =
-        member.unwrap_or_else(|| Address::parse(address, network.prefix())).map_err(|error| {
+    let who = lookup::expand_member(node, payee.as_deref().unwrap_or(&typed), Purpose::Show)?;
+    let address = match find_member(node.sealed_state().members(), &who) {
+        Some(member) => member.address,
+        None => Address::parse(&who, network.prefix()).map_err(|error| {
             let message = format!(
                 "no member has this name, and it is no address of {}: {error}",
                 network.name
             );
             ApiError::bad_request(error.code(), message)
                 .with_advice("`hypernode members` lists them, and its option --search finds one")
-        })?;
+        })?,
+    };
 
     let round = network.clock.at(request.now().wall).map_or(Round(0), |(round, _)| round);
     let state = (node.sealed_state(), round);
     let mut account =
         engine.read(|db| AccountDocument::search(db, network, state, &address, from))?;
 
+    // The registry has only hashes of the owner and the reward address. People know the full forms.
     let book = AddressBook::new(node, network, request.now(), &typed);
     for shown in account.registered.iter_mut().flat_map(|it| [&mut it.owner, &mut it.reward]) {
         match &book {

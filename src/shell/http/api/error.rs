@@ -167,26 +167,28 @@ impl ApiError {
             ));
         }
 
-        let (most, marks) = if has_rules_2 { (LONG_CONTENT_MAX, " :") } else { (CONTENT_MAX, "") };
+        let most = if has_rules_2 { LONG_CONTENT_MAX } else { CONTENT_MAX };
         let bytes = new.content.len();
         if bytes > most {
             let message = format!("the text has {bytes} bytes, at most {most} are possible");
-            let action = match bytes <= LONG_CONTENT_MAX {
-                true => {
-                    "write it in several records, or wait until `hypernode status` shows rules 2"
-                }
-                false => "write it in several records",
+            let action = if bytes <= LONG_CONTENT_MAX {
+                "write it in several records, or wait until `hypernode status` shows rules 2"
+            } else {
+                "write it in several records"
             };
             return Err(ApiError::unprocessable("too_long", message, action));
         }
 
-        if !(is_topic(&new.topic) || has_rules_2 && is_topic_of_rules_2(&new.topic)) {
+        let is_allowed = is_topic(&new.topic) || (has_rules_2 && is_topic_of_rules_2(&new.topic));
+        if !is_allowed {
+            let colon = if has_rules_2 { " :" } else { "" };
             let message = format!(
-                "a topic has at most {TOPIC_MAX} letters, digits, and the characters . - _ /{marks}"
+                "a topic has at most {TOPIC_MAX} letters, digits, and the characters . - _ /{colon}"
             );
-            let action = match is_topic_of_rules_2(&new.topic) {
-                true => "choose another topic, or wait until `hypernode status` shows rules 2",
-                false => "choose another topic",
+            let action = if is_topic_of_rules_2(&new.topic) {
+                "choose another topic, or wait until `hypernode status` shows rules 2"
+            } else {
+                "choose another topic"
             };
             return Err(ApiError::unprocessable("bad_topic", message, action));
         }

@@ -123,6 +123,7 @@ impl HttpExchange<'_> {
             }
             Ok(Reply::Whole(status, media_type, bytes)) => response(status, media_type, bytes),
             Ok(Reply::Stream(records)) => {
+                // hyper must not answer. The `or` below takes the stream, and drops hyper's future.
                 hand_over.try_send(*records).unwrap_or_default();
                 smol::future::pending().await
             }
@@ -151,10 +152,10 @@ impl HttpExchange<'_> {
         let (head, incoming) = request.into_parts();
         let (needed, route) = route::find(&service.apps, &head.method, head.uri.path());
         let client = self.listener.authorize(service, &head, needed)?;
-        // An unknown path is reported only to a client that has passed the access check.
         if let Some(location) = page::find_redirect(head.uri.path()) {
             return Ok(Reply::Redirect(location));
         }
+        // An unknown path is reported only to a client that has passed the access check.
         let route = route?;
 
         service.refresh_stale_health_problems(handle.now().mono);
@@ -177,7 +178,7 @@ impl HttpExchange<'_> {
             request(if is_post { read_body(body, BODY_BYTES_MAX).await? } else { Bytes::new() })
         };
 
-        // hyper leaves the body out of the answer to a HEAD.
+        // A HEAD runs the same handler as a GET, and hyper leaves the body out of the answer.
         let (status, body) = match route.handler {
             Handler::Sync(handler) if is_post => handler(&short_request(incoming).await?)?,
             Handler::Sync(handler) => self.throttle(|| handler(&request(Bytes::new())?)).await?,
@@ -249,15 +250,17 @@ impl HttpExchange<'_> {
         let HttpExchange { service, handle, connection, .. } = *self;
 
         connection.is_request_queued.set(true);
-        let queued = async {
-            // The requests that have the permits may be waiting for the quota.
+        // This is polled only if no permit is free, and never completes. The requests that have the
+        // permits may be waiting for the quota, so our connection must stay open for as long.
+        let extend_deadline = async {
             if let Some(wait_ms) = writing::quota_wait_ms(&handle.context, key) {
                 self.keep_open_for(wait_ms).unwrap_or_default();
             }
             smol::future::pending().await
         };
-        let permit =
-            acquire_long_body_permit(&incoming, &service.long_body_permits).or(queued).await;
+        let permit = acquire_long_body_permit(&incoming, &service.long_body_permits)
+            .or(extend_deadline)
+            .await;
         connection.is_request_queued.set(false);
         self.close_after(CONNECTION_TIMEOUT_MS);
 
@@ -266,9 +269,12 @@ impl HttpExchange<'_> {
             return self.write_within_quota(&request, key).await?.answer(&handle.context);
         }
 
+        // If too many others are waiting, the request must fail before anything is written.
         let wait_ms = writing::seal_wait_ms(&handle.context);
         self.keep_open_for(wait_ms)?;
         let accepted = self.write_within_quota(&request, key).await?;
+
+        // A wait for the quota may have used up or changed the deadline.
         self.close_after(wait_ms + CONNECTION_TIMEOUT_MS);
         drop((request, permit));
         accepted.answer_when_sealed(service, wait_ms).await

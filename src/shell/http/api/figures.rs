@@ -19,19 +19,21 @@ pub(crate) fn serve_member_statistics(request: &ApiRequest<'_>) -> ApiResult {
     let node = engine.node()?;
     let (network, state) = (engine.network(), node.sealed_state());
 
-    let round = |name: &str| request.query.number(name).map(Round);
+    // Each end of the range is given as a round, or as a time in seconds.
     for (round, time) in [("from", "since"), ("to", "until")] {
         if request.query.has_number(round) && request.query.has_number(time) {
             return Err(ApiError::bad_query(format!("{round} and {time} exclude each other")));
         }
     }
 
-    let begun = |name: &str| {
+    let round = |name: &str| request.query.number(name).map(Round);
+    let first_round_from = |name: &str| {
         let time = Timestamp(request.query.number(name)?.saturating_mul(1000));
         Some(network.clock.first_round_from(time))
     };
-    let from = round("from").or(begun("since"));
-    let to = match (round("to"), begun("until")) {
+    let from = round("from").or(first_round_from("since"));
+    // The range includes the round `to`, but no round that begins at the time `until` or later.
+    let to = match (round("to"), first_round_from("until")) {
         (None, Some(next)) if next <= from.unwrap_or_default().max(network.first_round) => {
             return Err(ApiError::not_found("no round of this network begins in this time"));
         }
@@ -43,7 +45,7 @@ pub(crate) fn serve_member_statistics(request: &ApiRequest<'_>) -> ApiResult {
         return Err(ApiError::bad_query("from is after to"));
     }
 
-    let not_sealed = || {
+    let explain_missing_figures = || {
         let (first, last) = (network.first_round, state.round);
         if (first..=last).contains(&to)
             && engine.read(Floor::of).is_ok_and(|it| it != Floor::default())
@@ -70,7 +72,7 @@ pub(crate) fn serve_member_statistics(request: &ApiRequest<'_>) -> ApiResult {
         let found = request.service.read_with_departures(&engine, |db, departures| {
             PeriodDocument::read(db, network, ledger, from, to, departures)
         });
-        let mut period = found?.ok_or_else(not_sealed)?;
+        let mut period = found?.ok_or_else(explain_missing_figures)?;
         if let Some(book) = AddressBook::new(node, network, request.now(), "") {
             period.add_coin_addresses(&book);
         }
@@ -78,7 +80,7 @@ pub(crate) fn serve_member_statistics(request: &ApiRequest<'_>) -> ApiResult {
     }
 
     let found = engine.read(|db| FiguresDocument::read(db, (network, state), (from, to)));
-    let mut document = found?.ok_or_else(not_sealed)?;
+    let mut document = found?.ok_or_else(explain_missing_figures)?;
     for reward in document.members.iter_mut().flat_map(|it| &mut it.reward) {
         expand_pow_address(ledger, reward);
     }

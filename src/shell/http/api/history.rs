@@ -127,19 +127,21 @@ impl StatusHistory {
         Ok(HistoryDocument { hours, recent: self.recent_samples.iter().copied().collect() })
     }
 
+    /// Measures the time since the last sample, and adds it to the recent samples and to the hour.
     fn sample(&mut self, context: &ApiContext) {
-        let (now, last) = (context.clock.now(), self.last);
+        let now = context.clock.now();
         let (verdict, facts) = &*context.engine.borrow().judge_recently(now);
         let status = facts.as_ref().map(|it| &it.status);
 
-        self.last = Counters::now(now.mono, self.delays);
+        let last = std::mem::replace(&mut self.last, Counters::now(now.mono, self.delays));
         let mut row = self.last.since(&last);
         row.at = Timestamp(now.wall.0.saturating_sub(now.mono.since(last.at)));
         row.memory_bytes = process::memory_bytes().unwrap_or(0);
         let (file_bytes, free_bytes) = self.database_and_free_bytes().unwrap_or_default();
         // The size that `status` shows. The file is larger, as it has free pages too.
         let used_bytes = status.and_then(|it| Some(it.disk?.used_bytes));
-        (row.database_bytes, row.disk_free_bytes) = (used_bytes.unwrap_or(file_bytes), free_bytes);
+        row.database_bytes = used_bytes.unwrap_or(file_bytes);
+        row.disk_free_bytes = free_bytes;
         if verdict.health == Health::Healthy {
             row.healthy_seconds = row.seconds;
         }
@@ -147,6 +149,10 @@ impl StatusHistory {
         if self.recent_samples.len() == RECENT_SAMPLES_MAX {
             self.recent_samples.pop_front();
         }
+
+        // A turn to forge is judged when its round is sealed, which can be hours later. So it is saved
+        // under the hour in which it took place, and not with `row`. The recent sample shows it only
+        // if that is this hour or the one before.
         let mut sample = row;
         for (hour, turns) in context.engine.borrow().tally.by_hour.take() {
             let turns = TurnTotals { forged: turns.forged, failed: turns.missed + turns.lost };

@@ -207,9 +207,10 @@ fn plan_revocation(
         | InvitationChange::Line { .. }
         | InvitationChange::RevokeAll => engine.read(|db| node.open_invitations(db, now))?,
         InvitationChange::Revoke { key, until_hour } => {
-            let is_member =
-                |key| node.sealed_state().registered(&engine.network().address_of(&key));
-            if node.applicant_of(&key).and_then(is_member).is_some() {
+            let is_member = |applicant| {
+                node.sealed_state().registered(&engine.network().address_of(&applicant)).is_some()
+            };
+            if node.applicant_of(&key).is_some_and(is_member) {
                 let message = "who has used this invitation is a member already";
                 let action = "see `hypernode members drop --help`";
                 return Err(ApiError::unprocessable("used", message, action));
@@ -220,8 +221,8 @@ fn plan_revocation(
             let found = node.join_requests().find(|it| it.request.applicant == public_key);
             let invited =
                 found.ok_or_else(|| ApiError::not_found("nobody with this key wants to join"))?;
-            let (key, until_hour) =
-                (invited.request.invitation, invited.request.voucher.until_hour);
+            let key = invited.request.invitation;
+            let until_hour = invited.request.voucher.until_hour;
             // We can revoke only our own invitations.
             if invited.inviter != node.public_key() {
                 let ended = EndedInvitations { revoked: 0, requests: vec![invited.request.name] };

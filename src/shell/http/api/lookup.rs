@@ -156,6 +156,8 @@ pub(super) fn find_message(
 }
 
 impl Series {
+    /// The number of the block or seal that `text` names: as the latest, by its number, or by its
+    /// hash or a short form of that.
     fn find(
         &self,
         text: &str,
@@ -167,18 +169,24 @@ impl Series {
         }
         let malformed = || ApiError::bad_request(self.malformed.0, self.malformed.1);
 
-        // One short hash in 43 has only digits. Such a text is tried as a hash if it begins with a
-        // zero or lies far beyond the chain, where no client waits for the next number.
+        // One short hash in 43 has only digits, and so looks like a number. Such a text is first tried
+        // as a hash if it begins with a zero, or is more than twice the newest number. Numbers just
+        // beyond the newest stay numbers, since clients ask for them while they wait.
         let number = parse_number(text);
-        let is_plain =
-            |it: &u64| text.len() < PRINTED_CHARS || !text.starts_with('0') && it / 2 <= newest;
-        if let Some(number) = number.filter(is_plain) {
-            return Ok(number);
+        if let Some(number) = number {
+            let may_be_hash =
+                text.len() >= PRINTED_CHARS && (text.starts_with('0') || number / 2 > newest);
+            if !may_be_hash {
+                return Ok(number);
+            }
         }
 
         let short = ShortForm::parse_hex(text).ok_or_else(malformed)?;
-        let (oldest, noun) = (newest.saturating_sub(self.searched_max - 1), self.noun);
-        let (mut candidates, mut found) = (BTreeSet::new(), number);
+        let oldest = newest.saturating_sub(self.searched_max - 1);
+        let noun = self.noun;
+        let mut candidates = BTreeSet::new();
+        // If no hash matches, the text is a number after all.
+        let mut found = number;
         for at in oldest..=newest {
             if let Some(hash) = hash_at(at).filter(|it| short.matches_hash(it)) {
                 candidates.insert(format!("{hash} ({noun} {at})"));
@@ -187,12 +195,13 @@ impl Series {
         }
         short.require_unique(&candidates)?;
 
-        found.ok_or_else(|| match text.bytes().all(|it| it.is_ascii_digit()) {
-            true => malformed(),
-            false => {
-                let message = format!("this node has no {noun} {short} from {oldest} to {newest}");
-                ApiError::not_found(message).with_advice(self.advice)
+        found.ok_or_else(|| {
+            // Digits that `parse_number` has refused are too many for a number.
+            if text.bytes().all(|it| it.is_ascii_digit()) {
+                return malformed();
             }
+            let message = format!("this node has no {noun} {short} from {oldest} to {newest}");
+            ApiError::not_found(message).with_advice(self.advice)
         })
     }
 }

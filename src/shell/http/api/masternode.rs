@@ -58,11 +58,13 @@ pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
         intended.reward =
             parse_reward(&typed, forms, coin.as_ref()).map_err(|why| refuse("bad_reward", why))?;
     }
-    let is_hint = begins_with_todays_rules(request.engine().network());
-    intended.ip = ip.map_or(Ok(intended.ip), |typed| parse_ip(typed.trim(), is_hint))?;
+    if let Some(typed) = ip {
+        let is_only_a_hint = begins_with_todays_rules(request.engine().network());
+        intended.ip = parse_ip(typed.trim(), is_only_a_hint)?;
+    }
 
     settings.change(request.context(), |it| it.registration = intended)?;
-    // The core learns the change before its next input. This request changes nothing else.
+    // The core learns of the change only before its next input, so send it one that does nothing.
     ask_core(request.context(), Request::Watch(Box::default())).await?;
     show(request)
 }

@@ -139,7 +139,8 @@ pub(crate) async fn vote(request: &ApiRequest<'_>) -> ApiResult {
         }
 
         let vote = match order.decision {
-            // Scripts make a network and then upgrade it.
+            // Such a network needs no upgrade. That is no error, since scripts make a network and
+            // then upgrade it.
             WantedDecision::Upgrade { .. } if begins_with_todays_rules(engine.network()) => {
                 return list(request);
             }
@@ -148,7 +149,8 @@ pub(crate) async fn vote(request: &ApiRequest<'_>) -> ApiResult {
                 if status.rules.is_none() {
                     return Err(ApiError::refused_vote(Refusal::Unregistered));
                 }
-                check_upgrade(&status, node.rule_switch_status(request.now()), is_for && !force)
+                let needs_all_members = is_for && !force;
+                check_upgrade(&status, node.rule_switch_status(request.now()), needs_all_members)
                     .map(|()| Request::Upgrade { is_for })
             }
             _ => order
@@ -283,14 +285,16 @@ fn check_remaining_voters(
     now: Now,
 ) -> Result<usize, ApiError> {
     let state = node.sealed_state();
-    let (mut left, mut all) = (0, 0);
+    let (mut remaining_weight, mut total_weight) = (0, 0);
     for voter in &state.voters {
-        all += u64::from(voter.weight);
-        left += u64::from(voter.weight)
-            * u64::from(!gone.contains(&network.address_of(&voter.public_key)));
+        total_weight += u64::from(voter.weight);
+        if !gone.contains(&network.address_of(&voter.public_key)) {
+            remaining_weight += u64::from(voter.weight);
+        }
     }
 
-    if is_two_thirds(left, all) {
+    if is_two_thirds(remaining_weight, total_weight) {
+        // If the network file lists the newest seal with new voters, a recovery has just been made.
         let last =
             network.listed(NodeStatus::of(node, now).seal.index).filter(|it| it.voters.is_some());
         if let Some(Listed { checkpoint, .. }) = last {
@@ -311,19 +315,23 @@ fn check_remaining_voters(
         .iter()
         .filter(|it| !gone.contains(&it.address) && state.may_send(&it.address, network))
         .collect();
-    let (mut here, mut all, mut missing) = (0, 0, Vec::new());
+    let (mut running_weight, mut staying_weight) = (0, 0);
+    let mut missing = Vec::new();
     for heard in &staying {
-        let (key, presence) = (&heard.public_key, node.presence());
         let weight = state.member(&heard.address).map_or(0, |hn| u64::from(hn.weight));
-        all += weight;
-        let is_seen = presence.cut_off().is_none() && presence.is_there(key);
-        match is_seen || is_connected(node, &heard.address, now) {
-            true => here += weight,
-            false => missing.push(title(state.name_of(&heard.address), &heard.address.to_string())),
+        staying_weight += weight;
+
+        // While this node is cut off, what it knows of the others' presence may be out of date.
+        let presence = node.presence();
+        let is_seen = presence.cut_off().is_none() && presence.is_there(&heard.public_key);
+        if is_seen || is_connected(node, &heard.address, now) {
+            running_weight += weight;
+        } else {
+            missing.push(title(state.name_of(&heard.address), &heard.address.to_string()));
         }
     }
 
-    if !is_two_thirds(here, all) {
+    if !is_two_thirds(running_weight, staying_weight) {
         let message =
             format!("too few of those who stay are running; missing: {}", missing.join(", "));
         let action = "wait until they run, or name them too if they are gone for good";

@@ -49,7 +49,8 @@ pub(crate) struct MillisAsSeconds(i128);
 pub(crate) fn render(request: &ApiRequest<'_>) -> ApiResult {
     let service = request.service;
     let (engine, now) = (service.handle.engine(), service.handle.now());
-    let ((verdict, facts), mut metrics) = (engine.judge(now), MetricsWriter::default());
+    let (verdict, facts) = engine.judge(now);
+    let mut metrics = MetricsWriter::default();
 
     let name =
         facts.as_ref().and_then(|it| it.status.name).map(|it| it.to_string()).unwrap_or_default();
@@ -115,7 +116,8 @@ impl MetricsWriter {
         self.write_family("health_reason", help, codes.iter().map(|it| (label("code", it), 1)));
     }
 
-    /// Writes the answers for the holder. They have no series on a network without a PoW ledger.
+    /// Writes what the owner of a masternode asks about: its registration, its shares, the PoW ledger
+    /// and the quorum. On a network without a PoW ledger, these metrics have no series.
     fn write_holder(&mut self, document: Option<&MasternodeDocument>, now: Timestamp) {
         let holder = document.map(|it| &it.status);
 
@@ -258,6 +260,7 @@ impl MetricsWriter {
         );
     }
 
+    /// `unknown` names the members of which this node cannot tell whether they run.
     fn write_members(&mut self, document: &MembersDocument, unknown: &[String]) {
         let unknown: BTreeSet<&String> = unknown.iter().collect_tree();
         let is_known = |it: &&MemberDocument| !unknown.contains(&title(it.name, &it.address));

@@ -127,11 +127,15 @@ pub(super) async fn begin(request: &ApiRequest<'_>) -> ApiResult {
             return show(request);
         }
         NodeAction::Restart => {
+            // This fails if the node is restarting already, or cannot be changed through this API.
             change.files()?;
             ask_for_repair(request)?;
             (ChangeState::Restarting, Vec::new())
         }
-        NodeAction::Cancel => change.files()?.cancel().map(|()| (ChangeState::Idle, Vec::new()))?,
+        NodeAction::Cancel => {
+            change.files()?.cancel()?;
+            (ChangeState::Idle, Vec::new())
+        }
     };
 
     change.progress.replace(state.into());
@@ -301,13 +305,17 @@ async fn step(
 ) -> Option<Duration> {
     let change = &service.change;
     let gone = change.gone.borrow().clone();
-    let outcome = match gone.is_empty() {
-        true => start_over(service, monitors).await,
-        false => go_on_without(service, &gone).await,
+    // Only two kinds of change take steps, and only `go_on_without` names members that are gone.
+    let outcome = if gone.is_empty() {
+        start_over(service, monitors).await
+    } else {
+        go_on_without(service, &gone).await
     };
+    if change.has_new_order() {
+        return None;
+    }
 
     let progress = match outcome {
-        _ if change.has_new_order() => return None,
         Ok(Some(progress)) => progress,
         // The reason for the wait stays on the page during the next attempt.
         Ok(None) if change.state() == ChangeState::Waiting => return Some(POLL_INTERVAL),

@@ -82,9 +82,10 @@ pub(crate) fn serve_health(request: &ApiRequest<'_>) -> ApiResult {
 pub(crate) fn serve_overview(request: &ApiRequest<'_>) -> ApiResult {
     let access = request.client.access;
     let after = request.query.number("after");
-    let (engine, now, traffic) =
-        (request.engine(), request.now(), request.service.traffic.borrow());
-    let (network, (verdict, facts)) = (engine.network(), engine.judge(now));
+    let (engine, now) = (request.engine(), request.now());
+    let traffic = request.service.traffic.borrow();
+    let network = engine.network();
+    let (verdict, facts) = engine.judge(now);
 
     let read = |(node, facts): (&Node, &Facts)| {
         engine.read(|db| {
@@ -101,8 +102,8 @@ pub(crate) fn serve_overview(request: &ApiRequest<'_>) -> ApiResult {
     let known = engine.node().ok().zip(facts.as_ref()).map(read).transpose();
     let (known, verdict) = match (known, request.service.find_repairable_damage(&engine)) {
         (Ok(known), _) => (known, verdict),
-        // The page shows its repair button only if it gets an answer. The core may still run, if it
-        // does not need the damaged part.
+        // The page shows its repair button only if it gets an answer, so damage is no error here. The
+        // verdict is replaced, since a core that does not need the damaged part may look healthy.
         (Err(_), Some(damage)) => {
             let health = Health::StorageFailed;
             (None, Verdict { health, reasons: vec![Reason { health, ..damage }] })
@@ -111,29 +112,31 @@ pub(crate) fn serve_overview(request: &ApiRequest<'_>) -> ApiResult {
     };
 
     let mut known = known.unwrap_or_else(|| OverviewDocument::without_database(network, now));
-    let (version, verdict) = (env!("CARGO_PKG_VERSION"), visible_health(verdict, access));
+    let verdict = visible_health(verdict, access);
     let verdict = ExplainedVerdict::new(verdict, network.source == Source::Ledger);
 
     let mut tasks = request.handle.tasks.reports();
     tasks.retain(|it| it.describe().is_some());
-    for cause in
-        tasks.iter_mut().filter_map(|it| it.down.as_mut()).filter(|_| access == Access::None)
-    {
+    if access == Access::None {
         // The cause may name a path, which a client without a token must not see.
-        "`hypernode status` says why".clone_into(cause);
+        for cause in tasks.iter_mut().filter_map(|it| it.down.as_mut()) {
+            "`hypernode status` says why".clone_into(cause);
+        }
     }
 
+    // A node loses its name when the members let it leave, but the page goes on showing that name.
     let leaving = facts.as_ref().and_then(Leaving::of);
     let former_name = request.handle.settings.saved().name_before_leaving;
     if let Some(name) = former_name.filter(|_| leaving != Some(Leaving::Asked)) {
         known.name = name.to_string();
     }
 
-    let (last_id, has_public_list) = (traffic.last_id(), public_list::is_on(request.service));
+    let last_id = traffic.last_id();
+    let has_public_list = public_list::is_on(request.service);
     let board_name = request.handle.settings.in_force().board_name.clone();
     let board_name = board_name.filter(|_| access != Access::None);
     let document = Overview {
-        version,
+        version: env!("CARGO_PKG_VERSION"),
         access,
         verdict,
         known,
@@ -157,7 +160,8 @@ pub(crate) fn serve_daily_uptime(request: &ApiRequest<'_>) -> ApiResult {
 pub(crate) fn serve_status(request: &ApiRequest<'_>) -> ApiResult {
     let spaces = spaces::list(request.handle).spaces;
     let (engine, now, access) = (request.engine(), request.now(), request.client.access);
-    let ((verdict, facts), refused) = (engine.judge(now), request.context().refused.counts());
+    let (verdict, facts) = engine.judge(now);
+    let refused = request.context().refused.counts();
 
     let mut document = StatusDocument {
         refused_connections: refused
@@ -174,7 +178,8 @@ pub(crate) fn serve_status(request: &ApiRequest<'_>) -> ApiResult {
 
     if let (Some(Facts { mut status, holder, admission, .. }), Ok(node)) = (facts, engine.node()) {
         if let Some(alerts) = &mut status.alerts {
-            // A client that gets a placeholder cannot find out that the contact is unusable.
+            // A client that may not see the contact gets a placeholder. It cannot check by itself
+            // whether the real contact is usable, so we check that here.
             let hidden = alerts.contact.as_ref().filter(|_| !access.sees_secrets());
             alerts.error =
                 hidden.and_then(why_unusable).or(access.visible_error(alerts.error.take()));
@@ -188,7 +193,8 @@ pub(crate) fn serve_status(request: &ApiRequest<'_>) -> ApiResult {
         document.holder = masternode::describe(request, holder);
         document.away = away_and_followed(request, node);
         document.switch = node.rule_switch_status(now);
-        (document.status, document.admission) = (Some(status), admission);
+        document.status = Some(status);
+        document.admission = admission;
     }
 
     ok("hypernode.status/1", document)

@@ -29,8 +29,9 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
     }
 
     let size = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
-    let counted = ["last", "limit"].into_iter().find(|name| request.query.has_number(name));
-    let count = counted
+    // Both options give the number of records, but `last` counts from the newest.
+    let count_option = ["last", "limit"].into_iter().find(|name| request.query.has_number(name));
+    let count = count_option
         .map(|name| request.query.bounded_number(name, 1, RECORDS_PER_QUERY_MAX))
         .transpose()?;
     let part =
@@ -44,13 +45,11 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
         if request.query.number("programs") == Some(0) {
             search = search.without_program_records();
         }
-        match before.is_some() || counted == Some("last") {
-            true => search.search_backward(
-                from.unwrap_or_default(),
-                before.unwrap_or(Height(u64::MAX)),
-                part,
-            ),
-            false => search.search_forward(from, part),
+        if before.is_some() || count_option == Some("last") {
+            let before = before.unwrap_or(Height(u64::MAX));
+            search.search_backward(from.unwrap_or_default(), before, part)
+        } else {
+            search.search_forward(from, part)
         }
     })?;
 

@@ -83,7 +83,8 @@ async fn examine(
     };
 
     if let Err(Objection::Refused(RestartRefusal::NoBlock)) = outcome {
-        // Too few peers may be left for the jurors to forge.
+        // A restart needs a block after the last seal. Too few peers may be left for the jurors to
+        // forge one, so let this node forge without peers.
         ask_core(request.context(), Request::ForgeAlone).await?;
     }
     if let Err(Objection::Refused(RestartRefusal::NotStalled)) = outcome {

@@ -69,12 +69,13 @@ pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
     ok("hypernode.settings/1", document)
 }
 
-/// Checks all values before it saves any.
+/// Changes the settings that the request names. It checks all values before it saves any.
 pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
-    let (values, settings): (PageValues, _) =
-        (request.parse_json_body("bad_settings")?, &request.handle.settings);
-    let (mut saved, mut concerns_watchers) = (settings.saved().clone(), false);
+    let values: PageValues = request.parse_json_body("bad_settings")?;
+    let settings = &request.handle.settings;
 
+    let mut saved = settings.saved().clone();
+    let mut concerns_watchers = false;
     for (name, value) in &values {
         let key = SettingKey::on_page().find(|key| key.name() == name).ok_or_else(|| {
             let known = Vec::from_iter(SettingKey::on_page().map(SettingKey::name)).join(", ");
@@ -98,7 +99,7 @@ pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
     settings.change(request.context(), |it| *it = saved)?;
     if concerns_watchers {
         request.handle.engine_mut().inform_watchers();
-        // The core learns the contact before its next input. This request changes nothing else.
+        // The core learns of the change only before its next input, so send it one that does nothing.
         ask_core(request.context(), Request::Watch(Box::default())).await?;
     }
     show(request)
@@ -106,7 +107,8 @@ pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Returns settings with the new value, if the page may set it.
 fn check(request: &ApiRequest<'_>, key: SettingKey, value: &Value) -> Result<Settings, ApiError> {
-    let (mut settings, name) = (request.handle.settings.configured.clone(), key.name());
+    let mut settings = request.handle.settings.configured.clone();
+    let name = key.name();
     let text = key.text_of(value).ok_or_else(|| {
         let form = if key.row().form == Form::List { "a list of texts" } else { "a text" };
         ApiError::bad_request("bad_settings", format!("`{name}` must be {form}"))

@@ -102,8 +102,11 @@ impl RecordStream {
         engine.read(|db| require_unpruned_calls(db, &filter, at.height))??;
         past::require_unevicted_records(&engine, &filter, at.height)?;
 
-        let last_sent_sealed_height = (query.number("progress") > Some(0)).then_some(None);
-        let last_sent_heights = (query.number("chain") > Some(0)).then(SentHeights::default);
+        // These are `Some` if the client wants such comments, and say that none was sent yet.
+        let is_on = |option| query.number(option).is_some_and(|it| it > 0);
+        let last_sent_sealed_height = is_on("progress").then_some(None);
+        let last_sent_heights = is_on("chain").then(SentHeights::default);
+
         // The first event gives the client an id to resume from, in case it loses the connection
         // before its first record. The event has no data, since many clients take all data for a
         // record.
@@ -170,7 +173,9 @@ impl RecordStream {
     }
 
     /// Reads the next piece of events, and says whether the stream has reached the sealed height.
+    /// Returns `None` if the stream must end.
     fn read_chunk(&mut self, service: &ApiState) -> Option<(Vec<u8>, bool)> {
+        // The token may have been revoked since the stream was opened.
         let may_read =
             |token| access::token_access(service, token).is_ok_and(|it| it >= Access::Read);
         if !self.client.token.is_none_or(may_read) {
@@ -181,6 +186,7 @@ impl RecordStream {
         let node = engine.node().ok()?;
         self.reject_outdated_runner(node).ok()?;
 
+        // With `chain=1`, the client is told once at which height the rules switch.
         if let (Some(sent), Some(height)) =
             (&mut self.last_sent_heights, node.sealed_state().rule_switch_height())
         {
@@ -201,27 +207,29 @@ impl RecordStream {
             // A failed read looks like a block without records, which must not stay in the cache.
             service.blocks.take();
         }
-        let (mut piece, sealed) = (read.ok()??, node.sealed_height());
+        let mut piece = read.ok()??;
 
+        // With `progress=1`, a client that has caught up is told each new sealed height once.
+        let sealed = node.sealed_height();
         let is_at_end = self.at.height > sealed;
-        if self
-            .last_sent_sealed_height
-            .as_mut()
-            .filter(|_| is_at_end)
-            .is_some_and(|sent| sent.replace(sealed) != Some(sealed))
-        {
-            piece.extend(format!(": sealed {sealed}\n\n").bytes());
+        if let Some(sent) = &mut self.last_sent_sealed_height {
+            if is_at_end && *sent != Some(sealed) {
+                *sent = Some(sealed);
+                piece.extend(format!(": sealed {sealed}\n\n").bytes());
+            }
         }
         Some((piece, is_at_end))
     }
 
+    /// Reads one piece of events from the sealed blocks, and moves the stream's position past them.
     fn read_blocks(&mut self, service: &ApiState, db: &dyn Reader, node: &Node) -> Option<Vec<u8>> {
         require_unpruned_calls(db, &self.filter, self.at.height).ok()?;
-        let (search, end) =
-            (RecordSearch::new(db, node, &self.filter), node.sealed_height().next());
+        let search = RecordSearch::new(db, node, &self.filter);
+        let end = node.sealed_height().next();
 
         let mut piece = Vec::new();
         for _ in 0..BLOCKS_PER_CHUNK_MAX {
+            // Skip the blocks in which, by the index, no record can match.
             let height = search.next_candidate_height(self.at.height.max(Height(1))).min(end);
             if height > self.at.height {
                 self.at = StreamPosition { height, records_passed: 0 };
@@ -235,6 +243,7 @@ impl RecordStream {
             for event in events.iter().skip(self.at.records_passed) {
                 self.at.records_passed += 1;
                 if self.filter.matches(&event.sender, &event.topic) {
+                    // With `chain=1`, a comment names the block before its first matching record.
                     let sent = self.last_sent_heights.as_mut();
                     if sent.is_some_and(|sent| sent.block.replace(height) != Some(height)) {
                         piece.extend(format!(": block {height} {}\n\n", point.hash).bytes());

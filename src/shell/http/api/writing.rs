@@ -86,11 +86,13 @@ pub(crate) async fn write(
     let ApiRequest { client, body, .. } = request;
     let context = request.context();
 
-    // Skipping other bytes finds the bracket in UTF-16, too, and behind a byte order mark.
+    // The body is a list if its first visible character is a bracket. Skipping all other bytes finds
+    // that in UTF-16, too, and behind a byte order mark.
     let is_list = body.iter().find(|byte| byte.is_ascii_graphic()) == Some(&b'[');
-    let list = match is_list {
-        true => parse_records(request.parse_json_body("bad_record")?)?,
-        false => vec![request.parse_json_body("bad_record")?],
+    let list = if is_list {
+        parse_records(request.parse_json_body("bad_record")?)?
+    } else {
+        vec![request.parse_json_body("bad_record")?]
     };
 
     list.iter().try_for_each(|new| client.access.check_may_write_record(new))?;
@@ -108,6 +110,7 @@ pub(crate) async fn write(
     };
 
     let order = |(at, NewRecord { topic, content, number }): (u32, NewRecord)| {
+        // Each record needs an idempotency key of its own, so the later ones mix in their position.
         let key = key.map(|key| match at {
             0 => idempotency_key(key),
             _ => hash("order of a list", &[&at.to_be_bytes(), key]),
@@ -301,15 +304,18 @@ impl AcceptedRecords {
 /// Why nothing was written, with what the health of the node says about it.
 fn explain_refusal(context: &ApiContext, why: WriteRefusal) -> ApiError {
     let (engine, now) = (context.engine.borrow(), context.clock.now());
-    let (clock, first) = (engine.network().clock, engine.network().first_round);
-    let next = clock.at(now.wall).map_or(first, |(round, _)| round.next().max(first));
-    let wait_ms = clock.start_of(next, Slot(0)).since(now.wall);
+    let clock = engine.network().clock;
+    let first_round = engine.network().first_round;
+    let next_round =
+        clock.at(now.wall).map_or(first_round, |(round, _)| round.next().max(first_round));
+    let wait_ms = clock.start_of(next_round, Slot(0)).since(now.wall);
     let mut error = ApiError::refused_record(why, wait_ms.div_ceil(1000));
 
+    // The general text is replaced by the first cause below that applies.
     let (verdict, _) = engine.judge(now);
     let worst = verdict.reasons.first().filter(|reason| reason.health > Health::Healthy);
     match (why, reasons::why_no_seal(&verdict), worst) {
-        (WriteRefusal::NotReady, _, _) if next == first => {
+        (WriteRefusal::NotReady, _, _) if next_round == first_round => {
             error.message = format!("the network begins in {}", words(wait_ms));
             error.action = "write then".to_owned();
             error.retry_after = Some(wait_ms.div_ceil(1000));
