@@ -157,17 +157,21 @@ pub(crate) async fn drive_node(
     control: Receiver<Control>,
 ) -> Result<AfterStop, RunError> {
     let mut driver = Driver::start(&mut launch, reload, &executor, control)?;
-    let unless =
-        launch.settings.ledger.as_ref().map_or("", |_| ", unless its health says ledger_large");
+    let has_ledger = launch.settings.ledger.is_some();
+    let unless = if has_ledger { ", unless its health says ledger_large" } else { "" };
     log::info!(
         "even a flood from peers cannot make it use more than {} MiB of memory{unless}",
         launch.bounds.bytes() >> 20
     );
 
-    launch.settings.http_port().map_or(Ok(()), |port| driver.open_http_port(port))?;
+    if let Some(port) = launch.settings.http_port() {
+        driver.open_http_port(port)?;
+    }
     driver.service_manager.ready();
     driver.apps.start(&executor, &driver.api.service.handle, launch.store, launch.fallback_worker);
 
+    // A task beside the main loop carries out the changes that the owner orders, such as starting
+    // over on another network.
     let service = Rc::clone(&driver.api.service);
     service.change.files.replace(launch.change_files);
     service.change.offers_repair.set(launch.offers_repair);
@@ -189,7 +193,7 @@ pub(crate) async fn drive_node(
     let after =
         if matches!(why, Ok(RESTART | REPAIR)) { AfterStop::Restart } else { AfterStop::Exit };
     if after == AfterStop::Exit {
-        // After this message systemd would kill a process that starts again in our place.
+        // A restart must not send this, since systemd would then kill the process that replaces us.
         driver.service_manager.stopping();
     }
     driver.stop().await;
@@ -252,7 +256,8 @@ fn open_files(
     way_back.restore_contact(&settings.data_dir);
 
     let mut entry_points = settings.peers.clone();
-    // A database that is up to date has its own addresses of the members.
+    // A database that is up to date has the members' addresses. Any other also needs the hosts that
+    // were saved outside of it, to find the network again.
     if lost_history::may_lack_members(&store, &guard.state()) {
         entry_points
             .extend(way_back.hosts.iter().filter(|it| !settings.peers.contains(it)).cloned());
@@ -285,7 +290,8 @@ impl Driver {
         executor: &Rc<LocalExecutor<'static>>,
         control: Receiver<Control>,
     ) -> Result<Driver, RunError> {
-        let (service_manager, tasks) = (ServiceManager::new(), JobSupervisor::default());
+        let service_manager = ServiceManager::new();
+        let tasks = JobSupervisor::default();
         let (settings, network) = (&launch.settings, &launch.settings.network);
         let (parts, way_back) = open_files(launch, &service_manager)?;
         let signed = parts.guard.state();
@@ -404,7 +410,8 @@ impl Driver {
             if self.api.service.change.is_restart_due.get() {
                 return Ok(RESTART);
             }
-            if self.safeguards.turn(self.clock.now().mono, &self.engine.borrow()) {
+            let needs_repair = self.safeguards.turn(self.clock.now().mono, &self.engine.borrow());
+            if needs_repair {
                 return Ok(REPAIR);
             }
 
@@ -444,12 +451,12 @@ impl Driver {
         let wake_at = others.into_iter().flatten().fold(wake_at, Ord::min);
         let wait = Duration::from_millis(wake_at.since(now));
 
-        // Network input may go first if no wake-up is due, or if the last input was one.
-        let may_be_next = self.last_input_was_timer || !wait.is_zero();
-        let is_asked = !self.control.is_empty()
+        // Network input may go first if no wake-up is due, or if the last input was a wake-up.
+        let may_network_go_first = self.last_input_was_timer || !wait.is_zero();
+        let has_local_request = !self.control.is_empty()
             || !self.submissions.is_empty()
             || !self.apps.outbox.is_empty();
-        if may_be_next && !is_asked && !self.discoverer.has_result() {
+        if may_network_go_first && !has_local_request && !self.discoverer.has_result() {
             // Fast path: an input that is already queued needs no timer.
             if let Some(input) = self.tcp.try_next_input() {
                 return LoopEvent::Input(input);
@@ -483,15 +490,17 @@ impl Driver {
             }
             LoopEvent::Ledger
         };
-        let event = async { LoopEvent::Input(self.tcp.next_input().await) };
+        let network = async { LoopEvent::Input(self.tcp.next_input().await) };
         let discovery =
             async { LoopEvent::Input(Event::Discovery(self.discoverer.next().await).into()) };
 
-        // Of several that are ready, `or` takes the first.
-        let asked = control.or(submitted).or(app_frame).or(discovery);
-        match self.last_input_was_timer {
-            true => asked.or(event).or(wake).or(ledger).await,
-            false => asked.or(wake).or(event).or(ledger).await,
+        // Of several that are ready, `or` takes the first. The timer and the network take turns, so
+        // that neither can starve the other.
+        let local = control.or(submitted).or(app_frame).or(discovery);
+        if self.last_input_was_timer {
+            local.or(network).or(wake).or(ledger).await
+        } else {
+            local.or(wake).or(network).or(ledger).await
         }
     }
 
@@ -534,6 +543,7 @@ impl Driver {
         self.handle_with_requests(input.into(), Vec::new());
     }
 
+    /// Gives the core an input and the requests of clients, and carries out its outputs.
     fn handle_with_requests(&mut self, input: Input, requests: Vec<(RequestId, Request)>) {
         let mut from = None;
         if let Input::Event(event) = &input {
@@ -560,7 +570,8 @@ impl Driver {
             self.api.service.handle.request_tick();
         }
 
-        // The core goes first, since it closes the connection of a peer that sends too much.
+        // The apps get an extension's frame only after the core, which closes the connection of a
+        // peer that sends too much.
         if let (Some((peer, frame)), Ok(node)) = (extension, self.engine.borrow().node()) {
             self.apps.on_frame(node, now, peer, &frame);
             let handle = &self.api.service.handle;
@@ -588,12 +599,14 @@ impl Driver {
             }
         }
 
+        // The connections' limits depend on who is a member, which this input may have changed.
         if let (Some(peer), Ok(node)) = (from, self.engine.borrow().node()) {
             self.tcp.set_masternode(peer, node.is_masternode_peer(peer));
         }
         let members = self.engine.borrow().node().ok().map(|it| it.member_addresses().clone());
         match members {
             Some(members) if !is_lost => self.tcp.set_members(members),
+            // The core has failed or was replaced.
             Some(_) | None => self.drop_connections_and_requests(),
         }
     }

@@ -178,8 +178,8 @@ impl Engine {
         let verifier = Verifier::remembering(parts.limits.verified);
         let node = open_node(&parts, &verifier, now, seed, &mut recorder)?;
 
-        let (last_record, mut inputs) =
-            (LastRecordFile::beside(parts.guard.path()), InputQueue::default());
+        let last_record = LastRecordFile::beside(parts.guard.path());
+        let mut inputs = InputQueue::default();
         inputs.start_over(last_record.number());
         Ok(Engine {
             last_record,
@@ -319,14 +319,16 @@ impl Engine {
         };
 
         let round_ms = self.parts.network.clock.round_ms();
-        let told = self.disk_monitor.measure_if_due(now, &mut self.parts.store, node, round_ms);
+        let measured = self.disk_monitor.measure_if_due(now, &mut self.parts.store, node, round_ms);
 
         let mut recorder = self.recorder.as_mut().filter(|it| it.stop_reason().is_none());
         if let Some(recorder) = &mut recorder {
-            if let Some((retention, is_paused)) = told {
+            if let Some((retention, is_paused)) = measured {
                 recorder.record_retention(retention, is_paused);
             }
             recorder.record_input(now, &input, &requests);
+            // A replay has no secret key. So from here until the end of the step, the verifier
+            // collects what the key computes.
             self.verifier.take_key_results(true);
         }
 
@@ -335,11 +337,12 @@ impl Engine {
         let effects = match recorder {
             None => node.step(now, input, requests, &reader),
             Some(recorder) => {
-                let noting = RecordingReader(&reader, Default::default());
-                let effects = node.step(now, input, requests, &noting);
+                let recording_reader = RecordingReader(&reader, Default::default());
+                let effects = node.step(now, input, requests, &recording_reader);
                 let results = self.verifier.take_key_results(false);
+                // A replay would not repeat a failed read, and so would get other effects.
                 if !reader.has_failed() {
-                    recorder.record_outcome(results, noting, &effects);
+                    recorder.record_outcome(results, recording_reader, &effects);
                 }
                 effects
             }

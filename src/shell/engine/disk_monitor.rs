@@ -99,6 +99,8 @@ impl DiskMonitor {
         let used = |usage: Option<DiskUsage>| usage.map_or(0, |it| it.used_bytes);
         let has_grown = used(self.usage) > used(before) + FAST_GROWTH_BYTES;
         self.reserve = self.usage.map_or(self.reserve, |it| it.reserve_state(self.reserve));
+
+        // The maintainers pay from a reader's node, so its pruning must spare the unpaid rounds.
         if self.room() > Room::Ample && is_reader(node) {
             self.unpaid_ms = self.measure_unpaid_rounds(store, node) * round_ms;
         }
@@ -116,23 +118,32 @@ impl DiskMonitor {
         store.allow_pruning_headroom(retention.keep_ms().is_some());
         store.set_short_of_space(self.reserve >= DiskReserve::HalfUsed);
         store.set_second_journal_copy(node.has_quorum_alone());
+
+        // While another process reads the database, LMDB cannot reuse the pages that pruning frees.
         let is_paused = store.has_other_reader();
         node.set_retention(retention, is_paused);
 
-        let Some(usage) =
-            self.usage.filter(|_| self.database_growth.is_sample_due(now.mono, round_ms))
-        else {
-            return Some((retention, is_paused));
-        };
-        if node.is_fetching_past() {
-            (self.database_growth, self.total_growth) = Default::default();
+        self.sample_growth_if_due(now, node, round_ms);
+        Some((retention, is_paused))
+    }
+
+    fn sample_growth_if_due(&mut self, now: Now, node: &Node, round_ms: u64) {
+        let Some(usage) = self.usage else { return };
+        if !self.database_growth.is_sample_due(now.mono, round_ms) {
+            return;
         }
+
+        // What the fetching of old blocks adds says nothing about future growth.
+        if node.is_fetching_past() {
+            self.database_growth = GrowthEstimator::default();
+            self.total_growth = GrowthEstimator::default();
+        }
+
         let sample =
             SizeSample { at: now.mono, bytes: usage.used_bytes, sealed: node.sealed_state().round };
         self.database_growth.add(sample, round_ms);
         self.total_growth
             .add(SizeSample { bytes: sample.bytes + usage.program_data_bytes, ..sample }, round_ms);
-        Some((retention, is_paused))
     }
 
     /// The disk's usage, growth and forecast, for `hypernode status`.

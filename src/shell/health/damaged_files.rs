@@ -66,7 +66,8 @@ impl DamagedFiles {
         self.watcher_warning_end = now.plus(WARNING_MS);
     }
 
-    /// One reason for all recent damage. It leaves the node healthy, so it fails no update's trial.
+    /// Sums up all recent damage in one warning. The node still counts as healthy, so that the updater
+    /// does not roll a new version back because of it.
     pub(crate) fn find_problem(
         &mut self,
         data_dir: &Path,
@@ -75,14 +76,16 @@ impl DamagedFiles {
     ) -> Option<Reason> {
         if now.mono >= self.next_read {
             self.next_read = now.mono.plus(READ_INTERVAL_MS);
-            // Reading repairs them. Other errors are reported when a file is needed.
+            // Reading a file repairs it, or leaves its remains for the search below. Other errors are
+            // reported when the file is needed.
             let _ = (LoginFile::in_dir(data_dir).read(), TokenFile::in_dir(data_dir).list());
             let _ = (SettingsFile::in_dir(data_dir).read(), LastBackup::read(data_dir));
         }
 
         self.seen.retain(|(_, until)| now.mono < *until);
 
-        let (mut losses, mut is_any_damaged) = (Vec::new(), false);
+        let mut losses = Vec::new();
+        let mut is_any_damaged = false;
         let files = FILES.iter().map(|it| (data_dir, it)).chain([(updater_dir, &UPDATER_FILE)]);
         for (dir, (name, loss)) in files {
             let path = dir.join(name);
@@ -91,22 +94,24 @@ impl DamagedFiles {
             let is_reported = *name == WATCHER_FILE && now.mono < self.watcher_warning_end;
             let is_lost = self.is_recent(remains, now) || awaits_owner || is_reported;
 
-            losses.extend(Some(*loss).filter(|it| is_lost && *it != NOTHING_LOST));
+            if is_lost && *loss != NOTHING_LOST {
+                losses.push(*loss);
+            }
             is_any_damaged |= self.is_recent(Damage::Repaired.remains_of(&path), now) || is_lost;
         }
 
         let repairs = Repair::ALL.into_iter().filter(|it| self.is_recent(it.path(data_dir), now));
         losses.extend(repairs.map(Repair::describe));
 
-        (is_any_damaged || !losses.is_empty()).then(|| {
-            let result =
-                if losses.is_empty() { NOTHING_LOST.to_owned() } else { losses.join(". ") };
-            let text = format!(
-                "a file on this board's card or disk was damaged. {result}. Keep a backup, and \
-                 replace the card if this happens again"
-            );
-            Reason::new("file_damaged", text)
-        })
+        if !is_any_damaged && losses.is_empty() {
+            return None;
+        }
+        let result = if losses.is_empty() { NOTHING_LOST.to_owned() } else { losses.join(". ") };
+        let text = format!(
+            "a file on this board's card or disk was damaged. {result}. Keep a backup, and \
+             replace the card if this happens again"
+        );
+        Some(Reason::new("file_damaged", text))
     }
 
     fn is_recent(&mut self, remains: PathBuf, now: Now) -> bool {

@@ -224,7 +224,8 @@ async fn read_loop<T>(
     let peer = inbox.peer;
     let mut bytes = Vec::new();
     loop {
-        let (before, mut plain) = (opener.records(), Vec::new());
+        let records_before = opener.records();
+        let mut plain = Vec::new();
         // The first pass has no new bytes. It decrypts records that came with the end of the
         // handshake.
         if let Err(error) = opener.open(&bytes, &mut plain) {
@@ -232,6 +233,7 @@ async fn read_loop<T>(
             return Fault::Damaged;
         }
         decoder.push(&plain);
+        // Free both buffers now, so that the connection does not hold them while it waits below.
         drop((bytes, plain));
 
         let mut messages = 0;
@@ -260,7 +262,9 @@ async fn read_loop<T>(
         }
 
         decoder.drop_consumed();
-        rate_limit.pay(opener.records() - before, messages).await;
+        rate_limit.pay(opener.records() - records_before, messages).await;
+
+        // A failed read ends the connection in the same way as the end of the stream.
         bytes = stream.receive(READ_BUFFER_BYTES).await.unwrap_or_default();
         if byte_count::count_received(bytes.len()) == 0 {
             return Fault::None;
@@ -280,23 +284,27 @@ async fn write_loop(
         // The frame with which the next record begins, and how many of its bytes are sent.
         let mut next = Some((first, 0));
         while next.is_some() {
-            let (mut plain, mut bytes, mut finished) = (Vec::new(), Vec::new(), 0);
+            // Fill one record from the queued frames. The last of them may go on in the next record.
+            let mut plain = Vec::new();
+            let mut finished_frames = 0;
             while let Some((frame, sent)) = next.as_mut().filter(|_| plain.len() < RECORD_PLAIN_MAX)
             {
                 let end = frame.len().min(*sent + RECORD_PLAIN_MAX - plain.len());
-                plain.extend_from_slice(&frame[std::mem::replace(sent, end)..end]);
+                plain.extend_from_slice(&frame[*sent..end]);
+                *sent = end;
                 if end == frame.len() {
-                    finished += 1;
+                    finished_frames += 1;
                     next = frames.try_recv().ok().map(|frame| (frame, 0));
                 }
             }
 
+            let mut bytes = Vec::new();
             // Encryption fails only when the nonce is exhausted, after 2^64 records.
             sealer.seal(&plain, &mut bytes).map_err(|_| Fault::None)?;
             // Free the plaintext now, so that a slow peer does not make us hold the data twice.
             drop(plain);
             write_all(stream, &bytes).await?;
-            waiting.pop(finished);
+            waiting.pop(finished_frames);
         }
     }
     Ok(())

@@ -84,8 +84,10 @@ impl Discoverer {
         key: PublicKey,
     ) -> Discoverer {
         let (sender, results) = smol::channel::bounded(QUEUED_RESULTS_MAX);
-        let (mut tasks, permanent_port_mapping) = (Vec::new(), Rc::new(Cell::new(None)));
+        let permanent_port_mapping = Rc::new(Cell::new(None));
+        let mut tasks = Vec::new();
 
+        // A node that listens on loopback cannot be reached from elsewhere, and gets no tasks.
         for family in listen.listening_families().filter(|_| !listen.ip.is_loopback()) {
             let (uplinks, neighbours) = (sender.clone(), sender.clone());
             let kept = Rc::clone(&permanent_port_mapping);
@@ -98,11 +100,13 @@ impl Discoverer {
             }));
 
             let job = if family == Family::V4 { Job::NeighboursV4 } else { Job::NeighboursV6 };
-            let both = async move || {
+            let announce_and_listen = async move || {
                 let heard = neighbours::listen(listen, family, network_id, &neighbours);
                 neighbours::announce(listen, family, network_id).or(heard).await
             };
-            tasks.extend(options.local_discovery.then(|| supervisor.spawn(executor, job, both)));
+            if options.local_discovery {
+                tasks.push(supervisor.spawn(executor, job, announce_and_listen));
+            }
         }
 
         let resolver = Resolver::new(Rc::clone(executor), sender);
@@ -174,6 +178,9 @@ async fn watch_address_and_mapping(
         // Without a router the old lease stays overdue, and must not wake us again and again.
         let has_router = uplink.is_some_and(|it| it.mapping != Mapping::NotAsked);
         let due = mapper.as_ref().and_then(PortMapper::next_renewal).filter(|_| has_router);
+
+        // Wait for the next report. It comes early if the router must be asked again, or if our
+        // address has changed. A timer returns the instant that it was set to.
         for _ in 0..CHECKS_PER_REPORT {
             let renewal = async { due.map_or_else(Timer::never, Timer::at).await };
             let woken = Timer::after(Duration::from_millis(pace.address_ms)).or(renewal).await;

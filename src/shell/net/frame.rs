@@ -150,18 +150,21 @@ impl FrameDecoder {
                     return Err(DecodeError::Unasked(kind));
                 }
                 self.consumed_bytes += FRAME_HEAD;
-                match Message::is_skipped(kind) && !ExtensionMessage::is_known(kind) {
-                    true => self.bytes_to_skip = length,
-                    false => self.current_kind_and_length = Some((kind, length)),
+                if Message::is_skipped(kind) && !ExtensionMessage::is_known(kind) {
+                    // A later version may send kinds that we do not know. Their bodies are dropped as
+                    // they arrive.
+                    self.bytes_to_skip = length;
+                } else {
+                    self.current_kind_and_length = Some((kind, length));
                 }
                 continue;
             };
 
             let Some(body) = rest.get(..length) else { return Ok(None) };
-            let message = match ExtensionMessage::is_known(kind) {
-                true => ExtensionMessage::from_body(kind, body)
-                    .map(|it| it.map(DecodedFrame::Extension)),
-                false => Message::from_body(kind, body).map(|it| it.map(DecodedFrame::Message)),
+            let message = if ExtensionMessage::is_known(kind) {
+                ExtensionMessage::from_body(kind, body).map(|it| it.map(DecodedFrame::Extension))
+            } else {
+                Message::from_body(kind, body).map(|it| it.map(DecodedFrame::Message))
             };
             let message = message.map_err(DecodeError::Frame)?;
 

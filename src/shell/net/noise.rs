@@ -274,6 +274,7 @@ impl Handshake {
         Ok(())
     }
 
+    /// Handles the peer's next handshake message. Returns false if it has not fully arrived yet.
     fn read(&mut self) -> Result<bool, NoiseError> {
         let Some(length) = record_length(&self.input) else { return Ok(false) };
         if length > HANDSHAKE_MESSAGE_BYTES_MAX {
@@ -284,7 +285,9 @@ impl Handshake {
             return Ok(false);
         };
 
-        // Two dials have crossed. The side whose first message is lower stays the dialler.
+        // If our first message is answered by another first message, both sides have dialled at once.
+        // The side whose message is lower stays the dialler, and discards that of the other. The other
+        // starts again as the acceptor, and leaves the message in `input` for its next read.
         if std::mem::take(&mut self.allows_simultaneous_open) && length == FIRST_MESSAGE_BYTES {
             match self.last_sent_message[..].cmp(message) {
                 Ordering::Less => drop(self.input.drain(..LENGTH_PREFIX_BYTES + length)),

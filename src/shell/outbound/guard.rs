@@ -64,15 +64,18 @@ pub(crate) async fn resolve(
 
     found.iter_mut().for_each(|address| address.set_ip(address.ip().to_canonical()));
     found.retain(|address| allowed == Allowed::All || is_on_internet(address.ip()));
-    let mut counts = [0, 0];
+
+    let (mut ipv4_count, mut ipv6_count) = (0, 0);
     found.retain(|address| {
-        let count = &mut counts[usize::from(address.is_ipv6())];
+        let count = if address.is_ipv6() { &mut ipv6_count } else { &mut ipv4_count };
         *count += 1;
         *count <= ADDRESSES_PER_FAMILY_MAX
     });
 
     refuse_own_home(found.iter().map(SocketAddr::ip), allowed)?;
-    // The second address is of the other family, so that it gets its turn within any timeout.
+
+    // Move an address of the other family to second place. If the first family does not work here,
+    // the other is then tried before the time is up.
     if let Some(other) = found.iter().position(|it| it.is_ipv6() != found[0].is_ipv6()) {
         found.swap(1, other);
     }

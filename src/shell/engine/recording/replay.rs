@@ -106,6 +106,7 @@ impl Replay {
         should_continue: &mut impl FnMut(u64, Timestamp) -> bool,
     ) -> io::Result<bool> {
         let mut file = BufReader::new(File::open(path)?);
+        // A file that ends within its first line passes, as a recording without entries.
         if !FIRST_LINE.starts_with(&read_up_to(&mut file, FIRST_LINE.len() as u64)?) {
             return Err(corruption_error("it is not a recording, or one of a newer format"));
         }
@@ -134,7 +135,9 @@ impl Replay {
                     self.open_core(now, serde_json::from_slice(start.as_bytes())?)?
                 }
                 Entry::Retention(retention, is_paused) => {
-                    self.node.iter_mut().for_each(|it| it.0.set_retention(retention, is_paused));
+                    if let Some((node, _)) = &mut self.node {
+                        node.set_retention(retention, is_paused);
+                    }
                 }
                 Entry::Event(now, ..) if !should_continue(self.events + 1, now.wall) => {
                     return Ok(false);
@@ -142,6 +145,7 @@ impl Replay {
                 Entry::Event(now, input, requests) => {
                     self.replay_input(now, &input, &requests, next.as_mut())?;
                 }
+                // It was used together with the event before it.
                 Entry::Outcome(..) => {}
             }
 
@@ -150,7 +154,9 @@ impl Replay {
             }
         }
 
-        self.cut_off.extend(is_cut_off.then(|| path.to_owned()));
+        if is_cut_off {
+            self.cut_off.push(path.to_owned());
+        }
         Ok(true)
     }
 
@@ -181,6 +187,7 @@ impl Replay {
         Ok(())
     }
 
+    /// Gives the core one input. If the `next` entry is its outcome, compares the effects with it.
     fn replay_input(
         &mut self,
         now: Now,
@@ -188,7 +195,7 @@ impl Replay {
         requests: &str,
         next: Option<&mut Entry>,
     ) -> io::Result<()> {
-        let (Some((node, before)), Some(verifier)) = (&mut self.node, &self.verifier) else {
+        let (Some((node, last_now)), Some(verifier)) = (&mut self.node, &self.verifier) else {
             return Err(corruption_error("this program cannot open its database"));
         };
 
@@ -202,7 +209,8 @@ impl Replay {
         };
 
         self.events += 1;
-        self.recorded_ms += now.mono.since(std::mem::replace(before, now).mono);
+        self.recorded_ms += now.mono.since(last_now.mono);
+        *last_now = now;
         let effects = node.step(
             now,
             decode(input)?,

@@ -56,11 +56,13 @@ pub(crate) async fn listen(
         Err(error) => return format!("cannot listen on UDP port {PORT}: {error}"),
     };
 
-    let (tag, mut bytes) = (announcement_prefix(&network_id), [0; 64]);
+    // An announcement is the prefix of our network, followed by the sender's port.
+    let prefix = announcement_prefix(&network_id);
+    let mut bytes = [0; 64];
     loop {
         Timer::after(READ_PAUSE).await;
         let Ok((length, from)) = socket.recv_from(&mut bytes).await else { continue };
-        let Some(&[high, low]) = bytes[..length].strip_prefix(&tag.0) else { continue };
+        let Some(&[high, low]) = bytes[..length].strip_prefix(&prefix.0) else { continue };
         let neighbour = Endpoint { ip: from.ip(), port: u16::from_be_bytes([high, low]) };
         let Some(local) = local_ip(listen, family) else { continue };
 

@@ -40,6 +40,9 @@ const PCP_MAP_OPCODE: u8 = 1;
 const PMP_VERSION: u8 = 0;
 const PMP_ADDRESS_OPCODE: u8 = 0;
 const PMP_MAP_TCP_OPCODE: u8 = 2;
+/// Where an answer of PCP, and one of NAT-PMP, says for how many seconds it holds.
+const PCP_LIFETIME_OFFSET: usize = 4;
+const PMP_LIFETIME_OFFSET: usize = 12;
 const RESPONSE_BIT: u8 = 0x80;
 const SUCCESS: u8 = 0;
 const UNSUPPORTED_VERSION: u8 = 1;
@@ -147,14 +150,16 @@ impl PortMapper {
 
         let request = self.pcp_request(local, outer_port);
         let by_pcp = request_with_retries(&socket, &request, |it| {
-            Some((self.pcp_answer(it, Family::of(local))?, read_lifetime_seconds(it, 4)))
+            let mapping = self.pcp_answer(it, Family::of(local))?;
+            Some((mapping, read_lifetime_seconds(it, PCP_LIFETIME_OFFSET)))
         })
         .await;
         if local.is_ipv6() || matches!(by_pcp, Ok((Mapping::Granted(_) | Mapping::Refused, _))) {
             return by_pcp;
         }
 
-        // NAT-PMP knows only IPv4, and needs a request of its own for the outer address.
+        // The router does not speak PCP, so try the older NAT-PMP. That knows only IPv4, and needs a
+        // request of its own for the outer address.
         let Some(outer_ip) =
             request_with_retries(&socket, &[PMP_VERSION, PMP_ADDRESS_OPCODE], pmp_address).await?
         else {
@@ -169,7 +174,7 @@ impl PortMapper {
         ]
         .concat();
         request_with_retries(&socket, &request, |it| {
-            Some((self.pmp_answer(it, outer_ip)?, read_lifetime_seconds(it, 12)))
+            Some((self.pmp_answer(it, outer_ip)?, read_lifetime_seconds(it, PMP_LIFETIME_OFFSET)))
         })
         .await
     }
@@ -211,7 +216,7 @@ impl PortMapper {
         let ip = Ipv6Addr::from(bytes_at::<16>(bytes, 44)?).to_canonical();
         let outer = Endpoint { ip, port: u16::from_be_bytes(bytes_at(bytes, 42)?) };
         (is_ours && outer.family() == family)
-            .then_some(mapping_from_grant(outer, bytes_at(bytes, 4)?))
+            .then_some(mapping_from_grant(outer, bytes_at(bytes, PCP_LIFETIME_OFFSET)?))
     }
 
     /// Reads the answer to a NAT-PMP request for a port (RFC 6886, section 3.3). Nothing if it is
@@ -222,7 +227,7 @@ impl PortMapper {
         }
         let outer = Endpoint { ip: outer_ip, port: u16::from_be_bytes(bytes_at(bytes, 10)?) };
         (bytes_at(bytes, 8)? == self.port.to_be_bytes())
-            .then_some(mapping_from_grant(outer, bytes_at(bytes, 12)?))
+            .then_some(mapping_from_grant(outer, bytes_at(bytes, PMP_LIFETIME_OFFSET)?))
     }
 }
 

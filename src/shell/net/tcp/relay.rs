@@ -144,10 +144,11 @@ async fn forward(
         }
 
         let wait = budget.borrow_mut().spend(token_bucket::now(), count, BYTE_RATE_PER_PAIR);
-        match wait.is_zero() {
+        if wait.is_zero() {
             // A pair that always has more to send must not keep the node from its work.
-            true => smol::future::yield_now().await,
-            false => drop(Timer::after(wait).await),
+            smol::future::yield_now().await;
+        } else {
+            Timer::after(wait).await;
         }
     }
 }

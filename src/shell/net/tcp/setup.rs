@@ -152,14 +152,16 @@ pub(crate) async fn dial(
         handshake.allow_simultaneous_open();
     }
     let time = context.patience.timeout_for(endpoint);
-    let shaken = run_outbound_handshake(handshake, stream, time).await;
-    match shaken {
+    let outcome = run_outbound_handshake(handshake, stream, time).await;
+
+    // An endpoint whose handshake has timed out gets longer for the next, until one succeeds.
+    match outcome {
         Ok(_) => context.patience.forget(endpoint),
         Err(SetupError::Timeout) => context.patience.on_timeout(endpoint),
         Err(_) => {}
     }
 
-    match shaken {
+    match outcome {
         Ok((link, Role::Dialler)) => {
             context.report(SetupEvent::Connected { endpoint, link, slot: Some(slot) }).await;
         }
@@ -254,6 +256,8 @@ async fn run_handshake(
                 return Err(SetupError::Io(io::ErrorKind::UnexpectedEof.into()));
             }
 
+            // The first bytes of an inbound connection may be a ticket for our relay, in place of a
+            // handshake. Otherwise the connection waits for its turn before we process them.
             if let Some(pending) = pending.take() {
                 // A ticket is written at once and is short, so it arrives in one piece.
                 if let Some(ticket) = relay::parse_ticket(&bytes[..length]) {

@@ -44,10 +44,12 @@ impl Lease {
         spread: u8,
     ) -> Lease {
         let lifetime = Duration::from_secs(seconds.into()).min(LIFETIME_MAX);
+
+        // The earlier mapping is remembered for a while after its end, so that the checks go on.
         let mut endpoint_and_expiry = before
             .and_then(|it| it.endpoint_and_expiry)
             .filter(|(_, end)| *end + CHECKS_AFTER_EXPIRY > now);
-        let left = endpoint_and_expiry.filter(|(_, end)| *end > now).map(|(_, end)| end - now);
+        let time_left = endpoint_and_expiry.filter(|(_, end)| *end > now).map(|(_, end)| end - now);
 
         let pause = match answer {
             Mapping::Granted(outer) => {
@@ -58,8 +60,9 @@ impl Lease {
             // Some routers refuse to renew, and grant a new mapping when the old one has ended.
             Mapping::Refused => lifetime
                 .clamp(RETRY_DELAY, REFUSAL_RETRY_DELAY_MAX)
-                .min(left.unwrap_or(REFUSAL_RETRY_DELAY_MAX)),
-            Mapping::NoAnswer | Mapping::NotAsked => left.map_or(RETRY_DELAY, |left| left / 2),
+                .min(time_left.unwrap_or(REFUSAL_RETRY_DELAY_MAX)),
+            // Ask more and more often as the end of the earlier mapping comes near.
+            Mapping::NoAnswer | Mapping::NotAsked => time_left.map_or(RETRY_DELAY, |it| it / 2),
         };
 
         Lease {
