@@ -381,6 +381,7 @@ impl Relay {
             return collect_messages(&ids, mempool, &BTreeMap::new());
         }
 
+        // If too many blocks wait already, this one is left to `sync`.
         if self.pending.len() < PENDING_BLOCKS_MAX {
             let unknown: Vec<TxName> = missing.iter().copied().map(TxName::Id).collect();
             let deadline = ctx.now.mono.plus(2 * self.answer_timeout_ms);

@@ -251,13 +251,13 @@ impl OwnRecords {
         &mut self,
         ctx: &mut EventContext,
         orders: Vec<WriteOrder>,
-        last: u64,
-        share: u64,
+        last_in_chain: u64,
+        quota_bytes: u64,
         rules: RuleSet,
     ) -> Result<Vec<u64>, WriteRefusal> {
         let mut numbers = Vec::new();
         let mut new = Vec::new();
-        let mut next = self.next_number(last);
+        let mut next = self.next_number(last_in_chain);
         let mut waiting_bytes = self.unsealed_bytes;
 
         // All writes are checked before any is stored, so that a refusal changes nothing.
@@ -278,7 +278,7 @@ impl OwnRecords {
             }
             let bytes = size(&record.topic, &record.content);
             waiting_bytes += bytes;
-            if bytes > share || waiting_bytes > waiting_max(share) {
+            if bytes > quota_bytes || waiting_bytes > waiting_max(quota_bytes) {
                 return Err(WriteRefusal::Share);
             }
 
@@ -420,46 +420,46 @@ impl OwnRecords {
         }
     }
 
-    /// Forgets our records up to the number `last`, which a seal now covers, but keeps their
+    /// Forgets our records up to the number `last_sealed`, which a seal now covers, but keeps their
     /// idempotency keys for a day. A displaced record gets the next free number. `in_chain` is our
     /// last number in the chain, sealed or not.
-    pub fn sealed(&mut self, ctx: &mut EventContext, last: u64, in_chain: u64) {
+    pub fn sealed(&mut self, ctx: &mut EventContext, last_sealed: u64, in_chain: u64) {
         self.expiry_time = ctx.now.wall;
-        self.forget_sealed(ctx, None, last, in_chain, ctx.now.wall);
+        self.forget_sealed(ctx, None, last_sealed, in_chain, ctx.now.wall);
     }
 
-    /// Forgets our records up to the number `last`, which a seal of the time `sealed_at` covers, but
-    /// keeps their idempotency keys. A displaced write gets the next free number, and `in_chain` is
-    /// our last number in the chain, sealed or not. Given our key `own`, it also recovers the
+    /// Forgets our records up to the number `last_sealed`, which a seal of the time `sealed_at` covers,
+    /// but keeps their idempotency keys. A displaced write gets the next free number, and `in_chain` is
+    /// our last number in the chain, sealed or not. Given `own_public_key`, it also recovers the
     /// record that has displaced the write.
     pub(crate) fn forget_sealed(
         &mut self,
         ctx: &mut EventContext,
-        own: Option<&PublicKey>,
-        last: u64,
+        own_public_key: Option<&PublicKey>,
+        last_sealed: u64,
         in_chain: u64,
         sealed_at: Timestamp,
     ) {
         self.expire_recovered(ctx);
 
         let waiting = self.records.range(self.first_unsealed_number..).map(|(number, _)| *number);
-        let covered: Vec<u64> = waiting.take_while(|number| *number <= last).collect();
-        self.first_unsealed_number = self.first_unsealed_number.max(last.saturating_add(1));
+        let covered: Vec<u64> = waiting.take_while(|number| *number <= last_sealed).collect();
+        self.first_unsealed_number = self.first_unsealed_number.max(last_sealed.saturating_add(1));
 
         for number in covered {
             let record = &self.records[&number];
             let is_displaced = record.is_displaced && record.text.is_some();
             // The winner is the record that the chain has under the number of a displaced write.
             // An empty one only fills the number, and has nothing to recover.
-            let winner = own.filter(|_| is_displaced).and_then(|own| {
-                let Body::Record(winner) = find_in_chain(ctx, own, number)?.body else {
+            let winner = own_public_key.filter(|_| is_displaced).and_then(|own_public_key| {
+                let Body::Record(winner) = find_in_chain(ctx, own_public_key, number)?.body else {
                     return None;
                 };
                 (!winner.content.is_empty()).then_some(winner)
             });
 
-            // A displaced write gives up its number. An expiring one gets no other, so it keeps its
-            // row unless a winner needs it: otherwise a retry would revive the write.
+            // A displaced write gives up its number. An expiring write is never renumbered. We keep
+            // its row, so that a retry cannot submit it again, unless the winner must be stored there.
             if is_displaced && (winner.is_some() || !record.is_expiring()) {
                 let next = self.next_number(in_chain);
                 let displaced = self.remove(ctx, number).expect("it is there");
@@ -472,17 +472,17 @@ impl OwnRecords {
             } else if record.key.is_none() {
                 self.remove(ctx, number);
             } else if record.text.is_some() {
-                // The row stays without its text, to answer a retry with the same key.
+                // The row stays without its text, to answer a retry with the same idempotency key.
                 let record = OrderedRecord { text: None, at: record.at.max(sealed_at), ..*record };
                 self.put(ctx, number, record);
             }
         }
 
-        // Forget the oldest keys of sealed records, if they have expired or are too many.
+        // Forget the oldest idempotency keys of sealed records, if they have expired or are too many.
         while let Some((&number, record)) = self.records.first_key_value() {
             let is_old = is_expired(record.at, self.expiry_time)
                 || self.numbers_by_idempotency_key.len() > IDEMPOTENCY_KEYS_MAX;
-            if number > last || !is_old {
+            if number > last_sealed || !is_old {
                 return;
             }
             self.remove(ctx, number);

@@ -199,10 +199,13 @@ pub(crate) fn roll_back() -> Result<Version, Failure> {
     let _lock = memory::lock()?;
     let mut memory = Memory::read()?;
     let installed = system::installed_version();
-    let before = system::version_of(&memory::path(OLD_PACKAGE)).ok();
-    // A package that is left from an earlier update may be too old to read what was written since.
-    let before = before.filter(|_| memory.trial.is_some() || installed == memory.replaced_by);
-    let Some(before) = before else {
+
+    // If another version was installed by hand since the last update, the kept package may be too
+    // old to read what that version has written.
+    let is_update_on_trial = memory.trial.is_some();
+    let is_last_update_installed = installed == memory.replaced_by;
+    let kept = system::version_of(&memory::path(OLD_PACKAGE)).ok();
+    let Some(before) = kept.filter(|_| is_update_on_trial || is_last_update_installed) else {
         let message = "the version before the installed one is not kept here";
         return Err(Failure::new(Exit::Missing, "no_version_before", message)
             .action("install the package that you want with `apt install`"));

@@ -133,9 +133,10 @@ impl StatusHistory {
         let (verdict, facts) = &*context.engine.borrow().judge_recently(now);
         let status = facts.as_ref().map(|it| &it.status);
 
-        let last = std::mem::replace(&mut self.last, Counters::now(now.mono, self.delays));
-        let mut row = self.last.since(&last);
-        row.at = Timestamp(now.wall.0.saturating_sub(now.mono.since(last.at)));
+        let current = Counters::now(now.mono, self.delays);
+        let previous = std::mem::replace(&mut self.last, current);
+        let mut row = current.since(&previous);
+        row.at = Timestamp(now.wall.0.saturating_sub(now.mono.since(previous.at)));
         row.memory_bytes = process::memory_bytes().unwrap_or(0);
         let (file_bytes, free_bytes) = self.database_and_free_bytes().unwrap_or_default();
         // The size that `status` shows. The file is larger, as it has free pages too.
@@ -151,8 +152,8 @@ impl StatusHistory {
         }
 
         // A turn to forge is judged when its round is sealed, which can be hours later. So it is saved
-        // under the hour in which it took place, and not with `row`. The recent sample shows it only
-        // if that is this hour or the one before.
+        // under the hour in which it took place, and not with `row`. The recent sample includes only
+        // the turns of this hour and the previous one.
         let mut sample = row;
         for (hour, turns) in context.engine.borrow().tally.by_hour.take() {
             let turns = TurnTotals { forged: turns.forged, failed: turns.missed + turns.lost };

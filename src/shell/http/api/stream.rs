@@ -222,6 +222,7 @@ impl RecordStream {
     }
 
     /// Reads one piece of events from the sealed blocks, and moves the stream's position past them.
+    /// Returns `None` if something that the client needs is pruned.
     fn read_blocks(&mut self, service: &ApiState, db: &dyn Reader, node: &Node) -> Option<Vec<u8>> {
         require_unpruned_calls(db, &self.filter, self.at.height).ok()?;
         let search = RecordSearch::new(db, node, &self.filter);
@@ -245,7 +246,8 @@ impl RecordStream {
                 if self.filter.matches(&event.sender, &event.topic) {
                     // With `chain=1`, a comment names the block before its first matching record.
                     let sent = self.last_sent_heights.as_mut();
-                    if sent.is_some_and(|sent| sent.block.replace(height) != Some(height)) {
+                    if let Some(sent) = sent.filter(|sent| sent.block != Some(height)) {
+                        sent.block = Some(height);
                         piece.extend(format!(": block {height} {}\n\n", point.hash).bytes());
                     }
                     piece.extend_from_slice(&event.text);
