@@ -118,13 +118,13 @@ fn heartbeats_go_by_number_and_votes_are_packed() {
 }
 
 #[test]
-fn readers_have_no_more_peers_than_other_open_ports_soon_after_the_launch() {
+fn readers_have_far_fewer_peers_than_other_open_ports_soon_after_the_launch() {
     let mut stage = launch("relief", 100, 20, 1);
     stage.watch(&Vec::from_iter(0..20), 2 * stage.round_ms());
     stage.run_rounds(0);
 
     let readers = stage.mean_peer_count(0..SERVERS);
     let others = stage.mean_peer_count(SERVERS..20);
-    assert!(4 * readers <= 5 * others, "a reader has {readers} peers, and an open port {others}");
+    assert!(3 * readers < 2 * others, "a reader has {readers} peers, and an open port {others}");
     stage.assert_all_are_well();
 }
