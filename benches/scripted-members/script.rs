@@ -30,6 +30,7 @@ use crate::{gossip, ledger, now};
 use instance::Instance;
 use visits::Visitor;
 
+const STRANGER_DRAWS_MAX: usize = 10_000;
 /// A juror forges at this share of its slot.
 const FORGE_SLOT_PERCENT: u64 = 20;
 const REDIAL_MS: u64 = 1_000;
@@ -228,7 +229,7 @@ impl Script {
     fn draw_stranger(&mut self) -> usize {
         let (coin, state, plan) = (&self.coin, &self.chain.anchor.state, &self.chain.plan);
         let node = coin.address_of(NODE);
-        loop {
+        for _ in 0..STRANGER_DRAWS_MAX {
             let member = coin.scripted().start + self.rng.index(coin.scripted().len());
             let mut peers = self.peers.iter().chain(self.visitors.iter().map(|it| &it.peer));
             let is_taken = coin.role.readers().contains(&member)
@@ -239,6 +240,7 @@ impl Script {
                 return member;
             }
         }
+        panic!("all members are connected with the node already; give it more members");
     }
 
     /// Signs the votes on a round and the messages of the next, before the voting begins.
