@@ -229,18 +229,17 @@ impl Script {
     fn draw_stranger(&mut self) -> usize {
         let (coin, state, plan) = (&self.coin, &self.chain.anchor.state, &self.chain.plan);
         let node = coin.address_of(NODE);
-        for _ in 0..STRANGER_DRAWS_MAX {
-            let member = coin.scripted().start + self.rng.index(coin.scripted().len());
+        let is_taken = |member: usize| {
             let mut peers = self.peers.iter().chain(self.visitors.iter().map(|it| &it.peer));
-            let is_taken = coin.role.readers().contains(&member)
+            coin.role.readers().contains(&member)
                 || peers.any(|peer| peer.member == member)
                 || self.diallers.iter().any(|(dialler, _)| *dialler == member)
-                || is_on_dial_list(state, plan, &node, &coin.address_of(member));
-            if !is_taken {
-                return member;
-            }
-        }
-        panic!("all members are connected with the node already; give it more members");
+                || is_on_dial_list(state, plan, &node, &coin.address_of(member))
+        };
+
+        let draw = |_| coin.scripted().start + self.rng.index(coin.scripted().len());
+        let stranger = (0..STRANGER_DRAWS_MAX).map(draw).find(|member| !is_taken(*member));
+        stranger.expect("there are more members than the node has peers")
     }
 
     /// Signs the votes on a round and the messages of the next, before the voting begins.
