@@ -18,8 +18,8 @@ use toml::de::DeTable;
 
 use super::last_good::{Change, LastGood};
 use super::{
-    KEY_FILE, NETWORK_FILE, NextFolder, Plan, copy, lock, move_if_found, old_folder, repair,
-    write_private,
+    KEY_FILE, NETWORK_FILE, NextFolder, Plan, copy, lock, move_if_found, old_folder, read_failure,
+    repair, write_private,
 };
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
@@ -33,7 +33,7 @@ use crate::settings::SettingKey;
 use crate::settings::value::parse_peers;
 use crate::shell::disk::directory;
 use crate::shell::disk::draft::Draft;
-use crate::shell::disk::file_io::read_small;
+use crate::shell::disk::file_io::{if_found, read_small};
 use crate::shell::disk::settings::{self, SettingsFile};
 use crate::shell::disk::sign_state_file;
 use crate::shell::disk::small_file::{COPY_EXTENSION, SmallFile};
@@ -74,39 +74,59 @@ pub(crate) enum Installed {
 }
 
 /// Carries out the change that the node has prepared, if there is one.
+///
+/// A failure from which the old node can run on drops the plan, and gives [`Installed::GivenUp`].
+/// After an `Err` the plan stays, so that the next start finishes it.
 pub(crate) fn all(layers: &Layers) -> Result<Installed, Failure> {
-    let sign_dir = layers.sign_state_dir();
-    let next = NextFolder::in_dir(&sign_dir);
-    let Some(plan) = next.read_plan() else { return Ok(Installed::All) };
-
-    if plan == Plan::SignAgain {
-        let has_kept_chain = true;
-        let waits = repair::begin_wait(layers, has_kept_chain);
-        return match waits.and_then(|()| repair::mark_sign_state_incomplete(layers)) {
-            Ok(()) => next.clear().map(|()| Installed::All),
-            Err(failure) if failure.exit() == Exit::Later => Err(failure),
-            // The plan would block the repair of the file that it has failed on.
-            Err(failure) => give_up(&next, failure),
-        };
-    }
-    if plan == Plan::KeepConfiguration {
-        // The plan goes even if that fails, since the page can offer it again.
-        return keep_configuration(layers).and(next.clear()).map(|()| Installed::All);
-    }
-
-    let _lock = lock(&sign_dir.join(sign_state_file::LOCK_FILE), "this node runs already")?;
-    let files = match new_configuration(layers, &next, plan) {
-        Ok(files) => files,
-        // Starting over may be half done. Any other plan that is damaged can be made again.
-        Err(failure) if matches!(plan, Plan::StartOver(_)) => return Err(failure),
-        Err(failure) => return give_up(&next, failure),
-    };
-    match replace_files(&files) {
-        // If not even the first file was replaced, nothing has changed and the old node can run on.
-        Err(failure) if files.first().is_some_and(|it| !has_text(it)) => {
-            return give_up(&next, failure.action(INSTALL_ADVICE));
+    let next = NextFolder::in_dir(&layers.sign_state_dir());
+    match next.read_plan() {
+        None => Ok(Installed::All),
+        Some(Plan::SignAgain) => sign_again(layers, &next),
+        Some(Plan::KeepConfiguration) => {
+            // This plan alone goes even after an `Err`, since the page can offer it again.
+            let kept = keep_configuration(layers);
+            let cleared = next.clear();
+            kept.and(cleared).map(|()| Installed::All)
         }
-        replaced => replaced?,
+        Some(plan) => replace_node_files(layers, &next, plan),
+    }
+}
+
+/// Lets the key wait for the members' answers. Opening the sign state takes the node's lock.
+fn sign_again(layers: &Layers, next: &NextFolder) -> Result<Installed, Failure> {
+    let has_kept_chain = true;
+    let marked = repair::begin_wait(layers, has_kept_chain)
+        .and_then(|()| repair::mark_sign_state_incomplete(layers));
+    match marked {
+        Ok(()) => finish(next),
+        // Another process has the lock, and the plan can wait for it.
+        Err(failure) if failure.exit() == Exit::Later => Err(failure),
+        // The plan would block the repair of the file that it has failed on.
+        Err(failure) => give_up(next, failure),
+    }
+}
+
+/// Replaces the configuration, and then the data, as far as the plan asks for that.
+fn replace_node_files(
+    layers: &Layers,
+    next: &NextFolder,
+    plan: Plan,
+) -> Result<Installed, Failure> {
+    let lock_file = layers.sign_state_dir().join(sign_state_file::LOCK_FILE);
+    let _lock = lock(&lock_file, "this node runs already")?;
+
+    let files = match new_configuration(layers, next, plan) {
+        Ok(files) => files,
+        // An earlier start may have done half of this, so the old node cannot run on.
+        Err(failure) if matches!(plan, Plan::StartOver(_)) => return Err(failure),
+        Err(failure) => return give_up(next, failure),
+    };
+    if let Err(failure) = replace_files(&files) {
+        let is_nothing_replaced = files.first().is_some_and(|it| !has_text(it));
+        if is_nothing_replaced {
+            return give_up(next, failure.action(INSTALL_ADVICE));
+        }
+        return Err(failure);
     }
 
     if plan == Plan::FetchChain {
@@ -114,10 +134,10 @@ pub(crate) fn all(layers: &Layers) -> Result<Installed, Failure> {
         repair::set_chain_aside(layers, is_automatic)?;
     }
     if let Plan::StartOver(number) = plan {
-        replace_data(layers, &next, number)?;
+        replace_data(layers, next, number)?;
     }
     copy_new_data(&next.join(DATA_DIR_NAME), &layers.data_dir())?;
-    next.clear().map(|()| Installed::All)
+    finish(next)
 }
 
 /// Installs only the key, the network file and the configuration of a prepared change.
@@ -133,6 +153,11 @@ pub(crate) fn configuration(layers: &Layers) -> Result<(), Failure> {
 /// Whether the sign state is still that of a node which is being replaced.
 pub(crate) fn is_starting_over(layers: &Layers) -> bool {
     matches!(NextFolder::in_dir(&layers.sign_state_dir()).read_plan(), Some(Plan::StartOver(_)))
+}
+
+fn finish(next: &NextFolder) -> Result<Installed, Failure> {
+    next.clear()?;
+    Ok(Installed::All)
 }
 
 /// Lets the old node run on, with the reason on its page.
@@ -212,6 +237,7 @@ fn with_new_network(text: &str, peers: &[HostPort]) -> String {
     text
 }
 
+/// Whether a file is in place with this text. A key must also be one that the node would accept.
 fn has_text((path, text): &(PathBuf, String)) -> bool {
     read_small(path).is_ok_and(|found| found == text.as_bytes())
         && (!is_key(text) || secret::read(path).is_ok())
@@ -269,13 +295,25 @@ fn replace_data(layers: &Layers, next: &NextFolder, number: u32) -> Result<(), F
 
 /// Copies what was prepared for the data directory, which may be on another disk.
 fn copy_new_data(from: &Path, to: &Path) -> Result<(), Failure> {
-    let entries = fs::read_dir(from).into_iter().flatten().flatten();
-    // A small file gets a new second copy when it is first read.
-    let entries = entries.filter(|it| it.path().extension() != Some(COPY_EXTENSION.as_ref()));
-    entries.filter(|it| it.file_name() != settings::FILE).try_for_each(|entry| {
-        let (from, to) = (entry.path(), to.join(entry.file_name()));
-        if from.is_dir() { copy_new_data(&from, &to) } else { copy(&from, &to) }
-    })
+    let unreadable = |error| read_failure(from, &error);
+    let Some(entries) = if_found(fs::read_dir(from)).map_err(unreadable)? else { return Ok(()) };
+
+    for entry in entries {
+        let name = entry.map_err(unreadable)?.file_name();
+        let (source, target) = (from.join(&name), to.join(&name));
+        // `replace_data` has merged the settings, and a small file gets a new second copy when it
+        // is first read.
+        if name == settings::FILE || source.extension() == Some(COPY_EXTENSION.as_ref()) {
+            continue;
+        }
+
+        if source.is_dir() {
+            copy_new_data(&source, &target)?;
+        } else {
+            copy(&source, &target)?;
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -289,5 +327,15 @@ mod tests {
         let new = "# mine\nlog = 'warn'\nnetwork = \"network.toml\"\npeers = \"192.0.2.1:6969\"\n";
         assert_eq!(with_new_network(old, &peers), new);
         assert_eq!(with_new_network(new, &peers), new);
+    }
+
+    #[test]
+    fn prepared_data_may_be_absent_but_not_unreadable() {
+        let dir = tempfile::tempdir().unwrap();
+        let (from, to) = (dir.path().join("prepared"), dir.path().join("data"));
+        assert!(copy_new_data(&from, &to).is_ok());
+
+        fs::write(&from, "a file cannot be listed").unwrap();
+        assert!(copy_new_data(&from, &to).is_err());
     }
 }
