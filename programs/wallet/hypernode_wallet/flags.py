@@ -115,7 +115,7 @@ def add_timer_flags(command: argparse.ArgumentParser) -> None:
     add_plan_flags(command, has_defaults=True)
     add = command.add_argument
     add("--user", help="whom the timer runs as; by default the owner of the ledger file")
-    add("--not-paid-before", action="store_true", help="your word that only marked payouts were made, and only here")
+    add("--not-paid-before", action="store_true", help="no other tool or machine has paid any of these rounds")
     add("--no-alert", action="store_true", help="go on although no message can reach you")
     add("--dry-run", action="store_true", help="try everything, and change nothing")
 

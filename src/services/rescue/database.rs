@@ -41,7 +41,7 @@ pub(super) fn find_voter(data_dir: &Path) -> Option<PublicKey> {
     sign_state_mirror::voter(&metadata(data_dir).sign_state_mirror)
 }
 
-/// Reads every page and record.
+/// Reads every page and record. Without a database there is no damage: [`find_file`] judges that.
 pub(super) fn check(layers: &Layers) -> Checked {
     let dir = layers.data_dir();
     if find_file(&dir) != DatabaseFile::Present {
@@ -57,14 +57,16 @@ pub(super) fn check(layers: &Layers) -> Checked {
         Ok(Inspection { flaws, sealed, .. }) => {
             // The node copes with a damaged journal by itself.
             let Some(flaw) = flaws.kept.iter().find(|it| it.table != "journal") else {
-                let has_seals = sealed.is_some_and(|(index, _)| index > 0);
+                let has_seals = sealed.is_some_and(|(seal_index, _)| seal_index > 0);
                 return Checked { check: Check::Intact { has_seals }, failure: None };
             };
-            (Check::Damaged, flaw.why.clone())
+            let key = flaw.key.as_ref().map_or(String::new(), |key| format!(", {key}"));
+            (Check::Damaged, format!("{}{key}: {}", flaw.table, flaw.why))
         }
         Err(StoreError::Io { source, .. }) if lmdb::has_bad_journal(&dir.join("chain")) => {
             (Check::JournalUnreadable, format!("its journal cannot be read: {source}"))
         }
+        // A denied permission is no damage, and a new database would not help.
         Err(StoreError::Io { source, .. }) if !file_permissions::is_denied(&source) => {
             (Check::Unreadable, format!("a page cannot be read: {source}"))
         }

@@ -149,7 +149,7 @@ impl Way {
         match self {
             Way::LastGood => (
                 "Put the copy back",
-                "The board has a copy from its last start. Later changes are undone, and the changed file is kept in the folder sign/old.",
+                "The board has a copy from its last start. Later changes are undone, and the changed file is kept in the folder old, beside the sign state.",
             ),
             Way::Keep => (
                 "Keep it as it is",
