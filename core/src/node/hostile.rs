@@ -366,12 +366,13 @@ impl Fixture {
         first.into_iter().chain([Seal { certificate, registry: None, voters }]).collect()
     }
 
+    /// Draws a message of gossip or sync, which mixes real blocks and requests with extreme values.
     fn random_peer_message(&mut self) -> Message {
         let request = self.requests[self.rng.index(self.requests.len())];
         let points = (0..=self.rng.below(3)).map(|_| self.point()).collect();
         let first = self.rng.index(self.blocks.len().max(1));
-        let some = self.blocks.iter().skip(first).take(1 + self.rng.index(6));
-        let some: Vec<Block> = some.cloned().collect();
+        let count = 1 + self.rng.index(6);
+        let stretch: Vec<Block> = self.blocks.iter().skip(first).take(count).cloned().collect();
 
         match self.rng.below(25) {
             0 => Message::Ping { nonce: 1 },
@@ -383,6 +384,7 @@ impl Fixture {
             8..=12 => match self.block() {
                 Some(mut block) => {
                     let mut ids: Vec<TxId> = block.messages.iter().map(Tx::id).collect();
+                    // Five of twelve announcements are spoiled.
                     match self.rng.below(12) {
                         0 => ids.clear(),
                         1 => block.header.header.slot = Slot(u32::MAX),
@@ -397,7 +399,7 @@ impl Fixture {
             },
             13 => Message::WantBodies { request, points },
             14 | 15 => {
-                let bodies: Vec<_> = some.into_iter().map(|block| block.messages).collect();
+                let bodies: Vec<_> = stretch.into_iter().map(|block| block.messages).collect();
                 if bodies.is_empty() {
                     return Message::Gone { request };
                 }
@@ -408,7 +410,7 @@ impl Fixture {
             18 if request % 2 == 0 => Message::WantAncestors { request, of: self.point() },
             18 => Message::WantHeaders { request, above: self.point() },
             19 | 20 => {
-                let headers = some.into_iter().map(|block| block.header).collect();
+                let headers = stretch.into_iter().map(|block| block.header).collect();
                 Message::Headers { request, headers }
             }
             21 => Message::Seals { request, seals: self.seals() },

@@ -211,8 +211,8 @@ impl Inquiry {
         public.or(own.filter(|_| is_local || self.is_member)).or(seen)
     }
 
-    /// Sends the questions that are due. It needs no timer, since pings wake the node often
-    /// enough. `own_ip` gives the address that we would tell the members.
+    /// Brings our question up to date, and sends it where it is due. It needs no timer, since pings
+    /// wake the node often enough. `own_ip` gives the address that we would tell the members.
     pub(crate) fn tick(
         &mut self,
         ctx: &mut EventContext,
@@ -225,7 +225,8 @@ impl Inquiry {
             return;
         }
 
-        let (now, peer_count) = (ctx.now.mono, peers.ready_or_visiting().count());
+        let now = ctx.now.mono;
+        let peer_count = peers.ready_or_visiting().count();
         if now < self.next_tick_at && peer_count == self.peer_count {
             return;
         }
@@ -241,10 +242,11 @@ impl Inquiry {
         let view = self.view(ledger, ctx.now);
         let has_fresh_ledger =
             view.as_ref().is_some_and(|it| !it.is_from_readers && it.is_fresh == Some(true));
-        let entry = view.and_then(|it| it.report.facts.entry);
-        self.last_seen_height = entry.map(|it| it.since).or(self.last_seen_height);
+        let registration = view.and_then(|it| it.report.facts.entry);
+        self.last_seen_height = registration.map(|it| it.since).or(self.last_seen_height);
+
         // Until we are registered, we also ask whether the IP that we would register is taken.
-        self.question.ip = match entry {
+        self.question.ip = match registration {
             Some(_) => None,
             None => self.intended.ip.or(self.observed_ip(own_ip())),
         };
@@ -355,6 +357,7 @@ impl Inquiry {
         peer.key.filter(|key| self.readers.contains(key))
     }
 
+    /// Notes since when we want to visit the readers. A visit that has lasted a pause begins anew.
     fn plan_visit(&mut self, now: Monotonic, has_fresh_ledger: bool) {
         self.owner_waits_since.get_or_insert(now);
         let pause_ms = self.refresh_ms(now).min(REFRESH_IDLE_MS);

@@ -103,7 +103,7 @@ fn has_no_peers(status: &NodeStatus) -> bool {
     connected == 0 && !is_only_member
 }
 
-/// Guesses at the cause only if no other reason names it.
+/// Says that the node has no peers. It guesses at the cause only if no other reason names it.
 fn describe_no_peers(facts: &Facts) -> String {
     let status = &facts.status;
     if cause_of_silence(facts).is_some() {

@@ -29,6 +29,8 @@ const SEARCH_DELAY_MS: u64 = 2_000;
 /// The time between two candidates. It grows fourfold each time that all have been tried.
 const CANDIDATE_GAP_MIN_MS: u64 = 250;
 const CANDIDATE_GAP_MAX_MS: u64 = 60_000;
+/// By then the gap has long reached its limit, and more would overflow.
+const GAP_GROWTHS_MAX: u32 = 8;
 /// The most candidates that are dialled at once.
 const TRIALS_MAX: usize = 8;
 /// A candidate is given up after this time, even if some of its hosts are untried.
@@ -181,19 +183,22 @@ impl Substitutes {
             if !self.trials.is_empty() {
                 return;
             }
-            self.is_exhausted |= search.passes > 0;
+            let has_tried_everybody = search.passes > 0;
+            self.is_exhausted |= has_tried_everybody;
             search.passes += 1;
             search.untried = rank();
             search.untried.retain(|key| peers.dial_list().all(|it| it != *key));
             search.untried.reverse();
         }
 
-        let failed_passes = (search.passes - 1).min(8);
+        let failed_passes = (search.passes - 1).min(GAP_GROWTHS_MAX);
         let gap_ms = CANDIDATE_GAP_MIN_MS * peers.patience(now) * 4_u64.pow(failed_passes);
         search.next_trial_at = now.plus(gap_ms.min(CANDIDATE_GAP_MAX_MS));
 
         search.turns += 1;
-        let next = search.untried.pop().filter(|key| !self.kept.contains(key));
-        self.trials.extend(next.map(|key| (key, now.plus(TRIAL_MS_MAX))));
+        let Some(candidate) = search.untried.pop() else { return };
+        if !self.kept.contains(&candidate) {
+            self.trials.push((candidate, now.plus(TRIAL_MS_MAX)));
+        }
     }
 }

@@ -216,9 +216,10 @@ impl RegistryTracker {
     pub(in crate::node) fn status(&self, replica: &Replica, now: Now) -> RegistryStatus {
         let present = replica.voting_round(now);
         let recent = || [present.next(), present].into_iter();
-        let own = recent().find(|round| self.own.get(*round).is_some());
-        let agreed = recent().find(|round| self.readers.registry_of(*round).is_some());
+        let own_round = recent().find(|round| self.own.get(*round).is_some());
+        let agreed_round = recent().find(|round| self.readers.registry_of(*round).is_some());
 
+        // Only the newest round that both sides know counts.
         let readers_differ = recent().find_map(|round| {
             Some(self.own.get(round)?.registry != self.readers.agreed_digest(round)?)
         });
@@ -226,7 +227,8 @@ impl RegistryTracker {
 
         let mut readers = self.readers.status(present);
         if present == replica.network.first_round {
-            // No ledger can tell a registry before it has a block of the first round.
+            // No ledger can tell a registry before it has a block of the first round, so no reader
+            // is to blame for that.
             let behind = readers.iter_mut().filter(|it| it.state == ReaderState::Behind);
             behind.for_each(|it| it.state = ReaderState::Unconfirmed);
         }
@@ -235,7 +237,7 @@ impl RegistryTracker {
         let should_agree = needed > 0
             && present > replica.network.first_round
             && now.mono.since(self.isolated_at) >= READER_DIAL_GRACE_MS;
-        let stuck = if should_agree && agreed.is_none() {
+        let stuck = if should_agree && agreed_round.is_none() {
             Some(why_readers_fail(&readers, needed))
         } else if self.ignoring_seals >= IGNORING_SEALS_MAX && !differs {
             // We blame the voters only if nobody contradicts our registry, since otherwise the
@@ -246,12 +248,12 @@ impl RegistryTracker {
         };
 
         RegistryStatus {
-            source: match (own, agreed) {
+            source: match (own_round, agreed_round) {
                 (Some(_), _) => RegistrySource::Ledger,
                 (None, Some(_)) => RegistrySource::Readers,
                 (None, None) => RegistrySource::None,
             },
-            known_round: own.or(agreed),
+            known_round: own_round.or(agreed_round),
             stuck,
             differs,
             readers,

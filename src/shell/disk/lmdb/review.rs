@@ -41,6 +41,7 @@ pub(super) struct RecordChecker {
     /// The last block of the best chain below `height`.
     tip: Option<Point>,
     height: u64,
+    /// The block of the best chain at `height`.
     main: Option<BlockHash>,
     headers: BTreeMap<BlockHash, HeaderLinks>,
     bodies: BTreeMap<BlockHash, Hash>,
@@ -250,7 +251,8 @@ impl RecordChecker {
         Ok(())
     }
 
-    /// Checks that the records of the current height fit together, once all are read.
+    /// Checks that the records of the current height fit together, once all are read, and moves
+    /// `tip` up to it.
     fn finish_height(&mut self, flaws: &mut Flaws) {
         let headers = std::mem::take(&mut self.headers);
         let bodies = std::mem::take(&mut self.bodies);

@@ -26,6 +26,8 @@ struct NewColdKey {
     warning: Option<&'static str>,
 }
 
+/// Makes a cold key, and the record that names it. The client submits that once the file is saved.
+///
 /// Needs the password, because a cold key can take the member's place, and cannot be revoked as a
 /// token can.
 pub(crate) async fn create(request: &ApiRequest<'_>) -> ApiResult {
@@ -50,6 +52,7 @@ pub(crate) async fn create(request: &ApiRequest<'_>) -> ApiResult {
 
     let seed = random::bytes()?;
     let key = SecretKey::from_seed(seed);
+    // The file must be able to reach the network when this node is gone.
     let peers = [&members.others[..], engine.entry_points()].concat();
     let content = engine.sign_first_cold_order(&key).to_text();
     let document = NewColdKey {

@@ -36,7 +36,7 @@ pub(crate) async fn draft_or_submit(request: &ApiRequest<'_>) -> ApiResult {
     ok("hypernode.restart/1", document)
 }
 
-/// Says whether a keeper should sign a restart, and sends nothing.
+/// Says whether a keeper should sign a restart, and passes it on to nobody.
 pub(crate) async fn check(request: &ApiRequest<'_>) -> ApiResult {
     let order = request.parse_json_body("bad_restart")?;
     ok("hypernode.restart/1", examine(request, &order).await?)
@@ -49,12 +49,14 @@ pub(super) async fn hand_in(request: &ApiRequest<'_>, input: Input) -> Result<()
     ask_core(request.context(), Request::Heartbeat).await.map(drop)
 }
 
-/// Checks the restart of an order, or drafts one if it has none.
+/// Checks the restart of an order, or drafts one if it has none. If it lacks only a block, the node
+/// is asked to forge one, so that a later attempt succeeds.
 async fn examine(
     request: &ApiRequest<'_>,
     order: &RestartOrder,
 ) -> Result<RestartDocument, ApiError> {
-    let outcome = {
+    // The engine is borrowed only inside this block, since a borrow must not cross an `await`.
+    let outcome: Result<_, Objection> = {
         let (engine, now) = (request.engine(), request.now());
         let (node, network) = (engine.node()?, engine.network());
         require_keys(network)?;
@@ -74,7 +76,9 @@ async fn examine(
         engine.read(|db| {
             let standstill = Standstill::find(node, &without, order.force, now)?;
             let restart = standstill.examine(order.restart.as_ref(), db)?;
-            let (old, new, names) = (&node.sealed_state().voters, &restart.voters, engine.names());
+
+            let (old, new) = (&node.sealed_state().voters, &restart.voters);
+            let names = engine.names();
             let votes =
                 VoteChanges { gained: only_in(new, old, names), lost: only_in(old, new, names) };
             let undone_seals = standstill.seals_to_undo();
@@ -115,6 +119,7 @@ fn not_stalled_error(node: &Node, now: Timestamp) -> ApiError {
     ApiError::unprocessable("not_stalled", message, &action)
 }
 
+/// Whether the node has applied this restart already.
 fn is_followed(restart: &Restart, network: &Network) -> bool {
     network.checkpoints.contains(&restart.to_listed())
 }
