@@ -207,8 +207,10 @@ def test_holder_who_seals_on_behind_a_cut_comes_back_with_one_tap(network, open_
             phone = log_in(open_phone(board))
             phone.sees("#health", "gone on without this board")
             phone.sees("#health button", "Fetch the chain again")
+            # The board may have sealed on after the restart, so only a still newer seal shows that the tap arrived.
+            newest = max(restarted, stage.sealed_round(board))
             phone.tap("#health button")
-            wait(f"the chain of {board}", network.rounds(6), lambda it=board: stage.sealed_round(it) > restarted)
+            wait(f"the chain of {board}", network.rounds(6), lambda it=board, old=newest: stage.sealed_round(it) > old)
             phone.browser.terminate()
         tapped = stage.round_at(time.time())
         wait("all votes", network.rounds(16), lambda: len(stage.voters()) == 7)
