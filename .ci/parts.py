@@ -84,6 +84,10 @@ class Record:
     def counts(self, entry: Entry) -> bool:
         return entry.commit in self.accepted and entry.settings == self.settings
 
+    def has_result(self, part: Part) -> bool:
+        entry = self.latest(part)
+        return entry is not None and self.counts(entry)
+
     def is_done(self, part: Part) -> bool:
         enough = ["passed", "skipped"] if os.environ.get("ALLOW_SKIP") == "1" else ["passed"]
         entry = self.latest(part)
@@ -107,7 +111,8 @@ class Record:
             notes = [
                 entry.settings,
                 "over its budget" if int(entry.seconds) > 60 * part.minutes else "",
-                "" if self.counts(entry) else "of other code or settings",
+                "" if entry.commit in self.accepted else "of other code",
+                "" if entry.settings == self.settings else f"this run has {self.settings or 'no settings'}",
                 "" if entry.result == "passed" else entry.log,
             ]
             row = f"{part.name:<16}{entry.commit:<23}{entry.result:<12}{entry.seconds:>7}{60 * part.minutes:>8}"
@@ -218,7 +223,7 @@ def parse_options() -> argparse.Namespace:
     )
     add = parser.add_argument
     add("names", nargs="*", metavar="PART", help="run only these, even if they have passed")
-    add("--list", action="store_true", help="show the parts and their budgets")
+    add("--list", action="store_true", help="show the parts and their budgets; with --all also the long ones")
     add("--record", action="store_true", help="show the results, and fail unless all parts are done")
     add_group = parser.add_mutually_exclusive_group().add_argument
     add_group("--all", action="store_true", help="also take the long parts")
@@ -241,7 +246,13 @@ def main() -> int:
         show_budgets(parts)
         return 0
     record = Record(options.since)
+    if record.path.is_dir():
+        print(f"RECORD must name a file, and {record.path} is a directory", file=sys.stderr)
+        return 2
     if options.record:
+        # A long part that was run by name and has failed must hold back the release too.
+        if not options.names:
+            parts = [it for it in table.values() if it in parts or record.has_result(it)]
         record.show(parts)
         return 0 if all(map(record.is_done, parts)) else 1
     record.path.parent.mkdir(parents=True, exist_ok=True)

@@ -43,6 +43,13 @@ def test_named_part_runs_again_and_its_newest_result_counts(ran):
     ran("./full --record two", 1)
 
 
+def test_record_fails_until_a_long_part_that_was_tried_has_passed(ran):
+    ran("./full; ./full --record")
+    ran("slow=false ./full slow", 1)
+    ran("./full --record", 1)
+    ran("./full slow; ./full --record")
+
+
 def test_failed_build_holds_back_only_the_parts_that_need_it(ran):
     assert ran("build=false ./full", 1) == ["build", "two"]
 
@@ -67,9 +74,9 @@ def test_change_during_a_part_ends_the_run(checkout, ran):
     assert results(checkout) == ["interrupted"]
 
 
-def test_smaller_run_does_not_count_for_a_whole_one(ran):
+def test_smaller_run_does_not_count_for_a_whole_one(checkout, ran):
     ran("PERCENT=10 ./full two; PERCENT=10 ./full --record two")
-    ran("./full --record two", 1)
+    assert "PERCENT=10  this run has no settings" in checkout.run("./full --record two", 1)
 
 
 def test_skipped_part_is_done_only_while_skips_are_allowed(checkout, ran):
