@@ -172,6 +172,10 @@ def card(page, computers):
     friend, board = computers.with_package("friend"), computers.bare("board")
     friend.sh("sudo hypernode network new --for friends --name village --as ben")
     board.install_package()
+    # No node is set up yet. The check calls that critical, and writes the report all the same.
+    board.type(page.take("check --report"), ("ssh anna@anna.local ", ""), exit_code=2)
+    assert "hypernode" in board.sh("cat report.txt")
+
     board.type(page.take("usermod"))
     board.type(page.take("hypernode join"), (INVITATION, re.search(INVITATION, friend.sh("hypernode invite"))[0]))
     friend.wait_for(" anna", "hypernode members")
