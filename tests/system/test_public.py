@@ -210,9 +210,9 @@ def test_holder_who_seals_on_behind_a_cut_comes_back_with_one_tap(network, open_
             # The board may have sealed on after the restart, so only a still newer seal shows that the tap arrived.
             newest = max(restarted, stage.sealed_round(board))
             phone.tap("#health button")
+            tapped = stage.round_at(time.time())
             wait(f"the chain of {board}", network.rounds(6), lambda it=board, old=newest: stage.sealed_round(it) > old)
             phone.browser.terminate()
-        tapped = stage.round_at(time.time())
         wait("all votes", network.rounds(16), lambda: len(stage.voters()) == 7)
         back = stage.sealed_round()
         stage.figure(f"they vote again {back - tapped} rounds after the last tap")
