@@ -2,7 +2,7 @@
 
     card_holder.py PROGRAM DIRECTORY URL SSH...
 
-Then a page of its database is zeroed, with the command SSH, and the holder repairs that from the phone.
+Then a page of its database is zeroed, with the command SSH, and the board repairs that by itself.
 
 Three servers with a ledger run here, and are the card's readers. Call it only in a network namespace of its own.
 """
@@ -89,13 +89,10 @@ def paid_amount(owner):
 def repair_database(phone, address):
     subprocess.run([*sys.argv[4:], "sudo sh -e"], input=DAMAGE, text=True, check=True)
     say("a page of the database is zeroed")
-    phone.sees("#trouble", "database", STEP_SECONDS)
-    phone.look("damaged")
+    phone.sees("#health", "begun to fetch its chain again", STEP_SECONDS)
+    say("the page says that the board has repaired it")
     server = ["--config", DIRECTORY / "server1"]
     height = ask("blocks", *server)["blocks"][-1]["height"]
-    phone.tap("#fetch_chain button")
-    phone.sees("#income", seconds=STEP_SECONDS)
-    say("one tap has brought the node's page back")
 
     def has_forged():
         return any(it["height"] > height and it["forger_address"] == address for it in ask("blocks", *server)["blocks"])
