@@ -196,10 +196,11 @@ pub fn stops(files: &[Source]) -> Vec<String> {
         };
         let path = path.trim_matches('`');
         let text = files.iter().find(|file| file.path == path).map_or("", |file| &file.text);
+        let keyword = if path.ends_with(".py") { "def" } else { "fn" };
         // Every second piece stands between two of these marks; sentences may follow the names.
         let names = functions.split('`').skip(1).step_by(2).filter(|_| is_stop);
         for name in names.filter(|name| name.chars().all(|c| c.is_lowercase() || c == '_')) {
-            if !text.contains(&format!("fn {name}(")) {
+            if !text.contains(&format!("{keyword} {name}(")) {
                 complaints.push(format!("{}: {path} has no function {name}", tour.path));
             }
         }
