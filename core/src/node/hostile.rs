@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use super::Node;
 use crate::contract::discovery::DialFailure;
+use crate::contract::event::step::{Input, Output};
 use crate::contract::event::{Effect, Event, Fault, PeerId, Request, RequestId};
 use crate::contract::event_context::SIGNATURES_PER_EVENT_MAX;
 use crate::contract::tables;
@@ -12,16 +13,25 @@ use crate::fixture::{self, ChainBuilder, Disk};
 use crate::types::block::{Block, messages_root};
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};
+use crate::types::codec;
+use crate::types::extension::compact::VotersTag;
 use crate::types::hash::{BlockHash, Hash, TxId};
 use crate::types::key::Signature;
 use crate::types::message::{ByeReason, Message, Tip};
+use crate::types::network::file::with_todays_rules;
+use crate::types::network::{Network, Profile};
 use crate::types::point::{Point, SealRef};
 use crate::types::rng::Rng;
 use crate::types::seal::{Quorum, Seal, Step, Vote};
 use crate::types::tx::Tx;
+use noise::Content;
+
+mod noise;
 
 const FOUNDERS: u8 = 4;
 const SLOT_MS: u64 = 2_000;
+const SHORT_ROUNDS: [(&str, &str); 2] =
+    [("slot_seconds = 180", "slot_seconds = 2"), ("slots = 19", "slots = 5")];
 /// How many times in a row the node may ask for an immediate wake before that counts as a busy
 /// loop.
 const AT_ONCE_MAX: u32 = 500;
@@ -51,9 +61,8 @@ pub(super) fn open(builder: &ChainBuilder, disk: &Disk, now: Now) -> Node {
 }
 
 impl Fixture {
-    fn new(seed: &str) -> Fixture {
-        let edits = [("slot_seconds = 180", "slot_seconds = 2"), ("slots = 19", "slots = 5")];
-        let builder = ChainBuilder::new(fixture::network(FOUNDERS, &edits));
+    fn new(network: Rc<Network>, seed: &str) -> Fixture {
+        let builder = ChainBuilder::new(network);
         let disk = Disk::default();
         let wall_ms = builder.network.clock.origin.0 + 7 * 6 * SLOT_MS;
         let now = Now { wall: Timestamp(wall_ms), mono: Monotonic(0), synchronised: true };
@@ -78,13 +87,14 @@ impl Fixture {
         Now { wall, mono, synchronised: true }
     }
 
-    fn handle(&mut self, event: Event) {
+    fn handle(&mut self, input: impl Into<Input>) {
         let before = self.node.replica.verifier.checks();
-        let effects = self.node.handle(self.now(), event, &self.disk);
+        let outputs = self.node.step(self.now(), input.into(), Vec::new(), &self.disk);
         let checks = self.node.replica.verifier.checks() - before;
         assert!(checks <= SIGNATURES_PER_EVENT_MAX as u64, "{checks} signatures in one event");
 
-        for effect in effects {
+        let mut dialled = Vec::new();
+        for effect in outputs.into_iter().filter_map(Output::into_effect) {
             match effect {
                 Effect::Guard(record) => {
                     let admitted = self.disk.signed.admit(record);
@@ -101,18 +111,19 @@ impl Fixture {
                     self.remember_request(&message);
                 }
                 Effect::Close { peer, .. } => self.peers.retain(|(id, ..)| *id != peer),
-                Effect::Dial { endpoint } => {
-                    if self.rng.one_in(2) {
-                        let event = Event::DialFailed { endpoint, why: DialFailure::Refused };
-                        let _ = self.node.handle(self.now(), event, &self.disk);
-                    }
-                }
+                Effect::Dial { endpoint } => dialled.push(endpoint),
                 Effect::Stop(_) => panic!("no peer has our key: {effect:?}"),
                 Effect::Reply { .. } | Effect::Note(_) | Effect::Resolve { .. } => {}
             }
         }
 
         self.check();
+
+        for endpoint in dialled {
+            if self.rng.one_in(2) {
+                self.handle(Event::DialFailed { endpoint, why: DialFailure::Refused });
+            }
+        }
     }
 
     fn remember_request(&mut self, message: &Message) {
@@ -214,6 +225,46 @@ impl Fixture {
         let hello = self.builder.hello(&key, channel, role);
         let message = Rc::new(Message::Hello(hello));
         self.handle(Event::Received { peer, message, bytes: 150 });
+    }
+
+    /// Takes a step, and sends noise from a peer that has greeted. Returns false if there is none.
+    fn step_with_noise(&mut self, content: Content) -> bool {
+        self.step();
+        if self.peers.len() < 3 {
+            self.connect();
+        }
+        if self.node.replica.peers.ready().next().is_none() {
+            self.greet();
+        }
+
+        let ready = Vec::from_iter(self.node.replica.peers.ready().map(|peer| peer.id));
+        if ready.is_empty() {
+            return false;
+        }
+        let peer = ready[self.rng.index(ready.len())];
+
+        let familiar = self.familiar_values();
+        let frame = noise::draw(content, peer, &familiar, &mut self.rng);
+        self.handle(frame);
+        true
+    }
+
+    /// The encodings of things that the node knows.
+    fn familiar_values(&mut self) -> Vec<Vec<u8>> {
+        let key = fixture::key(1 + self.byte(FOUNDERS.into()));
+        let seal = *self.node.replica.blocks.certificates().last();
+        let round = self.builder.network.clock.at(Timestamp(self.wall_ms)).map(|(round, _)| round);
+        vec![
+            codec::encode(&key.public()),
+            codec::encode(&self.builder.address(&key)),
+            codec::encode(&self.point()),
+            codec::encode(&seal),
+            codec::encode(&VotersTag::of(&seal.voters)),
+            codec::encode(&round.unwrap_or(Round(0))),
+            codec::encode(&self.wall_ms),
+            codec::encode(&"anna"),
+            codec::encode(&self.requests.last().copied().unwrap_or_default()),
+        ]
     }
 
     fn restart(&mut self) {
@@ -440,7 +491,8 @@ fn node_survives_any_messages_in_any_order() {
         if seed >= seeds.end && (sealed > 0 || !is_full) {
             break;
         }
-        let mut test = Fixture::new(&format!("hostile {seed}"));
+        let mut test =
+            Fixture::new(fixture::network(FOUNDERS, &SHORT_ROUNDS), &format!("hostile {seed}"));
         for _ in 0..1_500 {
             test.step();
         }
@@ -456,5 +508,26 @@ fn node_survives_any_messages_in_any_order() {
     }
     if is_full {
         assert!(grown > 25 && sealed > 0, "chains grow meanwhile: {grown} blocks, {sealed} seals");
+    }
+}
+
+#[test]
+fn node_survives_frames_of_every_kind() {
+    let among_friends = fixture::network(FOUNDERS, &SHORT_ROUNDS);
+    let of_a_coin = fixture::coin_network(FOUNDERS, &SHORT_ROUNDS);
+    let networks = [
+        Rc::new(with_todays_rules(&of_a_coin, Profile::Ledger).unwrap()),
+        Rc::new(with_todays_rules(&among_friends, Profile::Friends).unwrap()),
+        among_friends,
+    ];
+
+    for seed in hypernode_seeds::seeds(0..10) {
+        let network = &networks[usize::try_from(seed).unwrap() % networks.len()];
+        for content in Content::all() {
+            // Much of the noise gets its sender banned, so each content meets a new node.
+            let mut test = Fixture::new(network.clone(), &format!("{content:?} {seed}"));
+            let sent = (0..40).filter(|_| test.step_with_noise(content)).count();
+            assert!(sent > 0, "no peer could send {content:?} with seed {seed}");
+        }
     }
 }
