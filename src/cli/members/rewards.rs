@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_core::contract::status::LedgerState;
 use hypernode_core::internal::registry::ledger::nodes_without_collateral;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::compact::CompactSort;
@@ -364,8 +365,10 @@ fn check_exact(period: &PeriodDocument, api: &ApiClient) -> Result<(), Failure> 
 /// before.
 fn find_sold(figures: &FiguresDocument, api: &ApiClient) -> Result<Vec<String>, Failure> {
     let Some(round) = figures.to.0.checked_sub(USUAL_LEAVING_ROUNDS) else { return Ok(Vec::new()) };
+    // The state comes first, since a node may finish reading just after it has refused.
+    let state = api.status()?.ledger.map_or(LedgerState::None, |it| it.state);
     let answer = api.fetch_json(&format!("/v1/ledger?round={round}"));
-    let Some(ledger) = ledger_if_kept(answer)? else { return Ok(Vec::new()) };
+    let Some(ledger) = ledger_if_kept(answer, state)? else { return Ok(Vec::new()) };
 
     let spent =
         BTreeSet::from_iter(nodes_without_collateral(&ledger.extract).map(|it| it.to_string()));
@@ -377,11 +380,22 @@ fn find_sold(figures: &FiguresDocument, api: &ApiClient) -> Result<Vec<String>, 
 /// payout, which might otherwise pay members who have sold.
 fn ledger_if_kept(
     answer: Result<LedgerDocument, Failure>,
+    state: LedgerState,
 ) -> Result<Option<LedgerDocument>, Failure> {
-    match answer {
-        Err(failure) if failure.has_code("not_found") => Ok(None),
-        answer => answer.map(Some),
+    let is_missing = answer.as_ref().is_err_and(|it| it.has_code("not_found"));
+    if !is_missing {
+        return answer.map(Some);
     }
+
+    let (why, advice) = match state {
+        LedgerState::None | LedgerState::Following => return Ok(None),
+        LedgerState::Reading => ("is still reading its ledger", "try again in a few minutes"),
+        LedgerState::Fault | LedgerState::Damaged => {
+            ("cannot read its ledger", "`hypernode status` says what to do")
+        }
+    };
+    let message = format!("this node {why}, so it cannot say who has sold, and no file is written");
+    Err(Failure::new(Exit::Later, "ledger_unread", message).action(advice))
 }
 
 fn amount_for_rounds(per_round: u64, rounds: u64) -> Result<u64, Failure> {
@@ -691,8 +705,18 @@ mod tests {
     #[test]
     fn payout_goes_on_without_a_ledger_but_not_without_an_answer() {
         let failure = |code| Err(Failure::new(Exit::Failed, code, "no"));
-        assert!(ledger_if_kept(failure("not_found")).unwrap().is_none());
-        assert!(ledger_if_kept(failure("timeout")).is_err());
+        for state in [LedgerState::None, LedgerState::Following] {
+            assert!(ledger_if_kept(failure("not_found"), state).unwrap().is_none());
+            assert!(ledger_if_kept(failure("timeout"), state).is_err());
+        }
+    }
+
+    #[test]
+    fn payout_waits_for_a_ledger_that_is_not_read() {
+        for state in [LedgerState::Reading, LedgerState::Fault, LedgerState::Damaged] {
+            let answer = Err(Failure::new(Exit::Failed, "not_found", "no"));
+            assert_eq!(ledger_if_kept(answer, state).unwrap_err().exit(), Exit::Later);
+        }
     }
 
     #[test]
