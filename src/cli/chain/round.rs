@@ -93,8 +93,8 @@ fn why_no_quorum(api: &ApiClient) -> Option<String> {
 /// result.
 fn headline(document: &RoundWithOutcomes, now: Timestamp) -> String {
     let RoundWithOutcomes { round, starts_at, forged_until, ends_at, drawn_from, .. } = document;
-    let is_voting =
-        now >= document.voting_starts_at.unwrap_or(*forged_until) && !document.is_idle();
+    let needs_seal = !document.is_idle() && !document.sealed;
+    let is_voting = needs_seal && now >= document.voting_starts_at.unwrap_or(*forged_until);
     let phase = match () {
         () if now < *starts_at => format!("begins in {}", words(starts_at.since(now))),
         () if now >= *ends_at => format!("ended {} ago", words(now.since(*ends_at))),
@@ -215,6 +215,8 @@ mod tests {
         (document.drawn_from, document.sealed) = (None, true);
         let text = headline(&document, Timestamp(30_000));
         assert!(text.contains("not kept any more") && text.ends_with("; sealed"), "{text}");
+        let text = headline(&document, Timestamp(21_000));
+        assert!(text.starts_with("round 7 ends in 3 s") && text.ends_with("; sealed"), "{text}");
     }
 
     #[test]

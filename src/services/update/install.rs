@@ -67,8 +67,7 @@ pub(super) fn prepare_trial(
 
     let path = package::download(package, source, &memory::path(""))?;
     let new = memory::path(NEW_PACKAGE);
-    let file_failure = |error| write_failure(&new, &error);
-    fs::rename(path, &new).map_err(file_failure)?;
+    fs::rename(path, &new).map_err(|error| write_failure(&new, &error))?;
 
     // These obstacles are on this machine and may pass, so the release is not rejected for them.
     if let Some(why) = guards::find_unfinished_dependency(&new).or_else(|| guards::ask_apt(&new)) {
@@ -86,7 +85,8 @@ pub(super) fn prepare_trial(
     memory.replaced_by = None;
     memory.write()?;
     system::repack_installed(&memory::path(OLD_PACKAGE)).map_err(failed)?;
-    let program = fs::read("/proc/self/exe").map_err(file_failure)?;
+    let program = fs::read("/proc/self/exe")
+        .map_err(|error| failed(format!("the running program cannot be read: {error}")))?;
     memory::write_file(OLD_PROGRAM, 0o755, &program)?;
 
     let before = system::installed_version().unwrap_or(Version::of_this_program());

@@ -98,16 +98,16 @@ pub(crate) async fn write(
     list.iter().try_for_each(|new| client.access.check_may_write_record(new))?;
     check_records(context, &list, is_list)?;
 
-    if is_urgent(key) {
-        context.engine.borrow_mut().tell(Input::UrgentCalls);
-    }
-
     let expires = match (request.query.number("expires"), key) {
         (None | Some(0), _) => false,
         (Some(1), Some(_)) => true,
         (Some(1), None) => return Err(ApiError::bad_query("expires needs an Idempotency-Key")),
         (Some(_), _) => return Err(ApiError::bad_query("expires is 0 or 1")),
     };
+
+    if is_urgent(key) {
+        context.engine.borrow_mut().tell(Input::UrgentCalls);
+    }
 
     let order = |(at, NewRecord { topic, content, number }): (u32, NewRecord)| {
         // Each record needs an idempotency key of its own, so the later ones mix in their position.
