@@ -1,5 +1,7 @@
 //! Holders register without an IPv4 address of their own, and are paid exactly or not at all.
 
+use hypernode_core::contract::event::Event;
+use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
 use hypernode_core::retention::policy::Keep;
 
 use super::coin::{Coin, MAIN, owner};
@@ -58,4 +60,21 @@ fn node_that_has_pruned_writes_the_exact_payout_or_none() {
         pruned.is_none()
     });
     assert_eq!(is_refused, [true, true, false]);
+}
+
+#[test]
+fn node_writes_no_payout_until_it_can_read_its_ledger_again() {
+    let mut coin = launch();
+    coin.pass_seals(5);
+    let folder = coin.mesh.dir(ANNA).join("payouts");
+    let pay = ["rewards", "--amount", "700", "--from", "0", "--payout", folder.to_str().unwrap()];
+
+    let fault = LedgerFault::Missing("no such file".to_owned());
+    coin.mesh.handle(ANNA, Event::Ledger(LedgerNews::Fault(fault)).into());
+    let refused = coin.mesh.on(ANNA, &pay);
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("cannot say who has sold"));
+    assert_eq!(folder.read_dir().unwrap().count(), 0);
+
+    coin.pass_seals(1);
+    assert!(coin.mesh.ask(ANNA, &pay)["file"].is_string());
 }
