@@ -715,7 +715,7 @@ mod tests {
     fn payout_waits_for_a_ledger_that_is_not_read() {
         for state in [LedgerState::Reading, LedgerState::Fault, LedgerState::Damaged] {
             let answer = Err(Failure::new(Exit::Failed, "not_found", "no"));
-            assert_eq!(ledger_if_kept(answer, state).unwrap_err().exit(), Exit::Later);
+            assert!(ledger_if_kept(answer, state).is_err_and(|it| it.exit() == Exit::Later));
         }
     }
 
