@@ -12,7 +12,7 @@ jobs:
       fail-fast: false
       matrix:
         # The parts of one job share their builds, and arm64 tries the database that armhf has left.
-        parts: [install, armhf arm64, reproduce, boot card card-update, old-card, orange-pi]
+        parts: [install, armhf arm64, reproduce, boot card card-page card-holder card-update, old-card, orange-pi]
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     # The build mounts and enters a Debian root of its own.
