@@ -2,8 +2,7 @@
 //! version.
 //!
 //! An item that the shell or the simulator needs lies in a private module, and is reached through
-//! this one. A new question to the node is a function of such an item, like `Facts::gather`,
-//! because a public method of `Node` would be promised.
+//! this one.
 //!
 //! May import: `types`, `contract`, `registry`, `fetch`, `homes`, `report`, `node`.
 

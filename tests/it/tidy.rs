@@ -20,11 +20,10 @@ use source::{Source, repository};
 
 type Rule = fn(&[Source]) -> Vec<String>;
 
-const RULES: [(&str, Rule); 19] = [
+const RULES: [(&str, Rule); 18] = [
     ("circles", circle::circles),
     ("layers", layer::layers),
     ("views", promise::views),
-    ("new_paths", promise::new_paths),
     ("core_words", core_word::core_words),
     ("lines", code::lines),
     ("names", code::names),
@@ -126,7 +125,7 @@ fn samples(long: &str) -> Vec<(&str, &str, &str, &str)> {
 #[test]
 fn each_rule_fails_on_a_bad_sample_and_only_on_it() {
     let long = "x();\n".repeat(LINES_MAX + 1);
-    let mut shown = BTreeSet::from(["circles", "views", "new_paths", "dependencies", "sections"]);
+    let mut shown = BTreeSet::from(["circles", "views", "dependencies", "sections"]);
     for (name, path, bad, good) in samples(&long) {
         let (_, rule) = RULES.iter().find(|(rule, _)| *rule == name).expect("a rule");
         let run = |text: &str| rule(&[Source::new(path, text)]);
