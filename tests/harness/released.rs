@@ -10,13 +10,15 @@ use serde_json::Value;
 use super::folder::{Folder, copy};
 
 /// The oldest first.
-pub const RELEASES: [&str; 6] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"];
+pub const RELEASES: [&str; 7] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"];
 /// The files of a public network whose network file has the older form, without `[rules]`.
 pub const PUBLIC_0_4_0: &str = "0.4.0/public";
 /// The files of a public network with `[rules]` and a trust list.
 pub const PUBLIC_0_5_0: &str = "0.5.0/public";
 /// The files of a public network with `revision = 1`, a trust list, and the report of a payout.
 pub const PUBLIC_0_6_0: &str = "0.6.0/public";
+/// The same with a plan for payouts. Its node has a book of payouts, and has begun a change.
+pub const PUBLIC_0_7_0: &str = "0.7.0/public";
 
 /// A file or directory below `tests/released`.
 pub fn kept(name: &str) -> PathBuf {

@@ -5,11 +5,13 @@
 
 import json
 import os
+import shlex
 import shutil
 import sqlite3
 import tempfile
 import unittest
 from contextlib import closing
+from decimal import Decimal
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
@@ -22,6 +24,7 @@ from hypernode_wallet.network import Network
 from hypernode_wallet.own_node import OwnNode
 from hypernode_wallet.payout import Mark
 from hypernode_wallet.payout_store import Fact, open_store
+from hypernode_wallet.plan import Plan
 from hypernode_wallet.registration import Node, encode_payload, output_script, reward_address_of
 from hypernode_wallet.rpc import Unavailable
 from samples import FakeNode
@@ -158,11 +161,17 @@ class WalletOf060(WalletOf050):
         super().test_transaction_in_the_store_is_sent_again_if_the_wallet_has_lost_it()
 
 
+class WalletOf070(WalletOf060):
+    release = "0.7.0"
+
+
 class TimerOf060(unittest.TestCase):
     """The timer has paid and announced rounds 0 to 1, and has stopped at rounds 2 to 3 for lack of coins."""
 
+    release = "0.6.0"
+
     def setUp(self) -> None:
-        self.directory = copy_recording(self, "0.6.0/timer")
+        self.directory = copy_recording(self, f"{self.release}/timer")
         self.payouts = self.directory / "payouts"
         self.announcements: list[tuple[str | Path, ...]] = []
 
@@ -185,7 +194,7 @@ class TimerOf060(unittest.TestCase):
             return {}
 
         # Both rounds of each period have blocks, so the timer asks for the recorded amount, after 1 for each round.
-        [published] = RELEASED.glob(f"0.6.0/timer/payouts/*-{words[2]}-{words[4]}.json")
+        [published] = RELEASED.glob(f"{self.release}/timer/payouts/*-{words[2]}-{words[4]}.json")
         self.assertIn(words[5:7], [("--per-round", "1"), ("--amount", "4")])
         for extension in ".json", ".csv":
             file = shutil.copy(published.with_suffix(extension), words[-1])
@@ -228,11 +237,58 @@ class TimerOf060(unittest.TestCase):
             self.assertEqual(store.read(), [(txid, Mark.find(self.node.transactions[txid]), self.payout["hex"])])
 
 
+class TimerOf070(TimerOf060):
+    """It also has notes, in which rounds 0 to 1 are settled."""
+
+    release = "0.7.0"
+
+    def use_notes(self, name: str) -> None:
+        shutil.copy(RELEASED / self.release / "timer" / name, self.directory / "signed.db.notes")
+
+    def test_paid_period_is_neither_paid_nor_announced_again(self) -> None:
+        with patch("hypernode_wallet.timer.log") as log:
+            self.assertRaisesRegex(Failure, "Insufficient funds", self.run_timer)
+
+        log.assert_not_called()
+        self.assertEqual(self.node.sent, [])
+        self.assertEqual(self.announcements, [])
+
+    def test_paid_period_is_announced_if_its_note_is_gone(self) -> None:
+        # These notes are from before the announcement, and hold the report.
+        self.use_notes("notes-with-report")
+        super().test_paid_period_is_announced_if_its_note_is_gone()
+
+    def test_notes_keep_their_values(self) -> None:
+        for name in "signed.db.notes", "notes-with-report", "notes-with-answers":
+            self.use_notes(name)
+            [released] = json.loads((self.directory / "signed.db.notes").read_text()).values()
+
+            with open_store(self.directory / "signed.db", create=False) as store:
+                [notes] = store.read_all_notes()
+            self.assertEqual({key: notes.to_json()[key] for key in released}, released)
+
+    def test_question_that_the_answers_have_left_is_still_open(self) -> None:
+        self.use_notes("notes-with-answers")
+        words = ["answer", "--json", "--store", str(self.directory / "signed.db")]
+        self.assertEqual(run_command(parse_command_line(words)), {"questions": [{"from": 6, "to": 7}]})
+
+    def test_options_of_the_service_give_the_same_plan(self) -> None:
+        words = shlex.split((self.directory / "hypernode-pay.env").read_text().removeprefix("OPTIONS="))
+        with patch("hypernode_wallet.cli.autopay", return_value={}) as autopay:
+            run_command(parse_command_line(["autopay", "--payouts", str(self.payouts), *words]))
+
+        [options] = autopay.call_args.args
+        self.assertEqual(options.plan, Plan(first_round=10, rounds=2, coins=Decimal(4)))
+        self.assertEqual((options.payer.at_least, options.payer.fees.limit), (Decimal("0.001"), Decimal("0.01")))
+
+
 class BismuthOf060(unittest.TestCase):
     """Of two payments, one is in the ledger. Bismuth's node has dropped the other."""
 
+    release = "0.6.0"
+
     def setUp(self) -> None:
-        self.directory = copy_recording(self, "0.6.0/bismuth")
+        self.directory = copy_recording(self, f"{self.release}/bismuth")
         self.recorded = json.loads((self.directory / "sent.json").read_text())
         self.node = self.enterContext(patch("hypernode_wallet.payout_options.BismuthNode")).return_value
         self.wallet = self.enterContext(patch("hypernode_wallet.payout_options.BismuthKey")).read.return_value
@@ -245,7 +301,7 @@ class BismuthOf060(unittest.TestCase):
         [file] = self.directory.glob("payout-*.csv")
         words = [file, "--ledger", self.directory / "ledger.db", "--key", "unused", "--send"]
 
-        run_tool("pay", RELEASED / "0.6.0/public/network.toml", *words)
+        run_tool("pay", RELEASED / self.release / "public/network.toml", *words)
 
         self.node.send.assert_called_once_with(self.recorded["dropped"])
         self.wallet.sign.assert_not_called()
@@ -254,3 +310,7 @@ class BismuthOf060(unittest.TestCase):
         [path] = self.directory.rglob("payouts-bismuth-*.db")
         with open_store(path, create=False) as store:
             self.assertEqual(store.read_fact(Fact.IS_FIRST), "yes")
+
+
+class BismuthOf070(BismuthOf060):
+    release = "0.7.0"

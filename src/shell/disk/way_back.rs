@@ -236,4 +236,16 @@ mod tests {
         assert_eq!(way_back.is_alone, Some(false));
         assert_eq!(serde_json::json!(way_back.contact), "mailto:owner@example.invalid");
     }
+
+    #[test]
+    fn released_file_keeps_its_restart() {
+        let released =
+            include_bytes!("../../../tests/released/0.7.0/public/node/data/way-back.json");
+        let stored: serde_json::Value = serde_json::from_slice(released).unwrap();
+
+        let way_back: WayBack = json_file::parse(released).unwrap();
+
+        assert_eq!(way_back.restarts.len(), 1);
+        assert_eq!(json!(way_back.restarts), stored["restarts"]);
+    }
 }

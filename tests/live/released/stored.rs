@@ -10,6 +10,7 @@ use hypernode::shell::disk::sign_state_file::SignStateFile;
 use hypernode::shell::disk::store::Store;
 use hypernode::shell::disk::{key_file, sign_state_mirror};
 use hypernode::shell::host::clock::SystemClock;
+use hypernode::shell::http::client;
 use hypernode_core::node::{Node, Setup};
 use hypernode_core::types::clock::{DAY_MS, Monotonic, Now, Timestamp};
 use hypernode_core::types::network::Network;
@@ -18,15 +19,17 @@ use serde_json::{Value, json};
 use super::answers::lost_values;
 use super::old_node::{OldNode, get};
 use crate::harness::process::{free_endpoint, wait_for};
-use crate::harness::released::{PUBLIC_0_4_0, PUBLIC_0_5_0, PUBLIC_0_6_0, kept, read_json};
+use crate::harness::released::{
+    PUBLIC_0_4_0, PUBLIC_0_5_0, PUBLIC_0_6_0, PUBLIC_0_7_0, kept, read_json,
+};
 
-const RELEASES: [&str; 5] = ["0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"];
+const RELEASES: [&str; 6] = ["0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"];
 /// The releases that have a journal and a login.
-const SINCE_0_3_0: [&str; 4] = ["0.3.0", "0.4.0", "0.5.0", "0.6.0"];
+const SINCE_0_3_0: [&str; 5] = ["0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"];
 /// The releases that have a backup file, exported monitors and verdicts.
-const SINCE_0_4_0: [&str; 3] = ["0.4.0", "0.5.0", "0.6.0"];
+const SINCE_0_4_0: [&str; 4] = ["0.4.0", "0.5.0", "0.6.0", "0.7.0"];
 /// The releases that have second copies of small files.
-const SINCE_0_5_0: [&str; 2] = ["0.5.0", "0.6.0"];
+const SINCE_0_5_0: [&str; 3] = ["0.5.0", "0.6.0", "0.7.0"];
 const STORE: &str = "node/data/programs/kv1-default";
 
 /// The HTTP status and the JSON with which a TCP port answers. A request with a body is a POST.
@@ -138,6 +141,7 @@ fn export_and_archive_of_the_release_bring_their_snapshot() {
         ("0.4.0", "snapshot-49"),
         ("0.5.0", "snapshot-47"),
         ("0.6.0", "snapshot-46"),
+        ("0.7.0", "snapshot-23"),
     ] {
         for command in ["db import export.zst", "archive restore archive"] {
             let node = OldNode::of(release);
@@ -172,6 +176,7 @@ fn monitors_of_the_release_keep_their_secrets_and_their_files_are_understood() {
         ("0.4.0", 6, "292e0e7dc80a54117dd797c0e4b362b0"),
         ("0.5.0", 6, "1d491dbcd6ac2758e0e3dd5ea692c4c9"),
         ("0.6.0", 6, "0743f891bc335f98275fb183807bd35e"),
+        ("0.7.0", 6, "02c4489cb161f58ec0221617b6505304"),
     ] {
         let mut node = OldNode::of(release);
         node.start();
@@ -197,6 +202,7 @@ fn outage_of_the_release_keeps_its_times_and_its_cause() {
         ("0.4.0", (1_798_844_203_437, 1_798_844_203_624)),
         ("0.5.0", (1_798_974_275_326, 1_798_974_275_655)),
         ("0.6.0", (1_799_082_060_794, 1_799_082_060_856)),
+        ("0.7.0", (1_799_167_560_672, 1_799_167_560_767)),
     ] {
         let old = OldNode::of(release);
         let network =
@@ -230,23 +236,29 @@ fn outage_of_the_release_keeps_its_times_and_its_cause() {
     }
 }
 
+/// Sets a board up in the directory `new`, and gives it the backup file in each of these ways.
+fn restore_backup(old: &mut OldNode, ways: &[&str]) {
+    let [port, listen] = [free_endpoint(), free_endpoint()];
+    old.spawn(&format!("setup --dir new --http {port} --listen {listen}"), &[]);
+    let header = "Content-Type: application/json";
+    let (_, login) = request(&port, "/claim", header, r#"{"password": "that of the new board"}"#);
+    let header = format!("{header}\r\nAuthorization: Bearer {}", login["token"].as_str().unwrap());
+
+    let (file, password) = (old.read("node.hnbackup"), "the password of the release");
+    for way in ways {
+        let order = json!({"file": file, "password": password, "way": way});
+        let (status, answer) = request(&port, "/setup/restore", &header, &order.to_string());
+        assert_eq!(status, 200, "{way}: {answer}");
+    }
+}
+
 #[test]
 fn backup_file_of_the_release_brings_keys_settings_and_monitors_to_a_new_board() {
     for release in SINCE_0_4_0 {
-        let (mut old, [port, listen]) = (OldNode::of(release), [free_endpoint(), free_endpoint()]);
-        old.spawn(&format!("setup --dir new --http {port} --listen {listen}"), &[]);
-        let header = "Content-Type: application/json";
-        let (_, login) =
-            request(&port, "/claim", header, r#"{"password": "that of the new board"}"#);
-        let header =
-            format!("{header}\r\nAuthorization: Bearer {}", login["token"].as_str().unwrap());
-        let (file, password) = (old.read("node.hnbackup"), "the password of the release");
+        let mut old = OldNode::of(release);
         // The first way unlocks the cold key. It makes no node, because no member answers.
-        for way in ["cold_key", "same_key"] {
-            let order = json!({"file": file, "password": password, "way": way});
-            let (status, answer) = request(&port, "/setup/restore", &header, &order.to_string());
-            assert_eq!(status, 200, "{way}: {answer}");
-        }
+        restore_backup(&mut old, &["cold_key", "same_key"]);
+
         let settings =
             wait_for("the new node", || get(&old.dir.join("new/api.sock"), "/v1/settings"));
         assert_eq!(settings["second_contact"], "mailto:second@example.invalid", "{settings}");
@@ -282,6 +294,7 @@ fn payouts_of_the_release_are_computed_alike_and_continued() {
         (PUBLIC_0_4_0, "db060c04", [(0, 3), (4, 9)]),
         (PUBLIC_0_5_0, "43a3c0e3", [(0, 2), (3, 8)]),
         (PUBLIC_0_6_0, "681618e5", [(0, 2), (3, 8)]),
+        (PUBLIC_0_7_0, "9a6a20b5", [(0, 2), (3, 8)]),
     ] {
         let mut node = OldNode::of(release);
         node.start();
@@ -308,26 +321,87 @@ fn payouts_of_the_release_are_computed_alike_and_continued() {
 /// A report that is not understood is skipped, so the board would only show no payout.
 #[test]
 fn payout_that_the_release_has_reported_is_shown_with_the_part_of_this_node() {
-    let mut node = OldNode::of(PUBLIC_0_6_0);
+    for release in [PUBLIC_0_6_0, PUBLIC_0_7_0] {
+        let mut node = OldNode::of(release);
+        node.start();
+
+        let holder = wait_for("the holder's figures", || get(&node.socket(), "/v1/masternode"));
+        let expected = json!({
+            "from": 0,
+            "to": 2,
+            "amount": "700",
+            "at_least": "0.5",
+            "transactions": ["a".repeat(56), "b".repeat(56)],
+            "except": ["3".repeat(56)],
+            "received": "233.33333334",
+        });
+        assert_eq!(lost_values(&expected, &holder["shares"]["last_payout"]), [""; 0]);
+    }
+}
+
+/// Every field of the book has a default, so a renamed one would be lost without an error.
+#[test]
+fn book_of_payouts_keeps_its_values_when_it_is_written_again() {
+    let mut node = OldNode::of(PUBLIC_0_7_0);
+    let [book, restored] =
+        ["payouts.json", "payouts-restored.json"].map(|it| node.dir.join("node/data").join(it));
+    let released = read_json(&book);
+
+    // The node adds this empty book to its own, and writes the result. Without its database, it
+    // cannot work a lost entry out again.
+    fs::write(&restored, json!({"network_id": released["network_id"]}).to_string()).unwrap();
+    fs::remove_dir_all(node.dir.join("node/data/chain")).unwrap();
+    node.start();
+    wait_for("the list of payouts", || get(&node.socket(), "/v1/payouts"));
+
+    assert!(!restored.exists());
+    assert_eq!(lost_values(&released, &read_json(&book)), [""; 0]);
+}
+
+#[test]
+fn backup_file_of_the_release_brings_the_book_of_payouts_to_a_new_board() {
+    let mut old = OldNode::of(PUBLIC_0_7_0);
+    restore_backup(&mut old, &["same_key"]);
+    wait_for("the list of payouts", || get(&old.dir.join("new/api.sock"), "/v1/payouts"));
+
+    let [written, read] =
+        ["node", "new"].map(|it| read_json(&old.dir.join(it).join("data/payouts.json")));
+    assert_eq!(lost_values(&written, &read), [""; 0]);
+}
+
+/// The plan pays 700 coins for six rounds of four seconds, and its next payout is for rounds 3 to 14.
+#[test]
+fn plan_that_the_release_has_announced_says_when_the_next_payout_is_expected() {
+    let mut node = OldNode::of(PUBLIC_0_7_0);
+    node.start();
+
+    let clock = Network::parse(&node.read("network.toml")).unwrap().clock;
+    let end_of_round_14 = clock.origin.plus(15 * 4_000);
+    let expected = json!({"is_planned": true, "amount": "1400", "due_at": end_of_round_14});
+    let payouts = wait_for("the list of payouts", || get(&node.socket(), "/v1/payouts"));
+    assert_eq!(lost_values(&expected, &payouts["next"]), [""; 0], "{payouts}");
+}
+
+#[test]
+fn change_that_the_release_has_begun_goes_on_and_the_board_keeps_its_name() {
+    let mut node = OldNode::of(PUBLIC_0_7_0);
+    let path = node.dir.join("node/data/settings.json");
+    let released = read_json(&path);
     node.start();
 
     let holder = wait_for("the holder's figures", || get(&node.socket(), "/v1/masternode"));
-    let expected = json!({
-        "from": 0,
-        "to": 2,
-        "amount": "700",
-        "at_least": "0.5",
-        "transactions": ["a".repeat(56), "b".repeat(56)],
-        "except": ["3".repeat(56)],
-        "received": "233.33333334",
-    });
-    assert_eq!(lost_values(&expected, &holder["shares"]["last_payout"]), [""; 0]);
+    let expected = json!({"kind": "reward", "is_begun": true, "reward": "4".repeat(56)});
+    assert_eq!(lost_values(&expected, &holder["change"]), [""; 0]);
+
+    // The node writes the file again, and so drops whatever it has not understood.
+    client::post(&node.socket(), "/v1/settings", None, br#"{"time_zone": "UTC"}"#).unwrap();
+    assert_eq!(lost_values(&released, &read_json(&path)), [r#".time_zone was null, and is "UTC""#]);
 }
 
 /// With the first file, the node has to verify the list in its database.
 #[test]
 fn trust_list_of_the_release_is_in_force_with_the_network_file_from_before_and_after_it() {
-    for release in [PUBLIC_0_5_0, PUBLIC_0_6_0] {
+    for release in [PUBLIC_0_5_0, PUBLIC_0_6_0, PUBLIC_0_7_0] {
         for file in ["network.toml", "listed.toml"] {
             let mut node = OldNode::of(release);
             fs::copy(node.dir.join(file), node.dir.join("node/network.toml")).unwrap();
@@ -362,39 +436,43 @@ fn damaged_files_are_restored_from_the_copies_of_the_release() {
 
 #[test]
 fn damaged_key_is_repaired_from_the_copy_of_the_release() {
-    let mut node = OldNode::of("0.6.0");
-    let released = node.read("node/key.pem");
-    fs::write(node.dir.join("node/key.pem"), vec![0; released.len()]).unwrap();
+    for release in ["0.6.0", "0.7.0"] {
+        let mut node = OldNode::of(release);
+        let released = node.read("node/key.pem");
+        fs::write(node.dir.join("node/key.pem"), vec![0; released.len()]).unwrap();
 
-    let listen = free_endpoint();
-    let environment = [("HYPERNODE_LISTEN", &listen[..]), ("HYPERNODE_LIVES_WITH", "")];
-    node.spawn("run --rescue --config node", &environment);
+        let listen = free_endpoint();
+        let environment = [("HYPERNODE_LISTEN", &listen[..]), ("HYPERNODE_LIVES_WITH", "")];
+        node.spawn("run --rescue --config node", &environment);
 
-    wait_for("the node", || get(&node.socket(), "/v1/status"));
-    assert_eq!(node.read("node/key.pem"), released);
+        wait_for("the node", || get(&node.socket(), "/v1/status"));
+        assert_eq!(node.read("node/key.pem"), released);
+    }
 }
 
 /// The node's network file is older than the list, so only `way-back.json` can know it.
 #[test]
 fn way_back_of_the_release_keeps_the_trust_list_without_the_database() {
-    let node = OldNode::of(PUBLIC_0_6_0);
-    fs::remove_dir_all(node.dir.join("node/data/chain")).unwrap();
+    for release in [PUBLIC_0_6_0, PUBLIC_0_7_0] {
+        let node = OldNode::of(release);
+        fs::remove_dir_all(node.dir.join("node/data/chain")).unwrap();
 
-    let trusted_by = |options: &str| {
-        let line = node.json(&format!("network line {options}"))["line"].take();
-        let summary = node.json(&format!("join --check {}", line.as_str().unwrap()));
-        // The first two groups are the readers and the restart keys.
-        summary["trust"].as_array().unwrap()[..2].to_vec()
-    };
-    assert_eq!(trusted_by("--config node"), trusted_by("listed.toml"));
-    assert_ne!(trusted_by("--config node"), trusted_by("node/network.toml"));
+        let trusted_by = |options: &str| {
+            let line = node.json(&format!("network line {options}"))["line"].take();
+            let summary = node.json(&format!("join --check {}", line.as_str().unwrap()));
+            // The first two groups are the readers and the restart keys.
+            summary["trust"].as_array().unwrap()[..2].to_vec()
+        };
+        assert_eq!(trusted_by("--config node"), trusted_by("listed.toml"));
+        assert_ne!(trusted_by("--config node"), trusted_by("node/network.toml"));
+    }
 }
 
 /// A mirror that is not understood counts as empty, so the node would start without an error.
 #[test]
 fn mirror_in_a_database_of_the_release_says_what_its_sign_state_does() {
     // These nodes were stopped cleanly, so their mirrors are up to date.
-    for release in [PUBLIC_0_4_0, PUBLIC_0_5_0, PUBLIC_0_6_0] {
+    for release in [PUBLIC_0_4_0, PUBLIC_0_5_0, PUBLIC_0_6_0, PUBLIC_0_7_0] {
         let old = OldNode::of(release);
         let signed = SignStateFile::look(&old.dir.join("node/sign")).unwrap();
         let store = Store::open(&old.dir.join("node/data"), signed.network_id, 64 << 20).unwrap();
