@@ -71,6 +71,7 @@ use crate::types::sign::{ProtectionState, SignState, VoteRecord};
 
 pub(crate) use serving::VoteRequest;
 pub use verification_queue::VERIFICATION_QUEUE_BYTES;
+pub(crate) use votes::HeldVotes;
 
 use instance::timeout_ms;
 use mute_voters::MuteVoters;
@@ -135,8 +136,6 @@ pub(crate) struct Consensus {
     /// The last seal decided here: its index, and the milliseconds from the round's last forging
     /// slot until the decision.
     last_decision_delay_ms: Option<(u64, u64)>,
-    /// How many requests for votes we have answered. It rotates the votes of a truncated answer.
-    vote_requests_served: usize,
     /// The newest certificate, once a peer has asked for its commits.
     served_certificate: Option<Quorum>,
     /// The database has no prepare quorum of an index below this one.
@@ -158,7 +157,6 @@ impl Consensus {
             next_instance_queue: VerificationQueue::default(),
             next_instance_indices: 0..0,
             last_decision_delay_ms: None,
-            vote_requests_served: 0,
             served_certificate: None,
             quorums_deleted_below: 0,
             due: Monotonic(0),

@@ -164,9 +164,17 @@ pub(crate) struct ChainBuilder {
 
 impl ChainBuilder {
     pub(crate) fn new(network: Rc<Network>) -> ChainBuilder {
+        let keys = (1..=u8::MAX).take(network.founders.len()).map(key);
+        ChainBuilder::with_keys(network, keys)
+    }
+
+    /// A builder for a network whose founders do not have numbered keys.
+    pub(crate) fn with_keys(
+        network: Rc<Network>,
+        keys: impl Iterator<Item = SecretKey>,
+    ) -> ChainBuilder {
         let anchor = Rc::new(Anchor::genesis(&network));
         let plans = Rc::new(Plans::new(network.clone(), anchor.clone()));
-        let keys = (1..=u8::MAX).take(network.founders.len()).map(key);
         let keys = keys.map(|key| (network.address_of(&key.public()), key)).collect();
         ChainBuilder { network, plans, anchor, verifier: Verifier::default(), keys }
     }

@@ -21,8 +21,10 @@ const FIRST_REQUEST_DELAY_DIVISOR: u64 = 32;
 /// The state of forwarding and requesting votes in one instance.
 pub(crate) struct VoteGossip {
     rng: Rng,
-    /// The peer that we asked last.
-    last_asked: Option<PeerId>,
+    /// Where the turns of all members stand, and those of the relays (`next_peer_to_ask`).
+    last_member: Option<PeerId>,
+    last_relay: Option<PeerId>,
+    was_relays_turn: bool,
     /// When we last voted, and how many milliseconds after that we next request missing votes.
     vote_request_timer: Option<(Monotonic, u64)>,
 }
@@ -32,7 +34,13 @@ impl VoteGossip {
     pub(crate) fn new(index: u64, own: Option<PublicKey>) -> VoteGossip {
         let seed =
             hash("gossip", &[&index.to_be_bytes(), &own.map(|key| key.0).unwrap_or_default()]);
-        VoteGossip { rng: Rng::new(&seed), last_asked: None, vote_request_timer: None }
+        VoteGossip {
+            rng: Rng::new(&seed),
+            last_member: None,
+            last_relay: None,
+            was_relays_turn: false,
+            vote_request_timer: None,
+        }
     }
 
     /// Picks those of these members to which we forward a vote.
@@ -41,6 +49,16 @@ impl VoteGossip {
             others.swap_remove(self.rng.index(others.len()));
         }
         others
+    }
+
+    /// Keeps at most `room` of the items, from a drawn place on. If everybody got the same votes
+    /// each time, these might weigh too little to bring anybody forward.
+    pub(crate) fn pick_some<T>(&mut self, items: &mut Vec<T>, room: usize) {
+        if items.len() > room {
+            let start = self.rng.index(items.len());
+            items.rotate_left(start);
+            items.truncate(room);
+        }
     }
 
     /// Schedules requests for missing votes if some voters reach us only through other nodes.
@@ -59,20 +77,32 @@ impl VoteGossip {
         self.vote_request_timer.map(|(voted, after_ms)| voted.plus(after_ms))
     }
 
-    /// Picks the next peer to ask for votes, round-robin, and doubles the delay of the next
-    /// request. Once that reaches `base_timeout_ms`, requests go out only when our votes are
-    /// resent.
+    /// The peer that we have asked last.
+    pub(crate) fn last_asked(&self) -> Option<PeerId> {
+        if self.was_relays_turn { self.last_relay } else { self.last_member }
+    }
+
+    /// Picks the next peer to ask for votes, and doubles the delay of the next request. Once that
+    /// reaches `base_timeout_ms`, requests go out only when our votes are resent.
+    ///
+    /// The `members` are asked in turn. If there are `relays`, every second turn goes to one of those.
     pub(crate) fn next_peer_to_ask(
         &mut self,
         members: &[PeerId],
+        relays: &[PeerId],
         base_timeout_ms: u64,
     ) -> Option<PeerId> {
         self.vote_request_timer = self
             .vote_request_timer
             .map(|(voted, ms)| (voted, 2 * ms))
             .filter(|(_, ms)| *ms < base_timeout_ms);
-        self.last_asked =
-            members.iter().find(|peer| Some(**peer) > self.last_asked).or(members.first()).copied();
-        self.last_asked
+
+        self.was_relays_turn = !self.was_relays_turn && !relays.is_empty();
+        let (peers, last) = match self.was_relays_turn {
+            true => (relays, &mut self.last_relay),
+            false => (members, &mut self.last_member),
+        };
+        *last = peers.iter().find(|peer| Some(**peer) > *last).or(peers.first()).copied();
+        *last
     }
 }

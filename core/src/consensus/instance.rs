@@ -17,7 +17,7 @@
 //! - Of each voter only a few votes and proposals are kept (`voter_votes.rs`, `proposals.rs`). One
 //!   of them is of the latest view in which we have heard of it. Therefore line 55, by which we
 //!   follow the others into a later view, counts the voters that have reached that view *or passed
-//!   it*.
+//!   it*. `votes/exchange.rs` sees to it that the newest votes reach all who need them.
 //! - The caller may not know yet whether a value is acceptable, because the block is still on its
 //!   way. It can say so later.
 //! - Line 21, the time-out for a proposal, holds for the proposer, too. It may have to repeat a

@@ -9,7 +9,8 @@
 //!    and notices time-outs;
 //! 3. `sign_and_send_next_vote`, which signs and sends one of our own votes
 //!    (`open_instance/broadcast.rs`);
-//! 4. `decided`, `resend_if_stalled` and `poll_votes` (`open_instance/repetition.rs`).
+//! 4. `decided`, `resend_if_stalled` (`open_instance/repetition.rs`) and `poll_votes`
+//!    (`open_instance/requests.rs`).
 //!
 //! All of them tell the algorithm through `feed_input` what has happened, and `perform_outputs`
 //! does what it answers. Which votes are worth verifying at all is in `open_instance/admission.rs`,
@@ -20,6 +21,7 @@ mod admission;
 mod broadcast;
 mod own_block;
 mod repetition;
+mod requests;
 #[cfg(test)]
 mod tests;
 mod timeouts;
@@ -61,7 +63,7 @@ use crate::types::sign::VoteRecord;
 
 use admission::STORED_PROPOSALS_MAX;
 use broadcast::connected_members;
-use repetition::Served;
+use requests::Served;
 
 /// The most checkpoints that an instance keeps: enough for recent views and some Byzantine ones.
 const CACHED_CHECKPOINTS_MAX: usize = 256;
@@ -102,8 +104,7 @@ pub(crate) struct OpenInstance {
     own_block: Option<(u32, Option<Point>)>,
     /// The proposed block that we have sent or passed on last.
     last_sent_block: Option<Point>,
-    /// When the algorithm last told us to do something. Only the status reads it, to see whether
-    /// the voting stands still.
+    /// When the algorithm last told us to do something. It shows whether the voting stands still.
     last_progress_at: Monotonic,
     /// The quorum of commits that decided the instance, or `None` while it is undecided.
     certificate: Option<Quorum>,
@@ -204,14 +205,9 @@ impl OpenInstance {
             && self.highest_prepare_quorum.as_ref().is_none_or(|held| quorum.view > held.view)
     }
 
-    /// The votes that a peer in this view lacks. The bitmaps say which ones it has.
-    pub(crate) fn votes_peer_lacks(
-        &self,
-        view: u32,
-        prepares: &[u8],
-        commits: &[u8],
-    ) -> Vec<IndexedVote> {
-        self.instance.votes().votes_peer_lacks(view, prepares, commits)
+    /// The present view, or `None` before the start.
+    pub(crate) fn view(&self) -> Option<u32> {
+        self.instance.view()
     }
 
     pub(crate) fn highest_prepare_quorum(&self) -> Option<&Quorum> {
@@ -219,7 +215,7 @@ impl OpenInstance {
     }
 
     pub(crate) fn proposal(&self) -> Option<&Proposal> {
-        self.proposals.get(&self.instance.view()?)
+        self.proposals.get(&self.view()?)
     }
 
     /// Handles a peer's message after its signatures were checked. New votes and proposals are
@@ -327,7 +323,7 @@ impl OpenInstance {
     }
 
     fn pass_on_proposal(
-        &self,
+        &mut self,
         ctx: &mut EventContext,
         inputs: &VoterInputs,
         from: PeerId,
@@ -338,6 +334,7 @@ impl OpenInstance {
         } else {
             connected_members(inputs, Some(from))
         };
+        self.note_proposal_passed_on(proposal.vote.view, &peers);
         ctx.out.broadcast(peers, Message::Proposal(Box::new(proposal)));
     }
 

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use super::Consensus;
 use super::voter_votes::IndexedVote;
+use super::votes::HeldVotes;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::tables;
@@ -17,17 +18,16 @@ use crate::types::compact::CompactSort;
 use crate::types::extension::compact::{
     CompactMessage, EqualVotes, PackedVotes, Positions, VotersTag,
 };
+use crate::types::key::PublicKey;
 use crate::types::message::{Message, VOTES_MAX};
-use crate::types::seal::{Quorum, Step};
+use crate::types::seal::{Quorum, Step, has_position};
 
 /// A peer's request for votes.
 pub(crate) struct VoteRequest<'a> {
     pub from: PeerId,
+    pub key: Option<PublicKey>,
     pub index: u64,
-    pub view: u32,
-    /// The votes of that view that the peer holds, as bitmaps of voters.
-    pub prepares: &'a [u8],
-    pub commits: &'a [u8],
+    pub held: HeldVotes<'a>,
     /// Whether the peer can read packed votes.
     pub takes_packed: bool,
 }
@@ -70,26 +70,17 @@ impl Consensus {
         request: &VoteRequest,
         voters: Option<VotersTag>,
     ) {
-        let VoteRequest { from, index, view, prepares, commits, .. } = *request;
+        let VoteRequest { from, index, held, .. } = *request;
         let Some(open) = &mut self.open else { return };
 
-        // Each answer has other votes than the one before. If everybody got the same ones, these
-        // might weigh less than a third, which is not enough to follow the others into a later view.
-        let mut votes = open.votes_peer_lacks(view, prepares, commits);
-        if votes.len() > VOTES_MAX {
-            let start = self.vote_requests_served.wrapping_mul(VOTES_MAX) % votes.len();
-            votes.rotate_left(start);
-            votes.truncate(VOTES_MAX);
-        }
-        self.vote_requests_served = self.vote_requests_served.wrapping_add(1);
-
+        let votes = open.votes_for_answer(held);
         if let Some(voters) = voters {
             send_packed(ctx, request, voters, votes);
         } else if !votes.is_empty() {
             let whole = votes.iter().filter_map(|vote| vote.to_vote(index, &open.electorate));
             ctx.out.send(from, Message::Votes(whole.collect()));
         }
-        open.serve_proposal_and_quorum(ctx, from, view);
+        open.serve_proposal_and_quorum(ctx, request);
     }
 
     fn serve_certificate(&mut self, ctx: &mut EventContext, request: &VoteRequest) {
@@ -98,23 +89,20 @@ impl Consensus {
             self.served_certificate = tables::certificate(&ctx.db, request.index);
         }
 
-        let of_view = self.served_certificate.as_ref().filter(|it| it.view == request.view);
+        let of_view = self.served_certificate.as_ref().filter(|it| it.view == request.held.view);
         if let Some(certificate) = of_view {
             let voters = VotersTag::of(&certificate.checkpoint.signers);
-            send_packed(ctx, request, voters, lacking_commits(certificate, request.commits));
+            send_packed(ctx, request, voters, lacking_commits(certificate, request.held.commits));
         }
     }
 }
 
 /// The first commits of a certificate that a bitmap lacks, as many as fit into one message.
 fn lacking_commits(certificate: &Quorum, held: &[u8]) -> Vec<IndexedVote> {
-    let is_held = |voter: u16| {
-        held.get(usize::from(voter / 8)).is_some_and(|byte| byte >> (voter % 8) & 1 == 1)
-    };
     let value = Some(certificate.checkpoint.id());
 
     let signed = certificate.positions().zip(certificate.signatures.iter().copied());
-    let lacking = signed.filter(|(voter, _)| !is_held(*voter)).take(VOTES_MAX);
+    let lacking = signed.filter(|(voter, _)| !has_position(held, *voter)).take(VOTES_MAX);
     let view = certificate.view;
     lacking
         .map(|(voter, signature)| IndexedVote { view, step: Step::Commit, value, voter, signature })
@@ -138,9 +126,7 @@ fn send_packed(
     }
 
     let mut groups = Vec::new();
-    for ((view, step, value), mut votes) in alike {
-        // A commit of the present view may be listed twice.
-        votes.dedup_by_key(|vote| vote.voter);
+    for ((view, step, value), votes) in alike {
         let positions = Positions::new(votes.iter().map(|vote| vote.voter).collect());
         let signatures = votes.iter().map(|vote| vote.signature).collect();
         groups.push(EqualVotes { view, step, value, positions, signatures });
@@ -154,7 +140,7 @@ fn send_packed(
 mod tests {
     use super::*;
     use crate::fixture::{self, Disk};
-    use crate::types::key::{PublicKey, Signature};
+    use crate::types::key::Signature;
 
     #[test]
     fn peer_gets_the_commits_of_a_certificate_that_it_lacks() {
@@ -163,16 +149,15 @@ mod tests {
         let certificate = Quorum::new(checkpoint, 2, &signed);
         let request = VoteRequest {
             from: PeerId(5),
+            key: None,
             index: 1,
-            view: 2,
-            prepares: &[],
-            commits: &[0b0000_0110],
+            held: HeldVotes { view: 2, prepares: &[], commits: &[0b0000_0110] },
             takes_packed: true,
         };
 
         let (network, disk) = (fixture::network(1, &[]), Disk::default());
         let mut ctx = fixture::event_context(&network, 0, &disk);
-        let lacking = lacking_commits(&certificate, request.commits);
+        let lacking = lacking_commits(&certificate, request.held.commits);
         send_packed(&mut ctx, &request, VotersTag::of(&checkpoint.signers), lacking);
 
         let sent = fixture::sent_compact(&mut ctx);

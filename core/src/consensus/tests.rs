@@ -6,10 +6,13 @@
 //! `quorum VIEW VALUE VOTERS…`, `timeout VIEW STEP`. Values are capital letters and `nil`. We are
 //! voter 0; voter `VIEW mod 4` proposes. Four voters of weight 1 if nothing else is said.
 
+mod cluster;
+mod crowds;
 mod flood;
 mod proposers;
 mod restart;
 mod retention;
+mod stalls;
 
 use std::rc::Rc;
 

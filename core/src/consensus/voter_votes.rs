@@ -7,6 +7,11 @@
 //! - the votes of the latest view after it, so that they are here when we get there;
 //! - the last commit for a block in any other view, since commits of any view can decide (line 49
 //!   of `algorithm.rs`).
+//!
+//! Our peers need one more: the voter's newest vote, if that is of the view before ours. A peer that
+//! has restarted may still be in that view, and may hear the other voters only through us. Earlier
+//! views are of no use to anybody. More than two thirds have ended the view before ours, and all
+//! who are further behind follow them there (line 55).
 
 use crate::rules::quorum::Electorate;
 use crate::types::hash::Hash;
@@ -43,6 +48,9 @@ pub(crate) struct VoterVotes {
     /// The voter's votes in its highest view, if that is above the current one. That is rare, and a
     /// box keeps the entries of thousands of voters small.
     future: Option<(u32, Box<ViewVotes>)>,
+    /// The voter's newest vote, if that is of the view before the current one. Invariant: this is
+    /// `None` if `current` or `future` has a vote.
+    previous: Option<Box<(Step, SignedValue)>>,
     /// The voter's latest commit for a block in any view other than `current` and `future`.
     pub last_commit: Option<(u32, Hash, Signature)>,
     /// The highest view in which the voter is known to have signed. It never decreases.
@@ -79,7 +87,49 @@ impl VoterVotes {
             (_, Some((last, value, signature))) if last == view && step == Step::Commit => {
                 Some((Some(value), signature))
             }
+            _ if is_previous(now, view) => {
+                self.previous.as_deref().filter(|(of, _)| *of == step).map(|(_, signed)| *signed)
+            }
             _ => None,
+        }
+    }
+
+    /// The view and step of the newest vote that we keep, not counting `last_commit`.
+    pub(crate) fn newest(&self, now: Option<u32>) -> Option<(u32, Step)> {
+        match (&self.future, &self.previous) {
+            (Some((view, votes)), _) => Some((*view, votes.last_step()?)),
+            (None, Some(previous)) => Some((now?.checked_sub(1)?, previous.0)),
+            (None, None) => Some((now?, self.current.last_step()?)),
+        }
+    }
+
+    /// Calls `visit` with each vote that we keep. `voter` is the position of this voter.
+    pub(crate) fn for_each(
+        &self,
+        now: Option<u32>,
+        voter: u16,
+        mut visit: impl FnMut(IndexedVote),
+    ) {
+        let mut visit = |view, step, &(value, signature): &SignedValue| {
+            visit(IndexedVote { view, step, value, voter, signature })
+        };
+        let mut visit_view = |view, votes: &ViewVotes| {
+            votes.prepare.iter().for_each(|it| visit(view, Step::Prepare, it));
+            votes.commit.iter().for_each(|it| visit(view, Step::Commit, it));
+        };
+        now.into_iter().for_each(|view| visit_view(view, &self.current));
+        self.future.iter().for_each(|(view, votes)| visit_view(*view, votes));
+
+        let mut previous = None;
+        if let Some((kept, view)) = self.previous.as_ref().zip(now.and_then(|it| it.checked_sub(1)))
+        {
+            visit(view, kept.0, &kept.1);
+            previous = Some((view, kept.0));
+        }
+        if let Some((view, value, signature)) = self.last_commit {
+            if previous != Some((view, Step::Commit)) {
+                visit(view, Step::Commit, &(Some(value), signature));
+            }
         }
     }
 
@@ -89,6 +139,12 @@ impl VoterVotes {
     pub(crate) fn prepare_and_commit_done(&self, now: Option<u32>) -> [bool; 2] {
         let has_committed = self.highest_view > now || self.current.commit.is_some();
         [has_committed || self.current.prepare.is_some(), has_committed]
+    }
+
+    /// Keeps a vote of the present view.
+    pub(crate) fn store_current(&mut self, step: Step, signed: SignedValue) {
+        *self.current.entry(step) = Some(signed);
+        self.previous = None;
     }
 
     /// Keeps a vote of another view than the present one, which is `now`; false when it is too old
@@ -105,29 +161,47 @@ impl VoterVotes {
             later if Some(view) > now && later.as_ref().is_none_or(|(later, _)| *later < view) => {
                 let mut votes = Box::<ViewVotes>::default();
                 *votes.entry(step) = Some(signed);
+                self.previous = None;
                 if let Some((left, votes)) = later.replace((view, votes)) {
                     self.update_last_commit(left, votes.commit);
                 }
             }
-            _ => return step == Step::Commit && self.update_last_commit(view, Some(signed)),
+            _ => {
+                let is_newest = is_previous(now, view) && self.newest(now) < Some((view, step));
+                if is_newest {
+                    self.previous = Some(Box::new((step, signed)));
+                }
+                let is_last = step == Step::Commit && self.update_last_commit(view, Some(signed));
+                return is_newest || is_last;
+            }
         }
         true
     }
 
-    /// Whether a vote of an earlier view than the present one tells us anything: it is a later
-    /// commit for a block than the one that we keep, or the first sign that its voter has come as
-    /// far as this view.
-    pub(crate) fn is_past_vote_useful(&self, view: u32, step: Step, value: Option<Hash>) -> bool {
-        let is_commit = step == Step::Commit && value.is_some();
-        self.highest_view < Some(view)
-            || is_commit && self.last_commit.as_ref().is_none_or(|(last, ..)| *last < view)
+    /// Whether a vote of another view than the present one, which we do not hold, tells us anything.
+    /// It does if we would keep it, or if it is the first sign that its voter has come so far.
+    pub(crate) fn is_other_view_useful(&self, now: Option<u32>, vote: &IndexedVote) -> bool {
+        let IndexedVote { view, step, value, .. } = *vote;
+        let is_kept = match Some(view) > now {
+            true => self.future.as_ref().is_none_or(|(later, _)| *later <= view),
+            false => is_previous(now, view) && self.newest(now) < Some((view, step)),
+        };
+        let is_last_commit = step == Step::Commit
+            && value.is_some()
+            && self.last_commit.is_none_or(|(last, ..)| last < view);
+        is_kept || is_last_commit || self.highest_view < Some(view)
     }
 
     /// The present view was `before` and is `view` now: puts the votes where they belong.
     pub(crate) fn enter_view(&mut self, before: Option<u32>, view: u32) {
+        let newest = self.newest(before).filter(|(of, _)| is_previous(Some(view), *of));
+        let previous =
+            newest.and_then(|(of, step)| Some((step, self.stored_vote(before, of, step)?)));
+        self.previous = previous.map(Box::new);
+
         let left = std::mem::take(&mut self.current);
         if let Some((_, value, signature)) = self.last_commit.take_if(|(last, ..)| *last == view) {
-            self.current.commit = Some((Some(value), signature));
+            self.store_current(Step::Commit, (Some(value), signature));
         }
         if let Some(before) = before {
             self.update_last_commit(before, left.commit);
@@ -156,6 +230,11 @@ impl VoterVotes {
     }
 }
 
+/// Whether a view is the one before the present one, which is `now`.
+fn is_previous(now: Option<u32>, view: u32) -> bool {
+    now.and_then(|now| now.checked_sub(1)) == Some(view)
+}
+
 impl ViewVotes {
     /// The vote for a step; proposals are kept elsewhere (`proposals.rs`).
     pub(crate) fn get(&self, step: Step) -> Option<SignedValue> {
@@ -167,18 +246,18 @@ impl ViewVotes {
     }
 
     /// Where the vote of a step is kept.
-    pub(crate) fn entry(&mut self, step: Step) -> &mut Option<SignedValue> {
+    fn entry(&mut self, step: Step) -> &mut Option<SignedValue> {
         match step {
             Step::Prepare => &mut self.prepare,
             Step::Propose | Step::Commit => &mut self.commit,
         }
     }
 
-    /// Both votes, with the view and the voter to which they belong.
-    pub(crate) fn votes(self, view: u32, voter: u16) -> impl Iterator<Item = IndexedVote> {
-        [Step::Prepare, Step::Commit].into_iter().filter_map(move |step| {
-            let (value, signature) = self.get(step)?;
-            Some(IndexedVote { view, step, value, voter, signature })
-        })
+    fn last_step(&self) -> Option<Step> {
+        match (&self.prepare, &self.commit) {
+            (_, Some(_)) => Some(Step::Commit),
+            (Some(_), None) => Some(Step::Prepare),
+            (None, None) => None,
+        }
     }
 }

@@ -6,10 +6,11 @@
 //! The first vote of a voter for a view and step counts, once. If the voter signs another one for
 //! the same step, that is reported as an equivocation and does not count.
 //!
-//! Of each voter we keep only its votes of the present view, those of the latest view after it, and
-//! its last commit for a block in any other view (`voter_votes.rs`, to be read first). Only votes
-//! that we keep have weight: when a later commit takes the place of an earlier one, the weight
-//! moves with it.
+//! Of each voter we keep only a few votes (`voter_votes.rs`, to be read first). Only votes that we
+//! keep have weight: when a later commit takes the place of an earlier one, the weight moves with it.
+//! What we ask of peers, and what we answer them, is in `votes/exchange.rs`.
+
+mod exchange;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -20,6 +21,8 @@ use crate::types::checkpoint::Checkpoint;
 use crate::types::hash::Hash;
 use crate::types::key::Signature;
 use crate::types::seal::{Quorum, Step};
+
+pub(crate) use exchange::{HeldVotes, LackedVotes};
 
 /// The votes of more than two thirds for one value, in one view and step.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -122,7 +125,7 @@ impl Votes {
         let steps_done = of_voter.prepare_and_commit_done(self.view);
         let weight = self.electorate.weight(vote.voter);
         if self.view == Some(vote.view) {
-            *of_voter.current.entry(vote.step) = Some(signed);
+            of_voter.store_current(vote.step, signed);
             let (past_prepare, past_commit) =
                 added_step_weights(steps_done, of_voter.prepare_and_commit_done(self.view), weight);
             self.weight_past_prepare += past_prepare;
@@ -175,12 +178,11 @@ impl Votes {
         held.map(|(value, _)| value)
     }
 
-    /// Whether a vote of an earlier view than the present one is worth verifying: it is a later
-    /// commit for a block than the one that we keep, or shows that its voter has come further than
-    /// we knew. `add` does not ask this: its votes are verified.
-    pub(crate) fn is_past_vote_useful(&self, vote: &IndexedVote) -> bool {
+    /// Whether a vote of another view than the present one is worth verifying. `add` does not ask
+    /// this: its votes are verified.
+    pub(crate) fn is_other_view_useful(&self, vote: &IndexedVote) -> bool {
         let of_voter = self.by_voter.get(usize::from(vote.voter));
-        of_voter.is_some_and(|it| it.is_past_vote_useful(vote.view, vote.step, vote.value))
+        of_voter.is_some_and(|it| it.is_other_view_useful(self.view, vote))
     }
 
     /// A voter has signed something in a view, so it has come that far.
@@ -268,52 +270,6 @@ impl Votes {
             (voted == Some(value)).then_some((voter, signature))
         });
         of_value.collect()
-    }
-
-    /// Whose votes for this step we hold in the present view: bit i % 8 of byte i / 8 is set for
-    /// voter i.
-    pub fn bitmap(&self, step: Step) -> Vec<u8> {
-        let mut bytes = Vec::new();
-        for (at, of_voter) in self.by_voter.iter().enumerate() {
-            if of_voter.current.get(step).is_some() {
-                bytes.resize(at / 8 + 1, 0);
-                bytes[at / 8] |= 1 << (at % 8);
-            }
-        }
-        bytes
-    }
-
-    /// The votes that a peer lacks. It is in `view`, and says in bitmaps which votes of that view
-    /// it holds. It gets votes of our view, and commits of earlier views to a block on which more
-    /// than one third agree. A peer that is ahead of us gets nothing.
-    pub(crate) fn votes_peer_lacks(
-        &self,
-        view: u32,
-        prepares: &[u8],
-        commits: &[u8],
-    ) -> Vec<IndexedVote> {
-        let Some(now) = self.view.filter(|now| *now >= view) else { return Vec::new() };
-        let has = |bitmap: &[u8], voter: u16| {
-            let byte = bitmap.get(usize::from(voter) / 8).copied().unwrap_or(0);
-            now == view && byte >> (voter % 8) & 1 == 1
-        };
-
-        let all = || (0_u16..).zip(&self.by_voter);
-        let of_view = all().flat_map(|(voter, of_voter)| of_voter.current.votes(now, voter));
-        let wanted = of_view.filter(|vote| match vote.step {
-            Step::Propose | Step::Prepare => !has(prepares, vote.voter),
-            Step::Commit => !has(commits, vote.voter),
-        });
-
-        let earlier = all().filter_map(|(voter, of_voter)| {
-            let (view, value, signature) = of_voter.last_commit?;
-            let weight = self.commit_weights_by_view.get(&(view, value)).copied().unwrap_or(0);
-            let step = Step::Commit;
-            let vote = IndexedVote { view, step, value: Some(value), voter, signature };
-            self.electorate.exceeds_one_third(weight).then_some(vote)
-        });
-
-        wanted.chain(earlier).collect()
     }
 
     /// Which voters take part. Those are missing from which nothing has come in the present view,

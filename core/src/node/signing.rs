@@ -10,7 +10,7 @@ mod restore;
 
 use super::replica::Replica;
 use super::setup::Setup;
-use crate::consensus::{Consensus, ConsensusOutcome, VoteRequest, VoterInputs};
+use crate::consensus::{Consensus, ConsensusOutcome, HeldVotes, VoteRequest, VoterInputs};
 use crate::contract::event::PeerId;
 use crate::contract::event::step::{IntendedRegistration, RestoreProgress, RestoredKey};
 use crate::contract::event_context::EventContext;
@@ -430,8 +430,9 @@ impl Signing {
 
         let peers = &replica.peers;
         let takes_packed = peers.get(to).is_some_and(|peer| peers.knows_compact_messages(peer));
-        let request =
-            VoteRequest { from: to, index: *index, view: *view, prepares, commits, takes_packed };
+        let held = HeldVotes { view: *view, prepares, commits };
+        let key = peers.get(to).and_then(|peer| peer.key);
+        let request = VoteRequest { from: to, key, index: *index, held, takes_packed };
         self.consensus.serve_votes(ctx, &request, replica.blocks.certificates().last());
     }
 

@@ -135,8 +135,8 @@ pub enum Message {
     /// The checkpoint that the proposer of a view proposes for the next seal.
     Proposal(Box<Proposal>),
     Vote(Vote),
-    /// Asks for the votes that the sender lacks. It lists the prepares and commits that it has, as
-    /// bits like those of [`Quorum`].
+    /// Asks for the votes that the sender lacks. It lists the prepares and commits of one view that
+    /// it does not need, as bits like those of [`Quorum`].
     WantVotes {
         index: u64,
         view: u32,

@@ -85,6 +85,11 @@ fn voted_bytes(index: u64, view: u32, step: Step, value: Option<Hash>) -> [u8; 5
     bytes
 }
 
+/// Whether a bitmap of voters has this one: bit i % 8 of byte i / 8 is set for voter i.
+pub(crate) fn has_position(bitmap: &[u8], voter: u16) -> bool {
+    bitmap.get(usize::from(voter / 8)).is_some_and(|byte| byte >> (voter % 8) & 1 == 1)
+}
+
 impl Vote {
     /// Signs a vote.
     pub fn sign(
@@ -130,7 +135,7 @@ impl Quorum {
     pub fn positions(&self) -> impl Iterator<Item = u16> + '_ {
         let bits = self.voters.len().min(REGISTRY_MAX / 8) * 8;
         let bits = u16::try_from(bits).expect("at most 4,096");
-        (0..bits).filter(|at| self.voters[usize::from(*at) / 8] >> (at % 8) & 1 == 1)
+        (0..bits).filter(|at| has_position(&self.voters, *at))
     }
 
     /// The votes one by one. `voter_at` says which voter is at a position; positions without a

@@ -274,8 +274,8 @@ impl Reference {
         *heard = (*heard).max(Some(view));
     }
 
-    /// Drops all votes of each voter but those of the current view, those of its latest view, and
-    /// its last other commit for a block.
+    /// Drops all votes of each voter but those of the current view, those of its latest view, its
+    /// last other commit for a block, and its newest vote if that is of the view before.
     fn forget(&mut self) {
         let now = self.view();
         let latest = |voter: Position| {
@@ -288,8 +288,15 @@ impl Reference {
             let others = self.log.iter().filter(|vote| vote.voter == voter && !is_near(vote));
             others.filter(|vote| is_commit(vote)).map(|vote| vote.view).max()
         };
+        let position = |vote: &Vote| (vote.view, vote.kind == VoteType::Precommit);
+        let is_relayed = |vote: &Vote| {
+            let mut of_voter = self.log.iter().filter(|it| it.voter == vote.voter);
+            vote.view.checked_add(1) == now && of_voter.all(|it| position(it) <= position(vote))
+        };
         let stays = |vote: &&Vote| {
-            is_near(vote) || (is_commit(vote) && Some(vote.view) == last(vote.voter))
+            is_near(vote)
+                || is_relayed(vote)
+                || (is_commit(vote) && Some(vote.view) == last(vote.voter))
         };
         let log: Vec<Vote> = self.log.iter().filter(stays).cloned().collect();
         if log.len() < self.log.len() {

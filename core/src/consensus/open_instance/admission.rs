@@ -5,8 +5,8 @@
 //! and after their signatures are verified (`rate_limit.rs`).
 //!
 //! We drop what we already hold, further votes of a voter whose second vote was relayed, and with a
-//! pace the prepares beyond a quorum. Of past views we take only a voter's last commit for a block,
-//! and the first vote that shows that it is present.
+//! pace the prepares beyond a quorum. Of other views than the present one we take only what
+//! `voter_votes.rs` keeps, and the first vote that shows that a voter is present.
 
 use super::OpenInstance;
 use crate::consensus::proposals::Proposed;
@@ -32,15 +32,16 @@ impl OpenInstance {
             // Another vote for the same step proves that the voter cheats. One such proof is
             // enough.
             Some(value) => value != indexed.value && !self.equivocators.contains(&indexed.voter),
-            None if Some(indexed.view) > self.instance.view() => {
-                self.may_admit_future_vote(now, &indexed)
-            }
             // A prepare beyond the quorum adds nothing, and would cost each write a signature check.
             None if self.instance.view() == Some(indexed.view) => {
                 let has_quorum = || votes.quorum(Step::Prepare).is_some();
                 !(self.proposers_forge && vote.step == Step::Prepare && has_quorum())
             }
-            None => votes.is_past_vote_useful(&indexed),
+            None => {
+                let is_past = Some(indexed.view) < self.instance.view();
+                votes.is_other_view_useful(&indexed)
+                    && (is_past || self.may_admit_future_vote(now, &indexed))
+            }
         }
     }
 

@@ -219,6 +219,13 @@ impl OpenInstance {
     ) {
         let peers = inputs.peers;
         self.polling.iter_mut().for_each(|it| it.on_news(ctx.now.mono, Some(from)));
+
+        // Whenever a view fails, some of its votes come late. The few who need them will ask.
+        let may_decide = vote.step == Step::Commit && vote.value.is_some();
+        if Some(vote.view) < self.instance.view() && !may_decide {
+            return;
+        }
+
         let is_polled = self.polling.is_some() && peers.member(&vote.voter) != Some(from);
         if is_polled && peers.oldest_version_seen() >= FIRST_THAT_PULLS {
             return;
