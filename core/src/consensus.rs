@@ -35,6 +35,7 @@ pub mod instance;
 mod mute_voters;
 mod open_instance;
 mod outgoing_votes;
+mod prepared_registries;
 mod proposal_check;
 pub mod proposals;
 mod rate_limit;
@@ -64,7 +65,7 @@ use crate::rules::sealed::SealedState;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Monotonic, Now};
 use crate::types::key::{PublicKey, SecretKey, Verifier};
-use crate::types::network::Network;
+use crate::types::network::{Network, Source};
 use crate::types::point::Point;
 use crate::types::seal::{Proposal, Quorum, Vote};
 use crate::types::sign::{ProtectionState, SignState, VoteRecord};
@@ -302,7 +303,7 @@ impl Consensus {
                 &mut outcomes,
             );
         }
-        outcomes.extend(open.decided());
+        outcomes.extend(open.decided(ctx, inputs));
 
         open.resend_if_stalled(ctx, inputs);
         if self.verification_queue.is_empty() {
@@ -482,9 +483,13 @@ impl Consensus {
         self.due = Monotonic(0);
     }
 
-    /// Deletes the prepare quorums of the instances up to this index. Call it in the event that
-    /// stores their certificate, so that it costs no flush of its own.
-    pub(crate) fn delete_prepare_quorums(&mut self, db: &mut Overlay, up_to: u64) {
+    /// Deletes the prepare quorums and registries of the instances up to this index. Call it in the
+    /// event that stores their certificate, so that it costs no flush of its own.
+    pub(crate) fn delete_prepared(&mut self, db: &mut Overlay, up_to: u64) {
+        if self.network.source == Source::Ledger {
+            prepared_registries::delete_up_to(db, up_to);
+        }
+
         // A search from the table's start would step over each deleted row that the journal holds.
         let first = tables::index_key(self.quorums_deleted_below.min(up_to));
         let last = tables::index_key(up_to);

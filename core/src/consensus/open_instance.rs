@@ -447,9 +447,14 @@ impl OpenInstance {
     /// block, which says who votes next. If we do not have that state, `node/blocks/seals.rs` lets
     /// the chain compute it, a part in each event. So the decision is returned after each event
     /// until it has become a seal.
-    pub(crate) fn decided(&self) -> Option<ConsensusOutcome> {
+    pub(crate) fn decided(
+        &mut self,
+        ctx: &EventContext,
+        inputs: &VoterInputs,
+    ) -> Option<ConsensusOutcome> {
         let certificate = self.certificate.clone()?;
-        let state = self.proposal_check.state_of(&certificate.checkpoint);
+        let check_inputs = proposal_check_inputs(ctx, inputs);
+        let state = self.proposal_check.decided_state(&certificate.checkpoint, check_inputs);
         Some(ConsensusOutcome::Decided(certificate, state))
     }
 

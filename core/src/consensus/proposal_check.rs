@@ -29,6 +29,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use crate::blocks::chain::Chain;
+use crate::consensus::prepared_registries;
 use crate::consensus::proposals::Verdict;
 use crate::contract::status::RegistryMismatch;
 use crate::contract::tables::Reader;
@@ -37,7 +38,7 @@ use crate::registry::readers::RegistrySources;
 use crate::rules::pace::FIRST_SINGLE_BLOCK_VIEW;
 use crate::rules::sealed::SealedState;
 use crate::rules::validity::CLOCK_SKEW_MS_MAX;
-use crate::types::checkpoint::{Checkpoint, Registered};
+use crate::types::checkpoint::{Checkpoint, Registered, registry_digest};
 use crate::types::clock::{Now, Round};
 use crate::types::key::PublicKey;
 use crate::types::point::Point;
@@ -259,11 +260,27 @@ impl ProposalCheck {
         self.has_new_registry() && !renewing.any(|known| Some(&known.checkpoint) == decided)
     }
 
-    /// The state of a checkpoint that was our candidate lately. If we do not remember it any more,
-    /// the chain can compute it again from the blocks (`node/blocks/seals.rs`).
-    pub(crate) fn state_of(&self, checkpoint: &Checkpoint) -> Option<Rc<SealedState>> {
-        let known = self.computed.iter().find(|known| known.checkpoint == *checkpoint);
-        known?.state.clone()
+    /// The state of a decided checkpoint, if that was our candidate lately, or brings a new registry
+    /// that we can find. For any other state the chain needs only its blocks (`node/blocks/seals.rs`).
+    pub(crate) fn decided_state(
+        &mut self,
+        checkpoint: &Checkpoint,
+        inputs: ProposalCheckInputs,
+    ) -> Option<Rc<SealedState>> {
+        if self.cached(checkpoint).is_none() {
+            let registry = find_new_registry(checkpoint, inputs)?;
+            self.checkpoint_of(&checkpoint.point(), Some(&registry), inputs.chain, inputs.db);
+        }
+        self.cached(checkpoint)?.state.clone()
+    }
+
+    /// The new registry that one of our recent candidates takes from the PoW ledger.
+    pub(crate) fn new_registry_of(&self, checkpoint: &Checkpoint) -> Option<&[Registered]> {
+        self.cached(checkpoint)?.new_registry.as_deref()
+    }
+
+    fn cached(&self, checkpoint: &Checkpoint) -> Option<&CachedCheckpoint> {
+        self.computed.iter().find(|known| known.checkpoint == *checkpoint)
     }
 
     /// Frees the computed states, so that they do not add to the memory that storing a seal takes.
@@ -340,6 +357,24 @@ impl ProposalCheck {
         }
         if is_ours { Verdict::Acceptable } else { Verdict::Sound }
     }
+}
+
+/// The registry that a checkpoint takes from the PoW ledger, if it takes a new one, and we have voted
+/// for that or can still look it up.
+fn find_new_registry(
+    checkpoint: &Checkpoint,
+    inputs: ProposalCheckInputs,
+) -> Option<Vec<Registered>> {
+    if checkpoint.is_quick() || checkpoint.registry == inputs.chain.seals().adopted().registry {
+        return None;
+    }
+
+    let look_up = || match inputs.ledger.registry_of(checkpoint.round.next()) {
+        RegistryLookup::Found(registry) => Some(registry.to_vec()),
+        RegistryLookup::NotYet => None,
+    };
+    let is_right = |registry: &Vec<Registered>| registry_digest(registry) == checkpoint.registry;
+    prepared_registries::find(inputs.db, checkpoint).or_else(|| look_up().filter(is_right))
 }
 
 /// The last block of our best chain in the finished rounds, with its round. `None` if that round is

@@ -184,7 +184,8 @@ pub(crate) enum RowKind {
     SearchTerm = b'k',
     /// Index of a seal → that seal with its signers.
     Link = b'l',
-    /// Digest of a registry → the registry.
+    /// Digest of a registry → the registry. One for which we have voted has the index and view before
+    /// its digest, until it is sealed (`consensus/prepared_registries.rs`).
     Registry = b'm',
     /// Index of a seal that a block with records names → its checkpoint.
     NamedCheckpoint = b'n',

@@ -583,7 +583,7 @@ impl Signing {
         for index in first..=replica.blocks.certificates().last().index {
             let Some(certificate) = replica.blocks.certify(index, &ctx.db) else { break };
             self.find_own_vote_in_certificate(ctx, replica, &certificate);
-            self.consensus.delete_prepare_quorums(&mut ctx.db, index);
+            self.consensus.delete_prepared(&mut ctx.db, index);
             let checkpoint = &certificate.checkpoint;
             if checkpoint.is_quick() {
                 replica.peers.top_up_budgets_after_seal();

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use super::{ConsensusOutcome, OpenInstance, VoterInputs};
 use crate::consensus::instance::Input;
 use crate::consensus::outgoing_votes::UnsignedVote;
+use crate::consensus::prepared_registries;
 use crate::consensus::proposals::Verdict;
 use crate::consensus::voter_votes::IndexedVote;
 use crate::consensus::votes::Agreement;
@@ -168,7 +169,7 @@ impl OpenInstance {
     /// After a crash between the two:
     ///
     /// - a lock without its prepare quorum could not be justified to anybody;
-    /// - a prepare without its block could give a quorum to a block that nobody has;
+    /// - a prepare without its block or new registry could give a quorum to what nobody has;
     /// - a vote without the certificate before it would have replaced our lock on that seal.
     ///
     /// When we do not have the quorum, since it was lost with an old database, the lock binds us all
@@ -185,7 +186,20 @@ impl OpenInstance {
             ctx.db.put(Table::Prepared, tables::index_key(self.index), held);
             return true;
         }
-        ctx.db.has_written(Table::Headers) || ctx.db.has_written(Table::Seals)
+
+        self.store_new_registry(ctx, record)
+            || ctx.db.has_written(Table::Headers)
+            || ctx.db.has_written(Table::Seals)
+    }
+
+    /// Stores the new registry of a checkpoint that we prepare. Returns whether there was one to store.
+    fn store_new_registry(&self, ctx: &mut EventContext, record: &VoteRecord) -> bool {
+        let prepared = record.value.filter(|_| record.step == Step::Prepare);
+        let Some(checkpoint) = prepared.and_then(|it| self.checkpoint(&it)) else { return false };
+        let Some(registry) = self.proposal_check.new_registry_of(&checkpoint) else { return false };
+
+        let quorum = self.highest_prepare_quorum.as_ref().map(|it| &it.checkpoint);
+        prepared_registries::store(&mut ctx.db, (&checkpoint, record.view), registry, quorum)
     }
 
     /// Whether we would still cast this vote. Only for a prepare of a value can this have changed
