@@ -371,8 +371,14 @@ impl Consensus {
         self.last_decision_delay_ms.filter(|(of, _)| *of == index).map(|(_, ms)| ms)
     }
 
-    /// Reports the newest seal and the progress of the voting on the next one.
-    pub(crate) fn status(&self, now: Now, chain: &Chain) -> SealStatus {
+    /// Reports the newest seal and the progress of the voting on the next one. `runs` says whether a
+    /// voter is known to be running.
+    pub(crate) fn status(
+        &self,
+        now: Now,
+        chain: &Chain,
+        runs: &dyn Fn(&PublicKey) -> bool,
+    ) -> SealStatus {
         let certified = chain.seals().certified_round_seal();
         let names = Names { network: &self.network, state: Some(&chain.sealed().state) };
         let round = self.network.clock.at(now.wall).map(|(round, _)| round);
@@ -386,7 +392,7 @@ impl Consensus {
             open: self
                 .open
                 .as_ref()
-                .and_then(|open| open.status(now.mono, names, chain.rule_set())),
+                .and_then(|open| open.status(now.mono, names, chain.rule_set(), runs)),
             quick: Some(chain.seals().adopted()).filter(|it| it.index > certified.index).map(
                 |it| QuickSealStatus {
                     index: it.index,

@@ -91,9 +91,10 @@ function ownTrouble(overview) {
     const tone = stage.kind === "rejected" ? "warn" : "idle";
     return { tone, title: stage.title, lines: [stage.text, ...clock], details };
   }
-  if (faults.length === 1 && faults[0].code === "votes_missing" && !overview.public && isEverybodyUp(overview)) {
+  const lacksVotes = faults.length === 1 && ["votes_missing", "no_seal"].includes(faults[0].code);
+  if (lacksVotes && !overview.public && isEverybodyUp(overview)) {
     const text =
-      "Every board answers, but too few of them vote, so nothing new can be saved. After a restore that takes a few minutes. If it lasts, ask the others what their pages say.";
+      "Every board answers, but too few of them vote or agree, so nothing new can be saved. After a restore that takes a few minutes. If it lasts, ask the others what their pages say.";
     return { tone: "warn", title: "Waiting for votes", lines: [text], details };
   }
   const { title = "This board needs attention", link } = faults[0] ?? {};

@@ -14,14 +14,15 @@
 //!
 //! All of them tell the algorithm through `feed_input` what has happened, and `perform_outputs`
 //! does what it answers. Which votes are worth verifying at all is in `open_instance/admission.rs`,
-//! how long a step waits in `open_instance/timeouts.rs`, and the block that we forge as proposer in
-//! `open_instance/own_block.rs`.
+//! how long a step waits in `open_instance/timeouts.rs`, the block that we forge as proposer in
+//! `open_instance/own_block.rs`, and what the owner is told in `open_instance/status.rs`.
 
 mod admission;
 mod broadcast;
 mod own_block;
 mod repetition;
 mod requests;
+mod status;
 #[cfg(test)]
 mod tests;
 mod timeouts;
@@ -45,10 +46,8 @@ use super::{ConsensusOutcome, VoterInputs};
 use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
-use crate::contract::status::{OpenSeal, RegistryMismatch};
+use crate::contract::status::RegistryMismatch;
 use crate::contract::tables::{self, Reader, Table};
-use crate::rules::names::Names;
-use crate::rules::pace::FIRST_SINGLE_BLOCK_VIEW;
 use crate::rules::quorum::Electorate;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Monotonic, Now, Timestamp};
@@ -56,7 +55,6 @@ use crate::types::hash::Hash;
 use crate::types::key::PublicKey;
 use crate::types::message::Message;
 use crate::types::network::Network;
-use crate::types::network::RuleSet;
 use crate::types::point::Point;
 use crate::types::seal::{Proposal, Quorum, Step};
 use crate::types::sign::VoteRecord;
@@ -71,11 +69,6 @@ const CACHED_CHECKPOINTS_MAX: usize = 256;
 const DECISION_RETRY_MS: u64 = 50;
 /// A proposal is judged again before we prepare it, if our verdict is older than this.
 const VERDICT_AGE_MS_MAX: u64 = 100;
-/// The most silent voters that the status lists.
-const MISSING_VOTERS_SHOWN_MAX: usize = 16;
-/// The voting stands still when nothing has happened in it for this many slots. No time-out of a
-/// step is longer than one slot.
-const STANDSTILL_SLOTS: u64 = 2;
 
 /// One instance, from the adoption of the seal before until it is decided.
 pub(crate) struct OpenInstance {
@@ -669,61 +662,6 @@ impl OpenInstance {
         if self.is_quorum_newer(quorum) {
             self.highest_prepare_quorum = Some(quorum.clone());
         }
-    }
-
-    /// The voters that take no part in this instance. `None` until all have had time to.
-    pub(crate) fn absent_voters(&self, now: Monotonic) -> Option<Vec<PublicKey>> {
-        let has_waited = |since| now.since(since) >= STANDSTILL_SLOTS * self.slot_ms;
-        self.started.filter(|it| has_waited(*it))?;
-        // Voters may have fallen mute after their first votes. The present step shows that, if more
-        // than a third have done it, since all who run follow so many into their view.
-        let votes = self.instance.votes();
-        let of_step = Some(votes.turnout_of_step());
-        let of_step = of_step.filter(|it| it.percent > 33 && has_waited(self.last_progress_at));
-        let missing = of_step.unwrap_or_else(|| votes.turnout()).missing.into_iter();
-        Some(missing.filter_map(|at| Some(self.electorate.voter(at)?.public_key)).collect())
-    }
-
-    /// Reports how far the voting is, and who has not voted.
-    pub(crate) fn status(
-        &self,
-        now: Monotonic,
-        names: Names<'_>,
-        rules: RuleSet,
-    ) -> Option<OpenSeal> {
-        let view = self.instance.view()?;
-        let open_ms = now.since(self.started?);
-
-        // While the voting goes on, some votes are always on their way, so we name only voters that
-        // have been silent for a whole view. But when too many have left in the middle of a view,
-        // that view never ends. Then we name those whose vote it lacks.
-        let votes = self.instance.votes();
-        let stands_still = now.since(self.last_progress_at) >= STANDSTILL_SLOTS * self.slot_ms;
-        let turnout = if stands_still { votes.turnout_of_step() } else { votes.turnout() };
-        let voter = |position: &u16| self.electorate.voter(*position);
-        let missing = turnout.missing.iter().filter_map(voter).take(MISSING_VOTERS_SHOWN_MAX);
-        let (missing, missing_names) = missing.map(|voter| names.of(&voter.public_key)).unzip();
-
-        // Under rules 2 the first views end at once if their proposer is away, which delays nobody.
-        let late_view = if rules.late_views_seal_one_block() { FIRST_SINGLE_BLOCK_VIEW } else { 1 };
-        Some(OpenSeal {
-            index: self.index,
-            view,
-            step: self.instance.stage(),
-            open_ms,
-            late: view >= late_view || open_ms >= self.slot_ms,
-            voted_percent: turnout.percent,
-            needed_percent: 67,
-            missing_count: u32::try_from(turnout.missing.len()).unwrap_or(u32::MAX),
-            missing,
-            missing_names,
-            prepared_round: self
-                .highest_prepare_quorum
-                .as_ref()
-                .map(|quorum| quorum.checkpoint)
-                .filter(|it| !it.is_quick())
-                .map(|it| it.round),
-        })
     }
 }
 

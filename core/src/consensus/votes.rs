@@ -293,10 +293,15 @@ impl Votes {
         let all = (0_u16..).zip(&self.by_voter);
         let silent = all.filter(|(_, of_voter)| is_missing(of_voter));
         let missing: Vec<u16> = silent.map(|(voter, _)| voter).collect();
-        let weight: u64 = missing.iter().map(|voter| self.electorate.weight(*voter)).sum();
+        Turnout { percent: self.percent_without(&missing), missing }
+    }
+
+    /// The weight of all voters but these, in percent of the total, rounded down.
+    pub(crate) fn percent_without(&self, voters: &[u16]) -> u8 {
+        let weight: u64 = voters.iter().map(|voter| self.electorate.weight(*voter)).sum();
         let total = self.electorate.total();
         let percent = ((total - weight) * 100).checked_div(total).unwrap_or(0);
-        Turnout { missing, percent: u8::try_from(percent).expect("a part of the total") }
+        u8::try_from(percent).expect("a part of the total")
     }
 
     fn weights_by_value(&self, step: Step) -> &BTreeMap<Option<Hash>, u64> {

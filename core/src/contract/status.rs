@@ -141,12 +141,20 @@ pub struct OpenSeal {
     /// Weight of the voters that take part, and how much of it is needed, in percent of all.
     pub voted_percent: u8,
     pub needed_percent: u8,
-    /// Addresses of the voters that are silent, at most 16 of them.
+    /// Addresses of the voters whose votes are missing, at most 16 of them. Those that are away come
+    /// first.
     pub missing: Vec<String>,
     /// The names of the voters in `missing`, in the same order. Null for those without a name.
     #[serde(default)]
     pub missing_names: Vec<Option<Name>>,
     pub missing_count: u32,
+    /// How many of the missing voters are not away: they are connected, or were heard since the
+    /// voting began. They come last in `missing`.
+    #[serde(default)]
+    pub running_count: u32,
+    /// Weight of those voters and of the ones that take part, in percent of all.
+    #[serde(default)]
+    pub present_percent: u8,
     /// The round of the round seal that more than two thirds have prepared last; null if they have
     /// prepared none.
     #[serde(default)]
@@ -154,7 +162,7 @@ pub struct OpenSeal {
 }
 
 impl OpenSeal {
-    /// The names and addresses of the silent voters.
+    /// The names and addresses of the missing voters.
     pub fn missing_members(&self) -> impl Iterator<Item = (Option<Name>, &str)> {
         // A node of an older version reports no names.
         let names = self.missing_names.iter().copied().chain(std::iter::repeat(None));

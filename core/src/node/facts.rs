@@ -43,7 +43,7 @@ pub fn has_lost_own_seals(node: &Node, now: Now) -> bool {
         return false;
     };
     let is_stuck = || {
-        let open = node.signing.consensus().status(now, chain).open;
+        let open = node.signing.consensus().status(now, chain, &|_| false).open;
         vote.lock.is_some() && open.is_some_and(|it| it.open_ms >= LONE_SEAL_STUCK_MS)
     };
     vote.index > adopted

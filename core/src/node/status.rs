@@ -51,7 +51,9 @@ impl NodeStatus {
             seal_slot: at.is_some_and(|(_, slot)| !replica.network.clock.is_forging(slot)),
             juror: replica.blocks.present_juror(now),
             tip: node.tip_status(),
-            seal: signing.consensus().status(now, replica.chain()),
+            seal: signing
+                .consensus()
+                .status(now, replica.chain(), &|voter| node.is_running(voter, now)),
             ledger: members
                 .ledger()
                 .status(at.map(|(round, _)| round), signing.consensus().registry_mismatch()),
@@ -139,6 +141,22 @@ impl Node {
             true => FreshReadFailure::NotConnected,
             false => FreshReadFailure::Connecting,
         }
+    }
+
+    /// Whether a voter is known to be running. In a large network we are connected with few
+    /// of them. The others must have sent a heartbeat since the first unsealed round has ended.
+    fn is_running(&self, voter: &PublicKey, now: Now) -> bool {
+        let replica = &self.replica;
+        let is_in_sight = replica.peers.is_small_network()
+            || replica.peers.member(voter).is_some()
+            || *voter == replica.key.public();
+
+        let present = replica.voting_round(now);
+        let unsealed = replica.chain().seals().certified_round_seal().round.next();
+        let mut rounds = [present, present.previous()].into_iter().filter(|it| *it > unsealed);
+
+        self.availability.is_answering(replica, voter, now.mono)
+            && (is_in_sight || rounds.any(|round| replica.has_heartbeat(voter, round)))
     }
 
     /// The names of those who want to join, if we can vote on them and have not done so.

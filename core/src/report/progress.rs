@@ -186,14 +186,7 @@ fn check_seal_progress(facts: &Facts) -> Option<Reason> {
     let can_count_votes = status.masternode && status.clock.distrust.is_none();
     let open = seal.open.as_ref().filter(|open| can_count_votes && open.late);
     if let Some(open) = open.filter(|open| open.voted_percent < open.needed_percent) {
-        let text = format!(
-            "no round can be sealed: voters with {} % of the weight are heard, and {} % are needed; {}; {}",
-            open.voted_percent,
-            open.needed_percent,
-            describe_blocks(facts),
-            describe_missing_voters(open, facts)
-        );
-        return Some(votes_missing(facts, &text));
+        return Some(explain_lack_of_votes(open, facts));
     }
 
     if let Some(reason) = check_first_seal(facts) {
@@ -229,6 +222,41 @@ fn check_seal_progress(facts: &Facts) -> Option<Reason> {
     Some(Reason::new("no_seal", text))
 }
 
+/// Why a late seal has too few votes: voters are away, or they run and their votes do not come.
+fn explain_lack_of_votes(open: &OpenSeal, facts: &Facts) -> Reason {
+    let OpenSeal { voted_percent, needed_percent, .. } = *open;
+    // A node of release 0.7.0 reports 0.
+    let present_percent = open.present_percent.max(voted_percent);
+    let blocks = describe_blocks(facts);
+
+    if present_percent < needed_percent {
+        let text = format!(
+            "no round can be sealed: voters with {present_percent} % of the weight are heard, and {needed_percent} % are \
+             needed; {blocks}; {}",
+            describe_missing_voters(open, facts)
+        );
+        return votes_missing(facts, &text);
+    }
+
+    let action = match facts.status.ledger {
+        Some(_) if facts.trust.has_restart_keys => {
+            "keep this node running: the votes may still come, and otherwise the network's keepers can end this with \
+             `hypernode network restart`"
+        }
+        Some(_) => "keep this node running: the votes may still come",
+        None => "if this lasts, ask the missing voters' operators what `hypernode status` says",
+    };
+    let action = advise_on_own_vote(open, &facts.status).unwrap_or(action);
+    let away = name_away_voters(open).map(|it| format!("{it}; ")).unwrap_or_default();
+
+    let text = format!(
+        "no round can be sealed: voters with {present_percent} % of the weight are running, but the votes of only \
+         {voted_percent} % have arrived, and {needed_percent} % are needed; {blocks}; {away}{action}"
+    );
+    // This has no code of its own, because the release before judges an update by the codes that it knows.
+    Reason::new("no_seal", text)
+}
+
 /// What becomes of blocks while seals are missing.
 fn describe_blocks(facts: &Facts) -> &'static str {
     if facts.is_chain_full {
@@ -258,23 +286,35 @@ fn check_first_seal(facts: &Facts) -> Option<Reason> {
     (watched < SEAL_OVERDUE_ROUNDS).then(|| Reason::new("first_seal", text))
 }
 
-/// Which voters are not heard, and what to do about it.
-fn describe_missing_voters(open: &OpenSeal, facts: &Facts) -> String {
-    // On a coin's network, another reason says why this node does not vote.
-    let status = &facts.status;
-    if open.missing.contains(&status.address) && status.ledger.is_none() {
-        return "this node itself does not vote: if its database was replaced by an older one, compare the last vote in \
-                `hypernode sign-state show` with the newest seal"
-            .to_owned();
-    }
+/// What to do if this node's own vote is missing, and no other reason explains that. On a coin's
+/// network one always does.
+fn advise_on_own_vote(open: &OpenSeal, status: &NodeStatus) -> Option<&'static str> {
+    let is_unexplained = status.ledger.is_none() && status.sign_state.proven;
+    (is_unexplained && open.missing.contains(&status.address)).then_some(
+        "this node itself does not vote: if its database was replaced by an older one, compare the last vote in \
+         `hypernode sign-state show` with the newest seal",
+    )
+}
 
-    let named = u32::try_from(open.missing.len()).unwrap_or(u32::MAX);
-    let more = match open.missing_count.saturating_sub(named) {
+/// Names the voters that are away. `None` if all are running.
+fn name_away_voters(open: &OpenSeal) -> Option<String> {
+    let away_count = open.missing_count.saturating_sub(open.running_count) as usize;
+    let named = open.missing_members().take(away_count);
+    let names: Vec<String> = named.map(|(name, address)| title(name, address)).collect();
+
+    let more = match away_count - names.len() {
         0 => String::new(),
         more => format!(" and {more} more"),
     };
-    let silent: Vec<String> =
-        open.missing_members().map(|(name, address)| title(name, address)).collect();
+    (away_count > 0).then(|| format!("not heard: {}{more}", names.join(", ")))
+}
+
+/// Which voters are away, and what to do about it.
+fn describe_missing_voters(open: &OpenSeal, facts: &Facts) -> String {
+    let status = &facts.status;
+    if let Some(advice) = advise_on_own_vote(open, status) {
+        return advice.to_owned();
+    }
 
     // Going on without a voter that still runs splits the network, and most are back within a day.
     let among_friends = match seal_age(status).unwrap_or(0).saturating_mul(status.round_ms) {
@@ -294,7 +334,7 @@ fn describe_missing_voters(open: &OpenSeal, facts: &Facts) -> String {
     };
     let action = status.by_network(among_friends, among_strangers);
 
-    format!("not heard: {}{more}; {action}", silent.join(", "))
+    format!("{}; {action}", name_away_voters(open).unwrap_or_default())
 }
 
 /// Reports that too many voters are offline for a seal. An idle network has no late seal that would

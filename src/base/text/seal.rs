@@ -21,14 +21,23 @@ fn view_and_age(open: &OpenSeal) -> String {
     format!("seal {}, view {}, for {}", open.index, open.view, words(open.open_ms))
 }
 
-/// Lists `names` as the missing voters, and counts any others. `None` if all have voted.
+/// Lists the voters that are away, and those that run and have not voted. `names` are those of the
+/// first missing voters, in their order. `None` if all have voted.
 pub(crate) fn describe_missing_voters(open: &OpenSeal, names: &[String]) -> Option<String> {
-    let named = u32::try_from(names.len()).unwrap_or(u32::MAX);
-    let more = match open.missing_count.saturating_sub(named) {
-        0 => String::new(),
-        more => format!(" and {more} more"),
-    };
-    (open.missing_count > 0).then(|| format!("missing: {}{more}", names.join(", ")))
+    let running_count = open.running_count as usize;
+    let away_count = (open.missing_count as usize).saturating_sub(running_count);
+    let (away, running) = names.split_at(away_count.min(names.len()));
+
+    let groups = [("missing", away, away_count), ("running, but no vote", running, running_count)];
+    let lists =
+        groups.into_iter().filter(|(.., count)| *count > 0).map(
+            |(label, names, count)| match count.saturating_sub(names.len()) {
+                0 => format!("{label}: {}", names.join(", ")),
+                more if names.is_empty() => format!("{label}: {more}"),
+                more => format!("{label}: {} and {more} more", names.join(", ")),
+            },
+        );
+    Some(Vec::from_iter(lists).join("; ")).filter(|it| !it.is_empty())
 }
 
 /// Describes a late seal and its missing voters in one line. The line may be truncated, so the
@@ -60,6 +69,8 @@ mod tests {
             missing_names: Vec::new(),
             prepared_round: None,
             missing_count: 3,
+            running_count: 0,
+            present_percent: 55,
         };
         let names = ["a".to_owned(), "b".to_owned()];
         assert_eq!(describe_late(&open), "sealing needs 67 %, has 55 %; seal 7, view 2, for 48 s");
@@ -71,7 +82,17 @@ mod tests {
             describe_late_with_names(&open, &names),
             "sealing needs 67 %, has 55 %, missing: a, b and 1 more; seal 7, view 2, for 48 s"
         );
-        (open.voted_percent, open.missing_count) = (100, 0);
+
+        for (running, text) in [
+            (1, "missing: a, b; running, but no vote: 1"),
+            (2, "missing: a; running, but no vote: b and 1 more"),
+            (3, "running, but no vote: a, b and 1 more"),
+        ] {
+            open.running_count = running;
+            assert_eq!(describe_missing_voters(&open, &names).as_deref(), Some(text));
+        }
+
+        (open.voted_percent, open.missing_count, open.running_count) = (100, 0, 0);
         assert_eq!(
             describe_late(&open),
             "all voters are there, but have not agreed yet; seal 7, view 2, for 48 s"

@@ -234,21 +234,21 @@ impl Observations {
         &self.seals
     }
 
-    /// The late seal, as seen by the node in the highest view, and the names of the voters that it
-    /// has not heard from.
+    /// The late seal, as seen by the node in the highest view, and the names of the voters whose
+    /// votes it lacks.
     pub(crate) fn late_seal_and_missing_voters(&self) -> Option<(&OpenSeal, Vec<String>)> {
         let sealed = self.seals.newest().map_or(0, |seal| seal.index);
         let statuses = self.statuses.iter().flatten();
         let open = statuses.filter_map(|status| status.seal.open.as_ref());
         let late = open.filter(|open| open.late && open.index > sealed);
         let open = late.max_by_key(|open| (open.view, open.open_ms))?;
-        let is_missing = |address: &Address| open.missing.contains(&address.to_string());
-        let nodes = self.members.iter().filter(|(_, address)| is_missing(address));
+
         // Members that joined later are no nodes of this devnet.
-        let is_node = |address: &str| self.members.iter().any(|it| it.1.to_string() == address);
-        let others = open.missing_members().filter(|(_, address)| !is_node(address));
-        let others = others.map(|(name, address)| title(name, address));
-        Some((open, nodes.map(|(name, _)| name.clone()).chain(others).collect()))
+        let node_name = |address: &str| self.members.iter().find(|it| it.1.to_string() == address);
+        let names = open.missing_members().map(|(name, address)| {
+            node_name(address).map_or_else(|| title(name, address), |it| it.0.clone())
+        });
+        Some((open, names.collect()))
     }
 
     /// The newest blocks, and slots before this one that have none, newest first.

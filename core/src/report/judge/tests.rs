@@ -8,7 +8,7 @@ use crate::fixture;
 use crate::report::ages::seal_age;
 use crate::report::facts::Facts;
 use crate::report::health::Health::{self, Degraded, Halted, Healthy, Starting, Syncing};
-use crate::report::health::Verdict;
+use crate::report::health::{Reason, Verdict};
 use crate::report::signing::why_unsigned;
 use crate::report::status::{NodeStatus, STARTUP_GRACE_MS};
 use crate::types::clock::{Round, Slot, Timestamp};
@@ -50,6 +50,8 @@ fn open_seal(voted_percent: u8, late: bool) -> Option<OpenSeal> {
         missing: vec![],
         missing_names: vec![],
         missing_count: 1,
+        running_count: 0,
+        present_percent: voted_percent,
         prepared_round: None,
     })
 }
@@ -338,6 +340,23 @@ fn reason_not_to_sign_is_given_only_to_masternodes_that_cannot_sign() {
     assert!(why_unsigned(&status).is_some_and(|why| why.starts_with("nothing is signed: ")));
     status.masternode = false;
     assert_eq!(why_unsigned(&status), None);
+}
+
+#[test]
+fn voters_that_run_are_not_called_away() {
+    let mut status = healthy_status();
+    let missing = vec!["tB".to_owned(), "tC".to_owned()];
+    let late = OpenSeal { missing, missing_count: 2, ..open_seal(20, true).unwrap() };
+
+    status.seal.open = Some(OpenSeal { running_count: 1, present_percent: 60, ..late.clone() });
+    let Reason { code, text, .. } = judge(&status).reasons.remove(0);
+    assert_eq!(code, "votes_missing");
+    assert!(text.contains("60 % of the weight are heard") && text.contains("heard: tB;"), "{text}");
+
+    status.seal.open = Some(OpenSeal { running_count: 2, present_percent: 100, ..late });
+    let Reason { code, text, .. } = judge(&status).reasons.remove(0);
+    assert_eq!(code, "no_seal");
+    assert!(text.contains("100 % of the weight are running, but the votes of only 20 %"), "{text}");
 }
 
 #[test]

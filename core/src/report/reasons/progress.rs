@@ -22,7 +22,10 @@ pub(super) const ROWS: &[ReasonKind] = &[
         .follows_from_restore()
         .after_rounds(1),
     degraded("no_seal", "Nothing new becomes final")
-        .when("no seal has come for three rounds or more")
+        .when(
+            "no seal has come for three rounds or more, or [a late seal](../operate/status.md#late-seals) \
+             lacks votes although enough voters run",
+        )
         .advice("Ask your friends whether their pages say the same.")
         .among_strangers(
             "Nothing new becomes final",
@@ -32,6 +35,7 @@ pub(super) const ROWS: &[ReasonKind] = &[
         .event(SealLate)
         .about_network()
         .stops_seals()
+        .follows_from_restore()
         .after_rounds(1),
     degraded("no_blocks", "The network stands still")
         .when("no block has come for three rounds or more")

@@ -215,7 +215,7 @@ fn common_tip_is_that_of_the_majority() {
 }
 
 #[test]
-fn late_seal_names_nodes_first_and_then_members_that_joined_later() {
+fn late_seal_names_nodes_and_members_that_joined_later() {
     let mut world = World::new();
     let mut status = world.status(0, (1, 1), point(1, 0), Vec::new());
     let node = world.files.nodes[1].address.to_string();
@@ -231,6 +231,8 @@ fn late_seal_names_nodes_first_and_then_members_that_joined_later() {
         missing: vec!["tA".to_owned(), "tB".to_owned(), node],
         missing_names: vec![None, Name::parse("cleo").ok(), Name::parse("anna").ok()],
         missing_count: 3,
+        running_count: 0,
+        present_percent: 50,
     });
     let answer = PollResult {
         node: 0,
@@ -241,5 +243,5 @@ fn late_seal_names_nodes_first_and_then_members_that_joined_later() {
     };
     world.record.observe(answer);
     let (_, names) = world.record.late_seal_and_missing_voters().expect("the seal is late");
-    assert_eq!(names, ["node-2", "tA", "cleo"]);
+    assert_eq!(names, ["tA", "cleo", "node-2"]);
 }
