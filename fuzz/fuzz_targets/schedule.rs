@@ -56,6 +56,7 @@ fn fault(bytes: &[u8], scope: &FaultScope) -> Fault {
         FaultKind::Ahead => (at, until, round + time(amount)),
         FaultKind::Late => (0, at, 0),
         FaultKind::VoteCut => (at, scope.heal, 0),
+        FaultKind::VoteCrash => (at, scope.heal, time(amount)),
         FaultKind::TwoBlocks
         | FaultKind::Withhold
         | FaultKind::BadBlock

@@ -8,7 +8,7 @@
 //! | what the keepers of the restart keys do | `coin/keepers.rs` |
 //! | how they follow the advice of `network restart` | `coin/way_out.rs` |
 //! | the commands with which they do it | `coin/commands.rs` |
-//! | whether a restart of theirs was needed | `coin/need.rs` |
+//! | whether the voters seal when they can, and so whether a restart was needed | `coin/need.rs` |
 //! | restarts by hasty keepers and by thieves | `coin/strays.rs` |
 //! | what nodes say in a standstill | `coin/standstill.rs` |
 //! | who has run, and so must have earned | `coin/attendance.rs` |
@@ -117,10 +117,12 @@ impl CoinReport {
 /// A network for [`run_coin`], whose size, length and amount of faults the seed decides.
 pub fn draw_coin_options(seed: String) -> Options {
     let mut rng = Rng::from_text(&format!("coin {seed}"));
-    // In a small network each fault weighs more, and seals stall more often.
-    let nodes = match rng.one_in(2) {
-        true => COIN_NODES_MIN + rng.below_u32(4),
-        false => 6 + rng.below_u32(13).min(rng.below_u32(13)),
+    // In a small network each fault weighs more, and seals stall more often. But up to twelve members
+    // are all connected, so only among more do votes depend on those who pass them on.
+    let nodes = match rng.below(4) {
+        0 | 1 => COIN_NODES_MIN + rng.below_u32(4),
+        2 => 6 + rng.below_u32(7),
+        _ => 13 + rng.below_u32(6),
     };
     let rounds = 14 + rng.below_u32(11);
     let faults = [10, 25, 50, 100][rng.index(4)];
@@ -163,15 +165,17 @@ fn run_plan(options: &Options, plan: Vec<Fault>) -> CoinReport {
     let participants = Rc::new(draw_participants(&story, hosts, &mut rng.fork("cast")));
     let start = Timestamp(participants.network.clock.origin.0 - WARM_UP_MS);
     let mut world = World::new(participants, plan.clone(), start, rng.fork("world"));
-    draw_machines(&mut world, story.founders, &mut options.rng().fork("machines"));
+    draw_machines(&mut world, &story, &mut options.rng().fork("machines"));
     world.voters_for_polling = options.rng().fork("polling").one_in(3).then_some(1);
     story.launch(&mut world, &mut rng.fork("starts"));
     world.start_mining(POW_BLOCK_INTERVAL_MS);
     world.schedule_task(WARM_UP_MS, Task::Inspect);
     world.schedule_task(healing_time(options), Task::Heal);
+
+    let are_keepers_slow = options.rng().fork("slow keepers").one_in(2);
     let mut run = Run {
         owners: Owners::new(rng.fork("owners")),
-        keepers: Keepers::new(healing_time(options), rng.fork("keepers")),
+        keepers: Keepers::new(healing_time(options), are_keepers_slow, rng.fork("keepers")),
         strays: Strays::default(),
         attendance: Attendance::default(),
         log: Log::default(),
@@ -212,12 +216,16 @@ fn draw_participants(story: &Story, hosts: usize, rng: &mut Rng) -> Participants
 }
 
 /// Gives the holders slow boards, and closes a drawn part of their ports. Founders run servers.
-fn draw_machines(world: &mut World, founders: usize, rng: &mut Rng) {
+fn draw_machines(world: &mut World, story: &Story, rng: &mut Rng) {
     let closed_percent = [0, 50, 80, 100][rng.index(4)];
-    for host in &mut world.hosts[founders..world.participants.nodes] {
+    for host in &mut world.hosts[story.founders..world.participants.nodes] {
         host.processor.slowdown = [6, 10, 100][rng.index(3)];
         if rng.below(100) < closed_percent {
             host.router = [Router::Ordinary, Router::Ordinary, Router::Random][rng.index(3)];
+        }
+        if story.has_light_relays {
+            // Boards behind ordinary routers would reach each other by hole punching.
+            host.router = Router::Random;
         }
     }
 }
@@ -235,6 +243,7 @@ impl Run {
             world.run_until(time.min(world.now + LOOK_INTERVAL_MS));
             attendance.take(world);
             standstill::check_words(world);
+            need::check_able_voters_seal(world, attendance);
 
             story.play(world, owners, keepers, strays, log);
             owners.act(world, log);

@@ -57,6 +57,8 @@ pub enum FaultKind {
     VoteCut,
     /// Someone who is not registered sends blocks and messages.
     Stranger,
+    /// Several hosts crash at once, at a drawn step of the voting. The views before it fail.
+    VoteCrash,
 }
 
 /// How many faults of each kind a plan has.
@@ -99,7 +101,7 @@ pub struct FaultScope {
 
 impl FaultKind {
     /// All kinds.
-    pub const ALL: [FaultKind; 20] = [
+    pub const ALL: [FaultKind; 21] = [
         FaultKind::Loss,
         FaultKind::Delay,
         FaultKind::Duplicate,
@@ -120,6 +122,7 @@ impl FaultKind {
         FaultKind::Byzantine,
         FaultKind::VoteCut,
         FaultKind::Stranger,
+        FaultKind::VoteCrash,
     ];
 
     /// The name used in options and output.
@@ -145,6 +148,7 @@ impl FaultKind {
             FaultKind::Byzantine => "byzantine",
             FaultKind::VoteCut => "vote_cut",
             FaultKind::Stranger => "stranger",
+            FaultKind::VoteCrash => "vote_crash",
         }
     }
 
@@ -171,7 +175,7 @@ impl FaultKind {
             | FaultKind::OneWay
             | FaultKind::FullDisk => 1 + host_rounds / 60,
             FaultKind::Slow | FaultKind::Skew | FaultKind::Late => 1 + scope.nodes as u64 / 20,
-            FaultKind::Partition => rounds.div_ceil(3),
+            FaultKind::Partition | FaultKind::VoteCrash => rounds.div_ceil(3),
             FaultKind::VoteCut => rounds.div_ceil(2),
             // `draw_fault_plan` limits this number to less than a third of the weight.
             FaultKind::Byzantine => scope.nodes as u64,
@@ -373,6 +377,8 @@ fn draw_fault(kind: FaultKind, host: usize, scope: &FaultScope, rng: &mut Rng) -
         FaultKind::Late => (0, scope.start + rng.below(phase), 0),
         // The cut waits for its voting step. The fault's seed decides the step and the duration.
         FaultKind::VoteCut => (at, phase, 0),
+        // So does this crash. Some hosts stay down until there is a later round to seal.
+        FaultKind::VoteCrash => (at, phase, [500, slot / 2, round + slot][rng.index(3)]),
         FaultKind::TwoBlocks
         | FaultKind::Withhold
         | FaultKind::BadBlock

@@ -14,6 +14,7 @@ mod operator;
 mod relay;
 mod restraint;
 mod submit;
+mod vote_crash;
 mod watch;
 
 use std::collections::BTreeMap;
@@ -54,6 +55,7 @@ use controls::VoteDropRule;
 use cut::VotePartition;
 use link::ConnectionOrigin;
 use relay::{IssuedRelayTicket, TicketHolder};
+use vote_crash::VoteCrash;
 
 /// Something that is scheduled to happen at a virtual time.
 pub(crate) enum Task {
@@ -81,6 +83,8 @@ pub(crate) enum Task {
     FaultStarts(usize),
     /// The fault with this index in the plan ends.
     FaultEnds(usize),
+    /// The moment of the `VoteCrash` fault with this index in the plan has come.
+    CrashVoters(usize),
     /// The faulty phase is over.
     Heal,
     /// A Byzantine host or a stranger may send an unsolicited message.
@@ -143,6 +147,8 @@ pub(crate) struct World {
     are_byzantine_restrained: bool,
     /// The partitions that wait for a voting step, or were triggered by one and still last.
     vote_partitions: Vec<VotePartition>,
+    /// The crashes that wait for a moment of the voting. They happen one after the other.
+    vote_crashes: Vec<VoteCrash>,
     /// The votes that a scenario drops.
     vote_drop_rules: Vec<VoteDropRule>,
     /// The votes that `vote_drop_rules` has dropped, or that were in flight on a lost connection.
@@ -217,6 +223,7 @@ impl World {
             are_byzantine_restrained: false,
             ledger: Ledger::new(participants.clone()),
             vote_partitions: Vec::new(),
+            vote_crashes: Vec::new(),
             vote_drop_rules: Vec::new(),
             votes_lost: 0,
             all_restarted_at: None,
@@ -344,6 +351,7 @@ impl World {
             Task::TimeOut { peer } => self.time_out(peer),
             Task::FaultStarts(index) => self.start_fault(index),
             Task::FaultEnds(index) => self.end_fault(index),
+            Task::CrashVoters(index) => self.crash_voters(index),
             Task::Heal => self.end_fault_phase(),
             Task::SendUnsolicited(host) => self.send_unsolicited(host),
             Task::ForkAttack(host) => self.send_fork_attack(host),

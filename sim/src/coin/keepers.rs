@@ -16,11 +16,14 @@ use super::commands::{
 };
 use super::log::Log;
 use super::need::is_restart_needed;
-use super::way_out::{Remedy, WayOut};
+use super::way_out::{Remedy, WayOut, advises_restart};
 use crate::world::World;
 
 /// The keepers run the first few nodes that are switched on.
 const KEEPERS: usize = 3;
+/// Slow keepers follow the advice to restart only after so many rounds. A quick restart would hide
+/// that the voters could have sealed.
+const SLOW_KEEPERS_ROUNDS: u64 = 4;
 
 pub(super) struct Keepers {
     way_out: WayOut,
@@ -30,6 +33,9 @@ pub(super) struct Keepers {
     away_until: u64,
     /// What the first keeper has signed, on its way to the second.
     half_signed: Option<Remedy>,
+    is_slow: bool,
+    /// Since when some node has advised a restart.
+    advised_since: Option<u64>,
     /// The lists that were sent, oldest first.
     lists: Vec<SignedList>,
     wanted_reader: Option<usize>,
@@ -48,12 +54,14 @@ pub(super) struct Keepers {
 }
 
 impl Keepers {
-    pub(super) fn new(careful_from: u64, mut rng: Rng) -> Keepers {
+    pub(super) fn new(careful_from: u64, is_slow: bool, mut rng: Rng) -> Keepers {
         Keepers {
             way_out: WayOut::new(rng.index(KEEPERS)),
             keys: first_keys(),
             away_until: 0,
             half_signed: None,
+            is_slow,
+            advised_since: None,
             lists: Vec::new(),
             wanted_reader: None,
             wants_new_keys: false,
@@ -107,9 +115,19 @@ impl Keepers {
         let host = nodes[self.rng.index(nodes.len())];
         if let Some(remedy) = self.half_signed.take() {
             self.sign_and_send(world, remedy, host, attendance, log);
-        } else if !self.repeat_list(world, host, log) && !self.change_trust(world, host, log) {
+        } else if !self.repeat_list(world, host, log)
+            && !self.change_trust(world, host, log)
+            && !self.hesitate(world)
+        {
             self.half_signed = self.way_out.find(world, &self.keys);
         }
+    }
+
+    /// Returns whether slow keepers still leave the advice to restart aside.
+    fn hesitate(&mut self, world: &World) -> bool {
+        let is_advised = self.is_slow && advises_restart(world);
+        self.advised_since = is_advised.then(|| self.advised_since.unwrap_or(world.now));
+        self.advised_since.is_some_and(|it| world.now < it + SLOW_KEEPERS_ROUNDS * ROUND_MS)
     }
 
     /// Sends a list again beside a node that has missed it. Returns whether there was one.

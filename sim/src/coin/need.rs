@@ -1,5 +1,5 @@
-//! Judges from the world alone whether a restart is needed. If the keepers send one that is not,
-//! the voters could have sealed and did not. That is a fault of the node, which the restart would hide.
+//! Judges from the world alone whether the voters are able to seal. If they are and do not, that is
+//! a fault of the node, which a restart by the keepers would hide.
 
 use hypernode_core::contract::tables;
 use hypernode_core::rules::quorum::is_two_thirds;
@@ -13,6 +13,25 @@ use crate::world::World;
 
 /// Voters that have had no trouble for so many rounds must have sealed.
 const ROUNDS_TO_SEAL: u64 = 3;
+
+/// Checks that no host lacks seals while a quorum of its voters has long been able to make one.
+pub(super) fn check_able_voters_seal(world: &mut World, attendance: &Attendance) {
+    let since = world.now.saturating_sub(ROUNDS_TO_SEAL * ROUND_MS);
+    let is_stuck = |host: &usize| {
+        let next_round = node_of(world, *host).sealed_state().round.0 + 1;
+        world.end_of_forging(next_round) < since
+            && attendance.has_been_well(*host, since..world.now)
+            && !is_restart_needed(world, attendance, *host)
+    };
+
+    let stuck = running_hosts(world).find(is_stuck);
+    if let Some(host) = stuck {
+        let view_of = |host| Some(world.status(host)?.seal.open?.view);
+        let views = Vec::from_iter((0..world.participants.nodes).map(view_of));
+        let what = format!("gets no seal, although a quorum runs; the views are {views:?}");
+        world.checks.blame(world.now, host, what);
+    }
+}
 
 /// Whether the voters of a host's chain have lacked a quorum that was able to seal.
 pub(super) fn is_restart_needed(world: &World, attendance: &Attendance, host: usize) -> bool {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use hypernode_core::types::compact::{CollectTree, CompactSort};
+use hypernode_core::types::extension::relay::FULL_MESH_MEMBERS_MAX;
 use hypernode_core::types::pow::PowAddress;
 use hypernode_core::types::rng::Rng;
 
@@ -61,6 +62,8 @@ pub(super) struct Story {
     pub readers: Vec<usize>,
     /// Whether the network has the rules of release 0.5.0.
     pub has_older_revision: bool,
+    /// Whether the founders are light, and the boards reach each other only through them.
+    pub has_light_relays: bool,
     holders: Vec<Holder>,
     /// Sorted by time.
     happenings: VecDeque<(u64, Happening)>,
@@ -72,14 +75,20 @@ impl Story {
     pub(super) fn draw(options: &Options) -> Story {
         let (mut rng, nodes) = (options.rng().fork("story"), options.nodes as usize);
         let founders = [3, 3, 3, 4, 5][rng.index(5)].min(nodes - 1);
+        let is_large = nodes > FULL_MESH_MEMBERS_MAX;
         let mut story = Story {
             founders,
             readers: Vec::from_iter(0..if founders == 5 { 5 } else { 3 }),
             has_older_revision: rng.one_in(8),
+            has_light_relays: options.rng().fork("relays").one_in(if is_large { 2 } else { 8 }),
             holders: draw_holders(nodes, founders, &mut rng.fork("holders")),
             happenings: VecDeque::new(),
             faulty: round_start(LAUNCH_ROUNDS)..healing_time(options),
         };
+        if story.has_light_relays {
+            story.holders[..founders].iter_mut().for_each(|it| it.weight = 1);
+        }
+
         story.draw_trade(&mut rng.fork("trade"));
         story.draw_refused_requests(&mut rng.fork("refused"));
         story.draw_absences(&mut rng.fork("absences"));

@@ -71,13 +71,13 @@ impl WayOut {
 
     /// Runs the command if a node advises that, until it signs something or says to wait.
     pub(super) fn find(&mut self, world: &mut World, keys: &[SecretKey]) -> Option<Remedy> {
-        let mut hosts = Vec::from_iter(running_members(world));
-        hosts.compact_sort_by_key(|host| (*host != self.home, *host));
-        if !hosts.iter().any(|host| says(world, *host, "hypernode network restart")) {
+        if !advises_restart(world) {
             *self = WayOut::new(self.home);
             return None;
         }
 
+        let mut hosts = Vec::from_iter(running_members(world));
+        hosts.compact_sort_by_key(|host| (*host != self.home, *host));
         let (mut thiefs_follower, mut has_other_chain) = (None, false);
         for host in hosts {
             match self.try_beside(world, host, keys) {
@@ -184,6 +184,11 @@ impl Advice {
             Refusal::Restart(_) | Refusal::List(_) => Advice::Wait,
         }
     }
+}
+
+/// Whether any member advises the keepers to run their command.
+pub(super) fn advises_restart(world: &World) -> bool {
+    running_members(world).any(|host| says(world, host, "hypernode network restart"))
 }
 
 fn running_members(world: &World) -> impl Iterator<Item = usize> {

@@ -11,6 +11,7 @@ mod crowd;
 mod light;
 mod shares;
 mod stage;
+mod stalls;
 mod trust;
 mod week;
 

@@ -361,6 +361,7 @@ impl World {
 
     fn check_note(&mut self, index: usize, note: &Note) {
         self.checks.on_note(self.now, index, &self.hosts, note);
+        self.trigger_crash_by_note(note);
         // A block that the host has forged counts as held, like one that it has received.
         if let Note::BlockStored { point, .. } | Note::Forged { point, .. } = note {
             self.checks.on_block_stored(index, &self.hosts[index], point);

@@ -44,6 +44,7 @@ impl World {
             FaultKind::Slow => self.net.impairments[fault.host].rate = amount,
             FaultKind::Partition | FaultKind::OneWay => self.cut_paths(&self.paths_cut_by(&fault)),
             FaultKind::VoteCut => self.arm_vote_partition(index),
+            FaultKind::VoteCrash => self.arm_vote_crash(index),
             FaultKind::Crash => host.crash = Some(draw_crash(&fault)),
             FaultKind::Restore => {
                 host.disk.back_up();
@@ -89,6 +90,7 @@ impl World {
             }
             FaultKind::Partition | FaultKind::OneWay => self.heal_paths(&self.paths_cut_by(&fault)),
             FaultKind::VoteCut => self.end_vote_partition(index),
+            FaultKind::VoteCrash => self.disarm_vote_crash(index),
             // A crash has its own expiry, and clocks are corrected when the network heals.
             FaultKind::Crash | FaultKind::Restore | FaultKind::Skew | FaultKind::Step => {}
             FaultKind::Ahead => self.correct_clock(fault.host),

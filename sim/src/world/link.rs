@@ -256,7 +256,7 @@ impl World {
         let drops = self.hosts[index].disconnects_after_bodies
             && matches!(&*message, Message::Bodies { .. });
         for peer in peers.iter().copied() {
-            if self.should_drop(&message, peer) {
+            if self.should_drop(&message, peer) || self.is_lost_before_crash(&message) {
                 continue;
             }
             self.traffic[index].sent(&frame);
@@ -266,6 +266,7 @@ impl World {
             }
         }
         self.trigger_vote_partition(&message, true);
+        self.trigger_crash_by_message(&message);
     }
 
     /// Sends an extension frame. Each one is decoded again as a check.

@@ -30,6 +30,15 @@ fn coins_networks_settle_and_pay_rightly() {
 }
 
 #[test]
+fn coins_networks_seal_after_crashes_in_the_middle_of_the_voting() {
+    for seed in hypernode_seeds::seeds(0..10) {
+        let faults = "vote_crash=3".parse().unwrap();
+        let run = run_coin(&Options { seed: seed.to_string(), nodes: 18, rounds: 4, faults });
+        assert_eq!(run.report.violations, [], "replay: {}", run.command());
+    }
+}
+
+#[test]
 fn coins_networks_have_a_way_out_of_some_sequences() {
     for number in hypernode_seeds::seeds(0..500).map(|seed| seed % SEQUENCES * STRIDE % SEQUENCES) {
         if let Outcome::Failed(story) = try_sequence(number) {
