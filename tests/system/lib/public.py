@@ -152,9 +152,9 @@ class Stage:
         for server in self.servers:
             self._start(server)
 
-    def add_holder(self, name, *options, is_open=False):
+    def add_holder(self, name, *options, is_open=False, random_ports=False):
         """A board joins by the published line. It is not registered yet."""
-        board = self.add_empty_board(name, is_open=is_open)
+        board = self.add_empty_board(name, is_open=is_open, random_ports=random_ports)
         self._set_up(board, "join", self.line, "--no-start", *options)
         self._start(board)
         return board
@@ -398,8 +398,8 @@ class Stage:
         self.log(text)
         self.alerts.note_change()
 
-    def _add_home(self, name, *, is_open=False, program=None):
-        board = self.network.add_home(name, program=program)
+    def _add_home(self, name, *, is_open=False, **options):
+        board = self.network.add_home(name, **options)
         board.settings = {"http": f"home:{HTTP_PORT}"}
         board.directory.mkdir(mode=0o700)
         if is_open:
