@@ -23,7 +23,8 @@ const KEY_BYTES: usize = 8 + 4 + 32;
 /// already. To make room, the oldest is evicted, unless it is that of the highest prepare `quorum`.
 pub(super) fn store(
     db: &mut Overlay,
-    (checkpoint, view): (&Checkpoint, u32),
+    checkpoint: &Checkpoint,
+    view: u32,
     registry: &[Registered],
     quorum: Option<&Checkpoint>,
 ) -> bool {
@@ -86,9 +87,9 @@ mod tests {
         pruned::store_registry(&mut db, &Hash([0; 32]), &registry(0));
 
         for byte in 1..=20 {
-            let (prepared, quorum) = ((&checkpoint(byte), byte.into()), checkpoint(2));
-            assert!(store(&mut db, prepared, &registry(byte), Some(&quorum)));
-            assert!(!store(&mut db, prepared, &registry(byte), Some(&quorum)));
+            let (prepared, view, quorum) = (checkpoint(byte), byte.into(), checkpoint(2));
+            assert!(store(&mut db, &prepared, view, &registry(byte), Some(&quorum)));
+            assert!(!store(&mut db, &prepared, view, &registry(byte), Some(&quorum)));
         }
         delete_up_to(&mut db, 4);
         let is_kept = |byte: &u8| find(&db, &checkpoint(*byte)) == Some(registry(*byte));

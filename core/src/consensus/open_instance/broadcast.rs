@@ -199,7 +199,7 @@ impl OpenInstance {
         let Some(registry) = self.proposal_check.new_registry_of(&checkpoint) else { return false };
 
         let quorum = self.highest_prepare_quorum.as_ref().map(|it| &it.checkpoint);
-        prepared_registries::store(&mut ctx.db, (&checkpoint, record.view), registry, quorum)
+        prepared_registries::store(&mut ctx.db, &checkpoint, record.view, registry, quorum)
     }
 
     /// Whether we would still cast this vote. Only for a prepare of a value can this have changed
