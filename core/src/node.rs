@@ -378,7 +378,8 @@ impl Node {
         }
         members.read_cold_orders(ctx, replica, storage.record_index());
         members.send_ballot(ctx, replica, storage, signing);
-        members.track_registry(ctx, replica, connections);
+        let watchers = availability.watchers().readers_to_visit(ctx.now);
+        members.track_registry(ctx, replica, connections, watchers);
         signing.advance_consensus(
             ctx,
             replica,
@@ -390,9 +391,6 @@ impl Node {
     /// Sends peers what is new, opens and closes connections, and tells the parts which peers are
     /// gone.
     fn settle_peers(&mut self, ctx: &mut EventContext) {
-        let lacks_watcher =
-            self.availability.watchers().lacks_watcher(self.availability.presence());
-        self.replica.peers.set_lacks_watcher(lacks_watcher);
         for peer in self.replica.peers.visits_to_end() {
             self.end_visit(ctx, peer);
         }
@@ -403,7 +401,7 @@ impl Node {
         connections.review_addresses(ctx, replica, signing, availability.presence());
         connections.review_substitutes(replica, ctx.now.mono);
         members.inquire(ctx, replica, connections);
-        availability.watch_members(ctx, replica);
+        availability.watch_members(ctx, replica, members.registry_sources().readers);
         replica.peers.tick(ctx);
 
         for closed in replica.peers.take_closed() {
@@ -484,7 +482,7 @@ impl Node {
         // Even a visit shows whom each side trusts, so a restart reaches boards that are cut off.
         self.trust.greet(ctx, peer);
         if peer.is_visit {
-            return;
+            return self.availability.greet_visit(ctx, &self.replica, peer);
         }
 
         ctx.out.send(id, Message::Floor(self.storage.history_floor().height));

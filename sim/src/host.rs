@@ -13,6 +13,7 @@ use hypernode_core::node::Node;
 use hypernode_core::node::supervisor::Supervisor;
 use hypernode_core::retention::policy::Retention;
 use hypernode_core::types::checkpoint::{Checkpoint, voters_digest};
+use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::hash::Hash;
@@ -65,6 +66,8 @@ pub(crate) struct Host {
     pub disconnects_after_bodies: bool,
     /// Whether the host's owner pays for traffic.
     pub is_metered: bool,
+    /// Where the host's configuration says that alerts go.
+    pub contact: Option<Contact>,
     /// How long one flush of the disk takes.
     pub(crate) flush_ms: u64,
     /// When the last flush ends. No frame leaves the host earlier.
@@ -150,6 +153,7 @@ impl Host {
             script: None,
             disconnects_after_bodies: false,
             is_metered: false,
+            contact: Contact::parse("mailto:owner@example.org").ok(),
             flush_ms: 0,
             flushed_at: 0,
             flush_count: 0,

@@ -12,7 +12,7 @@ use hypernode_core::types::pow::{
 };
 
 use super::oracle::Book;
-use super::participants::{Participants, endpoint};
+use super::participants::Participants;
 
 /// The number of an address on the ledger. Each host is owned by the account of its own number.
 pub(crate) type Account = usize;
@@ -208,7 +208,10 @@ impl Branch {
 
 impl Transaction {
     fn to_row(self, height: i64, participants: &Participants) -> PowRow {
-        let data = |host| format!("{}:{}", endpoint(host), participants.address(host));
+        let data = |host| {
+            let (ip, port) = participants.registered_endpoint(host);
+            format!("{ip}:{port}:{}", participants.address(host))
+        };
         let (owner, kind, data) = match self {
             Transaction::Transfer { from, to, coins } => {
                 let ([sender, recipient], units) =

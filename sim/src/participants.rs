@@ -5,6 +5,7 @@ use std::fmt::Write;
 use std::net::Ipv4Addr;
 use std::rc::Rc;
 
+use hypernode_core::internal::network::begins_with_todays_rules;
 use hypernode_core::internal::network::with_todays_rules;
 use hypernode_core::rules::plan::{Plan, Plans};
 use hypernode_core::rules::sealed::Anchor;
@@ -163,6 +164,14 @@ impl Participants {
             .set_restart_keys(restart_keys().map(|key| key.public()).to_vec())
             .expect("they differ");
         Participants { network: Rc::new(network), nodes: members, ..self }
+    }
+
+    /// What a host's registration names. Where a coin's rules allow that, only the founders and the
+    /// host after them have typed an address.
+    pub(crate) fn registered_endpoint(&self, host: usize) -> (Ipv4Addr, u16) {
+        let is_typed =
+            !begins_with_todays_rules(&self.network) || host <= self.network.founders.len();
+        if is_typed { (ip(host), PORT) } else { (Ipv4Addr::UNSPECIFIED, 0) }
     }
 
     /// A host as a network file or a trust list names a reader.

@@ -74,7 +74,7 @@ function WhoTells({ watchers, cannot_send, is_sending, error }) {
       ? "Nobody, until a friend has joined."
       : cannot_send.length > 0
         ? `Nobody: ${list(cannot_send.map(shortName))} cannot send there.`
-        : "Nobody yet: no other board has taken that on.";
+        : `Nobody yet: no ${isPublic ? "reader" : "other board"} has taken that on.`;
   const sending = error ? "This board tries to tell you, but has a problem." : "This board tells you.";
   return html`
     <dt>${isPublic ? "If your registration ends, or this board misses its turns" : "If a monitor or a friend is down"}</dt><dd>${is_sending ? sending : "Nobody tells you: this board's sender is not running."}</dd>
@@ -122,6 +122,9 @@ function TestAndMute() {
 /** @param {{contact: string | null, save: (contact: string) => Promise<void>}} props */
 function Choose({ contact, save }) {
   const { Form, Button, problem, run } = useControls();
+  const who = useOverview().public
+    ? "The coin's readers learn the address, so that they can write to you. Other holders do not."
+    : "Up to three members learn the address, so that their boards can write to you.";
   return html`
     <${Button} id="new-topic" class=${contact ? "" : "primary"} action=${() => save(newTopic())}>
       ${contact ? "Make a new ntfy topic" : "Get alerts on my phone"}
@@ -131,7 +134,7 @@ function Choose({ contact, save }) {
       ${problem}
       <${Button}>Save<//>
     <//>
-    ${hint("Up to three members learn the address, so that their boards can write to you. Mail needs a board with a mail account.")}
+    ${hint(`${who} Mail needs a sender with a mail account.`)}
     ${contact && html`<button id="no-alerts" onClick=${() => run(() => save(""))}>Switch alerts off</button>`}
   `;
 }

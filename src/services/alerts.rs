@@ -1,5 +1,5 @@
 //! Sends messages to owners. Each takes the same way: `copies` makes one for each contact, `queue`
-//! decides when, `sender` checks the address, and `delivery` or the owner's own program
+//! and `quota` decide when, `sender` checks the address, and `delivery` or the owner's own program
 //! hands it to a server.
 //!
 //! May import: `prober`.
@@ -9,6 +9,7 @@ pub(crate) mod delivery;
 pub(crate) mod message;
 pub(super) mod outbox;
 pub(super) mod queue;
+pub(super) mod quota;
 pub(crate) mod sender;
 pub(super) mod uplink;
 pub(super) mod wording;

@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::watch::Occasion;
 use hypernode_monitors::probe::{Alert, Delivery};
 use smol::{Timer, future};
 
@@ -88,9 +89,15 @@ impl WatchService {
         state_file: Option<&Path>,
         is_fallback: bool,
     ) -> Result<WatchService, Failure> {
+        let memory = Memory::read(state_file)?;
+        let mut queue = sender.map(AlertQueue::new);
+        if let Some(queue) = &mut queue {
+            queue.quota = memory.quota.clone();
+        }
+
         Ok(WatchService {
-            queue: sender.map(AlertQueue::new),
-            memory: Memory::read(state_file)?,
+            queue,
+            memory,
             owners: Vec::new(),
             unreported_sent_notices: Vec::new(),
             started_at: instant(),
@@ -229,7 +236,11 @@ impl WatchService {
             if !facts.home_ips.is_empty() {
                 queue.sender.home_ips.clone_from(&facts.home_ips);
             }
+            if facts.is_public {
+                queue.quota.advance_to(facts.time);
+            }
             self.owners.clone_from(&facts.owners);
+            queue.forget_former_contacts(&self.owners);
             self.memory.copies.retry(uptime, facts.time, queue, &self.owners);
         }
         for envelope in self.memory.notice_timer.due(uptime, facts) {
@@ -281,8 +292,10 @@ impl WatchService {
     /// Queues a message of the node for the contact that it names, and for its owner's second one.
     fn offer(&mut self, envelope: Envelope) -> bool {
         let (uptime, mut contacts) = (self.uptime(), Vec::from_iter(envelope.contact.clone()));
-        contacts
-            .extend(envelope.find_owner(&self.owners).and_then(|it| it.contacts.get(1)).cloned());
+        let second = envelope.find_owner(&self.owners).and_then(|it| it.contacts.get(1));
+        // A contact at home has had no alarm, and gets the report of the outage instead.
+        let is_all_clear = matches!(envelope.source, Source::Notice(_, Occasion::Back));
+        contacts.extend(second.filter(|it| it.is_public() || !is_all_clear).cloned());
         contacts.dedup();
 
         let envelope = match envelope.find_owner(&self.owners) {
@@ -298,6 +311,7 @@ impl WatchService {
         let (uptime, time) = (self.uptime(), Timestamp::from_secs(now()));
         let Some(queue) = &mut self.queue else { return };
         let (sources, delivery) = self.memory.copies.finish(uptime, time, queue, attempt);
+        self.memory.quota = queue.quota.clone();
         sources.into_iter().for_each(|it| self.report_delivery(it, delivery));
         self.memory.write();
     }

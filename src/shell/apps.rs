@@ -93,8 +93,7 @@ impl Apps {
         }
         self.line = LineApp::open(handle);
         self.tasks.extend(self.line.clone().map(|it| executor.spawn(it.run(self.frames.clone()))));
-        self.tasks
-            .push(executor.spawn(preferences::exchange(Rc::clone(handle), self.frames.clone())));
+        self.tasks.push(executor.spawn(preferences::keep_saved(Rc::clone(handle))));
         let monitors = Rc::clone(&self.monitors);
         self.tasks.push(backup::spawn_restore(executor, monitors, Rc::clone(handle)));
         let search =

@@ -32,6 +32,7 @@ use hypernode_core::types::clock::{Monotonic, Now, Timestamp};
 use hypernode_core::types::cold_key::{ColdOrder, Role};
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
+use hypernode_core::types::extension::preferences::OwnerWishes;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::{PublicKey, SecretKey, Verifier};
@@ -269,8 +270,8 @@ impl Engine {
 
         let [contact, _] = settings.contacts_by_reach();
         if contact != self.parts.contact {
+            self.tell(Input::Contact(contact.as_ref().map(|it| it.as_str().to_owned())));
             self.parts.contact = contact;
-            self.inform_watchers();
         }
         if settings.public != self.parts.public {
             self.parts.public.clone_from(&settings.public);
@@ -294,9 +295,9 @@ impl Engine {
         self.change = goal;
     }
 
-    /// Has the core send its request to our watchers again, and dial those that are not connected.
-    pub(crate) fn inform_watchers(&mut self) {
-        self.tell(Input::Contact(self.contact().map(|it| it.as_str().to_owned())));
+    /// Sets what our watchers learn beside the contact, from the next input on.
+    pub(crate) fn set_owner_wishes(&mut self, wishes: OwnerWishes) {
+        self.inputs.set(Input::OwnerWishes(wishes));
     }
 
     /// Says whether the key comes from a backup file, from the next input on.

@@ -464,6 +464,9 @@ pub struct AlertStatus {
     pub reaches_contact: bool,
     /// Why the last alert from this machine could not be sent. Null if it was sent.
     pub error: Option<String>,
+    /// Whether other holders' boards have learned one of the contacts under an earlier release.
+    #[serde(default)]
+    pub is_exposed: bool,
 }
 
 /// How often an idle network under rules 2 forges, and whether anything waits for a seal.

@@ -85,6 +85,9 @@ const WITHOUT_OPEN_PORT_WAIT_MS: u64 = 10 * 60_000;
 /// If `tick` was not called for this long, the machine was suspended, or our process was stopped:
 /// normally events are much more frequent.
 const SUSPEND_DETECTION_GAP_MS: u64 = 40_000;
+/// The most searches that one look at the heartbeats starts. A reader watches everybody. If it lacks
+/// thousands of heartbeats, its peers would drop most searches, and it would call those members away.
+const ROLL_CALL_SEARCHES_MAX: usize = 16;
 const MINUTE_MS: u64 = 60_000;
 
 /// Tracks which members are online. At the start nobody counts as missing.
@@ -450,25 +453,42 @@ impl Presence {
         }
     }
 
-    /// Notes whose heartbeat is missing in a large network. Once in a round, searches for those of
-    /// them whose owners we must tell: nobody may have been connected with them when they failed.
-    pub(crate) fn call_roll<'a>(
+    /// Notes that a member runs, since we have a visit with it. A reader has thousands of visitors, so
+    /// it keeps only those in mind that it knows already, or that are `of_interest`.
+    pub(crate) fn on_visit(&mut self, ctx: &mut EventContext, key: &PublicKey, of_interest: bool) {
+        if of_interest {
+            self.members.entry(*key).or_default();
+        }
+        let noticed_at = self.members.get(key).and_then(|it| it.absence).map(|it| it.noticed_at);
+        self.mark_online(ctx, key, ctx.now.wall.max(noticed_at.unwrap_or_default()));
+        self.roll_call.excuse(key);
+    }
+
+    /// Notes whose heartbeat is missing in a large network, and searches for those of them that are
+    /// watched: nobody may have been connected with them when they failed.
+    pub(crate) fn call_roll(
         &mut self,
         now: Now,
         (peers, state, network): (&Peers, &SealedState, &Network),
         has_heartbeat: impl Fn(&PublicKey, Round) -> bool,
-        watched: impl Iterator<Item = &'a PublicKey>,
+        is_watched: impl Fn(&PublicKey) -> bool,
     ) {
         // Heartbeats that we have missed take a while to come from new peers.
         if !peers.is_large_network() || self.connected_ms(now.mono) < network.clock.slot_ms {
             self.roll_call = RollCall::default();
-        } else if self.roll_call.update(now, (state, network), has_heartbeat) {
-            let present = peers.masternodes().filter_map(|it| it.key).chain([peers.own_key()]);
-            present.for_each(|key| self.roll_call.excuse(&key));
-            for key in watched.filter(|key| self.roll_call.unheard_since(key).is_some()) {
-                self.members.entry(*key).or_default().begin_absence(now);
-                self.due = Monotonic(0);
-            }
+            return;
+        }
+        if !self.roll_call.update(now, (state, network), has_heartbeat) {
+            return;
+        }
+        let present = peers.masternodes().filter_map(|it| it.key).chain([peers.own_key()]);
+        present.for_each(|key| self.roll_call.excuse(&key));
+
+        let is_missed = |key| self.members.get(key).is_some_and(|it| it.absence.is_some());
+        let unsought = self.roll_call.unheard().filter(|key| is_watched(key) && !is_missed(key));
+        for key in Vec::from_iter(unsought.take(ROLL_CALL_SEARCHES_MAX).copied()) {
+            self.members.entry(key).or_default().begin_absence(now);
+            self.due = Monotonic(0);
         }
     }
 

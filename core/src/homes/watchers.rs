@@ -2,12 +2,12 @@
 //!
 //! A board without power cannot notify its owner. So each member gives the contact of its owner to
 //! up to three other members, its *watchers*, and one of them writes when the member is away, and
-//! again when it is back. This file has both sides: our own watchers, and the members that we
-//! watch.
+//! again when it is back. This file decides what we write about the members that we watch.
+//! `choice.rs` chooses our own watchers. On a coin's network those are readers (`readers.rs`).
 //!
 //! The owner should get one message, not three. So the member puts its watchers in an order. The
-//! first one that can send messages does it, and tells all members so in a signed statement. Each
-//! of the others waits a minute longer than the one before it, and writes only if nobody else has.
+//! first one that can send messages does it, and says so in a signed statement (`statements.rs`).
+//! Each of the others waits a minute longer than the one before it, and writes only if nobody has.
 //! What the owner has been told is stored on disk, so a watcher that restarts does not write twice.
 //!
 //! A watcher that is cut off cannot know whether the member is down or its own uplink is. It writes
@@ -26,31 +26,34 @@
 //! can reach devices in a watcher's home. Contacts are not on the chain, where everybody could read
 //! them for ever.
 
+mod choice;
+mod exposure;
+mod readers;
+mod statements;
+#[cfg(test)]
+mod tests;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use super::alert_limits::{DAILY_ALERTS_PER_MEMBER_MAX, OVER_LIMIT_WAIT_MS};
-use super::presence::{AHEAD_MS, Identity, Presence, send, send_to_all};
-use crate::contract::event::PeerId;
+use super::presence::{AHEAD_MS, Identity, Presence};
 use crate::contract::event_context::EventContext;
-use crate::contract::status::AlertStatus;
 use crate::contract::tables::{self, Reader, Table};
-use crate::p2p::peers::Peers;
-use crate::rules::names::Names;
+use crate::p2p::peers::{Peer, Peers};
 use crate::rules::sealed::SealedState;
 use crate::types::clock::{DAY_MS, Monotonic, Now, Timestamp};
-use crate::types::compact::{CollectTree, CompactSort};
+use crate::types::compact::CollectTree;
 use crate::types::contact::Contact;
-use crate::types::hash::hash;
+use crate::types::extension::preferences::OwnerWishes;
 use crate::types::key::PublicKey;
 use crate::types::message::Message;
-use crate::types::name::title;
-use crate::types::network::Network;
-use crate::types::watch::{
-    Entrusted, Notice, Occasion, Sending, SendingReport, Told, WATCHERS_MAX, WatchCall,
-    WatchMessage,
-};
+use crate::types::network::{Network, Source};
+use crate::types::version::FIRST_WATCHED_BY_READERS;
+use crate::types::watch::{Entrusted, Notice, Occasion, Sending, SendingReport, Told, WatchCall};
+use exposure::Exposure;
+use readers::ReaderWatchers;
 
 /// How much longer each watcher waits than the one before it.
 const WATCHER_STAGGER_MS: u64 = 60_000;
@@ -71,12 +74,10 @@ const CLIENT_TIMEOUT_MS: u64 = 3 * 60_000;
 const WATCHER_REVIEW_INTERVAL_MS: u64 = 30_000;
 /// A test message is sent within this time or not at all: its owner is waiting for it.
 const TEST_ALERT_TIMEOUT_MS: u64 = 10 * 60_000;
-/// How many statements that an owner was notified we accept from one member in ten minutes. An
-/// honest watcher needs far fewer.
-const ALERT_REPORTS_PER_WINDOW_MAX: usize = 32;
-const ALERT_REPORT_WINDOW_MS: u64 = 10 * 60_000;
-/// The status lists at most this many members that cannot notify our owner.
-const MEMBERS_IN_STATUS_MAX: usize = 16;
+/// How long a reader leaves the all-clear to a board that is back.
+const OWN_ALL_CLEAR_WAIT_MS: u64 = 3 * 60_000;
+/// Our client is told about all owners as long as we watch no more members than this.
+const OWNERS_ALWAYS_LISTED_MAX: usize = 32;
 
 /// What this node stores about a member that it watches: the member's request, and which messages
 /// its owner has received.
@@ -95,6 +96,11 @@ pub struct Watchers {
     own_key: PublicKey,
     /// The contact of our own owner. Watchers get it only if other members may write to it.
     owner_contact: Option<Contact>,
+    /// What our watchers learn beside the contact. `None` until the driver has given it.
+    wishes: Option<OwnerWishes>,
+    /// Our dealings with the readers. `None` unless the network is a coin's.
+    readers: Option<ReaderWatchers>,
+    exposure: Exposure,
     /// Which kinds of messages our client can send, as it last reported.
     own_alert_channels: Option<SendingReport>,
     /// Which kinds of messages each member can send to our owner.
@@ -102,6 +108,10 @@ pub struct Watchers {
     /// The members that we watch. There is always an entry under our own key, which holds our
     /// request to our watchers.
     watched: BTreeMap<PublicKey, Watched>,
+    /// Those of them that ask their readers for our statements, and send their own all-clears.
+    self_reliant: BTreeSet<PublicKey>,
+    /// Whether a reader has said since our start that it has raised an alarm about us.
+    has_heard_of_alarm: bool,
     /// Messages that somebody should send, and since when.
     alerts_pending_since: BTreeMap<(PublicKey, Occasion), Monotonic>,
     /// The latest statements of each member, and when we received them. With this list each
@@ -113,10 +123,10 @@ pub struct Watchers {
     /// When our client counts as stopped, unless it polls before.
     client_expires_at: Option<Monotonic>,
     next_watcher_review: Monotonic,
-    /// Our watchers that may lack our newest request. In a large network the connections change in
-    /// each round, so we have to dial them.
-    uninformed: Vec<PublicKey>,
-    /// Whether `uninformed` has members that the dialler does not know of yet.
+    /// The present and former watchers that we dial as peers, each until the given time. In a large
+    /// network the connections change in each round, so they would not hear from us otherwise.
+    to_dial: BTreeMap<PublicKey, Monotonic>,
+    /// Whether `to_dial` has members that the dialler does not know of yet.
     needs_to_dial: bool,
 }
 
@@ -183,9 +193,10 @@ impl Watched {
 
 impl Watchers {
     /// Reads the database. `owner_contact` is that of our own owner.
-    pub fn open(
+    pub(crate) fn open(
         own_key: PublicKey,
         owner_contact: Option<Contact>,
+        network: &Network,
         now: Monotonic,
         db: &dyn Reader,
     ) -> Watchers {
@@ -194,22 +205,30 @@ impl Watchers {
             Some((PublicKey(key.try_into().ok()?), tables::parse::<Watched>(&value)?))
         });
         let mut watched: BTreeMap<PublicKey, Watched> = watched.collect_tree();
-        watched.entry(own_key).or_default().request.contact =
-            owner_contact.clone().filter(Contact::is_public);
+
+        let own = &mut watched.entry(own_key).or_default().request;
+        let readers = (network.source == Source::Ledger)
+            .then(|| ReaderWatchers::new(own_key, own.clone(), network.clock.round_ms()));
+        own.contact = owner_contact.clone().filter(Contact::is_public);
+
         Watchers {
-            // The configuration may have another contact than before.
-            uninformed: watched[&own_key].request.watchers.clone(),
-            needs_to_dial: false,
             own_key,
             owner_contact,
+            wishes: None,
+            readers,
+            exposure: Exposure::load(db),
             own_alert_channels: None,
             member_alert_channels: BTreeMap::new(),
             watched,
+            self_reliant: BTreeSet::new(),
+            has_heard_of_alarm: false,
             alerts_pending_since: BTreeMap::new(),
             recent_alert_reports: BTreeMap::new(),
             unsaved_members: BTreeSet::new(),
             client_expires_at: None,
             next_watcher_review: now.plus(WATCHER_REVIEW_INTERVAL_MS),
+            to_dial: BTreeMap::new(),
+            needs_to_dial: false,
         }
     }
 
@@ -218,22 +237,41 @@ impl Watchers {
         &self.watched[&self.own_key].request
     }
 
-    /// Whether our owner has a contact to which others may write, and no watcher that can.
-    pub(crate) fn lacks_watcher(&self, presence: &Presence) -> bool {
-        let own = self.own_request();
-        own.contact.is_some()
-            && !own.watchers.iter().any(|it| self.can_alert_our_owner(it, presence))
-    }
-
     /// The request of a member that has chosen this node as one of its watchers.
     pub fn request_of(&self, member: &PublicKey) -> Option<&Entrusted> {
         let request = &self.watched.get(member)?.request;
         request.watchers.contains(&self.own_key).then_some(request)
     }
 
-    /// The members that have chosen this node as one of their watchers.
-    pub fn watched_members(&self) -> impl Iterator<Item = &PublicKey> {
-        self.watched.keys().filter(|member| self.request_of(member).is_some())
+    /// The members to whose owners our client may have to write now, or has lately written. A reader
+    /// watches thousands, which would be too many for each poll.
+    pub fn members_for_client(&self, now: Timestamp) -> impl Iterator<Item = &PublicKey> {
+        let are_few = self.readers.is_none() || self.watched.len() <= OWNERS_ALWAYS_LISTED_MAX;
+        let has_news = move |member: &PublicKey, watched: &Watched| {
+            let is_our_alarm = watched.is_reported_away()
+                && watched.last_notification().is_some_and(|told| told.by == self.own_key);
+            let is_pending =
+                |occasion| self.alerts_pending_since.contains_key(&(*member, occasion));
+            is_our_alarm
+                || watched.sent_today(now) > 0
+                || self.has_failed_for(member)
+                || [Occasion::Away, Occasion::Back, Occasion::Test].into_iter().any(is_pending)
+        };
+
+        let ours = self.watched.iter().filter(move |(key, it)| are_few || has_news(key, it));
+        ours.filter(|(_, it)| it.request.watchers.contains(&self.own_key)).map(|(key, _)| key)
+    }
+
+    /// Whether we should search for a member whose heartbeat is missing. A reader that has raised
+    /// the alarm need not, since the member visits it when it is back.
+    pub(crate) fn should_look_for(&self, member: &PublicKey) -> bool {
+        let is_reader = self.readers.as_ref().is_some_and(ReaderWatchers::is_reader_itself);
+        self.request_of(member).is_some() && !(is_reader && self.has_open_alarm(member))
+    }
+
+    /// Whether the owner of a member was told that it is away, and not yet that it is back.
+    pub(crate) fn has_open_alarm(&self, member: &PublicKey) -> bool {
+        self.watched.get(member).is_some_and(Watched::is_reported_away)
     }
 
     /// When a watcher has last sent such a message to our own owner, or to that of a watched member.
@@ -244,21 +282,6 @@ impl Watchers {
     /// The contact at which our own owner wants to be notified.
     pub fn contact(&self) -> Option<&Contact> {
         self.owner_contact.as_ref()
-    }
-
-    /// Replaces our owner's contact. Our watchers learn it at once, and the next tick looks for
-    /// members that can write there.
-    pub(crate) fn set_contact(
-        &mut self,
-        ctx: &mut EventContext,
-        contact: Option<Contact>,
-        peers: &Peers,
-    ) {
-        let own = self.watched.entry(self.own_key).or_default();
-        own.request.contact = contact.clone().filter(Contact::is_public);
-        self.owner_contact = contact;
-        self.next_watcher_review = ctx.now.mono;
-        self.inform_watchers(ctx, peers);
     }
 
     /// The statement of the watcher that has sent the last test message to our owner.
@@ -286,7 +309,7 @@ impl Watchers {
             }
         }
         for (member, occasion) in &call.sent {
-            self.record_alert_sent(ctx, *member, *occasion, peers, identity);
+            self.record_alert_sent(ctx, *member, *occasion, presence, peers, identity);
         }
         if call.mute_until.is_some() || call.is_test {
             let own = self.watched.entry(self.own_key).or_default();
@@ -301,151 +324,153 @@ impl Watchers {
             return Vec::new();
         }
         self.client_expires_at = Some(ctx.now.mono.plus(CLIENT_TIMEOUT_MS));
-        let mut notices = Vec::from_iter(self.own_test_notice(presence, ctx.now.wall));
+        let mut notices = Vec::from_iter(self.own_test_notice(presence, ctx.now));
+        notices.extend(self.own_all_clear(ctx.now.wall));
         notices.extend(self.notices_to_send(ctx, presence));
         notices
     }
 
     /// The test message to our own owner, if no other member can send it.
-    fn own_test_notice(&self, presence: &Presence, now: Timestamp) -> Option<Notice> {
-        let is_able = |key| presence.away(key).is_none() && self.can_alert_our_owner(key, presence);
+    fn own_test_notice(&self, presence: &Presence, now: Now) -> Option<Notice> {
+        let is_able = |key| self.can_alert_our_owner(key, presence, now.mono);
         let has_watcher = self.own_request().watchers.iter().any(is_able);
         let contact = self.owner_contact.clone().filter(|_| !has_watcher)?;
         let (occasion, at, is_leaving) =
-            self.watched[&self.own_key].due_notice(&self.own_key, presence, now)?;
+            self.watched[&self.own_key].due_notice(&self.own_key, presence, now.wall)?;
         let notice = Notice { member: self.own_key, contact, occasion, at, is_leaving };
         (occasion == Occasion::Test).then_some(notice)
+    }
+
+    /// The all-clear for a reader's alarm about us. We send it ourselves, since we know the cause,
+    /// and since a service takes only so many messages from the reader in a day.
+    fn own_all_clear(&self, now: Timestamp) -> Option<Notice> {
+        let own = &self.watched[&self.own_key];
+        let is_left_to_us = self.readers.as_ref()?.leave_all_clear_to_us(&own.request.watchers);
+        let is_due = is_left_to_us
+            && self.has_heard_of_alarm
+            && own.is_reported_away()
+            && now >= own.request.muted_until;
+
+        let can_send = |to: &&Contact| self.capabilities_for(&self.own_key).reaches(to);
+        let contact = own.request.contact.as_ref().filter(|to| is_due && can_send(to))?.clone();
+        let (member, occasion) = (self.own_key, Occasion::Back);
+        Some(Notice { member, contact, occasion, at: now, is_leaving: false })
     }
 
     /// The messages that our client should send now: those that are due, if it is our turn.
     fn notices_to_send(&mut self, ctx: &EventContext, presence: &Presence) -> Vec<Notice> {
         let now = ctx.now;
         let (mut pending_since, mut notices) = (BTreeMap::new(), Vec::new());
-        for (member, watched) in self.watched.iter().filter(|(member, _)| **member != self.own_key)
-        {
+        for (member, watched) in &self.watched {
             let is_ours = watched.request.watchers.contains(&self.own_key);
-            let Some(contact) = watched.request.contact.clone().filter(|_| is_ours) else {
+            let Some(contact) = watched.request.contact.as_ref().filter(|_| is_ours) else {
                 continue;
             };
             let Some((occasion, at, is_leaving)) = watched.due_notice(member, presence, now.wall)
             else {
                 continue;
             };
+
             let since =
                 self.alerts_pending_since.get(&(*member, occasion)).copied().unwrap_or(now.mono);
             pending_since.insert((*member, occasion), since);
-            let before = watched.request.watchers.iter().take_while(|key| **key != self.own_key);
-            let mut wait_ms: u64 = before.map(|key| wait_for_watcher_ms(key, presence)).sum();
-            // If we were called away after we last heard from the member, it has probably replaced
-            // us. Then the other watchers would not believe our statement.
-            let called_away_at =
-                self.watched[&self.own_key].last_notification().map(|told| told.at);
-            let is_replaced = presence
-                .last_heard_before_own_outage(member)
-                .is_some_and(|at| Some(at) < called_away_at);
-            let is_there = |key: &PublicKey| presence.is_there(key) && presence.can_tell(key);
-            if is_replaced && watched.request.watchers.iter().any(is_there) {
-                wait_ms += EXTRA_WAIT_AFTER_RETURN_MS;
-            }
-            // The all-clear for an alarm of our own never waits. Another watcher's may be made up.
-            let ends_our_alarm = occasion == Occasion::Back
-                && watched.last_notification().is_some_and(|told| told.by == self.own_key);
-            if watched.sent_today(now.wall) >= DAILY_ALERTS_PER_MEMBER_MAX && !ends_our_alarm {
-                wait_ms += OVER_LIMIT_WAIT_MS;
-            }
+
+            let wait_ms = self.wait_for_turn_ms(member, occasion, presence, now.wall);
             let is_too_soon = occasion == Occasion::Back
                 && presence.connected_ms(now.mono) < WAIT_AFTER_RECONNECT_MS;
             if now.mono >= since.plus(wait_ms) && !is_too_soon {
+                let contact = contact.clone();
                 notices.push(Notice { member: *member, contact, occasion, at, is_leaving });
             }
         }
+
         self.alerts_pending_since = pending_since;
         notices
     }
 
-    /// Records that our client has notified a member's owner, and tells all members, so that no
-    /// other watcher does it again.
-    fn record_alert_sent(
-        &mut self,
-        ctx: &mut EventContext,
-        member: PublicKey,
+    /// How long a message about a watched member must have been due before we send it.
+    fn wait_for_turn_ms(
+        &self,
+        member: &PublicKey,
         occasion: Occasion,
-        peers: &Peers,
-        identity: Identity<'_>,
-    ) {
-        let now = ctx.now.wall;
-        let is_for_us = member != self.own_key || occasion == Occasion::Test;
-        let Some(watched) = self.watched.get_mut(&member).filter(|_| is_for_us) else { return };
-        let count = watched.sent_today(now);
-        watched.sent = (if count == 0 { now } else { watched.sent.0 }, count + 1);
-        let told = Told::sign(identity, member, occasion, now);
-        watched.told.insert(occasion, told);
-        if member == self.own_key {
-            // Otherwise a watcher that we choose later would send the test again.
-            watched.request.tested_at = Timestamp(0);
+        presence: &Presence,
+        now: Timestamp,
+    ) -> u64 {
+        let watched = &self.watched[member];
+        let before = watched.request.watchers.iter().take_while(|key| **key != self.own_key);
+        let mut wait_ms: u64 = before.map(|key| wait_for_watcher_ms(key, presence)).sum();
+        if occasion == Occasion::Back && self.self_reliant.contains(member) {
+            wait_ms += OWN_ALL_CLEAR_WAIT_MS;
         }
-        ctx.db.put(Table::Watched, member.0.to_vec(), watched);
-        send_to_all(ctx, peers, None, WatchMessage::Told(told));
-    }
 
-    /// Another watcher states that it has sent a message to the owner of a member. Returns false if
-    /// the signature is wrong.
-    pub fn told(
-        &mut self,
-        ctx: &mut EventContext,
-        from: PeerId,
-        told: &Told,
-        state: &SealedState,
-        (peers, (_, network, verifier)): (&Peers, Identity<'_>),
-    ) -> bool {
-        let now = ctx.now;
-        let is_member = |key: &PublicKey| state.member(&network.address_of(key)).is_some();
-        if told.at > now.wall.plus(AHEAD_MS) || !is_member(&told.by) || !is_member(&told.member) {
-            return true;
+        // If we were called away after we last heard from the member, it has probably replaced
+        // us. Then the other watchers would not believe our statement.
+        let called_away_at = self.watched[&self.own_key].last_notification().map(|told| told.at);
+        let is_replaced = presence
+            .last_heard_before_own_outage(member)
+            .is_some_and(|at| Some(at) < called_away_at);
+        let is_there = |key: &PublicKey| presence.is_there(key) && presence.can_tell(key);
+        if is_replaced && watched.request.watchers.iter().any(is_there) {
+            wait_ms += EXTRA_WAIT_AFTER_RETURN_MS;
         }
-        let statements = self.recent_alert_reports.entry(told.by).or_default();
-        statements.retain(|(at, _)| now.mono < at.plus(ALERT_REPORT_WINDOW_MS));
-        if statements.len() >= ALERT_REPORTS_PER_WINDOW_MAX
-            || statements.iter().any(|(_, known)| known == told)
-        {
-            return true;
+
+        // The all-clear for an alarm of our own never waits. Another watcher's may be made up.
+        let ends_our_alarm = occasion == Occasion::Back
+            && watched.last_notification().is_some_and(|told| told.by == self.own_key);
+        if watched.sent_today(now) >= DAILY_ALERTS_PER_MEMBER_MAX && !ends_our_alarm {
+            wait_ms += OVER_LIMIT_WAIT_MS;
         }
-        ctx.budget.spend(1);
-        if !told.is_signed(network, verifier) {
-            return false;
-        }
-        statements.push((now.mono, *told));
-        if let Some(watched) = self.watched.get_mut(&told.member) {
-            // Only statements of the member's own watchers count. Otherwise any member could keep
-            // the owner from being told.
-            if watched.request.watchers.contains(&told.by)
-                && told.at > watched.notified_at(told.occasion)
-            {
-                watched.told.insert(told.occasion, *told);
-                self.unsaved_members.insert(told.member);
-            }
-        }
-        // Forward only recent statements. Older ones come from a peer that has just connected, and
-        // the others have them already.
-        if now.wall < told.at.plus(ALERT_REPORT_WINDOW_MS) {
-            send_to_all(ctx, peers, Some(from), WatchMessage::Told(*told));
-        }
-        true
+        wait_ms
     }
 
     /// Handles a member's request that we start or stop watching it. The counter of the daily limit
     /// is kept, or the member could reset it.
-    pub fn entrusted(&mut self, member: PublicKey, request: &Entrusted) {
+    pub(crate) fn entrusted(&mut self, ctx: &mut EventContext, peer: &Peer, request: &Entrusted) {
+        let Some(member) = peer.key else { return };
         let is_ours = request.contact.is_some() && request.watchers.contains(&self.own_key);
-        if !is_ours && !self.watched.contains_key(&member) {
+        if is_ours || self.watched.contains_key(&member) {
+            self.store_request(
+                member,
+                if is_ours { request.clone() } else { Entrusted::default() },
+            );
+            self.note_self_reliance(peer);
+        }
+
+        // A board asks its readers again until they confirm.
+        if self.readers.is_some() && (is_ours || peer.is_visit) {
+            let sending = match self.has_client(ctx.now.mono) {
+                true => self.capabilities_for(&member),
+                false => Sending { mail: false, pages: false, has_failed: false },
+            };
+            ctx.out.send(peer.id, Message::Sending(sending));
+        }
+    }
+
+    fn store_request(&mut self, member: PublicKey, request: Entrusted) {
+        let watched = self.watched.entry(member).or_default();
+        if watched.request == request {
             return;
         }
-        let request = if is_ours { request.clone() } else { Entrusted::default() };
-        let watched = self.watched.entry(member).or_default();
-        if watched.request != request {
-            watched.request = request;
-            self.unsaved_members.insert(member);
+
+        // A failure to reach the former contact says nothing about the new one.
+        let is_new_contact = watched.request.contact != request.contact;
+        if let Some(report) = self.own_alert_channels.as_mut().filter(|_| is_new_contact) {
+            report.failed.retain(|key| *key != member);
         }
+
+        watched.request = request;
+        self.unsaved_members.insert(member);
+    }
+
+    /// Notes whether a watched member that has connected is watched by readers alone.
+    fn note_self_reliance(&mut self, peer: &Peer) {
+        let Some((member, readers)) = peer.key.zip(self.readers.as_ref()) else { return };
+        let is_self_reliant = peer.version >= Some(FIRST_WATCHED_BY_READERS)
+            && self.request_of(&member).is_some_and(|it| readers.are_all_readers(&it.watchers));
+        match is_self_reliant {
+            true => self.self_reliant.insert(member),
+            false => self.self_reliant.remove(&member),
+        };
     }
 
     /// After a seal: forgets former members.
@@ -460,28 +485,44 @@ impl Watchers {
         });
         self.recent_alert_reports.retain(|key, _| is_member(key));
         self.member_alert_channels.retain(|key, _| is_member(key));
+        self.self_reliant.retain(|key| self.watched.contains_key(key));
+
         let own = self.watched.entry(self.own_key).or_default();
         own.request.watchers.retain(is_member);
+        self.readers.iter_mut().for_each(ReaderWatchers::on_seal);
     }
 
-    /// A member has connected. Tells it whether it is a watcher of ours, and what the owners of
-    /// members have been told last.
-    pub fn greet(&self, ctx: &mut EventContext, peers: &Peers, member: &PublicKey) {
-        self.send_watch_request(ctx, peers, &[*member]);
-        let Some(peer) = peers.member(member) else { return };
+    /// A member has connected. Tells it whether it is a watcher of ours, and what owners have been
+    /// told last.
+    pub(crate) fn greet(&mut self, ctx: &mut EventContext, peer: &Peer) {
+        let Some(member) = peer.key else { return };
+        self.to_dial.remove(&member);
+        self.note_self_reliance(peer);
+
+        self.send_request(ctx, peer);
         if self.has_client(ctx.now.mono) {
-            ctx.out.send(peer, Message::Sending(self.capabilities_for(member)));
+            ctx.out.send(peer.id, Message::Sending(self.capabilities_for(&member)));
         }
-        let others = self.watched.iter().filter(|(of, _)| **of != self.own_key);
-        let last = others.filter_map(|(_, watched)| watched.last_notification());
-        let now = ctx.now.wall;
-        for told in last.filter(|told| now < told.at.plus(DAY_MS)) {
-            send(ctx, peer, WatchMessage::Told(*told));
+        self.repeat_statements(ctx, peer);
+    }
+
+    /// A visit has begun. A board renews its request if that is due, and a reader says what the
+    /// board's owner has been told last.
+    pub(crate) fn greet_visit(&mut self, ctx: &mut EventContext, peer: &Peer, presence: &Presence) {
+        if peer.dialled {
+            self.renew_request(ctx, peer, presence);
+        } else {
+            self.note_self_reliance(peer);
+            self.repeat_statements(ctx, peer);
         }
     }
 
     /// Replaces watchers that are away. Returns whether a client that can send messages is running.
     pub fn tick(&mut self, ctx: &mut EventContext, presence: &Presence, peers: &Peers) -> bool {
+        if let Some(readers) = &mut self.readers {
+            readers.track_isolation(ctx.now.mono, presence.is_alone());
+        }
+
         if ctx.now.mono >= self.next_watcher_review {
             self.next_watcher_review = ctx.now.mono.plus(WATCHER_REVIEW_INTERVAL_MS);
             for member in std::mem::take(&mut self.unsaved_members) {
@@ -493,91 +534,14 @@ impl Watchers {
             if presence.cut_off().is_none() && !presence.is_alone() {
                 self.choose_watchers(ctx, presence, peers);
             }
+            self.to_dial.retain(|_, until| ctx.now.mono < *until);
         }
+
         let has_client = self.has_client(ctx.now.mono);
         if !has_client && self.client_expires_at.take().is_some() {
             self.own_alert_channels = None;
         }
         has_client
-    }
-
-    /// Keeps the watchers that are not away, and adds connected members that can send messages. New
-    /// ones are taken in an order that is always the same for us, so that over time few members
-    /// learn the contact.
-    fn choose_watchers(&mut self, ctx: &mut EventContext, presence: &Presence, peers: &Peers) {
-        let own = self.own_request();
-        let mut watchers = Vec::new();
-        if own.contact.is_some() {
-            let is_there = |key: &PublicKey| presence.away(key).is_none();
-            watchers = own.watchers.iter().copied().filter(is_there).collect();
-            let connected = peers.masternodes().filter_map(|peer| peer.key);
-            let is_relayed = |key: &PublicKey| {
-                peers.masternodes().any(|it| it.key == Some(*key) && it.relayed.is_some())
-            };
-            let able = connected
-                .filter(|key| self.can_alert_our_owner(key, presence) && !watchers.contains(key));
-            let mut able: Vec<PublicKey> = able.collect();
-            able.compact_sort_by_key(|key| hash("watcher", &[&self.own_key.0, &key.0]));
-            watchers.extend(able);
-            // Watchers that cannot reach our owner any more are replaced by others that can.
-            // Relayed ones come after the others, since they know nothing about us while the relay
-            // is down.
-            watchers.compact_sort_by_key(|key| {
-                (!self.can_alert_our_owner(key, presence), is_relayed(key))
-            });
-            watchers.truncate(WATCHERS_MAX);
-        }
-        if own.watchers == watchers {
-            return;
-        }
-        let concerned: BTreeSet<PublicKey> =
-            own.watchers.iter().chain(&watchers).copied().collect_tree();
-        let own = self.watched.entry(self.own_key).or_default();
-        own.request.watchers = watchers;
-        ctx.db.put(Table::Watched, self.own_key.0.to_vec(), own);
-        self.send_watch_request(ctx, peers, &concerned.into_iter().collect::<Vec<_>>());
-        if self.own_request().contact.is_some() {
-            self.note_uninformed_watchers(peers);
-        }
-    }
-
-    /// Sends our changed request to our watchers, now or when they are connected.
-    fn inform_watchers(&mut self, ctx: &mut EventContext, peers: &Peers) {
-        self.send_watch_request(ctx, peers, &self.own_request().watchers);
-        self.note_uninformed_watchers(peers);
-    }
-
-    fn note_uninformed_watchers(&mut self, peers: &Peers) {
-        let watchers = self.own_request().watchers.iter().copied();
-        self.uninformed = watchers.filter(|key| peers.member(key).is_none()).collect();
-        self.needs_to_dial = !self.uninformed.is_empty();
-    }
-
-    /// The watchers that we should dial, since they may lack our newest request.
-    pub(crate) fn uninformed(&self) -> impl Iterator<Item = &PublicKey> {
-        self.uninformed.iter()
-    }
-
-    /// Whether there are new watchers to dial. Reported once.
-    pub(crate) fn take_need_to_dial(&mut self) -> bool {
-        std::mem::take(&mut self.needs_to_dial)
-    }
-
-    /// Records that a member has been greeted with our request.
-    pub(crate) fn mark_informed(&mut self, member: &PublicKey) {
-        self.uninformed.retain(|key| key != member);
-    }
-
-    /// Tells these members what we want of them, if they are connected. Those that are not our
-    /// watchers delete the contact.
-    fn send_watch_request(&self, ctx: &mut EventContext, peers: &Peers, members: &[PublicKey]) {
-        let own = self.own_request();
-        for member in members {
-            let Some(peer) = peers.member(member) else { continue };
-            let is_watcher = own.watchers.contains(member);
-            let request = if is_watcher { own.clone() } else { Entrusted::default() };
-            send(ctx, peer, WatchMessage::Entrust(request));
-        }
     }
 
     /// Stores what our client can send, and tells connected members of a change. A client may lack
@@ -601,55 +565,15 @@ impl Watchers {
     }
 
     fn capabilities_for(&self, member: &PublicKey) -> Sending {
-        let Some(SendingReport { mail, pages, failed, .. }) = &self.own_alert_channels else {
+        let Some(SendingReport { mail, pages, .. }) = &self.own_alert_channels else {
             return Sending { mail: true, pages: true, has_failed: false };
         };
-        Sending { mail: *mail, pages: *pages, has_failed: failed.contains(member) }
+        Sending { mail: *mail, pages: *pages, has_failed: self.has_failed_for(member) }
     }
 
-    /// Stores which kinds of messages a member can send to our owner.
-    pub(crate) fn set_member_capabilities(&mut self, member: PublicKey, sending: Sending) {
-        self.member_alert_channels.insert(member, sending);
-    }
-
-    /// Whether a member would get a message to our owner.
-    fn can_alert_our_owner(&self, member: &PublicKey, presence: &Presence) -> bool {
-        let reaches =
-            |contact| self.member_alert_channels.get(member).is_none_or(|it| it.reaches(contact));
-        presence.can_tell(member) && self.own_request().contact.as_ref().is_some_and(reaches)
-    }
-
-    /// Which watchers would notify our owner if this node went offline, for the status.
-    pub(crate) fn status(&self, now: Now, presence: &Presence, names: Names<'_>) -> AlertStatus {
-        let called = |key: &PublicKey| {
-            let (address, name) = names.of(key);
-            title(name, &address)
-        };
-        let own = self.own_request();
-        let is_there = |key: &&PublicKey| presence.can_tell(key) && presence.away(key).is_none();
-        let able = own
-            .watchers
-            .iter()
-            .filter(is_there)
-            .filter(|it| self.can_alert_our_owner(it, presence));
-        let senders =
-            self.member_alert_channels.keys().filter(|_| own.contact.is_some()).filter(is_there);
-        let unable = senders.filter(|key| !self.can_alert_our_owner(key, presence));
-        let is_sending = self.has_client(now.mono);
-        let reaches = |contact| self.capabilities_for(&self.own_key).reaches(contact);
-        AlertStatus {
-            contact: self.owner_contact.clone(),
-            muted_until: Some(own.muted_until).filter(|until| *until > now.wall),
-            watchers: able.map(called).collect(),
-            cannot_send: unable.take(MEMBERS_IN_STATUS_MAX).map(called).collect(),
-            is_sending,
-            reaches_contact: is_sending && self.owner_contact.as_ref().is_some_and(reaches),
-            error: self
-                .own_alert_channels
-                .as_ref()
-                .filter(|_| is_sending)
-                .and_then(|it| it.error.clone()),
-        }
+    /// Whether our client's last message to the owner of a member has failed.
+    fn has_failed_for(&self, member: &PublicKey) -> bool {
+        self.own_alert_channels.as_ref().is_some_and(|it| it.failed.contains(member))
     }
 }
 

@@ -21,12 +21,14 @@ use crate::homes::watchers::Watchers;
 use crate::p2p::address_book::AddressBook;
 use crate::p2p::peers::{ClosedPeer, Peer, Peers};
 use crate::registry::ledger::LedgerFollower;
+use crate::registry::readers::Readers;
 use crate::rules::quorum::is_two_thirds;
 use crate::types::address::Address;
 use crate::types::checkpoint::{Registered, Voter};
 use crate::types::clock::{Monotonic, Now, Round, Slot, Timestamp};
 use crate::types::contact::Contact;
 use crate::types::extension::outage::OutageMessage;
+use crate::types::extension::preferences::OwnerWishes;
 use crate::types::key::PublicKey;
 use crate::types::member_test::TestMessage;
 use crate::types::message::ByeReason;
@@ -68,9 +70,15 @@ impl Availability {
         let (chain, now) = (replica.blocks.chain(), replica.started_at);
         let start_of = |(round, slot)| replica.network.clock.start_of(round, slot);
         let newest_block_at = chain.tip().at.map_or(Timestamp(0), start_of);
+
+        let (network, contact) = (&replica.network, setup.contact.clone());
+        let mut watchers = Watchers::open(replica.key.public(), contact, network, now, db);
+        let readers = network.readers().iter().map(|reader| reader.key);
+        watchers.follow_readers(now, readers, replica.sealed_state(), network);
+
         Availability {
             presence: Presence::default(),
-            watchers: Watchers::open(replica.key.public(), setup.contact.clone(), now, db),
+            watchers,
             outages: Outages::open(replica.own_address, now, newest_block_at, db),
             observer: Observer::default(),
             member_tests: MemberTests::new(replica.own_address, setup.is_metered, setup.seed),
@@ -144,10 +152,20 @@ impl Availability {
             return;
         }
         self.presence.greet(ctx, peer, replica.identity());
-        if let Some(key) = replica.peers.get(peer).and_then(|peer| peer.key) {
-            self.watchers.greet(ctx, &replica.peers, &key);
-            self.watchers.mark_informed(&key);
+        if let Some(peer) = replica.peers.get(peer) {
+            self.watchers.greet(ctx, peer);
         }
+    }
+
+    /// Exchanges with a member what alerts need during a visit, which also shows that it runs.
+    pub(super) fn greet_visit(&mut self, ctx: &mut EventContext, replica: &Replica, peer: &Peer) {
+        let Some(key) = peer.key.filter(|_| peer.masternode && replica.is_masternode()) else {
+            return;
+        };
+
+        let is_of_interest = self.watchers.is_reader(&key) || self.watchers.has_open_alarm(&key);
+        self.presence.on_visit(ctx, &key, is_of_interest);
+        self.watchers.greet_visit(ctx, peer, &self.presence);
     }
 
     /// Handles a peer's message about who is present. Messages from non-members are ignored.
@@ -159,7 +177,9 @@ impl Availability {
         message: &WatchMessage,
     ) {
         let Some(peer) = replica.peers.get(from).filter(|peer| peer.masternode) else { return };
-        let Some(key) = peer.key.filter(|_| replica.is_masternode()) else { return };
+        if !replica.is_masternode() {
+            return;
+        }
         let sealed = replica.blocks.chain().sealed().clone();
         let known = (&replica.peers, replica.identity());
 
@@ -172,7 +192,7 @@ impl Availability {
                 self.presence.heard_of(ctx, from, sign, &sealed.state, known)
             }
             WatchMessage::Entrust(order) => {
-                self.watchers.entrusted(key, order);
+                self.watchers.entrusted(ctx, peer, order);
                 true
             }
             WatchMessage::Told(told) => self.watchers.told(ctx, from, told, &sealed.state, known),
@@ -186,12 +206,13 @@ impl Availability {
     /// Notes through which channels a member can send alerts to our owner.
     pub(super) fn on_peer_alert_channels(
         &mut self,
+        now: Now,
         replica: &Replica,
         from: PeerId,
         sending: Sending,
     ) {
         if let Some(member) = replica.member_key(from) {
-            self.watchers.set_member_capabilities(member, sending);
+            self.watchers.set_member_capabilities(now.mono, member, sending);
         }
     }
 
@@ -215,6 +236,19 @@ impl Availability {
         self.watchers.set_contact(ctx, contact, &replica.peers);
     }
 
+    pub(super) fn set_wishes(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        wishes: OwnerWishes,
+    ) {
+        self.watchers.set_wishes(ctx, wishes, &replica.peers);
+    }
+
+    pub(super) fn dial_watchers(&mut self, now: Monotonic) {
+        self.watchers.dial_watchers(now);
+    }
+
     /// Returns the alerts that our `hypernode watch` has to send.
     pub(super) fn poll_alerts(
         &mut self,
@@ -227,16 +261,29 @@ impl Availability {
     }
 
     /// Finds out which members are missing, and whose owners we must alert.
-    pub(super) fn watch_members(&mut self, ctx: &mut EventContext, replica: &Replica) {
+    pub(super) fn watch_members(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        readers: &Readers,
+    ) {
+        let readers = readers.list().map(|reader| reader.key);
+        self.watchers.follow_readers(
+            ctx.now.mono,
+            readers,
+            replica.sealed_state(),
+            &replica.network,
+        );
         if !should_watch_members(replica) {
             return;
         }
+
         let sealed = replica.chain().sealed().clone();
         self.presence.call_roll(
             ctx.now,
             (&replica.peers, &sealed.state, &replica.network),
             |member, round| replica.has_heartbeat(member, round),
-            self.watchers.watched_members(),
+            |member| self.watchers.should_look_for(member),
         );
         self.presence.tick(ctx, &replica.peers, &sealed.state);
         let can_tell = self.watchers.tick(ctx, &self.presence, &replica.peers);
@@ -361,9 +408,8 @@ impl Availability {
         let is_new_slot = self.member_tests.advance_slot(ctx.now.wall, &replica.peers, data);
         if self.watchers.take_need_to_dial() || is_new_slot {
             let state = &replica.blocks.chain().sealed().state;
-            let watchers = self.watchers.uninformed().map(|key| replica.network.address_of(key));
-            // Friends dial each other anyway.
-            let watchers = watchers.filter(|_| replica.network.source == Source::Ledger);
+            let watchers =
+                self.watchers.members_to_dial().map(|key| replica.network.address_of(key));
             let partners = self.member_tests.partners().copied().chain(watchers);
             let partners = partners.filter_map(|it| connections.dial_target(state, &it));
             replica.peers.set_test_partners(partners.collect());

@@ -32,7 +32,7 @@ use crate::types::key::PublicKey;
 use crate::types::network::{PRIVATE, Setting};
 use crate::types::tx::Body;
 use cold_keys::ColdKeyReader;
-use registry::RegistryTracker;
+use registry::{RegistryTracker, WantedReaders};
 pub use upgrade::SwitchStatus;
 
 /// Owns our ballot, and what we know of the PoW ledger, of cold keys and of the members' versions.
@@ -65,12 +65,14 @@ impl Members {
         RegistrySources { ledger: &self.ledger, readers: self.registry.readers() }
     }
 
-    /// Keeps up with what the ledger and the readers say about the registry.
+    /// Keeps up with what the ledger and the readers say about the registry. The readers among
+    /// `watchers` are visited in any case.
     pub(super) fn track_registry(
         &mut self,
         ctx: &mut EventContext,
         replica: &mut Replica,
         connections: &mut Connections,
+        watchers: Vec<PublicKey>,
     ) {
         if replica.is_membership_by_vote() {
             return;
@@ -79,13 +81,11 @@ impl Members {
         // Until it has found a member, a node fetches the chain from its readers.
         let wants_all_readers =
             replica.member_peers().next().is_none() || self.inquiry.wants_readers(ctx.now.mono);
-        self.registry.settle(
-            ctx,
-            replica,
-            &self.ledger,
-            connections.address_book(),
-            wants_all_readers,
-        );
+        let wanted = match wants_all_readers {
+            true => WantedReaders::All,
+            false => WantedReaders::These(watchers),
+        };
+        self.registry.settle(ctx, replica, &self.ledger, connections.address_book(), wanted);
 
         let agreed = self.registry.newest_agreed(replica.voting_round(ctx.now));
         let is_own_better = agreed.is_empty() && self.ledger.is_current();

@@ -295,6 +295,11 @@ impl Node {
         self.replica.member_peers().filter_map(|peer| Some((peer.id, peer.key?)))
     }
 
+    /// The member at the other end of a connection, also if that is a visit.
+    pub fn member_at(&self, peer: PeerId) -> Option<PublicKey> {
+        self.replica.member_key(peer)
+    }
+
     /// The IP addresses of the members.
     pub fn member_addresses(&self) -> &MemberAddresses {
         self.replica.peers.member_addresses()

@@ -18,7 +18,12 @@ impl Node {
     pub(super) fn is_routine(&self, input: &Input) -> bool {
         if let Input::Received { message, .. } = input {
             return CompactMessage::is_have(message)
-                || matches!(**message, ExtensionMessage::Inquiry(InquiryMessage::Ask(_)));
+                || matches!(
+                    **message,
+                    ExtensionMessage::Inquiry(InquiryMessage::Ask(_))
+                        | ExtensionMessage::Preferences(_)
+                        | ExtensionMessage::Line(_)
+                );
         }
         let Input::Event(Event::Received { message, .. }) = input else { return false };
         match &**message {
@@ -26,9 +31,9 @@ impl Node {
                 true
             }
             Message::Watch(message) => match &**message {
-                WatchMessage::Search { .. } => true,
+                WatchMessage::Search { .. } | WatchMessage::Entrust(_) => true,
                 WatchMessage::LifeSign(sign) => self.availability.presence().is_repetition(sign),
-                WatchMessage::Entrust(_) | WatchMessage::Told(_) => false,
+                WatchMessage::Told(_) => false,
             },
             Message::NewBlock { header, .. } => self.replica.blocks.is_offer_for_later(header),
             Message::Space(message) => message.is_fresh_read(),

@@ -56,6 +56,8 @@ impl Node {
                 let contact = text.and_then(|it| Contact::parse_own(&it).ok());
                 self.availability.set_contact(ctx, &self.replica, contact);
             }
+            Input::OwnerWishes(wishes) => self.availability.set_wishes(ctx, &self.replica, wishes),
+            Input::DialWatchers => self.availability.dial_watchers(ctx.now.mono),
         }
     }
 
@@ -260,7 +262,7 @@ impl Node {
                 self.joining.on_revocations(ctx, replica, connections.address_book(), from, list)
             }
             Message::Sending(sending) => {
-                availability.on_peer_alert_channels(replica, from, *sending)
+                availability.on_peer_alert_channels(ctx.now, replica, from, *sending)
             }
             Message::Watch(message) => availability.on_watch_message(ctx, replica, from, message),
             Message::Space(message) => {

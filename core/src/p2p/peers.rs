@@ -90,8 +90,6 @@ pub struct Peers {
     patience: Patience,
     /// Whether a third of the members cannot be reached, not even through others.
     is_partitioned: bool,
-    /// Whether our owner wants alerts, and has no watcher that can send them.
-    lacks_watcher: bool,
     probes: PortProbes,
     mesh: Mesh,
     /// With 8 masternodes on the dial list: the fifth lowest and the fifth highest of their clocks
@@ -145,7 +143,6 @@ impl Peers {
             dialler: Dialler::default(),
             patience: Patience::default(),
             is_partitioned: false,
-            lacks_watcher: false,
             probes: PortProbes::default(),
             mesh: Mesh::default(),
             majority_clock_bounds: (None, None),
@@ -797,7 +794,8 @@ impl Peers {
     /// peers that have not said who they are, observers, and masternodes. Of masternodes we keep
     /// those that have us on their dial list: the lottery decides who these are, so that nobody can
     /// be on many lists by wanting to. At a launch the founders are on all lists. So among those we
-    /// keep the active members, since blocks and seals depend on them.
+    /// keep the active members, since blocks and seals depend on them. Before all of these, a reader
+    /// keeps the other readers.
     fn evict_if_over_limit(&mut self, ctx: &mut EventContext, new: PeerId) -> bool {
         let kind = |peer: &Peer| (peer.dialled, peer.is_ready(), peer.masternode);
         let Some(kind_of_new) = self.peers.get(&new).map(kind) else { return false };
@@ -815,7 +813,9 @@ impl Peers {
 
         let evicted = match kind_of_new {
             (_, true, true) => {
-                let rank = |peer: &Peer| (peer.dials_us, self.is_active(peer));
+                let is_fellow = |key: PublicKey| self.dialler.is_fellow_reader(&key);
+                let rank =
+                    |it: &Peer| (it.key.is_some_and(is_fellow), it.dials_us, self.is_active(it));
                 let masternodes = alike.iter().map(|it| (it.id, it.endpoint.ip, rank(it)));
                 choose_evicted(&masternodes.collect::<Vec<_>>())
             }

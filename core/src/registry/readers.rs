@@ -92,7 +92,7 @@ impl Readers {
         }
     }
 
-    pub(crate) fn list(&self) -> impl ExactSizeIterator<Item = &LedgerReader> {
+    pub(crate) fn list(&self) -> impl ExactSizeIterator<Item = &LedgerReader> + Clone {
         self.readers.iter().map(|reader| &reader.named)
     }
 

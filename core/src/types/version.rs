@@ -22,6 +22,8 @@ pub(crate) const FIRST_WITH_UNSET_CLOCKS: u32 = pack_version("0.5.0");
 pub(crate) const FIRST_THAT_PULLS: u32 = pack_version("0.6.0");
 /// The first version that knows the messages of `extension/compact.rs` (§11).
 pub(crate) const FIRST_WITH_COMPACT_MESSAGES: u32 = pack_version("0.7.0");
+/// The first version whose contact goes only to a coin's readers, and that confirms it as one (§15).
+pub(crate) const FIRST_WATCHED_BY_READERS: u32 = pack_version("0.8.0");
 
 /// Packs `major.minor.patch` into a number. A suffix such as `-beta` is ignored.
 const fn pack_version(text: &str) -> u32 {

@@ -7,7 +7,7 @@ use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::compact::CompactSort;
 
 use crate::ledger::{Account, Transaction, address_of};
-use crate::participants::{Participants, endpoint, ip};
+use crate::participants::Participants;
 
 /// The balances and registrations after a block.
 #[derive(Debug, Clone, Default)]
@@ -44,11 +44,12 @@ impl Book {
                         || self.entries.values().any(|it| it.address == address);
                     let weight = [3, 2, 1].into_iter().find(|it| covers(&owner, *it));
                     let Some(weight) = weight.filter(|_| !is_taken) else { continue };
+                    let (ip, port) = participants.registered_endpoint(host);
                     let entry = Registered {
                         address,
                         name: None,
-                        ip: ip(host),
-                        port: endpoint(host).port,
+                        ip,
+                        port,
                         weight,
                         owner: address_of(owner),
                         reward: address_of(reward),

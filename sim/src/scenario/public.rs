@@ -6,6 +6,7 @@
 //!
 //! May import: no other scenario.
 
+mod alerts;
 mod closed_crowd;
 mod crowd;
 mod light;

@@ -10,7 +10,6 @@ use hypernode_core::internal::{set_voters_for_polling, signatures_of_last_event}
 use hypernode_core::node::supervisor::Supervisor;
 use hypernode_core::node::{Node, Setup};
 use hypernode_core::types::clock::Timestamp;
-use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::{Endpoint, Family};
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::message::{ByeReason, Message};
@@ -68,7 +67,7 @@ impl World {
             listen: Endpoint { ip: Family::V6.unspecified(), ..host.endpoint },
             public: host.public_host.clone(),
             entry_points: Vec::new(),
-            contact: Contact::parse("mailto:owner@example.org").ok(),
+            contact: host.contact.clone(),
             is_metered: host.is_metered,
         };
         self.trace.record_world_action(self.now, index, "start");

@@ -3,6 +3,7 @@
 
 use hypernode_core::contract::event::{Answer, Request};
 use hypernode_core::node::Node;
+use hypernode_core::types::network::Source;
 use hypernode_core::types::watch::{Notice, Occasion, WATCHERS_MAX, WatchCall};
 
 use super::{Task, World};
@@ -160,8 +161,14 @@ impl World {
         {
             return Some(format!("is not connected with host {other} while all are up"));
         }
+
+        let network = &self.participants.network;
+        let may_watch = |other: &usize| {
+            let key = self.hosts[*other].public_key();
+            network.source != Source::Ledger || network.readers().iter().any(|it| it.key == key)
+        };
         let watchers = self.watchers_of(host).len();
-        (watchers < others.count().min(WATCHERS_MAX))
+        (watchers < others.filter(may_watch).count().min(WATCHERS_MAX))
             .then(|| format!("has only {watchers} watchers while all are up"))
     }
 

@@ -80,18 +80,21 @@ fn explain_no_watchers(status: &NodeStatus, alerts: &AlertStatus) -> Finding {
 
     let is_public = status.ledger.is_some();
     let unable = alerts.cannot_send.join(", ");
-    let none_found = "no member that sends messages was found yet";
+    let none_found = match is_public {
+        true => "no reader has confirmed your contact yet",
+        false => "no member that sends messages was found yet",
+    };
     let is_mail = alerts.contact.as_ref().is_some_and(|it| it.web_host().is_none());
 
     if is_public && !status.masternode {
         note("others watch it only while it is registered")
     } else if is_public && !unable.is_empty() {
         let advice = if is_mail {
-            "few boards can send mail; use an https contact, such as one at ntfy.sh"
+            "they may have no mail account; use an https contact, such as one at ntfy.sh"
         } else {
-            "check that your contact is right, and can be reached from the internet"
+            "check that your contact is right. If it is, ask the coin's maintainers whether `hypernode-watch` runs on the readers"
         };
-        warning("the other members cannot send to your contact").with_action(advice)
+        warning("the readers cannot send to your contact").with_action(advice)
     } else if !unable.is_empty() {
         let advice = if is_mail {
             "mail needs an account on their boards, and an https contact needs none; `hypernode check` there says more"
@@ -103,6 +106,7 @@ fn explain_no_watchers(status: &NodeStatus, alerts: &AlertStatus) -> Finding {
         note(none_found)
     } else if is_public {
         warning(none_found)
+            .with_action("if this lasts, ask the coin's maintainers to look at their readers")
     } else if status.peers.masternodes == 0 {
         let advice = match (status.masternode, status.peers.to_dial) {
             (true, 0) => "if this is the only board so far, invite a friend",

@@ -246,6 +246,11 @@ fn request_test_alert(api: &ApiClient, json: bool, out: &mut Output) -> CommandR
         }
         watchers = vec![own.clone()];
     }
+    if watchers.is_empty() && status.ledger.is_some() {
+        let message = "no reader watches this board";
+        return Err(Failure::new(Exit::Later, "no_watcher", message)
+            .action("readers watch it while it is registered; `hypernode status` says more"));
+    }
     if watchers.is_empty() {
         let message = "no connected member can send messages to your contact";
         return Err(Failure::new(Exit::Later, "no_watcher", message).action(

@@ -15,8 +15,10 @@ use smol::channel::{self, Receiver};
 
 use super::delivery::SendResult;
 use super::message::{Envelope, Source};
+use super::quota::Quota;
 use super::sender::{Sender, summarise_error};
 use crate::base::text::output::print_stderr;
+use crate::documents::OwnerDocument;
 
 /// The most messages that wait or are being sent: to our own owner, and again to all others.
 pub(crate) const QUEUED_MAX: usize = 32;
@@ -29,6 +31,7 @@ pub(crate) type Attempt = (Envelope, SendResult);
 /// The messages that are on their way. Times are seconds since the service has started.
 pub(crate) struct AlertQueue {
     pub sender: Sender,
+    pub quota: Quota,
     /// Messages in their order of arrival. The first for each contact is being sent.
     queued: Vec<Envelope>,
     ended: (channel::Sender<Attempt>, Receiver<Attempt>),
@@ -48,9 +51,9 @@ struct FailedAttempt {
 
 impl AlertQueue {
     pub(crate) fn new(sender: Sender) -> AlertQueue {
-        let (queued, failures) = Default::default();
+        let (quota, queued, failures) = Default::default();
         let ended = channel::bounded(QUEUED_MAX);
-        AlertQueue { sender, queued, ended, failures, owed_count: 0 }
+        AlertQueue { sender, quota, queued, ended, failures, owed_count: 0 }
     }
 
     /// Whether the message may be sent now. Monitors offer theirs only once, and time their own
@@ -65,7 +68,7 @@ impl AlertQueue {
 
     /// Queues a message if it is accepted, and returns whether it was.
     pub(crate) fn offer(&mut self, now: u64, envelope: Envelope) -> bool {
-        if !self.accepts(now, &envelope) {
+        if !self.accepts(now, &envelope) || !self.quota.take(now, &envelope) {
             return false;
         }
         if self.first_for(&envelope).is_none() {
@@ -108,8 +111,11 @@ impl AlertQueue {
             it.has_same_destination(&envelope)
                 && (it.source == *source || delivery != Delivery::Sent)
         };
-        let ended = self.queued.iter().filter(|it| leaves(it)).cloned().collect();
+        let ended: Vec<Envelope> = self.queued.iter().filter(|it| leaves(it)).cloned().collect();
         self.queued.retain(|it| !leaves(it));
+        if delivery != Delivery::Sent {
+            ended.iter().for_each(|it| self.quota.refund(it));
+        }
 
         if let Some(next) = self.first_for(&envelope) {
             self.start(next.clone());
@@ -135,6 +141,15 @@ impl AlertQueue {
     /// Lets every message be tried again at once, since a cause of failures has ended.
     pub(crate) fn forget_failures(&mut self) {
         self.failures.clear();
+    }
+
+    /// Forgets the failures at contacts that their owners have replaced. The node would otherwise go
+    /// on saying that we cannot reach those owners.
+    pub(crate) fn forget_former_contacts(&mut self, owners: &[OwnerDocument]) {
+        self.failures.retain(|FailedAttempt { envelope, .. }| {
+            let present = envelope.find_owner(owners).map(|owner| &owner.contacts);
+            present.zip(envelope.contact.as_ref()).is_none_or(|(all, it)| all.contains(it))
+        });
     }
 
     /// Tells the node what has failed. The caller knows which kinds of message we can send.

@@ -23,6 +23,7 @@ use crate::documents::OwnerDocument;
 use crate::services::alerts::copies::Copies;
 use crate::services::alerts::message::{Event, Message};
 use crate::services::alerts::outbox::Outbox;
+use crate::services::alerts::quota::Quota;
 use crate::services::alerts::wording::{Board, PastOutage, Wording, test_text};
 use crate::shell::disk::json_file;
 use crate::shell::disk::small_file::{Contents, SmallFile, set_aside};
@@ -78,6 +79,8 @@ pub(crate) struct Memory {
     /// When another member has last sent a test to our owner.
     tested_at: Option<Timestamp>,
     pub copies: Copies,
+    /// A copy of the queue's, so that a restart does not begin the day anew.
+    pub quota: Quota,
     /// The newest slot of this node that was looked at.
     slot: Option<(Round, Slot)>,
     /// The last poll during a start or an outage. Turns before it are sealed later, and are no news.

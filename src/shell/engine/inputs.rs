@@ -57,6 +57,7 @@ impl InputQueue {
 /// again each time that it is set.
 fn is_same_setting(one: &Input, other: &Input) -> bool {
     match (one, other) {
+        (Input::OwnerWishes(a), Input::OwnerWishes(b)) => a == b,
         (Input::Readers(a), Input::Readers(b)) => a == b,
         (Input::Registration(a), Input::Registration(b)) => a == b,
         (Input::RestoredKey(a), Input::RestoredKey(b)) => a == b,

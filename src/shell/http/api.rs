@@ -84,7 +84,7 @@ pub(crate) use answer::{ApiResult, RawResult, ok};
 pub use error::ApiError;
 pub(crate) use exchange::HttpExchange;
 use exchange::{BODY_BYTES_MAX, HEAD_BYTES_MAX};
-pub(crate) use node_handle::{NodeHandle, WatchedOwners};
+pub(crate) use node_handle::NodeHandle;
 pub(crate) use request::{ApiRequest, text_option};
 pub(crate) use service::ApiState;
 pub use socket::{SOCKET_PATH_MAX, SocketError, bind};

@@ -16,6 +16,7 @@ use crate::contract::tables::Batch;
 use crate::types::address::Address;
 use crate::types::endpoint::Endpoint;
 use crate::types::extension::ExtensionMessage;
+use crate::types::extension::preferences::OwnerWishes;
 use crate::types::extension::relay::Ticket;
 use crate::types::extension::restart::Restart;
 use crate::types::hash::Hash;
@@ -68,6 +69,10 @@ pub enum Input {
     /// A member has said, by another way than the network, that it is at these hosts now. The
     /// driver has checked that this comes from the member. The node dials it at once.
     MemberMoved { member: PublicKey, hosts: Vec<HostPort> },
+    /// The owner has set how alerts are worded, or a second contact for them.
+    OwnerWishes(OwnerWishes),
+    /// The node is about to leave its network. It connects with its watchers, so that they hear why.
+    DialWatchers,
 }
 
 /// What is known of a key that comes from a backup file.

@@ -31,12 +31,16 @@ impl RollCall {
         self.unheard.get(member).copied()
     }
 
+    pub(super) fn unheard(&self) -> impl Iterator<Item = &PublicKey> {
+        self.unheard.keys()
+    }
+
     /// Takes a member off the list, since it has shown in another way that it runs.
     pub(super) fn excuse(&mut self, member: &PublicKey) {
         self.unheard.remove(member);
     }
 
-    /// Brings the list up to date. Returns true once in a round, when it is made anew.
+    /// Brings the list up to date. That is done a few times in a slot, and then returns true.
     pub(super) fn update(
         &mut self,
         now: Now,
@@ -60,6 +64,6 @@ impl RollCall {
         } else {
             self.unheard.retain(|key, _| is_silent(key));
         }
-        is_new
+        true
     }
 }

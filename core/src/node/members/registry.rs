@@ -17,6 +17,7 @@ use crate::types::clock::{Monotonic, Now, Round, Slot};
 use crate::types::extension::compact::RegistryChanges;
 use crate::types::extension::reading::ReadingMessage;
 use crate::types::hash::{Hash, hash};
+use crate::types::key::PublicKey;
 use crate::types::network::LedgerReader;
 
 /// The list is stuck when this many seals in a row have ignored a change. A single one does that
@@ -48,13 +49,20 @@ pub(in crate::node) struct RegistryTracker {
     settled: Option<(SettleInputs, Monotonic)>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+/// The readers that other parts of the node want to be connected with now.
+#[derive(PartialEq, Eq)]
+pub(super) enum WantedReaders {
+    All,
+    These(Vec<PublicKey>),
+}
+
+#[derive(PartialEq, Eq)]
 struct SettleInputs {
     round: Round,
     seal_index: u64,
     ledger_revision: u64,
     connection_changes: u64,
-    wants_all_readers: bool,
+    wanted: WantedReaders,
 }
 
 impl RegistryTracker {
@@ -159,15 +167,15 @@ impl RegistryTracker {
         self.own.on_disconnected(peer);
     }
 
-    /// Renews our readings, counts those of the readers, and dials the readers whose visit is due.
-    /// With `wants_all_readers`, all of them are dialled.
+    /// Renews our readings, counts those of the readers, and dials the readers whose visit is due
+    /// or that are `wanted`.
     pub(super) fn settle(
         &mut self,
         ctx: &mut EventContext,
         replica: &mut Replica,
         ledger: &LedgerFollower,
         book: &AddressBook,
-        wants_all_readers: bool,
+        wanted: WantedReaders,
     ) {
         let (now, round) = (ctx.now.mono, replica.voting_round(ctx.now));
         let inputs = SettleInputs {
@@ -175,9 +183,9 @@ impl RegistryTracker {
             seal_index: replica.chain().sealed().checkpoint.index,
             ledger_revision: ledger.revision(),
             connection_changes: replica.peers.connection_changes(),
-            wants_all_readers,
+            wanted,
         };
-        if self.settled.is_some_and(|(seen, until)| seen == inputs && now < until) {
+        if self.settled.as_ref().is_some_and(|(seen, until)| *seen == inputs && now < *until) {
             return;
         }
 
@@ -196,15 +204,29 @@ impl RegistryTracker {
         let visits = || self.readers.visits(round, turn, slot_ms);
         let times = visits().map(|(_, at)| at).chain(self.readers.due());
         self.next_visit_at = times.filter(|at| *at > now).min();
-        let is_visited = |reader: &&LedgerReader| {
-            wants_all_readers || visits().any(|(it, at)| it == *reader && at <= now)
+        let is_visited = |reader: &&LedgerReader| match &inputs.wanted {
+            WantedReaders::All => true,
+            WantedReaders::These(keys) => {
+                keys.contains(&reader.key) || visits().any(|(it, at)| it == *reader && at <= now)
+            }
         };
         let targets =
             self.readers.list().filter(is_visited).map(|it| dial_target(it, book)).collect();
         replica.peers.set_readers(targets);
+        replica.peers.set_fellow_readers(self.fellow_readers(replica, book));
 
         let review_at = now.plus(REVIEW_INTERVAL_MS);
         self.settled = Some((inputs, self.next_visit_at.map_or(review_at, |at| at.min(review_at))));
+    }
+
+    /// The other readers, if this node is a registered one. They stay connected, since each must know
+    /// at once what the others have written to a board's owner (§15).
+    fn fellow_readers(&self, replica: &Replica, book: &AddressBook) -> Vec<Target> {
+        let is_own = |reader: &&LedgerReader| reader.key == replica.peers.own_key();
+        if !self.readers.list().any(|it| is_own(&it)) || !replica.is_masternode() {
+            return Vec::new();
+        }
+        self.readers.list().filter(|it| !is_own(it)).map(|it| dial_target(it, book)).collect()
     }
 
     /// The newest registry on which the readers agree.

@@ -84,6 +84,13 @@ impl Peers {
         }
     }
 
+    /// Sets the other readers, with which a reader stays connected.
+    pub(crate) fn set_fellow_readers(&mut self, readers: Vec<Target>) {
+        if self.dialler.set_fellow_readers(readers) {
+            self.next_tick_at = Monotonic(0);
+        }
+    }
+
     /// Draws some of these registered endpoints as entry points, in place of the last draw. One
     /// with which we are connected stays.
     pub(crate) fn draw_entry_points(&mut self, mut registered: Vec<Endpoint>) {

@@ -126,6 +126,8 @@ pub(crate) struct Dialler {
     test_partners: Vec<Target>,
     /// The readers that we visit now (§5). They need not be members.
     readers: Vec<Target>,
+    /// The other readers, if we are one. They stay connected as peers.
+    fellow_readers: Vec<Target>,
     /// Members that we dial beside the list. In a small network these are all others. In a large
     /// one they are some that have been away for so long that they are on no dial list: when one
     /// returns, it may know none of our addresses.
@@ -167,6 +169,11 @@ impl Dialler {
     pub(crate) fn is_wanted_as_peer(&self, key: &PublicKey) -> bool {
         let members = self.list.iter().chain(&self.test_partners).chain(&self.extra_targets);
         members.chain(&self.substitutes).chain(&self.candidates).any(|target| target.key == *key)
+            || self.is_fellow_reader(key)
+    }
+
+    pub(crate) fn is_fellow_reader(&self, key: &PublicKey) -> bool {
+        self.fellow_readers.iter().any(|target| target.key == *key)
     }
 
     /// The endpoints at which we look for a target.
@@ -230,6 +237,16 @@ impl Dialler {
             // The last visit was a short connection, which must not count as a failure.
             self.forget_unused();
             self.readers = readers;
+        }
+        has_changed
+    }
+
+    /// Returns whether they have changed.
+    pub(crate) fn set_fellow_readers(&mut self, readers: Vec<Target>) -> bool {
+        let has_changed = readers != self.fellow_readers;
+        if has_changed {
+            self.fellow_readers = readers;
+            self.forget_unused();
         }
         has_changed
     }
@@ -576,8 +593,8 @@ impl Dialler {
     fn pace(&self, target: &Target, endpoint: &Endpoint, connections: &Connections) -> DialPace {
         let has_answered =
             self.attempts.get(endpoint).is_some_and(|it| it.answered_by == Some(target.key));
-        let is_trusted =
-            has_answered || target.trusted.contains(endpoint) || self.readers.contains(target);
+        let is_reader = self.readers.contains(target) || self.fellow_readers.contains(target);
+        let is_trusted = has_answered || target.trusted.contains(endpoint) || is_reader;
         let has_just_failed = self.attempts.get(endpoint).is_some_and(DialHistory::has_just_failed);
         let is_among = |targets: &[Target]| targets.iter().any(|it| it.key == target.key);
         let is_awaited = is_among(&self.test_partners) || is_among(&self.readers);
@@ -628,7 +645,8 @@ impl Dialler {
 
     fn targets(&self) -> impl Iterator<Item = &Target> {
         let members = self.list.iter().chain(&self.test_partners).chain(&self.extra_targets);
-        members.chain(&self.readers).chain(&self.substitutes).chain(&self.candidates)
+        let readers = self.readers.iter().chain(&self.fellow_readers);
+        members.chain(readers).chain(&self.substitutes).chain(&self.candidates)
     }
 
     fn entry_points(&self) -> impl Iterator<Item = Endpoint> {

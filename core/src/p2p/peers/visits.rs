@@ -29,12 +29,6 @@ impl Peers {
         self.peers.get(self.ids_by_key.get(key)?)
     }
 
-    /// Sets whether our owner has no watcher. A reader may be the only member that can send mail,
-    /// and watchers are chosen among the peers.
-    pub(crate) fn set_lacks_watcher(&mut self, lacks_watcher: bool) {
-        self.lacks_watcher = lacks_watcher;
-    }
-
     /// Announces a visit on a connection that we have dialled, if we only have questions for the node
     /// that has sent this hello.
     pub(super) fn begin_visit(&mut self, ctx: &mut EventContext, id: PeerId, hello: &Hello) {
@@ -78,7 +72,7 @@ impl Peers {
     }
 
     fn needs_readers_as_peers(&self) -> bool {
-        !self.expects_closed_ports() || self.is_partitioned || self.lacks_watcher
+        !self.expects_closed_ports() || self.is_partitioned
     }
 }
 
@@ -114,7 +108,7 @@ mod tests {
     #[test]
     fn visited_reader_is_no_peer_until_the_board_needs_it() {
         let needs: [fn(&mut Peers); 3] = [
-            |peers| peers.set_lacks_watcher(true),
+            |peers| peers.set_fellow_readers(vec![target(9)]),
             |peers| peers.set_partitioned(true),
             |peers| peers.set_substitutes(vec![target(9)], Vec::new()),
         ];

@@ -78,10 +78,20 @@ pub(super) const ROWS: &[ReasonKind] = &[
         .alerts()
         .local(),
     task("unwatched", "Nobody would tell you if this board vanished")
-        .when("the other members cannot send to your contact")
+        .when("the other members, or a coin's readers, cannot send to your contact")
         .advice("The other boards cannot send to your contact. Choose another, such as ntfy.")
         .link("See alerts", "#/settings/alerts")
         .check(unwatched_hint)
+        .alerts()
+        .local(),
+    task("contact_exposed", "Strangers know where your alerts go")
+        .when("on a coin's network, release 0.7.0 or an earlier one has given a web contact to other holders")
+        .advice(
+            "Make a new ntfy topic, webhook or token, also for a second contact. Only the coin's \
+             readers will learn it.",
+        )
+        .link("See alerts", "#/settings/alerts")
+        .check(exposed_contact_hint)
         .alerts()
         .local(),
     task("signature_refused", "This board has stopped itself from signing twice")
@@ -181,6 +191,12 @@ fn unwatched_hint(Facts { status, .. }: &Facts) -> Option<String> {
         && alerts.watchers.is_empty()
         && !alerts.cannot_send.is_empty())
     .then(|| text.to_owned())
+}
+
+fn exposed_contact_hint(Facts { status, .. }: &Facts) -> Option<String> {
+    let text = "an earlier release has given your contact to other holders' boards; set a new one \
+                with `hypernode watch --contact ADDRESS`, and replace a second contact too";
+    status.alerts.as_ref()?.is_exposed.then(|| text.to_owned())
 }
 
 fn refused_signature_hint(Facts { status, .. }: &Facts) -> Option<String> {

@@ -2,10 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::ExtensionMessage;
 use crate::types::contact::Contact;
 
 /// The longest name of a time zone. Real ones have at most half of that.
 const ZONE_NAME_BYTES_MAX: usize = 64;
+/// A board's name travels in the frame of the line's verdicts. Nodes of a coin's network ignore all
+/// else in that frame.
+pub const BOARD_NAME_PREFIX: &[u8] = b"board name:";
 
 /// How an owner wants to get alerts, apart from the first contact.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,6 +19,27 @@ pub struct AlertPreferences {
     pub second_contact: Option<Contact>,
     /// The IANA name of the zone in which alerts give times, such as `Europe/Berlin`.
     pub time_zone: Option<String>,
+}
+
+/// All that our watchers learn beside the request.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OwnerWishes {
+    /// As [`AlertPreferences::for_watchers`] returns them.
+    pub preferences: AlertPreferences,
+    /// What alerts call the board on a coin's network.
+    pub board_name: Option<String>,
+}
+
+impl OwnerWishes {
+    /// Among friends the name is left out, since its frame would displace the verdicts about our line.
+    pub fn to_frames(&self, is_coin: bool) -> Vec<ExtensionMessage> {
+        let mut frames = vec![ExtensionMessage::Preferences(self.preferences.clone())];
+        if is_coin {
+            let name = self.board_name.as_deref().unwrap_or_default();
+            frames.push(ExtensionMessage::Line([BOARD_NAME_PREFIX, name.as_bytes()].concat()));
+        }
+        frames
+    }
 }
 
 impl AlertPreferences {

@@ -3,14 +3,13 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Answer, Effect, Request};
+use hypernode_core::contract::event::Effect;
 use hypernode_core::contract::note::Note;
 use hypernode_core::internal::report::health::Health;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Profile;
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::sign::{ProtectionState, SignState};
-use hypernode_core::types::watch::{Occasion, WatchCall};
 
 use super::stage::{READERS, SERVERS, Stage};
 use crate::honest_network::all_sealed_round;
@@ -18,7 +17,7 @@ use crate::participants::{NetworkSpec, Participants};
 use crate::router::Router;
 use crate::traffic::Traffic;
 
-const SLOT_MS: u64 = 60_000;
+pub(super) const SLOT_MS: u64 = 60_000;
 /// How many times slower than a PC a board is, and one that is starved of CPU time.
 const BOARD_SLOWDOWN: u64 = 8;
 const STARVED_SLOWDOWN: u64 = 7_000;
@@ -50,7 +49,7 @@ pub(super) fn launch(seed: &str, members: usize, open: usize, forge_peers_min: u
 }
 
 impl Stage {
-    fn reason_codes(&self, host: usize) -> Vec<String> {
+    pub(super) fn reason_codes(&self, host: usize) -> Vec<String> {
         let reasons = self.world.verdict(host).expect("it runs").reasons;
         reasons.into_iter().map(|it| it.code).collect()
     }
@@ -85,26 +84,6 @@ impl Stage {
             }
         }));
         members
-    }
-
-    /// Runs `hypernode watch` on these hosts, and returns when and of whom owners were told.
-    pub(super) fn watch(&mut self, hosts: &[usize], ms: u64) -> Vec<(u64, usize)> {
-        let (start, mut told) = (self.world.now, Vec::new());
-        while self.world.now < start + ms {
-            for host in hosts {
-                let call = WatchCall { can_tell: true, ..WatchCall::default() };
-                let request = |call| Request::Watch(Box::new(call));
-                let answer = self.world.request_blocking(*host, request(call.clone()));
-                let Some(Answer::Watched(notices)) = answer else { continue };
-                let sent = notices.iter().map(|it| (it.member, it.occasion)).collect();
-                self.world.request_blocking(*host, request(WatchCall { sent, ..call }));
-                let alarms = notices.iter().filter(|it| it.occasion == Occasion::Away);
-                let members = alarms.filter_map(|it| self.world.participants.host_of(&it.member));
-                told.extend(members.map(|member| (self.world.now - start, member)));
-            }
-            self.run_for(5_000);
-        }
-        told
     }
 }
 
@@ -156,43 +135,6 @@ fn overload_gets_no_board_called_away_and_a_dead_one_is_found_afterwards() {
         keys.dedup();
         assert_eq!(keys, [stage.world.hosts[dead].public_key()]);
     }
-}
-
-#[test]
-fn closed_boards_stay_well_and_only_the_owner_of_a_dead_one_is_told() {
-    let mut stage = launch("alerts", 30, 6, 4);
-    let (round_ms, watchers, dead) = (stage.round_ms(), [0, 1, 2, 3], 20);
-    assert_eq!(stage.watch(&watchers, round_ms), []);
-    for _ in 0..round_ms / 10_000 {
-        assert_eq!(stage.watch(&watchers, 10_000), []);
-        stage.assert_all_are_well();
-    }
-
-    stage.world.switch_off(dead);
-    let told = stage.watch(&watchers, 2 * round_ms);
-    assert!(matches!(told[..], [(0..=90_000, host)] if host == dead), "{told:?}");
-
-    // A node that starts now has never been connected with the dead board.
-    let (late, key) = (21, stage.world.hosts[dead].public_key());
-    stage.world.restart(late, 1_000);
-    assert_eq!(stage.watch(&watchers, 3 * SLOT_MS), []);
-    let presence = stage.node(late).presence();
-    let is_down =
-        |host: &usize| presence.not_up_since(&stage.world.hosts[*host].public_key()).is_some();
-    assert_eq!(Vec::from_iter((0..30).filter(is_down)), [dead]);
-    assert_eq!(presence.away(&key), None);
-}
-
-#[test]
-fn watcher_that_has_missed_the_search_finds_the_dead_board_by_its_heartbeat() {
-    let mut stage = launch("roll call", 20, 5, 1);
-    let (round_ms, watcher, dead) = (stage.round_ms(), 3, 15);
-    assert_eq!(stage.watch(&[watcher], 2 * round_ms), []);
-    [watcher, dead].into_iter().for_each(|host| stage.world.switch_off(host));
-    stage.run_for(3 * SLOT_MS);
-    stage.world.start_at(watcher, stage.world.now);
-    let told = stage.watch(&[watcher], round_ms);
-    assert!(matches!(told[..], [(_, host)] if host == dead), "{told:?}");
 }
 
 #[test]

@@ -72,8 +72,7 @@ fn is_registry_part(content: &Content) -> bool {
 #[test]
 fn visits_carry_only_questions_and_a_new_registry_travels_as_its_changes() {
     let mut stage = launch("visits", MEMBERS, OPEN_PORTS, 1);
-    // A board without a watcher needs the readers as peers.
-    stage.watch(&Vec::from_iter(0..OPEN_PORTS), 2 * stage.round_ms());
+    stage.run_rounds(2);
     stage.world.ledger.sell(50);
     let all = stage.overhear(3);
     assert!(stage.is_registry_current() && !stage.votes(50));
@@ -86,8 +85,9 @@ fn visits_carry_only_questions_and_a_new_registry_travels_as_its_changes() {
     visits.retain(|_, frames| !frames.iter().any(is_greeting));
     assert!(visits.len() > MEMBERS && 10 * visits.len() > 9 * begun, "{} of {begun}", visits.len());
 
-    // Hello, ping, pong and bye; readings, restarts, inquiries, and compact messages.
-    let allowed = BTreeSet::from([1, 2, 3, 16, 110, 111, 112, 114]);
+    // Hello, ping, pong and bye; contacts and their confirmations; readings, restarts, inquiries, and
+    // compact messages.
+    let allowed = BTreeSet::from([1, 2, 3, 16, 29, 96, 110, 111, 112, 114]);
     let kinds = BTreeSet::from_iter(visits.values().flatten().map(Content::kind));
     assert!(kinds.is_subset(&allowed), "{kinds:?}");
 
@@ -120,8 +120,7 @@ fn heartbeats_go_by_number_and_votes_are_packed() {
 #[test]
 fn readers_have_far_fewer_peers_than_other_open_ports_soon_after_the_launch() {
     let mut stage = launch("relief", 100, 20, 1);
-    stage.watch(&Vec::from_iter(0..20), 2 * stage.round_ms());
-    stage.run_rounds(0);
+    stage.run_rounds(2);
 
     let readers = stage.mean_peer_count(0..SERVERS);
     let others = stage.mean_peer_count(SERVERS..20);

@@ -116,7 +116,8 @@ pub(crate) async fn poll_outage_alerts(request: &ApiRequest<'_>) -> ApiResult {
 
     let engine = request.engine();
     let node = engine.node()?;
-    let watched = node.watchers().watched_members().copied().filter(|_| can_tell);
+    let watched = node.watchers().members_for_client(request.now().wall);
+    let watched = watched.copied().take_while(|_| can_tell);
     let owners = [node.public_key()].into_iter().chain(watched).map(|member| {
         let settings = &request.handle.settings;
         let preferences = settings.preferences_of(node, &member);

@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use hypernode_core::contract::event::Request;
+use hypernode_core::contract::event::step::Input;
 use hypernode_core::contract::status::Standing;
 use hypernode_core::contract::tables;
 use hypernode_core::internal::Acknowledged;
@@ -369,7 +370,7 @@ async fn start_over(
 
 /// Our watchers must hear that we start over, and in a large network they are seldom connected.
 async fn connect_to_watchers(handle: &NodeHandle) {
-    handle.engine_mut().inform_watchers();
+    handle.engine_mut().tell(Input::DialWatchers);
     handle.request_tick();
     let lacks_watcher = |node: &Node| {
         node.watchers().own_request().watchers.iter().any(|key| {

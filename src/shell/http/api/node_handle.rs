@@ -20,7 +20,6 @@ use crate::shell::host::tasks::JobSupervisor;
 use crate::shell::host::ticker::Ticker;
 use crate::shell::host::worker::run_in_turn;
 use owner_settings::OwnerSettings;
-pub(crate) use watched_owners::WatchedOwners;
 
 mod own_address;
 mod owner_settings;

@@ -98,7 +98,6 @@ pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
 
     settings.change(request.context(), |it| *it = saved)?;
     if concerns_watchers {
-        request.handle.engine_mut().inform_watchers();
         // The core learns of the change only before its next input, so send it one that does nothing.
         ask_core(request.context(), Request::Watch(Box::default())).await?;
     }

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use hypernode_core::contract::event::step::IntendedRegistration;
 use hypernode_core::node::Node;
-use hypernode_core::types::extension::preferences::AlertPreferences;
+use hypernode_core::types::extension::preferences::{AlertPreferences, OwnerWishes};
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Source;
 use jiff::tz::TimeZone;
@@ -126,6 +126,10 @@ impl OwnerSettings {
         let mut engine = context.engine.borrow_mut();
         engine.set_change(self.saved().change.clone());
         engine.apply_settings(&self.in_force(), self.registration());
+        engine.set_owner_wishes(OwnerWishes {
+            preferences: self.own_preferences().for_watchers(),
+            board_name: self.in_force().board_name.clone(),
+        });
         engine.board.has_asked_to_leave = self.saved().has_asked_to_leave;
     }
 }

@@ -1,0 +1,330 @@
+//! Chooses our own watchers, and keeps them informed of what our owner wants.
+
+use std::collections::BTreeSet;
+
+use super::Watchers;
+use crate::contract::event_context::EventContext;
+use crate::contract::status::AlertStatus;
+use crate::contract::tables::Table;
+use crate::homes::presence::{Presence, send};
+use crate::p2p::peers::{Peer, Peers};
+use crate::rules::names::Names;
+use crate::rules::sealed::SealedState;
+use crate::types::clock::{DAY_MS, Monotonic, Now};
+use crate::types::compact::{CollectTree, CompactSort};
+use crate::types::contact::Contact;
+use crate::types::extension::preferences::OwnerWishes;
+use crate::types::hash::{Hash, hash};
+use crate::types::key::PublicKey;
+use crate::types::name::title;
+use crate::types::network::Network;
+use crate::types::version::FIRST_WATCHED_BY_READERS;
+use crate::types::watch::{Entrusted, Occasion, Sending, Told, WATCHERS_MAX, WatchMessage};
+
+/// For how long we dial a member that has to hear from us. Its port may be closed.
+const DIAL_MS_MAX: u64 = 60 * 60_000;
+/// After asking for a test, we stay with the readers for this long to hear that it was sent.
+const TEST_VISIT_MS: u64 = 200_000;
+/// The status lists at most this many members that cannot notify our owner.
+const MEMBERS_IN_STATUS_MAX: usize = 16;
+
+/// Puts possible watchers in an order that is always the same for one member, and differs between
+/// members. So few learn a contact over time, and readers share the work.
+pub(super) fn rank(member: &PublicKey, watcher: &PublicKey) -> Hash {
+    hash("watcher", &[&member.0, &watcher.0])
+}
+
+impl Watchers {
+    /// Replaces our owner's contact. Our watchers learn it at once, and the next tick looks for
+    /// members that can write there.
+    pub(crate) fn set_contact(
+        &mut self,
+        ctx: &mut EventContext,
+        contact: Option<Contact>,
+        peers: &Peers,
+    ) {
+        let own = &mut self.watched.entry(self.own_key).or_default().request;
+        let public = contact.clone().filter(Contact::is_public);
+        if let Some(readers) = self.readers.as_mut().filter(|_| own.contact != public) {
+            own.watchers.iter().for_each(|key| readers.forget_answer(key, ctx.now.mono));
+        }
+
+        (own.contact, self.owner_contact) = (public, contact);
+        self.next_watcher_review = ctx.now.mono;
+        self.inform_watchers(ctx, peers);
+    }
+
+    /// Replaces what our watchers learn beside the contact.
+    pub(crate) fn set_wishes(
+        &mut self,
+        ctx: &mut EventContext,
+        wishes: OwnerWishes,
+        peers: &Peers,
+    ) {
+        self.wishes = Some(wishes);
+        self.inform_watchers(ctx, peers);
+    }
+
+    /// Takes the present list of readers.
+    pub(crate) fn follow_readers(
+        &mut self,
+        now: Monotonic,
+        named: impl Iterator<Item = PublicKey> + Clone,
+        state: &SealedState,
+        network: &Network,
+    ) {
+        if let Some(readers) = &mut self.readers {
+            readers.follow(now, named, |key| state.member(&network.address_of(key)).is_some());
+        }
+    }
+
+    /// Replaces the watchers that can no longer write to our owner, and tells all who are concerned.
+    pub(super) fn choose_watchers(
+        &mut self,
+        ctx: &mut EventContext,
+        presence: &Presence,
+        peers: &Peers,
+    ) {
+        self.note_exposure(ctx);
+        let (own, now) = (self.own_request().clone(), ctx.now.mono);
+        let watchers = match &mut self.readers {
+            Some(readers) => readers.choose(&own, presence, now),
+            None => self.choose_friends(presence, peers, now),
+        };
+        if own.watchers == watchers {
+            return;
+        }
+
+        if let Some(readers) = &mut self.readers {
+            let new = watchers.iter().filter(|key| !own.watchers.contains(key));
+            new.for_each(|key| readers.forget_answer(key, now));
+        }
+        let concerned = own.watchers.iter().chain(&watchers).copied().collect_tree();
+        let row = self.watched.entry(self.own_key).or_default();
+        row.request.watchers = watchers;
+        ctx.db.put(Table::Watched, self.own_key.0.to_vec(), row);
+        self.inform(ctx, peers, concerned);
+    }
+
+    /// Keeps the watchers that are not away, and adds connected members that can send messages.
+    fn choose_friends(&self, presence: &Presence, peers: &Peers, now: Monotonic) -> Vec<PublicKey> {
+        let own = self.own_request();
+        let is_kept = |key: &PublicKey| own.contact.is_some() && presence.away(key).is_none();
+        let mut watchers: Vec<PublicKey> = own.watchers.iter().copied().filter(is_kept).collect();
+
+        let is_able = |key: &PublicKey| self.can_alert_our_owner(key, presence, now);
+        let connected = peers.masternodes().filter_map(|peer| peer.key);
+        let mut new =
+            Vec::from_iter(connected.filter(|key| is_able(key) && !watchers.contains(key)));
+        new.compact_sort_by_key(|key| rank(&self.own_key, key));
+        watchers.extend(new);
+
+        // Watchers that cannot reach our owner any more are replaced by others that can. Relayed ones
+        // come after the others, since they know nothing about us while the relay is down.
+        let is_relayed = |key: &PublicKey| {
+            peers.masternodes().any(|it| it.key == Some(*key) && it.relayed.is_some())
+        };
+        watchers.compact_sort_by_key(|key| (!is_able(key), is_relayed(key)));
+        watchers.truncate(WATCHERS_MAX);
+        watchers
+    }
+
+    /// Remembers which contacts the inherited watchers have.
+    fn note_exposure(&mut self, ctx: &mut EventContext) {
+        let Some(first) = self.readers.as_mut().and_then(|it| it.find_inherited()) else { return };
+        for contact in [Some(first), self.second_contact().cloned()].into_iter().flatten() {
+            self.exposure.add(&mut ctx.db, &contact);
+        }
+    }
+
+    fn second_contact(&self) -> Option<&Contact> {
+        self.wishes.as_ref()?.preferences.second_contact.as_ref()
+    }
+
+    /// Sends our changed request to our watchers, now or when they are connected.
+    pub(super) fn inform_watchers(&mut self, ctx: &mut EventContext, peers: &Peers) {
+        self.inform(ctx, peers, self.own_request().watchers.iter().copied().collect_tree());
+    }
+
+    fn inform(&mut self, ctx: &mut EventContext, peers: &Peers, mut members: BTreeSet<PublicKey>) {
+        if let Some(readers) = self.readers.as_mut().filter(|_| !members.is_empty()) {
+            readers.on_request_changed(ctx.now.mono);
+            members.extend(readers.keys());
+        }
+
+        for member in members {
+            if let Some(peer) = peers.connection_with(&member).filter(|peer| peer.masternode) {
+                self.send_request(ctx, peer);
+            } else if !self.is_reader(&member) {
+                self.dial(member, ctx.now.mono);
+            }
+        }
+    }
+
+    /// Connects with all our watchers as peers, so that they get our last words.
+    pub(crate) fn dial_watchers(&mut self, now: Monotonic) {
+        self.own_request().watchers.clone().into_iter().for_each(|key| self.dial(key, now));
+    }
+
+    /// Friends dial each other anyway.
+    fn dial(&mut self, member: PublicKey, now: Monotonic) {
+        if self.readers.is_some() {
+            self.to_dial.insert(member, now.plus(DIAL_MS_MAX));
+            self.needs_to_dial = true;
+        }
+    }
+
+    /// The members that we should dial as peers.
+    pub(crate) fn members_to_dial(&self) -> impl Iterator<Item = &PublicKey> {
+        self.to_dial.keys()
+    }
+
+    /// Whether there are new members to dial. Reported once.
+    pub(crate) fn take_need_to_dial(&mut self) -> bool {
+        std::mem::take(&mut self.needs_to_dial)
+    }
+
+    /// The readers that we should visit now: they lack our request, or are about to send a test.
+    pub(crate) fn readers_to_visit(&self, now: Now) -> Vec<PublicKey> {
+        let Some(readers) = &self.readers else { return Vec::new() };
+        let own = &self.watched[&self.own_key];
+        let tested_at = own.request.tested_at;
+        let awaits_test = tested_at > own.notified_at(Occasion::Test)
+            && (tested_at..tested_at.plus(TEST_VISIT_MS)).contains(&now.wall);
+
+        let testers = own.request.watchers.iter().filter(|_| awaits_test);
+        readers.to_visit(now.mono).chain(testers).copied().collect()
+    }
+
+    /// Whether another member is a reader of a coin's network.
+    pub(crate) fn is_reader(&self, member: &PublicKey) -> bool {
+        self.readers.as_ref().is_some_and(|it| it.is_reader(member))
+    }
+
+    /// Sends our request to a reader that we visit, if that is due.
+    pub(super) fn renew_request(
+        &mut self,
+        ctx: &mut EventContext,
+        peer: &Peer,
+        presence: &Presence,
+    ) {
+        let (Some(key), Some(readers)) = (peer.key, &self.readers) else { return };
+        if !readers.needs_request(&key, self.own_request(), ctx.now.mono) {
+            return;
+        }
+        self.send_request(ctx, peer);
+
+        // A reader of release 0.7.0 does not answer a visitor, so we go by its life sign.
+        if let Some(readers) = self.readers.as_mut().filter(|_| is_old(peer)) {
+            let assumed = Sending { mail: false, pages: true, has_failed: false };
+            readers.on_answer(&key, presence.can_tell(&key).then_some(assumed), ctx.now.mono);
+        }
+    }
+
+    /// Tells a member what we want of it. One that is not our watcher deletes the contact.
+    pub(super) fn send_request(&mut self, ctx: &mut EventContext, peer: &Peer) {
+        let Some(member) = peer.key else { return };
+        let own = &self.watched[&self.own_key];
+        let contact = own.request.contact.as_ref();
+        let may_learn = self.readers.as_ref().is_none_or(|it| it.may_learn(&member, contact));
+        let is_watcher = may_learn && contact.is_some() && own.request.watchers.contains(&member);
+        let request = if is_watcher { own.request.clone() } else { Entrusted::default() };
+        send(ctx, peer.id, WatchMessage::Entrust(request));
+
+        // An inherited watcher keeps the wishes that it has, and learns no new second contact.
+        let is_coin = self.readers.is_some();
+        if is_watcher && (!is_coin || self.is_reader(&member)) {
+            for frame in self.wishes.iter().flat_map(|it| it.to_frames(is_coin)) {
+                ctx.out.send_extension(vec![peer.id], frame);
+            }
+        }
+
+        let is_own_and_recent =
+            |told: &&Told| told.by == self.own_key && ctx.now.wall < told.at.plus(DAY_MS);
+        let all_clear = own.last_notification().filter(is_own_and_recent);
+        if let Some(told) = all_clear.filter(|_| is_watcher && is_coin) {
+            send(ctx, peer.id, WatchMessage::Told(*told));
+        }
+
+        if let Some(readers) = &mut self.readers {
+            readers.on_request_sent(&member, is_old(peer));
+        }
+    }
+
+    /// Stores which kinds of messages a member can send to our owner. From a reader, that confirms
+    /// our request.
+    pub(crate) fn set_member_capabilities(
+        &mut self,
+        now: Monotonic,
+        member: PublicKey,
+        sending: Sending,
+    ) {
+        match self.readers.as_mut().filter(|it| it.is_reader(&member)) {
+            Some(readers) => readers.on_answer(&member, Some(sending), now),
+            None => drop(self.member_alert_channels.insert(member, sending)),
+        }
+    }
+
+    /// Whether a member would get a message to our owner.
+    pub(super) fn can_alert_our_owner(
+        &self,
+        member: &PublicKey,
+        presence: &Presence,
+        now: Monotonic,
+    ) -> bool {
+        let Some(contact) = &self.own_request().contact else { return false };
+        match &self.readers {
+            Some(readers) if readers.is_reader(member) => {
+                readers.can_alert(member, contact, presence, now)
+            }
+            Some(readers) if !readers.may_learn(member, Some(contact)) => false,
+            Some(_) | None => {
+                presence.can_tell(member)
+                    && self.member_alert_channels.get(member).is_none_or(|it| it.reaches(contact))
+            }
+        }
+    }
+
+    /// Which watchers would notify our owner if this node went offline, for the status.
+    pub(crate) fn status(&self, now: Now, presence: &Presence, names: Names<'_>) -> AlertStatus {
+        let called = |key: &PublicKey| {
+            let (address, name) = names.of(key);
+            title(name, &address)
+        };
+        let own = self.own_request();
+        let is_able = |key: &&PublicKey| self.can_alert_our_owner(key, presence, now.mono);
+
+        let answering: Vec<&PublicKey> = match &self.readers {
+            Some(it) => {
+                it.keys().filter(|key| it.answer_of(key, presence, now.mono).is_some()).collect()
+            }
+            None => {
+                self.member_alert_channels.keys().filter(|key| presence.can_tell(key)).collect()
+            }
+        };
+        let unable = answering.into_iter().filter(|key| own.contact.is_some() && !is_able(key));
+
+        // A new contact would end the inherited watchers, so we ask for one only when they are gone.
+        let has_only_readers = own.watchers.iter().all(|key| self.is_reader(key));
+        let mut contacts = own.contact.iter().chain(self.second_contact());
+
+        let is_sending = self.has_client(now.mono);
+        let reaches = |contact| self.capabilities_for(&self.own_key).reaches(contact);
+        let report = self.own_alert_channels.as_ref().filter(|_| is_sending);
+        AlertStatus {
+            contact: self.owner_contact.clone(),
+            muted_until: Some(own.muted_until).filter(|until| *until > now.wall),
+            watchers: own.watchers.iter().filter(is_able).map(called).collect(),
+            cannot_send: unable.take(MEMBERS_IN_STATUS_MAX).map(called).collect(),
+            is_sending,
+            reaches_contact: is_sending && self.owner_contact.as_ref().is_some_and(reaches),
+            error: report.and_then(|it| it.error.clone()),
+            is_exposed: has_only_readers && contacts.any(|it| self.exposure.contains(it)),
+        }
+    }
+}
+
+/// Whether a peer runs a release in which any member can be the watcher of a coin's board.
+fn is_old(peer: &Peer) -> bool {
+    peer.version < Some(FIRST_WATCHED_BY_READERS)
+}

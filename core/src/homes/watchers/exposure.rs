@@ -1,0 +1,41 @@
+//! Remembers the contacts that strangers have learned, so that the owner is asked for new ones.
+//!
+//! Up to release 0.7.0, a coin's board gave its contact to any members. They delete it when we ask,
+//! but nobody can check that. The rows have the form that `outages/rows.rs` explains:
+//!
+//! `"exposed contact" ‖ hash of the contact`
+
+use std::collections::BTreeSet;
+
+use super::Watched;
+use crate::contract::tables::{self, Overlay, Reader, Table};
+use crate::types::compact::CollectTree;
+use crate::types::contact::Contact;
+use crate::types::hash::hash;
+
+const KEY_PREFIX: &[u8] = b"exposed contact";
+
+/// The keys of the rows.
+pub(super) struct Exposure(BTreeSet<Vec<u8>>);
+
+impl Exposure {
+    pub(super) fn load(db: &dyn Reader) -> Exposure {
+        let keys = tables::entries(db, Table::Watched, KEY_PREFIX.to_vec()).map(|(key, _)| key);
+        Exposure(keys.take_while(|key| key.starts_with(KEY_PREFIX)).collect_tree())
+    }
+
+    /// A mail address is left out: it is no secret, and lets nobody read the owner's messages.
+    pub(super) fn add(&mut self, db: &mut Overlay, contact: &Contact) {
+        if contact.web_host().is_some() && self.0.insert(row_key(contact)) {
+            db.put(Table::Watched, row_key(contact), &Watched::default());
+        }
+    }
+
+    pub(super) fn contains(&self, contact: &Contact) -> bool {
+        self.0.contains(&row_key(contact))
+    }
+}
+
+fn row_key(contact: &Contact) -> Vec<u8> {
+    [KEY_PREFIX, &hash("contact", &[contact.as_str().as_bytes()]).0].concat()
+}

@@ -1,0 +1,293 @@
+//! Decides which readers watch a coin's board, and when they get its request.
+//!
+//! A contact often holds a secret, such as the token of a bot, and a coin's members are strangers.
+//! So only registered readers learn it, whom the holder has to trust anyway. Searches reach them
+//! like any member, so they know who is away.
+//!
+//! A board is seldom connected with its readers, but it visits them (§25). Its request goes with a
+//! visit once in a round, and the reader confirms it by saying what it can send. A change causes a
+//! visit at once.
+//!
+//! Release 0.7.0 has chosen any members. These *inherited* watchers stay until two readers have
+//! confirmed, so that the owner is never without alerts. They learn no new contact.
+
+use super::choice::rank;
+use crate::homes::presence::Presence;
+use crate::types::clock::Monotonic;
+use crate::types::compact::CompactSort;
+use crate::types::contact::Contact;
+use crate::types::key::PublicKey;
+use crate::types::watch::{Entrusted, Sending, WATCHERS_MAX};
+
+/// How many readers must have confirmed before the inherited watchers go.
+const CONFIRMATIONS_NEEDED: usize = 2;
+/// The request is renewed after a round, or after this time if that is shorter. So a reader that has
+/// lost its database watches everybody again within an hour.
+const RENEWAL_MS_MAX: u64 = 45 * 60_000;
+/// An answer counts for two renewals, and for this time in which the next visit comes.
+const VISIT_INTERVAL_MS: u64 = 20 * 60_000;
+/// We try for this long to hand over a change. After that it goes with the next ordinary visit.
+const VISIT_MS_MAX: u64 = 30_000;
+
+/// The registered readers, and what they have answered.
+pub(super) struct ReaderWatchers {
+    own_key: PublicKey,
+    /// The keys of all readers, also of those that are not registered. `None` after a seal, which may
+    /// have registered one.
+    named: Option<Vec<PublicKey>>,
+    /// The registered readers without ourselves, in the order in which they write to our owner.
+    others: Vec<Reader>,
+    is_reader_itself: bool,
+    /// The contact and the watchers that were stored at the start. From the first review on, it has
+    /// only the inherited watchers that we keep.
+    stored: Entrusted,
+    is_reviewed: bool,
+    was_alone: bool,
+    renewal_ms: u64,
+}
+
+struct Reader {
+    key: PublicKey,
+    /// What the reader has last said that it can send. It is forgotten when the reader has yet to
+    /// learn the contact.
+    answer: Option<Sending>,
+    /// When that was, or since when we have waited for an answer.
+    answered_at: Monotonic,
+    request: Handover,
+    /// Until when we visit the reader only to hand over the request.
+    visit_until: Monotonic,
+    /// Whether the reader runs release 0.7.0, and so does not leave all-clears to boards.
+    is_old: bool,
+}
+
+/// How far our present request has got with a reader.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Handover {
+    Unsent,
+    Sent,
+    Confirmed,
+}
+
+impl ReaderWatchers {
+    pub(super) fn new(own_key: PublicKey, stored: Entrusted, round_ms: u64) -> ReaderWatchers {
+        ReaderWatchers {
+            own_key,
+            named: None,
+            others: Vec::new(),
+            is_reader_itself: false,
+            stored,
+            is_reviewed: false,
+            was_alone: false,
+            renewal_ms: round_ms.min(RENEWAL_MS_MAX),
+        }
+    }
+
+    pub(super) fn on_seal(&mut self) {
+        self.named = None;
+    }
+
+    /// Takes the present list of readers. It does nothing unless that or the seal has changed.
+    pub(super) fn follow(
+        &mut self,
+        now: Monotonic,
+        named: impl Iterator<Item = PublicKey> + Clone,
+        is_member: impl Fn(&PublicKey) -> bool,
+    ) {
+        if self.named.as_ref().is_some_and(|it| it.iter().copied().eq(named.clone())) {
+            return;
+        }
+        self.named = Some(named.clone().collect());
+
+        let mut keys: Vec<PublicKey> = named.filter(is_member).collect();
+        self.is_reader_itself = keys.contains(&self.own_key);
+        keys.retain(|key| *key != self.own_key);
+        keys.compact_sort_by_key(|key| rank(&self.own_key, key));
+        keys.dedup();
+
+        let mut former = std::mem::take(&mut self.others);
+        for key in keys {
+            let kept = former.iter().position(|it| it.key == key).map(|at| former.remove(at));
+            self.others.push(kept.unwrap_or_else(|| Reader::new(key, now)));
+        }
+    }
+
+    pub(super) fn keys(&self) -> impl Iterator<Item = &PublicKey> {
+        self.others.iter().map(|reader| &reader.key)
+    }
+
+    /// Whether another member is a reader.
+    pub(super) fn is_reader(&self, key: &PublicKey) -> bool {
+        self.find(key).is_some()
+    }
+
+    pub(super) fn is_reader_itself(&self) -> bool {
+        self.is_reader_itself
+    }
+
+    pub(super) fn are_all_readers(&self, keys: &[PublicKey]) -> bool {
+        keys.iter().all(|key| self.is_reader(key) || self.is_reader_itself && *key == self.own_key)
+    }
+
+    /// Whether all these watchers wait for us to end an alarm about us.
+    pub(super) fn leave_all_clear_to_us(&self, watchers: &[PublicKey]) -> bool {
+        watchers.iter().all(|key| self.find(key).is_some_and(|reader| !reader.is_old))
+    }
+
+    /// Whether a member may be given this contact: it is a reader, or has got the contact before.
+    pub(super) fn may_learn(&self, member: &PublicKey, contact: Option<&Contact>) -> bool {
+        self.is_reader(member)
+            || self.stored.watchers.contains(member) && self.stored.contact.as_ref() == contact
+    }
+
+    /// Finds the inherited watchers, once after the start. Returns the contact that they have, if
+    /// there are any.
+    pub(super) fn find_inherited(&mut self) -> Option<Contact> {
+        if std::mem::replace(&mut self.is_reviewed, true) {
+            return None;
+        }
+        self.stored.watchers.retain(|key| self.others.iter().all(|reader| reader.key != *key));
+        self.stored.contact.clone().filter(|_| !self.stored.watchers.is_empty())
+    }
+
+    /// The watchers that we should have now. `own` has the present ones.
+    pub(super) fn choose(
+        &mut self,
+        own: &Entrusted,
+        presence: &Presence,
+        now: Monotonic,
+    ) -> Vec<PublicKey> {
+        let Some(contact) = &own.contact else { return Vec::new() };
+        let is_listed = |key: &PublicKey| own.watchers.contains(key);
+        let is_able = |key: &PublicKey| self.can_alert(key, contact, presence, now);
+        let able: Vec<PublicKey> = self.keys().copied().filter(is_able).collect();
+
+        let needed = CONFIRMATIONS_NEEDED.min(self.others.len()).max(1);
+        let are_replaced = able.iter().filter(|key| is_listed(key)).count() >= needed;
+        let is_still_needed = !are_replaced && self.stored.contact == own.contact;
+        self.stored.watchers.retain(|key| is_still_needed && is_listed(key));
+
+        let mut readers: Vec<&Reader> = self.others.iter().collect();
+        if self.stored.watchers.is_empty() {
+            // A reader is replaced only by one that may do better.
+            let has_failed = |it: &Reader| {
+                !able.contains(&it.key)
+                    && (it.answer.is_some() || self.is_silent(it, presence, now))
+            };
+            readers.compact_sort_by_key(|it| (has_failed(it), !is_listed(&it.key)));
+            readers.truncate(WATCHERS_MAX);
+        } else {
+            readers.retain(|it| able.contains(&it.key) || is_listed(&it.key));
+            readers.compact_sort_by_key(|it| !able.contains(&it.key));
+            readers.truncate(CONFIRMATIONS_NEEDED);
+        }
+
+        let chosen = self.keys().filter(|key| readers.iter().any(|it| it.key == **key));
+        chosen.chain(&self.stored.watchers).copied().take(WATCHERS_MAX).collect()
+    }
+
+    /// Whether a reader has lately said that it can write to this contact.
+    pub(super) fn can_alert(
+        &self,
+        key: &PublicKey,
+        contact: &Contact,
+        presence: &Presence,
+        now: Monotonic,
+    ) -> bool {
+        self.answer_of(key, presence, now).is_some_and(|it| it.reaches(contact))
+    }
+
+    /// What a reader has said that it can send, unless it has been silent since.
+    pub(super) fn answer_of(
+        &self,
+        key: &PublicKey,
+        presence: &Presence,
+        now: Monotonic,
+    ) -> Option<Sending> {
+        self.find(key).filter(|reader| !self.is_silent(reader, presence, now))?.answer
+    }
+
+    fn is_silent(&self, reader: &Reader, presence: &Presence, now: Monotonic) -> bool {
+        presence.away(&reader.key).is_some()
+            || now.since(reader.answered_at) > 2 * self.renewal_ms + VISIT_INTERVAL_MS
+    }
+
+    /// Our request has changed, so all readers are visited.
+    pub(super) fn on_request_changed(&mut self, now: Monotonic) {
+        for reader in &mut self.others {
+            (reader.request, reader.visit_until) = (Handover::Unsent, now.plus(VISIT_MS_MAX));
+        }
+    }
+
+    /// Forgets the answer of a reader that has yet to learn the contact.
+    pub(super) fn forget_answer(&mut self, key: &PublicKey, now: Monotonic) {
+        if let Some(reader) = self.find_mut(key) {
+            (reader.answer, reader.answered_at) = (None, now);
+        }
+    }
+
+    /// After a time without connections we visit the readers, to hear what our owner has been told.
+    pub(super) fn track_isolation(&mut self, now: Monotonic, is_alone: bool) {
+        if std::mem::replace(&mut self.was_alone, is_alone) && !is_alone {
+            let unvisited = self.others.iter_mut().filter(|it| it.request == Handover::Confirmed);
+            for reader in unvisited.filter(|it| now.since(it.answered_at) > VISIT_MS_MAX) {
+                (reader.request, reader.visit_until) = (Handover::Unsent, now.plus(VISIT_MS_MAX));
+            }
+        }
+    }
+
+    /// The readers that we must visit now, since they lack our request.
+    pub(super) fn to_visit(&self, now: Monotonic) -> impl Iterator<Item = &PublicKey> {
+        let lacking = self.others.iter().filter(|it| it.request != Handover::Confirmed);
+        lacking.filter(move |it| now < it.visit_until).map(|reader| &reader.key)
+    }
+
+    /// Whether a visit to this reader should carry our request. One that could not write to our
+    /// contact is asked each time, since its sender may only have been restarting.
+    pub(super) fn needs_request(&self, key: &PublicKey, own: &Entrusted, now: Monotonic) -> bool {
+        let Some(reader) = self.find(key) else { return false };
+        let is_stale = |contact: &Contact| {
+            now.since(reader.answered_at) >= self.renewal_ms
+                || own.watchers.contains(key)
+                    && !reader.answer.is_some_and(|it| it.reaches(contact))
+        };
+        reader.request != Handover::Confirmed || own.contact.as_ref().is_some_and(is_stale)
+    }
+
+    pub(super) fn on_request_sent(&mut self, key: &PublicKey, is_old: bool) {
+        if let Some(reader) = self.find_mut(key) {
+            (reader.request, reader.is_old) = (Handover::Sent, is_old);
+        }
+    }
+
+    /// A reader has said what it can send. `None` ends the visit to one that does not say.
+    pub(super) fn on_answer(&mut self, key: &PublicKey, answer: Option<Sending>, now: Monotonic) {
+        let Some(reader) = self.find_mut(key).filter(|it| it.request != Handover::Unsent) else {
+            return;
+        };
+        reader.request = Handover::Confirmed;
+        if answer.is_some() {
+            (reader.answer, reader.answered_at) = (answer, now);
+        }
+    }
+
+    fn find(&self, key: &PublicKey) -> Option<&Reader> {
+        self.others.iter().find(|reader| reader.key == *key)
+    }
+
+    fn find_mut(&mut self, key: &PublicKey) -> Option<&mut Reader> {
+        self.others.iter_mut().find(|reader| reader.key == *key)
+    }
+}
+
+impl Reader {
+    fn new(key: PublicKey, now: Monotonic) -> Reader {
+        Reader {
+            key,
+            answer: None,
+            answered_at: now,
+            request: Handover::Unsent,
+            visit_until: Monotonic(0),
+            is_old: false,
+        }
+    }
+}

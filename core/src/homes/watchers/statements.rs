@@ -1,0 +1,181 @@
+//! The signed statements with which watchers keep each other from telling an owner twice.
+//!
+//! Among friends a statement goes to everybody, since two watchers may not be connected. On a coin's
+//! network that would send each alarm to thousands. So there the readers stay connected and tell
+//! each other directly, and a board hears of its own statements when it visits.
+
+use super::{TEST_ALERT_TIMEOUT_MS, Watched, Watchers};
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
+use crate::contract::tables::Table;
+use crate::homes::presence::{AHEAD_MS, Identity, Presence, send, send_to_all};
+use crate::p2p::peers::{Peer, Peers};
+use crate::rules::sealed::SealedState;
+use crate::types::clock::{DAY_MS, Timestamp};
+use crate::types::key::PublicKey;
+use crate::types::watch::{Occasion, Told, WatchMessage};
+
+/// How many statements of one member we accept and pass on in ten minutes. Those that a reader hands
+/// us directly do not count.
+const ALERT_REPORTS_PER_WINDOW_MAX: usize = 32;
+const ALERT_REPORT_WINDOW_MS: u64 = 10 * 60_000;
+/// The most statements in a greeting, which must stay far below the peer's budget.
+const STATEMENTS_IN_GREETING_MAX: usize = 512;
+
+impl Watchers {
+    /// Records that our client has notified a member's owner, and tells the other watchers, so that
+    /// none of them does it again.
+    pub(super) fn record_alert_sent(
+        &mut self,
+        ctx: &mut EventContext,
+        member: PublicKey,
+        occasion: Occasion,
+        presence: &Presence,
+        peers: &Peers,
+        identity: Identity<'_>,
+    ) {
+        let (now, is_own) = (ctx.now.wall, member == self.own_key);
+        let is_own_all_clear = is_own && occasion == Occasion::Back && self.readers.is_some();
+        let is_for_us = !is_own || occasion == Occasion::Test || is_own_all_clear;
+        let Some(watched) = self.watched.get_mut(&member).filter(|_| is_for_us) else { return };
+
+        let count = watched.sent_today(now);
+        watched.sent = (if count == 0 { now } else { watched.sent.0 }, count + 1);
+        let told = Told::sign(identity, member, occasion, now);
+        watched.told.insert(occasion, told);
+        if is_own && occasion == Occasion::Test {
+            // Otherwise a watcher that we choose later would send the test again.
+            watched.request.tested_at = Timestamp(0);
+        }
+        ctx.db.put(Table::Watched, member.0.to_vec(), watched);
+
+        if is_own && self.readers.is_some() {
+            self.inform_watchers(ctx, peers);
+        } else {
+            self.announce(ctx, told, presence, peers);
+        }
+    }
+
+    /// Sends our statement to those whom it concerns. If one of them might not get it in that way,
+    /// it goes to all members.
+    fn announce(&self, ctx: &mut EventContext, told: Told, presence: &Presence, peers: &Peers) {
+        let watchers = &self.watched[&told.member].request.watchers;
+        let others = || watchers.iter().filter(|key| **key != self.own_key);
+        let is_connected = |key: &PublicKey| peers.connection_with(key).is_some();
+        let reaches_watchers = others().all(|key| is_connected(key) || presence.is_down(key));
+        let reaches_member = told.occasion == Occasion::Away
+            || is_connected(&told.member)
+            || self.self_reliant.contains(&told.member);
+
+        let is_flooded = self.readers.is_none() || !reaches_watchers || !reaches_member;
+        if is_flooded {
+            send_to_all(ctx, peers, None, WatchMessage::Told(told));
+        }
+        let concerned = others().chain([&told.member]).filter_map(|key| peers.connection_with(key));
+        for peer in concerned.filter(|peer| !is_flooded || peer.is_visit) {
+            send(ctx, peer.id, WatchMessage::Told(told));
+        }
+    }
+
+    /// Tells a member that has connected what owners have been told last. On a coin's network it
+    /// hears only of itself, and of the members that it watches.
+    pub(super) fn repeat_statements(&self, ctx: &mut EventContext, peer: &Peer) {
+        let Some(key) = peer.key else { return };
+        let now = ctx.now.wall;
+        // A reader may return after days, and must not raise an open alarm again.
+        let is_current = |told: &&Told| {
+            now < told.at.plus(DAY_MS) || self.readers.is_some() && told.occasion == Occasion::Away
+        };
+
+        let own = self.watched.get(&key);
+        let test = own.and_then(|it| it.told.get(&Occasion::Test));
+        let test = test.filter(|told| now < told.at.plus(TEST_ALERT_TIMEOUT_MS));
+        let own = own.and_then(Watched::last_notification).filter(|told| told.by != key);
+
+        // A visit must cost the same however many members we watch.
+        let others = self.watched.iter().take_while(|_| !peer.is_visit);
+        let others = others.filter(|(of, watched)| {
+            let is_concerned = self.readers.is_none() || watched.request.watchers.contains(&key);
+            is_concerned && ![self.own_key, key].contains(of)
+        });
+        let others = others.filter_map(|(_, watched)| watched.last_notification());
+
+        let all = own.into_iter().chain(test).chain(others).filter(is_current);
+        for told in all.take(STATEMENTS_IN_GREETING_MAX) {
+            send(ctx, peer.id, WatchMessage::Told(*told));
+        }
+    }
+
+    /// A peer passes on the statement that the owner of a member was notified. Returns false if the
+    /// signature is wrong.
+    pub fn told(
+        &mut self,
+        ctx: &mut EventContext,
+        from: PeerId,
+        told: &Told,
+        state: &SealedState,
+        (peers, (_, network, verifier)): (&Peers, Identity<'_>),
+    ) -> bool {
+        let now = ctx.now;
+        let is_member = |key: &PublicKey| state.member(&network.address_of(key)).is_some();
+        if told.at > now.wall.plus(AHEAD_MS) || !is_member(&told.by) || !is_member(&told.member) {
+            return true;
+        }
+
+        let sender = peers.get(from).and_then(|peer| peer.key);
+        let is_from_reader =
+            sender.zip(self.readers.as_ref()).is_some_and(|(key, it)| it.is_reader(&key));
+        self.has_heard_of_alarm |=
+            is_from_reader && told.member == self.own_key && told.occasion == Occasion::Away;
+
+        // What a reader says about one of ours is addressed to us. So is a board's own all-clear.
+        let is_ours = told.member == self.own_key || self.request_of(&told.member).is_some();
+        let is_own_word = self.readers.is_some() && told.by == told.member;
+        let is_for_us_alone = is_from_reader && is_ours || is_own_word;
+        let is_skipped = match is_for_us_alone {
+            true => !self.is_news(told),
+            false => self.is_known_or_too_many(told, ctx),
+        };
+        if is_skipped {
+            return true;
+        }
+
+        ctx.budget.spend(1);
+        if !told.is_signed(network, verifier) {
+            return false;
+        }
+        if self.is_news(told) {
+            self.watched.entry(told.member).or_default().told.insert(told.occasion, *told);
+            self.unsaved_members.insert(told.member);
+        }
+        if is_for_us_alone {
+            return true;
+        }
+
+        // Forward only recent statements. Older ones come from a peer that has just connected, and
+        // the others have them already.
+        self.recent_alert_reports.entry(told.by).or_default().push((now.mono, *told));
+        if now.wall < told.at.plus(ALERT_REPORT_WINDOW_MS) {
+            send_to_all(ctx, peers, Some(from), WatchMessage::Told(*told));
+        }
+        true
+    }
+
+    fn is_known_or_too_many(&mut self, told: &Told, ctx: &EventContext) -> bool {
+        let statements = self.recent_alert_reports.entry(told.by).or_default();
+        statements.retain(|(at, _)| ctx.now.mono < at.plus(ALERT_REPORT_WINDOW_MS));
+        statements.len() >= ALERT_REPORTS_PER_WINDOW_MAX
+            || statements.iter().any(|(_, known)| known == told)
+    }
+
+    /// Whether a statement changes what we know about us, or about a member that we watch. Only a
+    /// watcher's counts, or any member could keep the owner from being told. But a member may end an
+    /// alarm about itself.
+    fn is_news(&self, told: &Told) -> bool {
+        let Some(watched) = self.watched.get(&told.member) else { return false };
+        let ends_own_alarm =
+            told.by == told.member && told.occasion == Occasion::Back && watched.is_reported_away();
+        (watched.request.watchers.contains(&told.by) || ends_own_alarm)
+            && told.at > watched.notified_at(told.occasion)
+    }
+}
