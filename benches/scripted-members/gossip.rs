@@ -14,6 +14,8 @@ pub const PEERS_OF_CLOSED_BOARD: u64 = 4;
 pub const CLOSED_PEERS: u64 = 9 * PEERS_OF_CLOSED_BOARD;
 /// A board visits each reader every quarter of an hour.
 const VISITS_PER_HOUR: u64 = 4;
+/// A board renews its request to its watchers after three quarters of an hour.
+pub const VISITS_PER_RENEWAL: u64 = 3;
 /// In one visit of a round, a board takes a changed registry from one of the three readers.
 pub const VISITS_PER_REGISTRY: u64 = 3 * VISITS_PER_HOUR;
 pub const IDS_PER_WANT_MAX: usize = 32;

@@ -9,6 +9,7 @@ mod visits;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, TcpListener};
+use std::ops::Range;
 use std::os::fd::{AsFd, BorrowedFd};
 
 use hypernode::shell::net::noise;
@@ -52,6 +53,8 @@ pub struct Script {
     dial_due: Timestamp,
     traffic: Traffic,
     visitors: Vec<Visitor>,
+    /// The boards that have yet to hand over their contacts.
+    unvisited: Range<usize>,
     visit_due: Timestamp,
     visit_traffic: Traffic,
     seen: Seen,
@@ -76,6 +79,7 @@ struct Seen {
     byes: BTreeMap<&'static str, u64>,
     visits_begun: u64,
     visits_answered: u64,
+    contacts_confirmed: u64,
     registries_served: u64,
 }
 
@@ -88,6 +92,7 @@ impl Script {
         Ok(Script {
             is_stalled: false,
             directory: Directory::new(&coin),
+            unvisited: coin.scripted(),
             coin,
             chain,
             next: Scene::Begin(Round(0)),
@@ -117,6 +122,7 @@ impl Script {
         self.receive();
         while self.play_scene() {}
         self.dial();
+        self.begin_first_visits();
         self.begin_visit();
         self.serve_visitors();
 

@@ -1,13 +1,17 @@
 //! The visits of all boards to a measured reader (`docs/protocol/25-readers.md`).
 //!
 //! They come as often as on a network with rounds of an hour, so a short round has only a part of them.
+//! Every board has a contact. Before the measured round each visits once, so that the reader has all.
 
 use hypernode_core::internal::compact::CompactMessage;
 use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::contact::Contact;
 use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::extension::inquiry::{InquiryMessage, Question};
+use hypernode_core::types::extension::preferences::{AlertPreferences, OwnerWishes};
 use hypernode_core::types::extension::reading::ReadingMessage;
 use hypernode_core::types::message::{ByeReason, Message};
+use hypernode_core::types::watch::{Entrusted, WatchMessage};
 
 use super::Script;
 use crate::coin::{LAST_ROUND, Role, endpoint};
@@ -22,7 +26,14 @@ pub struct Visitor {
     fetches_registry: bool,
     /// How many answers it still waits for.
     awaited: u32,
+    /// Whether the board hands over its contact, if the reader's release watches all boards.
+    has_request: bool,
 }
+
+/// The first release in which a reader watches all boards.
+const FIRST_WATCHING_VERSION: u32 = 8 << 16;
+/// How many of the first visits take place at once.
+const FIRST_VISITS_AT_ONCE: usize = 8;
 
 impl Script {
     /// Lets the next board dial the node, if it is a reader and the time for that has come.
@@ -35,13 +46,46 @@ impl Script {
         self.visit_due = since.plus(gossip::visit_interval_ms(self.coin.keys.len()));
 
         let member = self.draw_stranger();
+        self.dial_reader(member);
+        let count = self.seen.visits_begun;
+        let visitor = self.visitors.last_mut().expect("it was just added");
+        visitor.fetches_registry = count % gossip::VISITS_PER_REGISTRY == 0;
+        visitor.has_request = count % gossip::VISITS_PER_RENEWAL == 0;
+    }
+
+    /// Lets the boards hand over their contacts, as soon as the reader knows that they are members.
+    pub(super) fn begin_first_visits(&mut self) {
+        let newest = self.chain.sealed.checkpoint.index;
+        let is_ready = |it: &Peer| {
+            it.node_version >= FIRST_WATCHING_VERSION && it.node_seal == newest && newest > 0
+        };
+        let is_due = self.coin.role == Role::Reader && self.chain.plan.round < LAST_ROUND;
+        if !is_due || !self.peers.iter().any(is_ready) {
+            return;
+        }
+
+        while self.visitors.len() < FIRST_VISITS_AT_ONCE {
+            let Some(member) = self.unvisited.next() else { return };
+            let is_taken = self.coin.role.readers().contains(&member)
+                || self.peers.iter().any(|peer| peer.member == member);
+            if !is_taken {
+                self.dial_reader(member);
+            }
+        }
+    }
+
+    fn dial_reader(&mut self, member: usize) {
         let link = Link::dial(endpoint(member), self.coin.node, self.coin.network.id());
         let link = link.expect("the node listens");
         let peer = Peer::new(&self.coin, member, link, Kind::Dialler, self.rng.fork("visitor"));
 
         self.seen.visits_begun += 1;
-        let fetches_registry = self.seen.visits_begun % gossip::VISITS_PER_REGISTRY == 0;
-        self.visitors.push(Visitor { peer, fetches_registry, awaited: 2 });
+        self.visitors.push(Visitor {
+            peer,
+            fetches_registry: false,
+            awaited: 2,
+            has_request: true,
+        });
     }
 
     /// Handles the frames for all visitors, and ends the visits that are answered.
@@ -51,7 +95,7 @@ impl Script {
             for (kind, body) in frames {
                 match ExtensionMessage::from_body(kind, &body).expect("it is valid") {
                     Some(extension) => self.on_answer(&mut visitor, extension),
-                    None => self.on_greeting(&mut visitor.peer, kind, &body),
+                    None => self.on_greeting(&mut visitor, kind, &body),
                 }
             }
 
@@ -65,18 +109,20 @@ impl Script {
         }
     }
 
-    fn on_greeting(&self, peer: &mut Peer, kind: u8, body: &[u8]) {
+    fn on_greeting(&mut self, visitor: &mut Visitor, kind: u8, body: &[u8]) {
+        let peer = &mut visitor.peer;
         match Message::from_body(kind, body).expect("it is valid") {
             Some(Message::Hello(hello)) => {
                 peer.node_version = hello.version;
-                self.greet_reader(peer);
+                self.greet_reader(peer, visitor.has_request);
             }
+            Some(Message::Sending(_)) => self.seen.contacts_confirmed += 1,
             Some(Message::Ping { nonce }) => peer.link.send(&Message::Pong { nonce, clock: now() }),
             _ => {}
         }
     }
 
-    fn greet_reader(&self, peer: &mut Peer) {
+    fn greet_reader(&self, peer: &mut Peer, has_request: bool) {
         if peer.is_compact() {
             peer.link.send_compact(&CompactMessage::Visit);
             peer.send_hello(&self.coin);
@@ -86,9 +132,28 @@ impl Script {
             peer.announce_messages(&self.chain, now());
         }
 
+        if has_request && peer.node_version >= FIRST_WATCHING_VERSION {
+            self.send_request(peer);
+        }
+
         let ask = InquiryMessage::Ask(Question::default());
         peer.link.send_frame(ExtensionMessage::Reading(ReadingMessage::Subscribe).to_frame());
         peer.link.send_frame(ExtensionMessage::Inquiry(ask).to_frame());
+    }
+
+    /// Sends what a board has that was set up on its page.
+    fn send_request(&self, peer: &mut Peer) {
+        let contact = format!("https://ntfy.sh/hypernode-{:020}", peer.member);
+        let request = Entrusted {
+            contact: Contact::parse(&contact).ok(),
+            watchers: self.coin.role.readers().map(|it| self.coin.keys[it].public()).collect(),
+            ..Entrusted::default()
+        };
+        peer.link.send(&Message::Watch(Box::new(WatchMessage::Entrust(request))));
+
+        let preferences = AlertPreferences::new(None, Some("Europe/Berlin".to_owned()));
+        let wishes = OwnerWishes { preferences, board_name: Some("Attic".to_owned()) };
+        wishes.to_frames(true).iter().for_each(|frame| peer.link.send_frame(frame.to_frame()));
     }
 
     fn on_answer(&mut self, visitor: &mut Visitor, message: ExtensionMessage) {

@@ -56,7 +56,7 @@ class Ntfy:
         class Page(BaseHTTPRequestHandler):
             def do_POST(self):
                 text = self.rfile.read(int(self.headers["Content-Length"])).decode()
-                message = Message(now(), self.path.lstrip("/"), self.client_address[0], text)
+                message = Message(now(), self.path.lstrip("/").partition("?")[0], self.client_address[0], text)
                 messages.append(message)
                 log(f"message to {message.owner} from {message.sender_ip}: {text}")
                 self.do_HEAD()

@@ -1,16 +1,20 @@
 """The owners of some nodes of a `Cluster`, and the alerts that they get on their pages of `ntfy.py`."""
 
+import json
 import re
 import subprocess
 import time
 
 from .boards import Network, kill
 from .cluster import Node
-from .ntfy import Ntfy
+from .ntfy import IP, PUBLIC_NAME, Ntfy
 from .public_alerts import TEXTS
 from .waiting import wait
 
-ALARM = TEXTS["off"][0].replace("WHO", r".+")
+ALARM, ALL_CLEAR = (it.replace("WHO", r".+") for it in TEXTS["off"])
+# Tells the contacts that owners set later from those with which their boards have joined.
+NEW_SECRET = "tell-only-readers"
+NEW_CONTACT_ASKED = "An earlier release has given your contact"
 # The third watcher writes two minutes after the first.
 ALARM_SECONDS_MAX = 300
 
@@ -19,8 +23,8 @@ class Owners:
     def __init__(self, network: Network, boards: list[Node]) -> None:
         self.network, self.boards = network, boards
         self.senders: dict[Node, subprocess.Popen[str]] = {}
-        # When each board that has lost its power first did so.
-        self.cut_at: dict[str, float] = {}
+        # When each board that has lost its power did so.
+        self.cuts: dict[str, list[float]] = {}
 
     def join_options(self, node: Node) -> list[str]:
         return ["--contact", Ntfy.contact(node.name)] if node in self.boards else []
@@ -29,31 +33,57 @@ class Owners:
         """Runs `hypernode watch` beside these nodes, as the package does."""
         for node in nodes:
             wait(f"the socket of {node}", 60, node.socket.exists, pause=0.1)
-            self.senders[node] = node.spawn("watch", *node.command("watch", "--send"))
+            words = node.command("watch", "--send", "--remember", node.directory / "watch.json")
+            self.senders[node] = node.spawn("watch", *words)
 
-    def find_watched(self) -> list[Node]:
-        """The boards for which another member would write."""
-        return [it for it in self.boards if it.request("/v1/watch")["watchers"]]
+    def stop_sender(self, node: Node) -> None:
+        if node in self.senders:
+            kill(self.senders.pop(node))
+
+    def watchers_of(self, node: Node) -> list[str]:
+        """The addresses of the members that would write for a board, in their order."""
+        return list(node.request("/v1/status")["alerts"]["watchers"])
+
+    def set_new_contacts(self) -> None:
+        """They are at ntfy.sh, for which a reader counts its messages."""
+        self.network.name_server.names[PUBLIC_NAME] = [IP]
+        for node in self.boards:
+            node.run("watch", "--contact", f"https://{PUBLIC_NAME}/{node.name}?tags={NEW_SECRET}.{node.name}.end")
+
+    def find_keepers(self, nodes: list[Node]) -> list[Node]:
+        """Those of the nodes that have another owner's new contact in any file."""
+
+        def keeps(node: Node) -> bool:
+            files = (it for it in node.directory.rglob("*") if it.is_file())
+            names = {name for it in files for name in re.findall(rf"{NEW_SECRET}\.(.+?)\.end".encode(), it.read_bytes())}
+            return bool(names - {node.name.encode()})
+
+        return [it for it in nodes if keeps(it)]
+
+    def count_by_quota(self, readers: list[Node]) -> int:
+        """How many messages to ntfy.sh the readers remember for today."""
+        quotas = (json.loads((it.directory / "watch.json").read_text())["quota"] for it in readers)
+        return sum(it["used"].get("ntfy_sh", {}).get("messages", 0) for it in quotas)
 
     def cut_power(self, node: Node) -> None:
         """Also for a node that has no owner, or no power."""
         if node.pid:
-            self.cut_at.setdefault(node.name, time.time())
+            self.cuts.setdefault(node.name, []).append(time.time())
             node.cut_power()
-        if node in self.senders:
-            kill(self.senders.pop(node))
+        self.stop_sender(node)
+
+    def times_of(self, node: Node, text: str) -> list[float]:
+        """The seconds from a board's last power cut until each such message to its owner."""
+        cut_at = self.cuts[node.name][-1]
+        later = [it for it in self.network.ntfy.messages if it.owner == node.name and it.at > cut_at]
+        return [it.at - cut_at for it in later if re.search(text, it.text, re.MULTILINE)]
 
     def wait_for_alarm(self, node: Node) -> float:
         """Returns the seconds from the power cut until the owner was told."""
-        cut_at = self.cut_at[node.name]
-
-        def find() -> list[float]:
-            later = [it for it in self.network.ntfy.messages if it.owner == node.name and it.at > cut_at]
-            return [it.at for it in later if re.match(ALARM, it.text)]
-
-        return wait(f"the alarm about {node}", cut_at + ALARM_SECONDS_MAX - time.time(), find)[0] - cut_at
+        seconds = self.cuts[node.name][-1] + ALARM_SECONDS_MAX - time.time()
+        return float(wait(f"the alarm about {node}", seconds, lambda: self.times_of(node, ALARM))[0])
 
     def false_alerts(self) -> list[str]:
         """All messages to owners whose boards had not lost their power."""
-        messages = self.network.ntfy.messages
-        return [f"{it.owner}: {it.text}" for it in messages if it.at < self.cut_at.get(it.owner, time.time())]
+        early = [it for it in self.network.ntfy.messages if it.at < self.cuts.get(it.owner, [time.time()])[0]]
+        return [f"{it.owner}: {it.text}" for it in early if not it.text.startswith(NEW_CONTACT_ASKED)]
