@@ -6,6 +6,10 @@ mod snapshots;
 
 use std::fs::{self};
 
+use hypernode_core::contract::event::step::Input;
+use hypernode_core::contract::event::{Event, Request, RequestId};
+use hypernode_core::types::watch::WatchCall;
+
 use crate::harness::mesh::Mesh;
 use crate::harness::past::{code, database};
 
@@ -38,4 +42,23 @@ fn changed_cut_or_foreign_export_is_refused_before_anything_is_replaced() {
         assert!(database(&mesh, 0) == before);
     }
     assert!(!mesh.dir(0).join("data/chain/incoming").exists());
+}
+
+#[test]
+fn export_holds_no_contact() {
+    let contact = "https://ntfy.sh/a-secret";
+    let has_contact = |mesh: &Mesh| String::from_utf8_lossy(&database(mesh, 0)).contains(contact);
+    let mut mesh = Mesh::new(1, 10, 2, 10);
+    mesh.handle(0, Input::Contact(Some(contact.to_owned())));
+    // Asking for a test stores the request that has the contact.
+    let request = Request::Watch(Box::new(WatchCall { is_test: true, ..WatchCall::default() }));
+    mesh.handle(0, Event::Request { id: RequestId(1), request }.into());
+    mesh.pass(2);
+    mesh.close(0);
+    assert!(has_contact(&mesh));
+
+    assert!(mesh.run(0, &["db", "export", "export"]).status.success());
+    fs::remove_dir_all(mesh.dir(0).join("data")).unwrap();
+    assert!(mesh.run(0, &["db", "import", "export"]).status.success());
+    assert!(!has_contact(&mesh));
 }

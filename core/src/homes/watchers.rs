@@ -69,6 +69,8 @@ const WAIT_AFTER_RECONNECT_MS: u64 = 20_000;
 /// A client that has not polled for this long counts as stopped, and this node as one that cannot
 /// send messages.
 const CLIENT_TIMEOUT_MS: u64 = 3 * 60_000;
+/// A client that runs polls within this time after our start.
+const CLIENT_START_MS: u64 = 30_000;
 /// How often we check whether we need other watchers. The first check comes so late that most
 /// members are connected.
 const WATCHER_REVIEW_INTERVAL_MS: u64 = 30_000;
@@ -122,6 +124,8 @@ pub struct Watchers {
     unsaved_members: BTreeSet<PublicKey>,
     /// When our client counts as stopped, unless it polls before.
     client_expires_at: Option<Monotonic>,
+    /// Until when a client may simply not have polled yet since our start.
+    client_expected_by: Monotonic,
     next_watcher_review: Monotonic,
     /// The present and former watchers that we dial as peers, each until the given time. In a large
     /// network the connections change in each round, so they would not hear from us otherwise.
@@ -226,6 +230,7 @@ impl Watchers {
             recent_alert_reports: BTreeMap::new(),
             unsaved_members: BTreeSet::new(),
             client_expires_at: None,
+            client_expected_by: now.plus(CLIENT_START_MS),
             next_watcher_review: now.plus(WATCHER_REVIEW_INTERVAL_MS),
             to_dial: BTreeMap::new(),
             needs_to_dial: false,
@@ -437,8 +442,10 @@ impl Watchers {
         }
 
         // A board asks its readers again until they confirm.
-        if self.readers.is_some() && (is_ours || peer.is_visit) {
-            let sending = match self.has_client(ctx.now.mono) {
+        let has_client = self.has_client(ctx.now.mono);
+        let knows_answer = has_client || ctx.now.mono >= self.client_expected_by;
+        if self.readers.is_some() && (is_ours || peer.is_visit) && knows_answer {
+            let sending = match has_client {
                 true => self.capabilities_for(&member),
                 false => Sending { mail: false, pages: false, has_failed: false },
             };

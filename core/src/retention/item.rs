@@ -11,6 +11,7 @@ use crate::types::block::Block;
 use crate::types::checkpoint::{Checkpoint, Registered, Voter};
 use crate::types::clock::{Height, Round};
 use crate::types::hash::Hash;
+use crate::types::key::PublicKey;
 use crate::types::message::past::{Base, OldBlock};
 use crate::types::network::Network;
 use crate::types::seal::{Quorum, Seal};
@@ -60,6 +61,13 @@ pub(super) enum ExportPiece {
 }
 
 impl Item {
+    /// Whether this is a row that holds the contact of an owner. A reader has those of all holders.
+    pub fn has_contact(&self) -> bool {
+        let ExportPiece::Private(position, key, _) = &self.0 else { return false };
+        NODE_LOCAL_TABLES.get(usize::from(*position)) == Some(&Table::Watched)
+            && key.len() == size_of::<PublicKey>()
+    }
+
     /// Whether the item holds data of the exporting node alone, which is not part of the chain.
     pub fn is_private(&self) -> bool {
         matches!(self.0, ExportPiece::Private(..))

@@ -83,7 +83,9 @@ fn write_database(
     let export = Export::new(db, network).map_err(ArchiveError::Export)?;
     let (sealed, newest) = (*export.sealed(), NewestSnapshot::list(&export, db, source.data_dir));
     let mut head = source::head_items(&export)?;
-    head.extend(export::private(db).take_while(|_| owner.is_some()));
+    // The file may be handed on, and members send their contacts again.
+    let private = export::private(db).take_while(|_| owner.is_some());
+    head.extend(private.filter(|item| !item.has_contact()));
     let mut stream = Writer::new(StreamKind::Export, network.id(), !newest.is_empty());
     stream.put(&Header { sealed, owner })?;
     source::visit_history(&export, Position::genesis(network), progress, |item| {

@@ -97,7 +97,8 @@ impl Serve {
             .map_err(|error| failed(&error, "look at its disk"))?;
 
         let tokens = TokenFile::in_dir(&config.data_dir);
-        let trusts_loopback = !config.requires_token;
+        // A node with a public name is usually behind a proxy, whose clients all seem to be local.
+        let trusts_loopback = !config.requires_token && config.http_names.is_empty();
         let compact_after = self.compact_after.unwrap_or(config.compact_after);
         let store = LocalStore::new(space, config.memory.kv_response_bytes_max());
         let service = Service {
@@ -116,7 +117,9 @@ impl Serve {
             .unwrap_or_default();
         log::info!("the key space {} runs{clients}", service.space_name);
         if !trusts_loopback {
-            log::info!("require_token is on: the store's port asks every client for a token");
+            log::info!(
+                "require_token or http_names is set: the store's port asks every client for a token"
+            );
         }
 
         let listeners = Listeners { port, socket: Some(socket) };
