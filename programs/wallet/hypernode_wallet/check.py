@@ -11,7 +11,7 @@ from functools import cached_property
 from .bitcoin_history import require_whole_history
 from .blocks import fetch_block
 from .coins import KNOWN_COINS, ask_address_form, require_same_coin
-from .collateral import find_collaterals, find_vault_obstacle, list_free_coins
+from .collateral import find_collaterals, list_free_coins, lock_coins
 from .common import Failure, Json
 from .fees import Fees
 from .network import Network
@@ -21,6 +21,7 @@ from .payout_history import PayoutHistory
 from .payout_store import default_store_path, open_store
 from .registration import PAYLOAD_BYTES_MAX, SHORT_PAYLOAD_BYTES, find_registration
 from .rpc import RPC_DESERIALIZATION_ERROR, RPC_WALLET_NOT_FOUND, RPC_WALLET_NOT_SPECIFIED, Rpc, RpcFailure, Unavailable
+from .start_lock import StartLock
 from .wallet import address_of, fund, has_address, has_keys, make_psbt, script_of, sign
 
 # Stands in before a network is made, since `network new` needs the coin that `check` prints.
@@ -44,7 +45,7 @@ def check(network: Network, rpc: Rpc) -> Json:
     require_same_coin(network, rpc)
     trials = Trials(network, rpc)
     commands = (trials.follow, trials.register, trials.lock, trials.leave, trials.pay)
-    report = {it.__name__: run_trial(it) for it in (trials.coin, *commands, trials.psbt, trials.own_wallet)}
+    report = {it.__name__: run_trial(it) for it in (trials.coin, *commands, trials.psbt, trials.lasting_lock)}
     if doubtful := [it.__name__ for it in commands if not report[it.__name__].startswith("works")]:
         raise CheckFailure(f"these commands have not been seen to work: {', '.join(doubtful)}", report)
     return report
@@ -127,16 +128,10 @@ class Trials:
         make_psbt(self.rpc, self.fund_registration())
         return "works"
 
-    def own_wallet(self) -> str:
-        if not self.network.has_rules:
-            raise Failure("this network pays rewards to the collateral's address")
-        if obstacle := find_vault_obstacle(self.rpc):
-            raise Failure(f"{obstacle}; keep the collateral apart with --to or --reward")
-        self.rpc.call("listwallets")
-        for method in "createwallet", "loadwallet", "unloadwallet":
-            if not self.rpc.call("help", method).startswith(method):
-                raise Failure(f"the coin's node has no {method}; keep the collateral apart with --to")
-        return "the node has the calls; no wallet was created"
+    def lasting_lock(self) -> str:
+        if lock_coins(self.rpc, []):
+            return "works: the wallet stores its locks"
+        return f"works by a line in {StartLock.of_node(self.rpc).conf.file}; none was added"
 
     @cached_property
     def address(self) -> str:
@@ -145,7 +140,7 @@ class Trials:
     @cached_property
     def spare_coin(self) -> Json:
         """The wallet's largest confirmed coin that is no collateral."""
-        taken = {(it.txid, it.vout) for it in find_collaterals(self.network, self.rpc)}
+        taken = {it.coin for it in find_collaterals(self.network, self.rpc)}
         coins: list[Json] = self.rpc.call("listunspent")
         coins = [it for it in coins if "vout" in it and (it["txid"], it["vout"]) not in taken]
         if has_keys(self.rpc):

@@ -20,8 +20,10 @@ from .common import Failure, Json, log, printable
 from .fees import SATOSHI_PER_BYTE, Fees
 from .flags import add_commands, find_directory
 from .follow import follow
-from .holder import HolderOptions, leave, lock, register
+from .holder_options import HolderOptions
 from .holdings import holdings
+from .leave import leave
+from .lock import lock, relock
 from .network import Network
 from .own_node import OwnNode
 from .pay import Order, pay
@@ -29,6 +31,7 @@ from .payout import PayoutFile
 from .payout_options import PayerOptions, TimerOptions
 from .plan import Plan
 from .questions import Reply, answer
+from .register import register
 from .rpc import Rpc
 from .timer_setup import PAYOUTS_DIRECTORY, SetUp, count_rounds_in_week, timer, timer_off
 
@@ -71,7 +74,7 @@ def parse_command_line(words: list[str]) -> argparse.Namespace:
 
 
 def run_command(given: argparse.Namespace) -> Json:
-    # These need neither the network nor the coin's node.
+    # These take no options for the network and the coin's node.
     match given.command:
         case "answer":
             return answer(Reply(given.paid, given.not_paid_from, given.take_back), given.store, as_json=given.json)
@@ -79,6 +82,8 @@ def run_command(given: argparse.Namespace) -> Json:
             return timer_off()
         case "new-key":
             return new_key(given.file)
+        case "relock":
+            return relock(given.file)
 
     # These work on Bismuth too, so they find the coin's node by themselves.
     network = PLANNED_NETWORK if given.network is None else Network.read(given.network)
@@ -104,9 +109,9 @@ def run_on_bitcoin(given: argparse.Namespace, network: Network, rpc: Rpc) -> Jso
         case "leave":
             return leave(replace(read_holder(given), vault=given.vault), network, rpc)
         case "holdings":
-            return holdings(network, rpc, given.vault, as_json=given.json)
+            return holdings(network, rpc, given.vault, lock_at_start=given.lock_at_start, as_json=given.json)
         case "lock":
-            return lock(network, rpc)
+            return lock(network, rpc, lock_at_start=given.lock_at_start)
         case "follow":
             return follow(network, rpc, given.ledger, once=given.once)
         case "check":
@@ -132,7 +137,8 @@ def read_holder(given: argparse.Namespace) -> HolderOptions:
 
 
 def read_registration(given: argparse.Namespace) -> HolderOptions:
-    return replace(read_holder(given), weight=given.weight, reward=given.reward, change=given.change)
+    options = replace(read_holder(given), lock_at_start=given.lock_at_start)
+    return replace(options, weight=given.weight, reward=given.reward, change=given.change)
 
 
 def read_payer(given: argparse.Namespace, network: Network, fees: Fees) -> PayerOptions:

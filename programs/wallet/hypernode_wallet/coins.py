@@ -6,17 +6,17 @@ from dataclasses import dataclass
 from decimal import Decimal
 from pathlib import Path
 
-from .common import Failure, read_text
+from .coin_conf import RPC_PORTS, Conf, is_conf
+from .common import Failure
 from .encoding import decode_base58
 from .network import Network
-from .rpc import Rpc, parse_conf
+from .rpc import Rpc
 from .wallet import address_of
 
 
 @dataclass(frozen=True)
 class KnownCoin:
     folder: str
-    rpc_port: int
     # P2PKH-BYTE,P2SH-BYTE[,BECH32-PREFIX]
     address_form: str
     # Its nodes relay no smaller output.
@@ -24,10 +24,10 @@ class KnownCoin:
 
 
 KNOWN_COINS = {
-    "bitcoin": KnownCoin("Bitcoin", 8332, "0,5,bc", Decimal("0.00000546")),
-    "litecoin": KnownCoin("Litecoin", 9332, "48,50,ltc", Decimal("0.0000546")),
-    "dogecoin": KnownCoin("Dogecoin", 22555, "30,22", Decimal("0.01")),
-    "dash": KnownCoin("DashCore", 9998, "76,16", Decimal("0.00000546")),
+    "bitcoin": KnownCoin("Bitcoin", "0,5,bc", Decimal("0.00000546")),
+    "litecoin": KnownCoin("Litecoin", "48,50,ltc", Decimal("0.0000546")),
+    "dogecoin": KnownCoin("Dogecoin", "30,22", Decimal("0.01")),
+    "dash": KnownCoin("DashCore", "76,16", Decimal("0.00000546")),
 }
 # This is above the dust of most forks. For the others there is --at-least.
 USUAL_DUST = Decimal("0.0001")
@@ -60,15 +60,20 @@ def locate_node(network: Network, url: str | None, cookie: Path | None) -> Rpc:
     if not coin:
         example = "--rpc 127.0.0.1:9332 --cookie ~/.litecoin/.cookie"
         raise Failure(f"say where the coin's node is, and where its login is. For Litecoin that is: {example}")
-    folder = cookie.expanduser().parent if cookie else find_data_folder(coin)
-    file = folder / f"{network.coin}.conf"
-    settings = parse_conf(read_text(file)) if file.exists() else {}
-    port, data = settings.get("rpcport", str(coin.rpc_port)), folder / settings.get("datadir", "")
-    login = file if "rpcpassword" in settings else data / settings.get("rpccookiefile", ".cookie")
-    rpc = Rpc(url or f"127.0.0.1:{port}", cookie or login)
-    if not cookie and rpc.url.netloc not in (f"{host}:{port}" for host in ("127.0.0.1", "localhost", "[::1]")):
-        raise Failure(f"give --cookie too: the login in {folder} is sent only to port {port} of this machine")
-    return rpc
+
+    cookie = cookie and cookie.expanduser()
+    folder = cookie.parent if cookie else find_data_folder(coin)
+    conf = Conf.read(cookie if cookie and is_conf(cookie) else folder / f"{network.coin}.conf")
+    host, port = conf.find_server()
+    if port is None:
+        port = RPC_PORTS[network.coin].get(conf.chain, 0)
+    if not 0 < port < 2**16:
+        raise Failure(f"{conf.file} gives no valid port for the chain {conf.chain!r}; set its rpcport")
+
+    rpc = Rpc(url or f"{host}:{port}", cookie or conf.file)
+    if not cookie and rpc.url.netloc not in (f"{it}:{port}" for it in (host, "127.0.0.1", "localhost", "[::1]")):
+        raise Failure(f"give --cookie too: the login in {folder} is sent only to {host}:{port}")
+    return rpc.for_wallet(conf.get("rpcwallet")) if conf.find("rpcwallet") and not rpc.url.path.strip("/") else rpc
 
 
 def find_data_folder(coin: KnownCoin) -> Path:

@@ -12,10 +12,12 @@ from .books import books
 from .change import change
 from .check import check
 from .follow import follow
-from .holder import leave, lock, register
 from .holdings import holdings
+from .leave import leave
+from .lock import lock, relock
 from .pay import pay
 from .questions import answer
+from .register import register
 from .registration import WEIGHT_MAX
 from .timer_setup import timer, timer_off
 
@@ -34,7 +36,8 @@ def add_commands(parser: argparse.ArgumentParser) -> None:
     add_register_flags(add_command(register))
     add_change_flags(add_command(change))
     add_holdings_flags(add_command(holdings))
-    add_coin_flags(add_command(lock))
+    add_lock_flags(add_command(lock))
+    add_command(relock).add_argument("file", type=Path, help="the list that `lock` has written")
     add_leave_flags(add_command(leave))
 
     add_follow_flags(add_command(follow))
@@ -75,13 +78,20 @@ def add_change_flags(command: argparse.ArgumentParser) -> None:
 
 
 def add_holdings_flags(command: argparse.ArgumentParser) -> None:
-    add_coin_flags(command)
+    add_lock_flags(command)
     add_vault_flag(command)
+
+
+def add_lock_flags(command: argparse.ArgumentParser) -> None:
+    add_coin_flags(command)
+    add_start_flag(command)
 
 
 def add_leave_flags(command: argparse.ArgumentParser) -> None:
     add_holder_flags(command)
     add_vault_flag(command)
+    meaning = "the node, as its page shows it; without one, only the other coins in a collateral wallet are moved"
+    command.add_argument("node", type=str.strip, nargs="?", default="", help=meaning)
 
 
 # A maintainer's commands
@@ -152,7 +162,6 @@ def add_coin_flags(command: argparse.ArgumentParser, *, needs_network: bool = Tr
 def add_holder_flags(command: argparse.ArgumentParser) -> None:
     add_coin_flags(command)
     add = command.add_argument
-    add("node", type=str.strip, help="IP:PORT:ADDRESS, as the node shows it")
     add("--to", type=str.strip, metavar="ADDRESS", help="where the collateral goes; a new address by default")
     add("--psbt", type=Path, metavar="FILE", help="send nothing, and write a PSBT for a cold wallet to sign")
     add("--dry-run", action="store_true", help="send nothing, and show the fee")
@@ -161,13 +170,20 @@ def add_holder_flags(command: argparse.ArgumentParser) -> None:
 
 def add_registration_flags(command: argparse.ArgumentParser, weight_help: str) -> None:
     add = command.add_argument
-    add("--reward", type=str.strip, metavar="ADDRESS", help="where rewards go; not the collateral's wallet")
+    add("node", type=str.strip, help="the node, as its page shows it")
+    add("--reward", type=str.strip, metavar="ADDRESS", help="where rewards go")
     add("--weight", type=int, choices=range(1, WEIGHT_MAX + 1), help=weight_help)
     add("--change", type=str.strip, metavar="ADDRESS", help="where change goes, if the wallet cannot say")
+    add_start_flag(command)
+
+
+def add_start_flag(command: argparse.ArgumentParser) -> None:
+    meaning = "if the wallet forgets its locks, add a line to the coin's .conf without asking"
+    command.add_argument("--lock-at-start", action="store_true", help=meaning)
 
 
 def add_vault_flag(command: argparse.ArgumentParser) -> None:
-    meaning = "the wallet with the collaterals, if yours has another name by now"
+    meaning = "the collateral wallet that an earlier release has made, if yours has another name by now"
     command.add_argument("--vault", metavar="WALLET", help=meaning)
 
 

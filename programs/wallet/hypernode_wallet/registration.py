@@ -35,11 +35,11 @@ class Node:
 
     @staticmethod
     def parse(network: Network, text: str) -> "Node":
-        """Reads IP:PORT:ADDRESS. With `[rules]` the endpoint is only a hint, so it may be missing or IPv6."""
+        """Reads IP:PORT:ADDRESS. The endpoint is usually 0.0.0.0:0. That, none at all and IPv6 mean the same."""
         try:
             host, port, address = text.rsplit(":", 2) if ":" in text else ("", "", text)
             ip, endpoint = ip_address(host.strip("[]") or "0.0.0.0"), NO_ENDPOINT
-            if not network.has_rules or (ip.version == 4 and not ip.is_unspecified):
+            if ip.version == 4 and not ip.is_unspecified:
                 if not 0 < int(port) < 2**16:
                     raise ValueError("the port is out of bounds")
                 endpoint = IPv4Address(host).packed + int(port).to_bytes(2)
@@ -49,7 +49,7 @@ class Node:
                 return node
         except ValueError:
             pass
-        raise Failure(f"{text!r} is not IP:PORT:ADDRESS of a node of {network.name}; copy it from the node's page")
+        raise Failure(f"{text!r} names no node of {network.name}; copy it from the node's page")
 
     @property
     def address(self) -> str:
@@ -59,6 +59,10 @@ class Node:
     @property
     def ip(self) -> IPv4Address:
         return IPv4Address(self.endpoint[:4])
+
+    @property
+    def is_without_endpoint(self) -> bool:
+        return self.endpoint == NO_ENDPOINT
 
     def __str__(self) -> str:
         return f"{self.ip}:{int.from_bytes(self.endpoint[4:])}:{self.address}"
@@ -78,7 +82,7 @@ class Registration:
 def encode_payload(network: Network, node: Node, weight: int, reward_script: str) -> bytes:
     if not network.has_rules:
         return network.tag + node.endpoint + node.key_hash
-    script, endpoint = bytes.fromhex(reward_script), b"" if node.endpoint == NO_ENDPOINT else node.endpoint
+    script, endpoint = bytes.fromhex(reward_script), b"" if node.is_without_endpoint else node.endpoint
     return network.tag + node.key_hash + bytes([weight, len(script)]) + script + endpoint
 
 

@@ -4,18 +4,18 @@ import base64
 import http.client
 import json
 import re
-from collections import defaultdict
 from decimal import Decimal
 from http import HTTPStatus
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote, urlsplit
 
-from .common import Failure, read_text
+from .coin_conf import read_login
+from .common import Failure
 
 # Error codes, from Bitcoin's src/rpc/protocol.h.
 RPC_METHOD_NOT_FOUND, RPC_DESERIALIZATION_ERROR, RPC_IN_WARMUP, RPC_INVALID_ADDRESS_OR_KEY = -32601, -22, -28, -5
-RPC_WALLET_NOT_FOUND, RPC_WALLET_NOT_SPECIFIED = -18, -19
+RPC_WALLET_ERROR, RPC_KEYPOOL_RAN_OUT, RPC_WALLET_NOT_FOUND, RPC_WALLET_NOT_SPECIFIED = -4, -12, -18, -19
 # Advice by a part of the node's message, since one code stands for many causes.
 RPC_ADVICE = {
     "pruned data": "use a node without `prune`, or copy the ledger file of a reader that you trust",
@@ -24,8 +24,6 @@ RPC_ADVICE = {
     "is not loaded": "load it with `loadwallet`, or name another with --wallet",
     "wallet passphrase": "unlock the wallet with `walletpassphrase PASSPHRASE 60` in its console, and try again",
     "method not found": "if this is a wallet's call, see whether the node has a wallet",
-    "no available keys": "name an address with --to",
-    "addresses available": "name an address with --to",
     "scriptpubkey": "the node relays no OP_RETURN of this size; set datacarriersize=83 in its .conf, and restart it",
     "transaction too large": "merge the wallet's small coins by sending some of them to yourself, and try again",
     "tx-size": "merge the wallet's small coins by sending some of them to yourself, and try again",
@@ -62,13 +60,7 @@ class Rpc:
         return Rpc(f"{self.url.netloc}/wallet/{quote(name, safe='')}", self.cookie)
 
     def read_login(self) -> str:
-        """The node writes a new cookie at each start, or none if its configuration has a password."""
-        text = read_text(self.cookie)
-        # A file that was named may be that of a test chain, with the login only in that chain's section.
-        for settings in parse_conf(text), parse_conf(re.sub(r"(?m)^[ \t]*\[.*", "", text)):
-            if "rpcpassword" in settings:
-                return f"{settings.get('rpcuser', '')}:{settings['rpcpassword']}"
-        return text.strip()
+        return read_login(self.cookie, self.url.port)
 
     def call(self, method: str, *params: object, timeout: float | None = 120) -> Any:
         request = json.dumps({"id": 0, "method": method, "params": params}, default=lambda coins: f"{coins:.8f}")
@@ -106,7 +98,7 @@ class Rpc:
         except OSError as error:
             # A node that is down has no cookie. So the path is wrong only if the node answers.
             login, problem = "", f"the coin's node runs, but its login cannot be read ({error})"
-        headers = {"Authorization": f"Basic {base64.b64encode(login.encode()).decode()}"}
+        headers = {"Authorization": f"Basic {base64.b64encode(login.encode(errors='surrogateescape')).decode()}"}
         connection = http.client.HTTPConnection(self.url.netloc, timeout=timeout)
         try:
             connection.request("POST", quote(self.url.path or "/", safe="/%"), request, headers)
@@ -121,21 +113,6 @@ class Rpc:
             raise Unavailable(f"no answer from the coin's node at {self.url.netloc} ({cause}); {advice}") from None
         finally:
             connection.close()
-
-
-def parse_conf(text: str) -> dict[str, str]:
-    """The settings of a .conf file for the chain that it selects. As for the coin's node, the first value of a key
-    counts, and one in the chain's section outranks the others."""
-    sections: dict[str, dict[str, str]] = defaultdict(dict)
-    section = ""
-    for line in (re.sub(r"(^|\s)#.*", "", it).strip() for it in text.splitlines()):
-        if found := re.fullmatch(r"\[(.*)\]", line):
-            section = found[1]
-        elif found := re.fullmatch(r"(?:(\w+)\.)?(\w+)\s*=\s*(.*)", line):
-            sections[found[1] or section].setdefault(found[2], found[3])
-    flags = {"testnet": "test", "regtest": "regtest", "signet": "signet", "testnet4": "testnet4"}
-    chain = next((name for flag, name in flags.items() if sections[""].get(flag) == "1"), "main")
-    return sections[""] | sections[sections[""].get("chain", chain)]
 
 
 def explain_http_failure(status: int, body: bytes) -> RpcFailure:

@@ -14,7 +14,7 @@ from importlib import import_module
 from pathlib import Path
 
 from .autopay import read_status
-from .common import Failure, Json, log, write_text
+from .common import Failure, Json, ask, log, write_text
 from .fees import SATOSHI_PER_BYTE
 from .network import Network
 from .own_node import NO_PLAN, OwnNode
@@ -224,8 +224,7 @@ def confirm(first_round: int) -> None:
         raise Failure(
             f"nothing is changed yet; to confirm this plan, run the command again with --first-round {first_round}"
         )
-    print(f"Pay from round {first_round} on? [y/N] ", end="", file=sys.stderr, flush=True)
-    if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+    if not ask(f"Pay from round {first_round} on?"):
         raise Failure("nothing is changed; name the first round that is not paid with --first-round")
 
 

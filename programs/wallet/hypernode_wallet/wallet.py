@@ -6,7 +6,7 @@ from pathlib import Path
 
 from .common import Failure, Json, log
 from .registration import PAYABLE_SCRIPT
-from .rpc import RPC_INVALID_ADDRESS_OR_KEY, Rpc, RpcFailure, Unavailable
+from .rpc import RPC_INVALID_ADDRESS_OR_KEY, RPC_KEYPOOL_RAN_OUT, RPC_WALLET_ERROR, Rpc, RpcFailure, Unavailable
 
 # The transaction that made a coin, and the number of its output.
 CoinId = tuple[str, int]
@@ -17,6 +17,10 @@ FEE_LIMIT_WORDS = ("absurdly-high-fee", "max-fee-exceeded", "Fee exceeds maximum
 def coins_spent_by(transaction: Json) -> set[CoinId]:
     # Litecoin's confidential inputs name no transaction.
     return {(spent["txid"], spent["vout"]) for spent in transaction["vin"] if "txid" in spent}
+
+
+def outpoint_of(coin: CoinId) -> Json:
+    return {"txid": coin[0], "vout": coin[1]}
 
 
 def find_transaction(rpc: Rpc, txid: str) -> Json | None:
@@ -51,17 +55,29 @@ def script_of(rpc: Rpc, address: str, option: str) -> str:
     return script
 
 
+def draw_address(rpc: Rpc, option: str, label: str | None) -> str:
+    """The wallet's next address, which its backups cover. Without a label it is one for change. A wallet that only
+    watches may have none, and the holder then names one with the option."""
+    try:
+        return str(rpc.call("getrawchangeaddress") if label is None else rpc.call("getnewaddress", label))
+    except RpcFailure as failure:
+        if failure.code in (RPC_WALLET_ERROR, RPC_KEYPOOL_RAN_OUT):
+            raise Failure(f"{failure}; name an address with {option}") from None
+        raise
+
+
 def has_address(rpc: Rpc, address: str) -> bool:
+    """A wallet with keys may also watch the addresses of other people, so those do not count."""
     facts = rpc.call_optional("getaddressinfo", address) or rpc.call("validateaddress", address)
-    return bool(facts.get("ismine") or facts.get("iswatchonly"))
+    return bool(facts.get("ismine") or (facts.get("iswatchonly") and not has_keys(rpc)))
 
 
 def has_keys(rpc: Rpc) -> bool:
     return bool(rpc.call("getwalletinfo").get("private_keys_enabled", True))
 
 
-def is_encrypted(rpc: Rpc) -> bool:
-    return "unlocked_until" in rpc.call("getwalletinfo")
+def name_of(rpc: Rpc) -> str:
+    return str(rpc.call("getwalletinfo").get("walletname", ""))
 
 
 def require_coins(rpc: Rpc, needed: int | Decimal) -> None:
@@ -71,7 +87,8 @@ def require_coins(rpc: Rpc, needed: int | Decimal) -> None:
     hidden = sum(coin["amount"] for coin in coins if "vout" not in coin)
     if balance <= needed:
         advice = f"{hidden:f} more are in MWEB: send them to an ordinary address of yours" if hidden else "add coins"
-        raise Failure(f"the wallet can spend {balance:f} coins, and needs {needed} and a fee; {advice} first")
+        problem = f"apart from locked coins, the wallet can spend {balance:f}, and needs {needed} and a fee"
+        raise Failure(f"{problem}; {advice} first")
 
 
 def fund(rpc: Rpc, inputs: list[Json], outputs: Json, options: Json) -> Json:
@@ -117,21 +134,22 @@ def make_psbt(rpc: Rpc, unsigned: str) -> str:
     """Adds what an offline signer must know: the coins that are spent, and the paths of their keys."""
     psbt = rpc.call_optional("converttopsbt", unsigned)
     if not psbt:
-        raise Failure("this coin's node cannot write a PSBT; to keep a collateral in a cold wallet, use --to ADDRESS")
+        raise Failure("this coin's node cannot write a PSBT; run this without --psbt, beside the wallet with the keys")
     return str(rpc.call("walletprocesspsbt", psbt, False)["psbt"])
 
 
-def require_signer(rpc: Rpc, psbt_file: Path | None) -> None:
-    if psbt_file and psbt_file.exists():
-        raise Failure(f"{psbt_file} exists already; give --psbt a new name")
-    if not psbt_file and not has_keys(rpc):
-        raise Failure("this wallet only watches, and cannot sign; add --psbt FILE, and sign that where the keys are")
-
-
-def send_or_export(rpc: Rpc, unsigned: str, psbt_file: Path | None) -> Json:
+def send_or_export(rpc: Rpc, owners: list[Rpc | None], unsigned: str, psbt_file: Path | None) -> Json:
+    """`owners` are the wallets whose coins are spent. None stands for one that the coin's node does not have."""
+    loaded = [it for it in owners if it]
     if not psbt_file:
-        return {"transaction": rpc.call("sendrawtransaction", sign(rpc, unsigned))}
+        return {"transaction": rpc.call("sendrawtransaction", sign_together(loaded, unsigned))}
+
+    # A cold wallet can add only its own signatures. If there is none, nothing is signed.
+    is_partly_cold = not all(it and has_keys(it) for it in owners)
     psbt, binary_file = make_psbt(rpc, unsigned), binary_psbt_path(psbt_file)
+    for it in loaded:
+        psbt = it.call("walletprocesspsbt", psbt, is_partly_cold and has_keys(it))["psbt"]
+
     psbt_file.write_text(psbt)
     binary_file.write_bytes(base64.b64decode(psbt))
     log(f"Nothing is sent yet. Sign {psbt_file} with the wallet that has the keys, and broadcast the result.")

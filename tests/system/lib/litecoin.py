@@ -4,10 +4,12 @@ It runs in the test's own namespace, without peers. Each holder has a wallet, an
 """
 
 import json
+import os
 import sys
 import threading
 import time
 from decimal import Decimal
+from pathlib import Path
 
 from .coin import Registration
 from .commands import REPOSITORY, run
@@ -23,7 +25,8 @@ BLOCK_SECONDS = 0.7
 class Litecoin:
     ledger_options = ("--collateral", str(COLLATERAL), "--depth", "2", "--step", "1")
     ledger_options += ("--first-height", str(MWEB_HEIGHT))
-    options = (*ledger_options, "--register-with", "python3 bitcoin_ledger.py register --network coin.toml")
+    options = (*ledger_options, "--register-with", "python3 hypernode-wallet register --network coin.toml")
+    daemon, client, tool = "litecoind", "litecoin-cli", REPOSITORY / "examples/bitcoin_ledger.py"
 
     def __init__(self, network):
         self.network, self.directory, self.file = network, network.directory / "litecoin", None
@@ -33,6 +36,9 @@ class Litecoin:
         self.directory.mkdir()
         self.start_node()
         self.mining_address = self.call("getnewaddress", wallet=self.wallet("miner"))
+        self.mine_first_blocks()
+
+    def mine_first_blocks(self):
         # Blocks that are mined in a burst would be dated in the future.
         self.call("setmocktime", int(time.time()) - 600)
         self.mine(MWEB_HEIGHT - 1)
@@ -47,7 +53,7 @@ class Litecoin:
         words += ["-regtest", f"-datadir={self.directory}", *options]
         # Debian's wrapper writes into the home directory.
         environment = self.network.environment | {"HOME": str(self.directory)}
-        self.node = self.network.spawn_here("litecoind", "litecoind", *words, env=environment)
+        self.node = self.network.spawn_here("litecoind", self.daemon, *words, env=environment)
         wait("litecoind", 120, lambda: self.call("getblockchaininfo"), pause=0.2)
 
     def stop_node(self):
@@ -55,7 +61,7 @@ class Litecoin:
         self.node.wait(120)
 
     def call(self, *words, wallet=None):
-        command = ["litecoin-cli", "-regtest", f"-datadir={self.directory}", *([f"-rpcwallet={wallet}"] * bool(wallet))]
+        command = [self.client, "-regtest", f"-datadir={self.directory}", *([f"-rpcwallet={wallet}"] * bool(wallet))]
         text = run(*command, *(it if isinstance(it, str) else json.dumps(it) for it in words))
         try:
             return json.loads(text, parse_float=Decimal)
@@ -71,14 +77,13 @@ class Litecoin:
 
     def command(self, name, *words, wallet="miner"):
         options = ["--rpc", f"127.0.0.1:{RPC_PORT}/wallet/{wallet}", "--cookie", self.directory / "regtest/.cookie"]
-        program = REPOSITORY / "examples/bitcoin_ledger.py"
-        return [sys.executable, program, name, "--network", self.file, "--json", *options, *map(str, words)]
+        return [sys.executable, self.tool, name, "--network", self.file, "--json", *options, *map(str, words)]
 
-    def ask(self, *words, **options):
-        return json.loads(run(*self.command(*words, **options)))
+    def ask(self, *words, answer="", **options):
+        return json.loads(run(*self.command(*words, **options), given=answer))
 
     def refusal(self, *words, **options):
-        error = run(*self.command(*words, **options), fails=True)
+        error = run(*self.command(*words, **options), given="", fails=True)
         assert error.splitlines()[-1].startswith("error: "), error
         return error
 
@@ -111,12 +116,11 @@ class Litecoin:
         return Registration(sent["owner"], sent["reward"], self.confirm(sent["transaction"], name))
 
     def sell(self, name):
-        """An ordinary payment, for which the wallet needs the collateral."""
-        wallet = self.registered[name].get("wallet", name)
-        if wallet != name:
-            self.call("loadwallet", wallet)
-        self.call("lockunspent", True, wallet=wallet)
-        return self.confirm(self.call("sendtoaddress", self.mining_address, COLLATERAL - 1, wallet=wallet), wallet)
+        """An ordinary payment that spends the collateral."""
+        txid, vout = self.registered[name]["output"].split(":")
+        options = {"inputs": [{"txid": txid, "vout": int(vout)}]}
+        sent = self.call("send", {self.mining_address: COLLATERAL - 1}, None, "unset", None, options, wallet=name)
+        return self.confirm(sent["txid"], name)
 
     # The chain
 
@@ -145,3 +149,19 @@ class Litecoin:
     def _keep_mining(self):
         while not self.is_over.wait(BLOCK_SECONDS):
             self.mine()
+
+
+class Bitcoin(Litecoin):
+    """Bitcoin Core or Knots, from the folder that BITCOIN_PROGRAMS names. It stores its locks."""
+
+    def __init__(self, network):
+        folder = Path(os.environ["BITCOIN_PROGRAMS"])
+        self.daemon, self.client = folder / "bitcoind", folder / "bitcoin-cli"
+        super().__init__(network)
+
+    def start_node(self, *options):
+        (self.directory / "bitcoin.conf").write_text(f"regtest.rpcport={RPC_PORT}\n")
+        super().start_node(*options)
+
+    def mine_first_blocks(self):
+        self.mine(130)

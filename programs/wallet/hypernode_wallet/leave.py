@@ -1,0 +1,53 @@
+"""The holder's command `leave`."""
+
+from .attempts import continue_attempts, find_sent
+from .collateral import list_free_coins
+from .common import Failure, Json, log
+from .holder_options import HolderOptions, approve, check_options
+from .holding import Holding, find_holding, locate_collaterals, price_holding, require_holders_signature
+from .lock import relocking
+from .network import Network
+from .registration import Node
+from .rpc import Rpc
+from .vault import Wallets, open_wallets
+from .wallet import draw_address, send_or_export
+
+
+def leave(options: HolderOptions, network: Network, rpc: Rpc) -> Json:
+    """End a registration, by moving its collateral to a new address of your wallet."""
+    node = Node.parse(network, options.node) if options.node else None
+    check_options(options, network, rpc)
+
+    with open_wallets(rpc, options.vault) as wallets, relocking(network, wallets.own):
+        if not node:
+            return move(options, network, wallets.own, find_strays(network, wallets))
+
+        leaving = [it for it in find_sent(network, *wallets.both) if it.is_leaving]
+        unmined = [it for it in leaving if it.collateral.node.address == node.address]
+        if result := continue_attempts(options, network, unmined, wallets.own):
+            return result
+
+        holding = find_holding(network, wallets, locate_collaterals(network, wallets), node)
+        result = move(options, network, wallets.own, holding)
+        if "transaction" in result:
+            log("Sent. The node's vote may still be needed, so check its page before you switch it off.")
+        return result
+
+
+def find_strays(network: Network, wallets: Wallets) -> Holding:
+    if not wallets.vault or not (strays := list_free_coins(network, wallets.vault)):
+        raise Failure("name the node whose registration is to end; `holdings` lists them")
+    return Holding(wallets.vault, [], strays)
+
+
+def move(options: HolderOptions, network: Network, rpc: Rpc, holding: Holding) -> Json:
+    """Sends the holding's coins and no others, and takes the fee from them."""
+    require_holders_signature(options, rpc, holding)
+    address = options.to or draw_address(rpc, "--to", "")
+    fee = price_holding(options, rpc, holding, {address: holding.amount})
+    unsigned = rpc.call("createrawtransaction", holding.inputs, {address: holding.amount - fee})
+
+    transaction = rpc.call("decoderawtransaction", unsigned) | {"fee": fee}
+    if preview := approve(options, network, rpc, transaction, holding.amount):
+        return preview
+    return send_or_export(rpc, [holding.wallet], unsigned, options.psbt) | {"address": address, "fee": f"{fee:.8f}"}

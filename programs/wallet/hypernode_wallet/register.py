@@ -1,0 +1,85 @@
+"""The holder's command `register`."""
+
+from decimal import Decimal
+
+from .attempts import continue_attempts, find_sent
+from .collateral import label_for, lock_collaterals, read_collateral, refuse_to_spend
+from .common import Failure, Json, log
+from .holder_options import HolderOptions, approve, approve_reward, check_options, require_signer
+from .lock import protect_new_collateral
+from .network import Network
+from .registration import Node, encode_payload, owner_of, reward_address_of
+from .rpc import Rpc
+from .vault import open_wallets
+from .wallet import draw_address, fund, outpoint_of, require_coins, script_of, send_or_export
+
+
+def register(options: HolderOptions, network: Network, rpc: Rpc) -> Json:
+    """Register a node. The collateral stays in your wallet, locked."""
+    node, weight = Node.parse(network, options.node), options.weight or 1
+    coins = weight * network.collateral
+    if node.is_without_endpoint and not network.has_rules:
+        raise Failure("this network's file has the older form, which tells nodes apart by IP; give IP:PORT:ADDRESS")
+    if options.reward and not network.has_rules:
+        raise Failure("this network pays rewards to the collateral's address; leave out --reward")
+    check_options(options, network, rpc)
+
+    with open_wallets(rpc) as wallets:
+        collaterals = [it for wallet in wallets.both for it in lock_collaterals(network, wallet)]
+    earlier = [it for it in find_sent(network, rpc) if not it.is_leaving]
+    unmined = [it for it in earlier if not it.is_mined and it.collateral.node.address == node.address]
+    if result := continue_attempts(options, network, unmined, rpc):
+        return result | protect_new_collateral(options, network, rpc, None)
+
+    # An attempt that was given up just now has no unspent collateral, so it is not among these.
+    registered = collaterals + [it.collateral for it in earlier if it.is_mined]
+    refuse_if_registered(network, node, [it.node for it in registered if it.network_name == network.name])
+    require_signer(options, rpc)
+    # Giving up an attempt may have freed a collateral.
+    collaterals = lock_collaterals(network, rpc) if unmined else collaterals
+    require_coins(rpc, coins)
+    approve_reward(options, rpc)
+
+    address = options.to or draw_address(rpc, "--to", label_for(network))
+    # Without `[rules]`, a registration cannot name another address for the rewards.
+    reward = address
+    if network.has_rules:
+        reward = options.reward or draw_address(rpc, "--reward", f"{network.name} rewards")
+    script = script_of(rpc, reward, "--reward" if network.has_rules else "--to")
+
+    # The chain takes only one of two transactions that spend the same coin.
+    shared = [outpoint_of(it) for it in sorted({min(it.inputs) for it in unmined})]
+    outputs = {address: coins, "data": encode_payload(network, node, weight, script).hex()}
+    change = {"changeAddress": options.change} if options.change else {}
+    funding = {"changePosition": 2, "includeWatching": bool(options.psbt), **change, **options.fees.funding_options}
+    funded = fund(rpc, shared, outputs, funding)
+    refuse_to_spend(collaterals, funded)
+    vout = find_new_collateral(network, funded, node, script)
+
+    if preview := approve(options, network, rpc, funded, Decimal(coins)):
+        return preview
+    result = send_or_export(rpc, [rpc], funded["hex"], options.psbt) | {"address": address, "rewards_to": reward}
+    result |= describe_registration(result, vout) | {"reward": reward_address_of(script), "fee": f"{funded['fee']:.8f}"}
+    return result | protect_new_collateral(options, network, rpc, address)
+
+
+def refuse_if_registered(network: Network, node: Node, registered: list[Node]) -> None:
+    for it in registered:
+        if it.address == node.address or (it.ip == node.ip and not network.has_rules):
+            commands = "`change` or `leave`" if network.has_rules else "`leave`"
+            raise Failure(f"this wallet has registered {it} already; to change that, use {commands}")
+
+
+def find_new_collateral(network: Network, transaction: Json, node: Node, reward_script: str) -> int:
+    """Reads the transaction as the readers will. For example, the change may happen to equal the collateral."""
+    found = read_collateral(network, "", transaction)
+    if not found or (found.node, found.reward_script) != (node, reward_script):
+        raise Failure("readers could not tell the collateral from the change, so nothing is sent; add some coins first")
+    return found.vout
+
+
+def describe_registration(result: Json, vout: int) -> Json:
+    if not (txid := result.get("transaction")):
+        return {}
+    log("Sent. The node's page shows the registration once it is mined.")
+    return {"output": f"{txid}:{vout}", "owner": owner_of(txid, vout)}
