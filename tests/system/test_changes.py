@@ -8,14 +8,13 @@ litecoin   the holder runs the page's command with the tool from the page, on `l
 
 import json
 import shlex
-import urllib.request
 
 from lib import internet
 from lib.cluster import Cluster
 from lib.coin import Coin
 from lib.coin_network import Server, set_up_servers, short_rounds
 from lib.commands import run
-from lib.litecoin import COLLATERAL, RPC_PORT, Litecoin
+from lib.litecoin import COLLATERAL, RPC_PORT, Litecoin, download_tool
 from lib.namespaces import PORT, address
 from lib.phone import LocalPhone
 from lib.waiting import wait
@@ -23,6 +22,7 @@ from test_holder import answers
 from test_openapi import SPEC, check_value
 
 PATIENCE = 120
+RESTART_KEY = "ca2f5c5ca0a25b4d69f42fdfa7c2670c0a72aaf496e6adf200cd6d5bf583fa82"
 
 
 class BismuthWallet:
@@ -52,7 +52,7 @@ class LitecoinWallet:
     options = ("--coin", "111,58,rltc", *Litecoin.ledger_options)
 
     def __init__(self, network):
-        self.coin, self.tool = Litecoin(network), network.directory / "bitcoin_ledger.py"
+        self.coin, self.tool = Litecoin(network), download_tool(network.directory)
         everyday = self.coin.wallet("everyday")
         self.given = {"reward": self.coin.call("getnewaddress", wallet=everyday)}
         self.new_reward = self.coin.call("getnewaddress", "", "legacy", wallet=everyday)
@@ -64,7 +64,8 @@ class LitecoinWallet:
     def carry_out(self, _step, fields):
         command = fields("command").replace("RPC-PORT", f"{RPC_PORT}/wallet/holder")
         command = command.replace("COOKIE-FILE", str(self.coin.directory / "regtest/.cookie"))
-        words = shlex.split(command.replace(self.tool.name, str(self.tool)))
+        python, _, *rest = shlex.split(command)
+        words = [python, self.tool, *rest]
         run(*words)
         run(*words, fails=True)
 
@@ -79,7 +80,8 @@ class Story:
         server, coin = self.nodes[1], wallet.coin
         servers = [Server(server.name, server.ip, server.directory, coin.ledger("server"))]
         rounds = short_rounds(wallet.slot_seconds, slots=3, start_seconds=8)
-        self.nodes.file, registrations = set_up_servers(network.program, servers, *wallet.options, *rounds)
+        options = (*wallet.options, *rounds, "--restart-key", RESTART_KEY)
+        self.nodes.file, registrations = set_up_servers(network.program, servers, *options)
         coin.start(self.nodes.file)
         coin.register("server", registrations[server.name], weight=3)
         server.start()
@@ -184,8 +186,6 @@ def replace_board(story, number, kind, old_state):
 def walk_all_changes(story):
     wallet, phone = story.wallet, story.phone
     first = story.start_board(2)
-    if isinstance(wallet, LitecoinWallet):
-        urllib.request.urlretrieve(f"http://{first.http}/page/bitcoin_ledger.py", wallet.tool)
     first.request("/v1/masternode", wallet.given)
     wallet.register(f"{first.ip}:{PORT}:{first.address}")
     wait("the first registration", PATIENCE, lambda: answers(first)["registration"]["stage"] == "active")

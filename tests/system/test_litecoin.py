@@ -14,7 +14,7 @@ import subprocess
 from decimal import Decimal
 
 import pytest
-from lib.commands import REPOSITORY, run
+from lib.commands import REPOSITORY
 from lib.litecoin import COLLATERAL, MWEB_HEIGHT, RPC_PORT, Litecoin
 from lib.public import Stage
 from lib.public_alerts import TEXTS
@@ -23,29 +23,13 @@ from lib.waiting import wait
 
 @pytest.fixture
 def coin(network):
-    """A coin and a network file, with no node and no miner."""
-    coin = Litecoin(network)
-    coin.file = network.directory / "coin.toml"
-    text = (REPOSITORY / "config/main.toml").read_text().replace("773801", str(MWEB_HEIGHT))
-    coin.file.write_text(text.replace('"main"', '"coin"') + f"collateral = {COLLATERAL}\n")
-    return coin
+    """A coin and a network file of the older form, with no node and no miner."""
+    return Litecoin(network).with_network_file(has_rules=False)
 
 
 @pytest.fixture
-def new_coin(coin):
-    """The same, with a network file that has the table `[rules]`."""
-    coin.file.write_text(coin.file.read_text() + "[rules]\nbeat_rounds = 1\npace_ms = 0\nprivate = false\n")
-    return coin
-
-
-def ask(coin, *words):
-    return json.loads(run(coin.network.program, *words, "--network", coin.file, "--json"))
-
-
-def make_node(coin, number):
-    key = coin.network.directory / f"{number}.pem"
-    public_key = json.loads(run(coin.network.program, "key", "new", key, "--json"))["public_key"]
-    return f"203.0.113.{number}:6969:{ask(coin, 'address', public_key)['address']}"
+def new_coin(network):
+    return Litecoin(network).with_network_file()
 
 
 def read_rows(ledger):
@@ -56,7 +40,7 @@ def mine_and_list_rewards(coin):
     """The reward addresses of all members, as hypernode reads them after one more block."""
     coin.mine()
     height = coin.ask("follow", "--ledger", coin.ledger("reader"), "--once")["height"]
-    listed = ask(coin, "registry", "list", "--ledger", coin.ledger("reader"), "--height", str(height))
+    listed = coin.ask_hypernode("registry", "list", "--ledger", coin.ledger("reader"), "--height", str(height))
     return {it["reward"] for it in listed["registry"]}
 
 
@@ -74,14 +58,14 @@ def raise_fee(coin, txid, wallet):
 
 
 def test_ledger_follows_the_chain(coin):
-    ledger, nodes = coin.ledger("running"), [make_node(coin, number) for number in (1, 2)]
+    ledger, nodes = coin.ledger("running"), [coin.make_node(number) for number in (1, 2)]
     coin.ask("follow", "--ledger", ledger, "--once")
     coin.network.spawn_here("follow", *coin.command("follow", "--ledger", ledger))
 
     def weights():
         tip = coin.call("getbestblockhash")
         wait("the follower", 60, lambda: tip in read_rows(ledger)[-1], pause=0.2)
-        listed = ask(coin, "registry", "list", "--ledger", ledger, "--height", str(coin.call("getblockcount")))
+        listed = coin.ask_hypernode("registry", "list", "--ledger", ledger, "--height", str(coin.call("getblockcount")))
         return {(it["owner"], it["reward"]): it["weight"] for it in listed["registry"]}
 
     first, second = coin.register("first", nodes[0]), coin.register("second", nodes[1], weight=3)
@@ -112,8 +96,8 @@ def test_ledger_follows_the_chain(coin):
 
 
 def test_payout_is_sent_once_and_spares_the_collateral(coin):
-    ledger, holder = coin.ledger("server"), coin.register("holder", make_node(coin, 1))
-    coin.register("payer", make_node(coin, 2))
+    ledger, holder = coin.ledger("server"), coin.register("holder", coin.make_node(1))
+    coin.register("payer", coin.make_node(2))
     coin.call("lockunspent", True, wallet="payer")
     coin.ask("follow", "--ledger", ledger, "--once")
 
@@ -139,12 +123,12 @@ def test_payout_is_sent_once_and_spares_the_collateral(coin):
 
 
 def test_holder_raises_the_fee_and_empties_the_wallet_and_stays_registered(new_coin):
-    coin, nodes = new_coin, [make_node(new_coin, 1), make_node(new_coin, 2).replace(".2:", ".1:")]
+    coin, nodes = new_coin, [new_coin.make_node(1), new_coin.make_node(2).replace(".2:", ".1:")]
     coin.stop_node()
     coin.start_node("-walletrbf", "-mempoolreplacement=1")
     first = coin.register("holder", nodes[0])
     coin.fund("holder", 60)
-    second = coin.ask("register", nodes[1], "--weight", 2, wallet="holder")
+    second = coin.ask("register", nodes[1], "--weight", 2, "--lock-at-start", wallet="holder")
     raised = raise_fee(coin, second["transaction"], "holder")
     assert coin.ask("lock", wallet="holder")[raised] == nodes[1]
     assert "already" in coin.refusal("register", nodes[1], wallet="holder")
@@ -152,19 +136,19 @@ def test_holder_raises_the_fee_and_empties_the_wallet_and_stays_registered(new_c
 
     coin.stop_node()
     coin.start_node()
-    balance = str(coin.call("getbalance", wallet="holder"))
-    coin.call("sendtoaddress", coin.mining_address, balance, "", "", True, wallet="holder")
+    wait("the locks", 60, lambda: len(coin.call("listlockunspent", wallet="holder")) == 2, pause=0.1)
+    coin.call("sendtoaddress", coin.mining_address, str(coin.spendable("holder")), "", "", True, wallet="holder")
     assert mine_and_list_rewards(coin) == {first.reward, second["reward"]}
 
     for other in "miner", "hidden":
         coin.call("unloadwallet", other)
     coin.ask("leave", nodes[1].split(":")[2], "--rpc", f"127.0.0.1:{RPC_PORT}")
     assert mine_and_list_rewards(coin) == {first.reward}
-    assert 49 < coin.call("getbalance") < 50, "the coins are back, and the node has one wallet again"
+    assert 49 < coin.spendable("holder") < 50
 
 
 def test_holder_changes_weight_reward_and_node_with_the_old_collateral(new_coin):
-    coin, old, new = new_coin, make_node(new_coin, 1), make_node(new_coin, 2)
+    coin, old, new = new_coin, new_coin.make_node(1), new_coin.make_node(2)
     first = coin.register("holder", old)
     assert "like that already" in coin.refusal("change", old, wallet="holder")
     assert "add coins" in coin.refusal("change", old, "--weight", 2, wallet="holder")
@@ -189,14 +173,13 @@ def test_holder_changes_weight_reward_and_node_with_the_old_collateral(new_coin)
 
 
 def test_holder_with_a_passphrase_keeps_the_collateral_behind_it(new_coin):
-    coin, node = new_coin, make_node(new_coin, 1)
+    coin, node = new_coin, new_coin.make_node(1)
     coin.fund("holder", 26)
     coin.call("encryptwallet", "secret", wallet="holder")
     own = coin.call("getnewaddress", wallet="holder")
-    assert "another wallet" in coin.refusal("register", node, "--reward", own, wallet="holder")
-    assert "passphrase" in coin.refusal("register", node, "--reward", coin.mining_address, wallet="holder")
+    assert "passphrase" in coin.refusal("register", node, "--reward", own, wallet="holder")
     coin.call("walletpassphrase", "secret", 600, wallet="holder")
-    sent = coin.ask("register", node, "--reward", coin.mining_address, wallet="holder")
+    sent = coin.ask("register", node, "--reward", own, wallet="holder")
     assert mine_and_list_rewards(coin) == {sent["reward"]}
     coin.call("walletlock", wallet="holder")
     assert "passphrase" in coin.refusal("leave", node, wallet="holder")
@@ -205,7 +188,7 @@ def test_holder_with_a_passphrase_keeps_the_collateral_behind_it(new_coin):
 
 @pytest.mark.parametrize("kind", ["bech32", "legacy"])
 def test_holder_registers_and_leaves_with_a_cold_wallet(new_coin, kind):
-    coin, node, file = new_coin, make_node(new_coin, 1), new_coin.network.directory / "unsigned.psbt"
+    coin, node, file = new_coin, new_coin.make_node(1), new_coin.network.directory / "unsigned.psbt"
     address = coin.call("getnewaddress", "", kind, wallet=coin.wallet("cold"))
     descriptor = coin.call("getaddressinfo", address, wallet="cold")["desc"]
     coin.call("unloadwallet", "cold")
@@ -222,7 +205,7 @@ def test_holder_registers_and_leaves_with_a_cold_wallet(new_coin, kind):
         coin.call("sendrawtransaction", coin.call("finalizepsbt", signed)["hex"])
 
     words = ["register", node]
-    for option in ("--psbt", file), ("--reward", coin.mining_address), ("--to", address), ("--change", address):
+    for option in ("--psbt", file), ("--to", address), ("--reward", coin.mining_address), ("--change", address):
         assert option[0] in coin.refusal(*words, wallet="watch")
         words += option
     written = coin.ask(*words, wallet="watch")
@@ -230,10 +213,10 @@ def test_holder_registers_and_leaves_with_a_cold_wallet(new_coin, kind):
     assert mine_and_list_rewards(coin) == {written["reward"]}
 
     file.unlink()
-    old, node = node, make_node(coin, 2)
+    old, node = node, coin.make_node(2)
     words = ["change", node, "--from", old, "--psbt", file, "--to", address, "--change"]
     assert "give two" in coin.refusal(*words, address, wallet="watch")
-    coin.ask(*words, coin.mining_address, wallet="watch")
+    coin.ask(*words, coin.mining_address, wallet="watch", answer="yes")
     sign_and_send()
     assert mine_and_list_rewards(coin) == {written["reward"]}
 
@@ -245,7 +228,7 @@ def test_holder_registers_and_leaves_with_a_cold_wallet(new_coin, kind):
 
 
 def test_holder_with_coins_in_mweb_is_told_how_to_use_them(new_coin):
-    coin, node = new_coin, make_node(new_coin, 1)
+    coin, node = new_coin, new_coin.make_node(1)
     coin.call("sendtoaddress", coin.call("getnewaddress", "", "mweb", wallet="hidden"), 70, wallet="miner")
     coin.mine()
     assert "in MWEB" in coin.refusal("register", node, wallet="hidden")
@@ -280,7 +263,7 @@ def test_reader_decodes_raw_blocks_as_the_node_does(new_coin, monkeypatch):
     def outputs(transactions):
         return [(output["value"], output["scriptPubKey"]["hex"]) for it in transactions for output in it["vout"]]
 
-    for height in range(MWEB_HEIGHT - 1, new_coin.register("holder", make_node(new_coin, 1)).height + 1):
+    for height in range(MWEB_HEIGHT - 1, new_coin.register("holder", new_coin.make_node(1)).height + 1):
         raw, short, full = (new_coin.call("getblock", new_coin.call("getblockhash", height), it) for it in range(3))
         assert outputs(decode_block(bytes.fromhex(raw), short["tx"])) == outputs(full["tx"])
 

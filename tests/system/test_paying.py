@@ -14,8 +14,8 @@ from contextlib import closing, contextmanager
 from decimal import Decimal
 
 import pytest
-from lib.commands import REPOSITORY, attempt, run
-from lib.litecoin import COLLATERAL, MWEB_HEIGHT, RPC_PORT, Litecoin
+from lib.commands import attempt, run
+from lib.litecoin import COLLATERAL, RPC_PORT, Litecoin
 from lib.rpc_proxy import rpc_proxy
 
 NETWORK_ID = "0123abcd"
@@ -130,11 +130,7 @@ class Treasury:
 @pytest.fixture
 def treasury(network, monkeypatch):
     monkeypatch.setenv("XDG_STATE_HOME", str(network.directory / "state"))
-    coin = Litecoin(network)
-    coin.file = network.directory / "coin.toml"
-    text = (REPOSITORY / "config/main.toml").read_text().replace("773801", str(MWEB_HEIGHT))
-    coin.file.write_text(text.replace('"main"', '"coin"') + f"collateral = {COLLATERAL}\n")
-    return Treasury(coin)
+    return Treasury(Litecoin(network).with_network_file(has_rules=False))
 
 
 def test_killed_before_and_after_each_call(treasury):

@@ -28,6 +28,7 @@ class Sent:
     is_leaving: bool
     txid: str
     signed: str
+    # Empty if the wallet has only received coins from it.
     inputs: set[CoinId]
     is_mined: bool
     is_abandoned: bool
@@ -47,7 +48,10 @@ def find_sent(network: Network, *wallets: Rpc) -> list[Sent]:
             signed = wallet.call("gettransaction", txid)["hex"]
             transaction = wallet.call("decoderawtransaction", signed)
             inputs, is_mined = coins_spent_by(transaction), entry["confirmations"] > 0
-            facts = txid, signed, inputs, is_mined, entry.get("abandoned", False)
+            # Only the wallet that has sent a transaction can repeat it, or give it up.
+            is_lost = not is_sent(entry) and not is_mined and not is_in_mempool(wallet, txid)
+            own_inputs = inputs if is_sent(entry) else set()
+            facts = txid, signed, own_inputs, is_mined, is_lost or entry.get("abandoned", False)
 
             if made := read_collateral(network, txid, transaction):
                 if not is_mined or wallet.call("gettxout", *made.coin):
@@ -73,9 +77,7 @@ def list_candidates(network: Network, wallet: Rpc) -> dict[str, Json]:
                 candidates[txid] = sent[0]
         # If a collateral in another wallet pays its own fee, this wallet only receives the coins that are freed.
         elif any(it["category"] == "receive" and 2 * it["amount"] > network.collateral for it in listed):
-            # Older wallets do not say whether a receipt was given up, so one outside the mempool does not count.
-            if listed[0]["confirmations"] or is_in_mempool(wallet, txid):
-                candidates[txid] = listed[0]
+            candidates[txid] = listed[0]
     return candidates
 
 

@@ -116,7 +116,7 @@ def build(options: HolderOptions, network: Network, rpc: Rpc, old: Holding, want
     payload = encode_payload(network, wanted.node, wanted.weight, wanted.reward_script).hex()
     change_address = options.change or draw_address(rpc, "--change", None)
     if change_address == to:
-        raise Failure("--change names the collateral's address; give another")
+        raise Failure("the collateral and the change would share an address; give two with --to and --change")
 
     fee = price_holding(options, rpc, old, {to: old.amount, "data": payload})
     freed, least = old.amount - coins, DUST_IN_FEES * fee

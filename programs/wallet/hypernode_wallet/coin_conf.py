@@ -20,6 +20,8 @@ RPC_PORTS = {
 }
 # The key that selects a chain, and the name of that chain's section.
 CHAIN_FLAGS = {"regtest": "regtest", "signet": "signet", "testnet": "test", "testnet4": "testnet4"}
+# Only the coin's client reads these, and unlike the node it includes no files.
+CLIENT_KEYS = ("rpcconnect", "rpcwallet")
 # The coin trims only these, and no other white space.
 BLANKS = " \t\r\n"
 
@@ -62,7 +64,9 @@ class Conf:
             sections = [""]
         elif key == "rpcport" and self.chain != "main":
             sections = [self.chain]
-        return next((it for section in sections for it in list_values(self.settings, section, key)), None)
+
+        settings = [it for it in self.settings if it.file == self.file or key not in CLIENT_KEYS]
+        return next((it for section in sections for it in list_values(settings, section, key)), None)
 
     def get(self, key: str) -> str:
         setting = self.find(key)

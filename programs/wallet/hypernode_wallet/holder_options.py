@@ -42,8 +42,6 @@ def check_options(options: HolderOptions, network: Network, rpc: Rpc) -> None:
         if address is not None:
             script_of(rpc, address, option)
 
-    if options.to and options.to == options.change:
-        raise Failure("--to and --change name the same address; give two")
     if options.psbt and options.psbt.exists():
         raise Failure(f"{options.psbt} exists already; give --psbt a new name")
 

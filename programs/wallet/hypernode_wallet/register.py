@@ -31,7 +31,6 @@ def register(options: HolderOptions, network: Network, rpc: Rpc) -> Json:
     if result := continue_attempts(options, network, unmined, rpc):
         return result | protect_new_collateral(options, network, rpc, None)
 
-    # An attempt that was given up just now has no unspent collateral, so it is not among these.
     registered = collaterals + [it.collateral for it in earlier if it.is_mined]
     refuse_if_registered(network, node, [it.node for it in registered if it.network_name == network.name])
     require_signer(options, rpc)
@@ -48,7 +47,7 @@ def register(options: HolderOptions, network: Network, rpc: Rpc) -> Json:
     script = script_of(rpc, reward, "--reward" if network.has_rules else "--to")
 
     # The chain takes only one of two transactions that spend the same coin.
-    shared = [outpoint_of(it) for it in sorted({min(it.inputs) for it in unmined})]
+    shared = [outpoint_of(it) for it in sorted({min(it.inputs) for it in unmined if it.inputs})]
     outputs = {address: coins, "data": encode_payload(network, node, weight, script).hex()}
     change = {"changeAddress": options.change} if options.change else {}
     funding = {"changePosition": 2, "includeWatching": bool(options.psbt), **change, **options.fees.funding_options}

@@ -10,6 +10,7 @@ from hypernode_wallet.common import Failure
 from hypernode_wallet.registration import Node, encode_payload
 from hypernode_wallet.rpc import Unavailable
 from hypernode_wallet.wallet import script_of
+from hypernode_wallet.wallet import outpoint_of
 from samples import NEW_FORM, NODE, SCRIPT, TXID, FakeNode, refusal, transaction
 
 COLLATERAL = {"txid": TXID, "vout": 0}
@@ -40,7 +41,7 @@ class Families(unittest.TestCase):
 
     def test_lock_on_an_unknown_transaction_is_skipped(self):
         self.locked.append({"txid": "00" * 32, "vout": 0})
-        self.assertEqual([it.outpoint for it in find_collaterals(NEW_FORM, self.node)], [COLLATERAL])
+        self.assertEqual([outpoint_of(it.coin) for it in find_collaterals(NEW_FORM, self.node)], [COLLATERAL])
 
     def test_busy_node_hides_no_collateral(self):
         self.node.methods["gettransaction"] = lambda *_: (503, b"")

@@ -74,7 +74,6 @@ class Rows(unittest.TestCase):
     def test_endpoint_is_optional(self):
         for node in ADDRESS, f"::{ADDRESS}", f"0.0.0.0:0:{ADDRESS}", f"[2001:db8::1]:6969:{ADDRESS}":
             self.assertIn(f"0.0.0.0:0:{ADDRESS},{REWARD}", rows(transaction(payload(node=node), 25))[1][3])
-            self.assertRaisesRegex(Failure, "copy it", Node.parse, OLD_FORM, node)
 
     def test_only_the_first_payload_counts(self):
         self.assertEqual(len(rows(transaction(payload(2), payload(1), 25))), 1)

@@ -1,7 +1,8 @@
 """The shipped payout code in a world of slips and failures, on both families of coins.
 
-After each event, nobody has been paid twice, or more than the amount that held when the payment was signed. After the
-last one, the maintainer follows the timer's advice, and then everybody has been paid for every round.
+After each event, nobody has been paid twice, or more than the amount that held when the payment was signed, and no
+payout has spent the wallet's collateral. After the last one, the maintainer follows the timer's advice, and then
+everybody has been paid for every round.
 
 The model leaves out the cases in which a payee can get too much: two wallets without a shared store before finality,
 another wallet's payout with other bounds while shares vary, a restart that changes the shares of an open period, and a
@@ -23,6 +24,7 @@ DRAWN_STORIES = 100 * int(os.environ.get("TEST_SCALE", 1))
 # Each of these needs one of the guards, or has once found a fault. They run whatever is drawn.
 STORIES = """
 period timer amount_raised block timer
+period timer wallet_restarted period
 period wallet_emptied amount_raised timer amount_lowered
 period timer early_payout period
 period all_paid two_rounds early_payout period

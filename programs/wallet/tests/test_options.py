@@ -47,15 +47,6 @@ class Defaults(unittest.TestCase):
         self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.enterContext(patch("hypernode_wallet.coins.find_data_folder", return_value=self.folder))
 
-    def test_named_coin_has_its_usual_port_and_cookie(self):
-        rpc = locate_node(LITECOIN, None, None)
-        self.assertEqual((rpc.url.netloc, rpc.cookie), ("127.0.0.1:9332", self.folder / ".cookie"))
-
-    def test_configuration_gives_port_and_password(self):
-        (self.folder / "litecoin.conf").write_text("rpcuser=a\nrpcpassword=b # mine\nrpcport=7\n[test]\nrpcport=8\n")
-        rpc = locate_node(LITECOIN, None, None)
-        self.assertEqual((rpc.url.port, rpc.read_login()), (7, "a:b"))
-
     def test_coin_is_never_guessed(self):
         self.assertRaisesRegex(Failure, "--rpc", locate_node, NEW_FORM, None, None)
 

@@ -73,7 +73,27 @@ class Litecoin:
             self.call("-named", "createwallet", f"wallet_name={name}", "load_on_startup=true")
         return name
 
+    def spendable(self, wallet):
+        """A wallet's balance includes its locked coins."""
+        return sum(it["amount"] for it in self.call("listunspent", 0, wallet=wallet))
+
     # The tool
+
+    def with_network_file(self, *, has_rules=True):
+        """For a test of the tool alone, in which no node runs."""
+        self.file = self.network.directory / "coin.toml"
+        text = (REPOSITORY / "config/main.toml").read_text().replace("773801", str(MWEB_HEIGHT))
+        rules = "[rules]\nbeat_rounds = 1\npace_ms = 0\nprivate = false\n" if has_rules else ""
+        self.file.write_text(text.replace('"main"', '"coin"') + f"collateral = {COLLATERAL}\n{rules}")
+        return self
+
+    def ask_hypernode(self, *words):
+        return json.loads(run(self.network.program, *words, "--network", self.file, "--json"))
+
+    def make_node(self, number, endpoint=None):
+        key = self.network.directory / f"{number}.pem"
+        public_key = json.loads(run(self.network.program, "key", "new", key, "--json"))["public_key"]
+        return f"{endpoint or f'203.0.113.{number}:6969'}:{self.ask_hypernode('address', public_key)['address']}"
 
     def command(self, name, *words, wallet="miner"):
         options = ["--rpc", f"127.0.0.1:{RPC_PORT}/wallet/{wallet}", "--cookie", self.directory / "regtest/.cookie"]
@@ -149,6 +169,13 @@ class Litecoin:
     def _keep_mining(self):
         while not self.is_over.wait(BLOCK_SECONDS):
             self.mine()
+
+
+def download_tool(folder):
+    """Writes the file that a release has."""
+    folder.mkdir(parents=True, exist_ok=True)
+    (folder / "hypernode-wallet").write_text(run(REPOSITORY / "programs/wallet/bundle"))
+    return folder / "hypernode-wallet"
 
 
 class Bitcoin(Litecoin):

@@ -183,6 +183,9 @@ class Bismuth:
         self.sweep_to(new := f"wallet {next(self.numbers)}")
         self.address = new
 
+    def restart_wallet(self):
+        """There are no locks to forget."""
+
     def restore_wallet(self):
         """A key has no history."""
 

@@ -8,10 +8,12 @@ from decimal import Decimal
 
 from hypernode_wallet.ledger import Ledger
 from hypernode_wallet.payout import Mark
-from hypernode_wallet.registration import reward_address_of
+from hypernode_wallet.registration import Node as Member
+from hypernode_wallet.registration import encode_payload, reward_address_of
 from hypernode_wallet.rpc import RPC_INVALID_ADDRESS_OR_KEY, Rpc, RpcFailure
 
 FEE = Decimal("0.001")
+MEMBER = Member(0x7F, bytes(20), bytes([203, 0, 113, 1, 27, 57]))
 SCRIPTS = ["0014" + f"{number:02x}" * 20 for number in range(1, 6)]
 
 
@@ -34,6 +36,7 @@ class Transaction:
             "vin": [{"txid": txid, "vout": vout} for txid, vout in self.inputs],
             "vout": [{"value": coins, "scriptPubKey": {"hex": script}} for script, coins in self.outputs],
         }
+        self.scripts = {script for script, _ in self.outputs}
         mark = Mark.find(self.decoded)
         self.period = mark and mark.period
         self.amounts = {reward_address_of(script): coins for script, coins in self.outputs if script in SCRIPTS}
@@ -46,6 +49,8 @@ class Wallet:
     # The transactions that it has seen outside a block, and those of them that it has given up.
     seen: set = field(default_factory=set)
     abandoned: set = field(default_factory=set)
+    # It forgets them when it stops.
+    locks: set = field(default_factory=set)
 
 
 class Bitcoin:
@@ -60,7 +65,12 @@ class Bitcoin:
         self.heights, self.spent_by = {}, {}
 
         self.wallet = self.make_wallet()
-        # The wallet's oldest coin, which its owner has locked.
+        # The wallet's oldest coin is a collateral, so a payout would take that first.
+        payload = encode_payload(world.network, MEMBER, 1, "")
+        outputs = [(self.wallet.script, Decimal(world.network.collateral)), (f"6a1e{payload.hex()}", Decimal(0))]
+        self.mine(first=[registration := self.make([], outputs)])
+        self.collateral = (registration.txid, 0)
+        # The next one is locked by its owner, also after each start.
         self.mine(first=[oldest := self.make([], [(self.wallet.script, Decimal(5000))])])
         self.locked = (oldest.txid, 0)
         self.mine()
@@ -173,7 +183,7 @@ class Bitcoin:
         return {
             (t, n): coins
             for t, n, (script, coins) in outputs
-            if script == self.wallet.script and (t, n) not in self.spent_by
+            if script == self.wallet.script and (t, n) not in self.spent_by and (t, n) != self.collateral
         }
 
     def spend_all(self, outputs, change_to):
@@ -203,6 +213,9 @@ class Bitcoin:
         new = self.make_wallet()
         self.spend_all([], new.script)
         self.wallet = new
+
+    def restart_wallet(self):
+        self.wallet.locks.clear()
 
     def restore_wallet(self):
         self.wallet = Wallet(self.wallet.name, self.wallet.script)
@@ -283,14 +296,20 @@ class Node(Rpc):
 
     # The wallet
 
+    def is_own(self, it):
+        return it.signer == self.wallet.name or self.wallet.script in it.scripts
+
+    def count_confirmations(self, it):
+        return self.coin.depth(it.txid) or -self.coin.conflict_depth(it)
+
+    def list_known(self):
+        self.wallet.seen.update(self.getrawmempool())
+        return self.coin.heights.keys() | self.wallet.seen
+
     def list_own(self):
         """Its transactions, each with its confirmations."""
-        coin, wallet = self.coin, self.wallet
-        wallet.seen.update(self.getrawmempool())
-        for txid in sorted(coin.heights.keys() | wallet.seen):
-            it = coin.known[txid]
-            if it.signer == wallet.name or any(script == wallet.script for script, _ in it.outputs):
-                yield it, coin.depth(txid) or -coin.conflict_depth(it)
+        known = (self.coin.known[txid] for txid in sorted(self.list_known()))
+        return [(it, self.count_confirmations(it)) for it in known if self.is_own(it)]
 
     def list_entries(self, it, depth):
         entry = {"txid": it.txid, "confirmations": depth, "time": it.time}
@@ -303,29 +322,33 @@ class Node(Rpc):
         return {}
 
     def listlockunspent(self):
-        return []
+        return [{"txid": txid, "vout": vout} for txid, vout in self.wallet.locks]
+
+    def lockunspent(self, _unlock, outpoints, is_persistent=False):
+        if is_persistent:
+            raise self.failure("lockunspent unlock ( [...] )", -1)
+        self.wallet.locks |= {(it["txid"], it["vout"]) for it in outpoints}
 
     def listsinceblock(self, name=None):
         since = next(it["height"] for it in self.coin.blocks if it["hash"] == name) if name else 0
         own = [(it, depth) for it, depth in self.list_own() if depth <= 0 or self.coin.heights[it.txid] > since]
         return {"transactions": [entry for it, depth in own for entry in self.list_entries(it, depth)]}
 
-    def gettransaction(self, txid):
-        found = next((pair for pair in self.list_own() if pair[0].txid == txid), None)
-        if not found:
+    def gettransaction(self, txid, _watched=False):
+        if txid not in self.list_known() or not self.is_own(it := self.coin.known[txid]):
             raise self.failure("Invalid or non-wallet transaction id", RPC_INVALID_ADDRESS_OR_KEY)
-        return {"hex": txid, "details": self.list_entries(*found)}
+        return {"hex": txid, "details": self.list_entries(it, self.count_confirmations(it))}
 
     def listunspent(self, *_):
-        own = list(self.list_own())
+        own = self.list_own()
         holding = [it for it, depth in own if depth > 0 or (depth == 0 and it.txid not in self.wallet.abandoned)]
-        spent = {coin for it in holding for coin in it.inputs}
+        hidden = {coin for it in holding for coin in it.inputs} | self.wallet.locks | {self.coin.locked}
         return [
             {"txid": it.txid, "vout": vout, "amount": coins, "confirmations": depth}
             for it, depth in own
             if depth > 0 or (it in self.coin.mempool and it.signer == self.wallet.name)
             for vout, (script, coins) in enumerate(it.outputs)
-            if script == self.wallet.script and (it.txid, vout) not in spent | {self.coin.locked}
+            if script == self.wallet.script and (it.txid, vout) not in hidden
         ]
 
     def abandontransaction(self, txid):
@@ -344,5 +367,6 @@ class Node(Rpc):
         return {"hex": funded.txid, "fee": FEE}
 
     def signrawtransactionwithwallet(self, txid):
+        assert self.coin.collateral not in self.coin.known[txid].inputs, "a payout spends the collateral"
         self.coin.world.note_signed(self.coin.known[txid])
         return {"complete": True, "hex": txid}

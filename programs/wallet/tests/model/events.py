@@ -166,6 +166,11 @@ def new_wallet_on_pruned_node(world):
 
 
 @event
+def wallet_restarted(world):
+    world.coin.restart_wallet()
+
+
+@event
 def wallet_emptied(world):
     world.coin.empty_wallet()
 

@@ -1,0 +1,352 @@
+"""A holder's computer in memory: a coin's node with wallets that lock coins, forget those locks, and restart.
+
+Its wallets pick coins in the worst way. They take a collateral whenever it is not locked.
+"""
+
+import base64
+import io
+import shlex
+import tempfile
+from collections.abc import Iterator
+from contextlib import ExitStack
+from dataclasses import dataclass, field
+from decimal import Decimal
+from itertools import count
+from pathlib import Path
+from typing import Any
+from unittest.mock import patch
+
+from hypernode_wallet.change import change
+from hypernode_wallet.coin_conf import Conf
+from hypernode_wallet.collateral import Collateral, read_collateral
+from hypernode_wallet.common import Json
+from hypernode_wallet.holder_options import HolderOptions
+from hypernode_wallet.holdings import holdings
+from hypernode_wallet.leave import leave
+from hypernode_wallet.lock import relock
+from hypernode_wallet.network import Network
+from hypernode_wallet.register import register
+from hypernode_wallet.registration import Node
+from hypernode_wallet.rpc import RPC_INVALID_ADDRESS_OR_KEY, RPC_METHOD_NOT_FOUND, Rpc, RpcFailure
+from hypernode_wallet.wallet import CoinId, outpoint_of
+
+NETWORK = Network("coin", prefix=0x7F, collateral=25, start_height=1, has_rules=True)
+FEE, STRANGER, VAULT = Decimal("0.001"), "0014" + "ee" * 20, "holder-hypernode-collateral"
+FIRST, SECOND = (str(Node(NETWORK.prefix, bytes([it]) * 20, bytes(6))) for it in (1, 2))
+
+
+@dataclass
+class Transaction:
+    """Its id also serves as its bytes, and an address is its script."""
+
+    txid: str
+    inputs: list[CoinId]
+    outputs: list[tuple[str, Decimal]]
+    signed: set[CoinId] = field(default_factory=set)
+
+    def decode(self) -> Json:
+        outputs = [{"value": coins, "scriptPubKey": {"hex": script}} for script, coins in self.outputs]
+        return {"txid": self.txid, "vin": [outpoint_of(it) for it in self.inputs], "vout": outputs}
+
+
+@dataclass
+class Wallet:
+    # All its scripts begin with this, so it is all that a backup needs.
+    seed: str
+    labels: dict[str, str] = field(default_factory=dict)
+    locks: set[CoinId] = field(default_factory=set)
+    # Its transactions that it has given up.
+    abandoned: set[str] = field(default_factory=set)
+    is_loaded: bool = True
+    loads_at_start: bool = True
+    has_keys: bool = True
+    needs_passphrase: bool = False
+
+
+class Computer(ExitStack):
+    def __init__(self, *, stores_locks: bool = False) -> None:
+        super().__init__()
+        self.stores_locks, self.ignores_locks, self.has_startupnotify = stores_locks, False, True
+        self.numbers, self.network = count(1), NETWORK
+        self.made: dict[str, Transaction] = {}
+        # Each transaction that was sent, with its confirmations. Those in `evicted` have left the mempool.
+        self.sent: dict[str, int] = {}
+        self.evicted: set[str] = set()
+        self.wallets: dict[str, Wallet] = {}
+
+        memory = "/dev/shm" if Path("/dev/shm").is_dir() else None
+        self.folder = Path(self.enter_context(tempfile.TemporaryDirectory(dir=memory)))
+        self.conf = self.folder / "litecoin.conf"
+        (self.folder / "debug.log").write_text(f"12:00 Config file: {self.conf} (not found, skipping)\n")
+        self.said = self.enter_context(patch("sys.stderr", io.StringIO()))
+        self.keyboard = self.enter_context(patch("sys.stdin", io.StringIO()))
+        self.enter_context(patch("hypernode_wallet.lock.Rpc", lambda *_: self.connect("")))
+        self.add_wallet("holder")
+
+    # The tool
+
+    def connect(self, wallet: str = "holder") -> "CoinNode":
+        return CoinNode(self, wallet)
+
+    def register(self, node: str = FIRST, wallet: str = "holder", **options: Any) -> Json:
+        return register(HolderOptions(node, **options), self.network, self.connect(wallet))
+
+    def change(self, node: str = FIRST, **options: Any) -> Json:
+        return change(HolderOptions(node, **options), self.network, self.connect())
+
+    def leave(self, node: str = FIRST, **options: Any) -> Json:
+        return leave(HolderOptions(node, **options), self.network, self.connect())
+
+    def holdings(self, *, lock_at_start: bool = False) -> Json:
+        return holdings(self.network, self.connect(), None, lock_at_start=lock_at_start, as_json=True)
+
+    # The holder
+
+    def type_answers(self, text: str, *, at_terminal: bool = True) -> None:
+        self.keyboard.__init__(text)
+        self.keyboard.isatty = self.said.isatty = lambda: at_terminal
+
+    def add_wallet(self, name: str) -> str:
+        """Returns one of its addresses."""
+        self.wallets[name] = Wallet(f"0014{len(self.wallets):02x}")
+        return self.connect(name).getrawchangeaddress()
+
+    def receive(self, coins: int | str, wallet: str = "holder") -> None:
+        self.sent[self.make([], [(self.connect(wallet).getrawchangeaddress(), Decimal(coins))]).txid] = 1
+
+    def pay(self, coins: Decimal) -> None:
+        """An ordinary payment, without the tool."""
+        node = self.connect()
+        funded = node.fundrawtransaction(self.make([], [(STRANGER, coins)]).txid, {})["hex"]
+        node.sendrawtransaction(node.signrawtransactionwithwallet(funded)["hex"])
+
+    def fill_vault(self, **options: Any) -> None:
+        """Leaves what release 0.7.0 has left after a registration."""
+        self.type_answers("yes\n", at_terminal=False)
+        self.register(to=self.add_wallet(VAULT), **options)
+        self.wallets[VAULT].is_loaded = self.wallets[VAULT].loads_at_start = False
+        self.mine()
+
+    def restart(self) -> None:
+        for it in self.wallets.values():
+            it.is_loaded, it.locks = it.loads_at_start, it.locks if self.stores_locks else set()
+
+        # The node runs the command before it has read its mempool again.
+        self.evicted, waiting = set(self.sent) - self.mined, self.evicted
+        if command := Conf.read(self.conf).get("startupnotify"):
+            words = shlex.split(command)
+            relock(Path(words[words.index("relock") + 1]))
+        self.evicted = waiting
+
+    def restore_backup(self) -> None:
+        self.wallets["holder"] = Wallet(self.wallets["holder"].seed)
+
+    # The chain
+
+    def make(self, inputs: list[CoinId], outputs: list[tuple[str, Decimal]]) -> Transaction:
+        it = Transaction(f"{next(self.numbers):064x}", inputs, outputs)
+        self.made[it.txid] = it
+        return it
+
+    @property
+    def mined(self) -> set[str]:
+        return {txid for txid, depth in self.sent.items() if depth}
+
+    def mine(self) -> None:
+        self.sent |= {it: 1 for it in self.sent if it not in self.evicted}
+
+    def evict(self) -> None:
+        self.evicted = set(self.sent) - self.mined
+
+    def list_unspent(self, without: set[str] | None = None) -> dict[CoinId, tuple[str, Decimal]]:
+        alive = [self.made[it] for it in self.sent if it not in (self.evicted if without is None else without)]
+        spent = {coin for it in alive for coin in it.inputs}
+        outputs = (((it.txid, vout), output) for it in alive for vout, output in enumerate(it.outputs))
+        return {coin: output for coin, output in outputs if coin not in spent and output[1]}
+
+    def list_registered(self) -> list[Collateral]:
+        found = (read_collateral(self.network, it, self.made[it].decode()) for it in self.sent)
+        unspent = self.list_unspent()
+        return [it for it in found if it and it.coin in unspent]
+
+    def balance(self, wallet: str = "holder") -> Decimal:
+        seed = self.wallets[wallet].seed
+        return sum((coins for script, coins in self.list_unspent().values() if script.startswith(seed)), Decimal(0))
+
+
+class CoinNode(Rpc):
+    """The coin's node with one wallet. Each method answers the call of its name."""
+
+    def __init__(self, computer: Computer, name: str) -> None:
+        super().__init__("127.0.0.1:1", computer.conf)
+        self.computer, self.name = computer, name
+
+    def for_wallet(self, name: str) -> "CoinNode":
+        return CoinNode(self.computer, name)
+
+    def call(self, method: str, *params: object, timeout: float | None = None) -> Any:
+        return getattr(self, method)(*params)
+
+    def getindexinfo(self) -> Json:
+        if not self.computer.has_startupnotify:
+            raise RpcFailure("Method not found", RPC_METHOD_NOT_FOUND)
+        return {}
+
+    def getrpcinfo(self) -> Json:
+        return {"logpath": str(self.computer.folder / "debug.log")}
+
+    def getblockchaininfo(self) -> Json:
+        return {"chain": "main"}
+
+    def estimatesmartfee(self, _blocks: int) -> Json:
+        return {"feerate": FEE}
+
+    def getmempoolinfo(self) -> Json:
+        return {}
+
+    def getrawmempool(self) -> list[str]:
+        return list(set(self.computer.sent) - self.computer.mined - self.computer.evicted)
+
+    def gettxout(self, txid: str, vout: int) -> Json | None:
+        output = self.computer.list_unspent().get((txid, vout))
+        return {"value": output[1]} if output else None
+
+    def validateaddress(self, address: str) -> Json:
+        return {"isvalid": address.startswith("0014"), "scriptPubKey": address}
+
+    def decodescript(self, script: str) -> Json:
+        return {"address": script}
+
+    def decoderawtransaction(self, txid: str) -> Json:
+        return self.computer.made[txid].decode()
+
+    def createrawtransaction(self, inputs: list[Json], outputs: Json) -> str:
+        scripts = [(f"6a{len(it) // 2:02x}{it}", 0) if to == "data" else (to, it) for to, it in outputs.items()]
+        coins = [(it["txid"], it["vout"]) for it in inputs]
+        return self.computer.make(coins, [(script, Decimal(it)) for script, it in scripts]).txid
+
+    def converttopsbt(self, txid: str) -> str:
+        return base64.b64encode(txid.encode()).decode()
+
+    def sendrawtransaction(self, txid: str) -> str:
+        computer, it = self.computer, self.computer.made[txid]
+        unspent = computer.list_unspent()
+        if not it.signed >= set(it.inputs) or not unspent.keys() >= set(it.inputs):
+            raise RpcFailure("bad-txns-inputs-missingorspent", -25)
+        assert 0 < sum(unspent[coin][1] for coin in it.inputs) - sum(coins for _, coins in it.outputs) < 10 * FEE
+
+        computer.sent[txid] = 0
+        computer.evicted.discard(txid)
+        for wallet in computer.wallets.values():
+            wallet.locks -= set(it.inputs)
+        return txid
+
+    def listwalletdir(self) -> Json:
+        return {"wallets": [{"name": it} for it in self.computer.wallets]}
+
+    def listwallets(self) -> list[str]:
+        return [name for name, it in self.computer.wallets.items() if it.is_loaded]
+
+    def loadwallet(self, name: str) -> None:
+        self.computer.wallets[name].is_loaded = True
+
+    # The wallet
+
+    @property
+    def wallet(self) -> Wallet:
+        if not (it := self.computer.wallets[self.name]).is_loaded:
+            raise RpcFailure("Requested wallet does not exist or is not loaded", -18)
+        return it
+
+    def owns(self, coin: CoinId) -> bool:
+        return self.computer.made[coin[0]].outputs[coin[1]][0].startswith(self.wallet.seed)
+
+    def unloadwallet(self) -> None:
+        self.wallet.locks = self.wallet.locks if self.computer.stores_locks else set()
+        self.wallet.is_loaded = False
+
+    def getwalletinfo(self) -> Json:
+        facts = {"walletname": self.name, "private_keys_enabled": self.wallet.has_keys}
+        return facts | ({"unlocked_until": 0} if self.wallet.needs_passphrase else {})
+
+    def getrawchangeaddress(self) -> str:
+        return f"{self.wallet.seed}{next(self.computer.numbers):038x}"
+
+    def getnewaddress(self, label: str) -> str:
+        self.setlabel(address := self.getrawchangeaddress(), label)
+        return address
+
+    def setlabel(self, address: str, label: str) -> None:
+        self.wallet.labels[address] = label
+
+    def getaddressinfo(self, address: str) -> Json:
+        return {"ismine": address.startswith(self.wallet.seed), "labels": [self.wallet.labels.get(address, "")]}
+
+    def listlockunspent(self) -> list[Json]:
+        return [outpoint_of(it) for it in self.wallet.locks]
+
+    def lockunspent(self, _unlock: bool, outpoints: list[Json], is_persistent: bool = False) -> None:
+        if is_persistent and not self.computer.stores_locks:
+            raise RpcFailure("lockunspent unlock ( [...] )", -1)
+        if not self.computer.ignores_locks:
+            self.wallet.locks |= {(it["txid"], it["vout"]) for it in outpoints}
+
+    def listunspent(self, *_: object) -> list[Json]:
+        """A transaction that has left the mempool still holds its inputs, until it is given up."""
+        computer, wallet = self.computer, self.wallet
+        return [
+            outpoint_of(coin) | {"amount": coins, "confirmations": 1, "label": wallet.labels.get(script, "")}
+            for coin, (script, coins) in computer.list_unspent(wallet.abandoned).items()
+            if self.owns(coin) and coin not in wallet.locks and coin[0] not in computer.evicted
+        ]
+
+    def list_entries(self, it: Transaction) -> Iterator[Json]:
+        facts = {"txid": it.txid, "confirmations": self.computer.sent[it.txid], "time": int(it.txid, 16)}
+        is_ours = any(map(self.owns, it.inputs))
+        for vout, (_, coins) in enumerate(it.outputs):
+            if is_ours:
+                yield facts | {"category": "send", "amount": -coins, "abandoned": it.txid in self.wallet.abandoned}
+            elif self.owns((it.txid, vout)):
+                yield facts | {"category": "receive", "amount": coins}
+
+    def listsinceblock(self) -> Json:
+        sent = (self.computer.made[txid] for txid in self.computer.sent)
+        return {"transactions": [entry for it in sent for entry in self.list_entries(it)]}
+
+    def gettransaction(self, txid: str, _watched: bool = False) -> Json:
+        if not any(self.list_entries(self.computer.made[txid])):
+            raise RpcFailure("Invalid or non-wallet transaction id", RPC_INVALID_ADDRESS_OR_KEY)
+        return {"hex": txid}
+
+    def abandontransaction(self, txid: str) -> None:
+        self.wallet.abandoned.add(txid)
+
+    def fundrawtransaction(self, txid: str, options: Json) -> Json:
+        made = self.computer.made
+        inputs, outputs = made[txid].inputs.copy(), made[txid].outputs.copy()
+        if not all(map(self.owns, inputs)):
+            raise RpcFailure("Insufficient funds", -4)
+        if options.get("subtractFeeFromOutputs"):
+            outputs[0] = outputs[0][0], outputs[0][1] - FEE
+
+        listed = sorted(self.listunspent(), key=lambda it: it["amount"] % NETWORK.collateral != 0)
+        free = [coin for it in listed if (coin := (it["txid"], it["vout"])) not in inputs]
+        while (rest := sum(made[t].outputs[n][1] for t, n in inputs) - sum(it for _, it in outputs) - FEE) < 0:
+            if not free:
+                raise RpcFailure("Insufficient funds", -4)
+            inputs.append(free.pop(0))
+
+        outputs += [(options.get("changeAddress") or self.getrawchangeaddress(), rest)] if rest else []
+        return {"hex": self.computer.make(inputs, outputs).txid, "fee": FEE}
+
+    def signrawtransactionwithwallet(self, txid: str) -> Json:
+        if self.wallet.needs_passphrase:
+            raise RpcFailure("Please enter the wallet passphrase with walletpassphrase first", -13)
+        it = self.computer.made[txid]
+        it.signed |= {coin for coin in it.inputs if self.owns(coin) and self.wallet.has_keys}
+        return {"hex": txid, "complete": it.signed == set(it.inputs)}
+
+    def walletprocesspsbt(self, psbt: str, sign: bool) -> Json:
+        if sign:
+            self.signrawtransactionwithwallet(base64.b64decode(psbt).decode())
+        return {"psbt": psbt}
