@@ -291,6 +291,9 @@ def test_backup_from_before_the_registration_has_every_coin(coin, has_password):
     if has_password:
         coin.call("encryptwallet", PASSWORD, wallet="holder")
     coin.call("backupwallet", str(backup), wallet="holder")
+    # The backup looks only five addresses ahead.
+    for _ in range(6):
+        coin.ask("register", node, "--dry-run", wallet="holder")
     unlock(coin, "holder")
     sent = coin.ask("register", node, "--weight", 2, wallet="holder")
     coin.mine()

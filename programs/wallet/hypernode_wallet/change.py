@@ -23,9 +23,9 @@ from .rpc import Rpc
 from .vault import Wallets, open_wallets
 from .wallet import (
     CoinId,
-    address_of,
     coins_spent_by,
     draw_address,
+    find_unused_address,
     fund,
     outpoint_of,
     require_coins,
@@ -105,16 +105,18 @@ def choose_registration(options: HolderOptions, network: Network, wallets: Walle
 def choose_address(network: Network, wallets: Wallets, old: Holding) -> str:
     """A collateral stays in the wallet that the holder has chosen for it, and one in the vault comes home."""
     if not old.wallet:
-        return str(address_of(wallets.own, old.collaterals[0].script))
+        return old.find_address(wallets.own)
     wallet = wallets.own if old.wallet is wallets.vault else old.wallet
-    return draw_address(wallet, "--to", label_for(network))
+    return find_unused_address(wallet, "--to", label_for(network))
 
 
 def build(options: HolderOptions, network: Network, rpc: Rpc, old: Holding, wanted: Wanted, to: str) -> Json:
     """Returns the decoded transaction, with its `hex` and its `fee`."""
     coins = wanted.weight * network.collateral
     payload = encode_payload(network, wanted.node, wanted.weight, wanted.reward_script).hex()
-    change_address = options.change or draw_address(rpc, "--change", None)
+    # A dry run uses up no address for its change.
+    stand_in = old.find_address(rpc) if options.dry_run and old.find_address(rpc) != to else None
+    change_address = options.change or stand_in or draw_address(rpc, "--change", None)
     if change_address == to:
         raise Failure("the collateral and the change would share an address; give two with --to and --change")
 

@@ -43,6 +43,9 @@ class Holding:
     def inputs(self) -> list[Json]:
         return [outpoint_of(it) for it in self.coins]
 
+    def find_address(self, rpc: Rpc) -> str:
+        return str(address_of(rpc, self.collaterals[0].script))
+
 
 def locate_collaterals(network: Network, wallets: Wallets) -> dict[Collateral, Rpc | None]:
     """This network's unspent collaterals that these wallets have or have sent, each with its wallet. It locks them."""
@@ -79,7 +82,7 @@ def require_holders_signature(options: HolderOptions, rpc: Rpc, holding: Holding
     if holding.wallet:
         require_signer(options, holding.wallet)
     elif not options.psbt:
-        address = address_of(rpc, holding.collaterals[0].script)
+        address = holding.find_address(rpc)
         advice = "load its wallet and run this again, or run this beside that wallet, or add --psbt FILE for it to sign"
         raise Failure(f"the collateral is on {address}, which is in no wallet that is loaded here; {advice}")
 

@@ -43,7 +43,9 @@ def find_strays(network: Network, wallets: Wallets) -> Holding:
 def move(options: HolderOptions, network: Network, rpc: Rpc, holding: Holding) -> Json:
     """Sends the holding's coins and no others, and takes the fee from them."""
     require_holders_signature(options, rpc, holding)
-    address = options.to or draw_address(rpc, "--to", "")
+    # A dry run uses up no address.
+    stand_in = holding.find_address(rpc) if options.dry_run and holding.collaterals else None
+    address = options.to or stand_in or draw_address(rpc, "--to", "")
     fee = price_holding(options, rpc, holding, {address: holding.amount})
     unsigned = rpc.call("createrawtransaction", holding.inputs, {address: holding.amount - fee})
 

@@ -11,7 +11,7 @@ from .network import Network
 from .registration import Node, encode_payload, owner_of, reward_address_of
 from .rpc import Rpc
 from .vault import open_wallets
-from .wallet import draw_address, fund, outpoint_of, require_coins, script_of, send_or_export
+from .wallet import find_unused_address, fund, outpoint_of, require_coins, script_of, send_or_export
 
 
 def register(options: HolderOptions, network: Network, rpc: Rpc) -> Json:
@@ -39,17 +39,19 @@ def register(options: HolderOptions, network: Network, rpc: Rpc) -> Json:
     require_coins(rpc, coins)
     approve_reward(options, rpc)
 
-    address = options.to or draw_address(rpc, "--to", label_for(network))
+    address = options.to or find_unused_address(rpc, "--to", label_for(network))
     # Without `[rules]`, a registration cannot name another address for the rewards.
     reward = address
     if network.has_rules:
-        reward = options.reward or draw_address(rpc, "--reward", f"{network.name} rewards")
+        named = {it.reward_script for it in collaterals + [sent.collateral for sent in earlier]}
+        reward = options.reward or find_unused_address(rpc, "--reward", f"{network.name} rewards", named)
     script = script_of(rpc, reward, "--reward" if network.has_rules else "--to")
 
     # The chain takes only one of two transactions that spend the same coin.
     shared = [outpoint_of(it) for it in sorted({min(it.inputs) for it in unmined if it.inputs})]
     outputs = {address: coins, "data": encode_payload(network, node, weight, script).hex()}
-    change = {"changeAddress": options.change} if options.change else {}
+    # A dry run uses up no address for its change.
+    change = {"changeAddress": options.change or address} if options.change or options.dry_run else {}
     funding = {"changePosition": 2, "includeWatching": bool(options.psbt), **change, **options.fees.funding_options}
     funded = fund(rpc, shared, outputs, funding)
     refuse_to_spend(collaterals, funded)

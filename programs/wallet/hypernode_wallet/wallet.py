@@ -1,6 +1,7 @@
 """A wallet's addresses, coins and signatures, by calls that Bitcoin, Litecoin, Dogecoin and Dash all understand."""
 
 import base64
+from collections.abc import Collection
 from decimal import Decimal
 from pathlib import Path
 
@@ -64,6 +65,16 @@ def draw_address(rpc: Rpc, option: str, label: str | None) -> str:
         if failure.code in (RPC_WALLET_ERROR, RPC_KEYPOOL_RAN_OUT):
             raise Failure(f"{failure}; name an address with {option}") from None
         raise
+
+
+def find_unused_address(rpc: Rpc, option: str, label: str, taken_scripts: Collection[str] = ()) -> str:
+    """An address with this label that has never received coins. A restored backup looks only so many addresses ahead,
+    so a command that has sent nothing leaves its address to the next."""
+    for it in rpc.call("listreceivedbyaddress", 0, True, True):
+        if it.get("label") == label and not it["txids"] and has_address(rpc, it["address"]):
+            if script_of(rpc, it["address"], option) not in taken_scripts:
+                return str(it["address"])
+    return draw_address(rpc, option, label)
 
 
 def has_address(rpc: Rpc, address: str) -> bool:

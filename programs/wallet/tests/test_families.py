@@ -9,8 +9,7 @@ from hypernode_wallet.collateral import find_collaterals, lock_collaterals
 from hypernode_wallet.common import Failure
 from hypernode_wallet.registration import Node, encode_payload
 from hypernode_wallet.rpc import Unavailable
-from hypernode_wallet.wallet import script_of
-from hypernode_wallet.wallet import outpoint_of
+from hypernode_wallet.wallet import outpoint_of, script_of
 from samples import NEW_FORM, NODE, SCRIPT, TXID, FakeNode, refusal, transaction
 
 COLLATERAL = {"txid": TXID, "vout": 0}

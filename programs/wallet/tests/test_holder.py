@@ -43,6 +43,20 @@ class Registering(HolderTest):
         self.assertEqual(self.pc.wallets["holder"].labels[sent["address"]], "coin collateral")
         self.assertNotEqual(sent["rewards_to"], sent["address"])
 
+    def test_two_nodes_share_no_address(self) -> None:
+        first, second = self.pc.register(), self.pc.register(SECOND)
+        self.assertEqual(len({it[key] for it in (first, second) for key in ("address", "rewards_to")}), 4)
+
+    def test_repeated_dry_runs_use_up_no_address_that_a_backup_would_miss(self) -> None:
+        self.pc.register(SECOND)
+        self.pc.mine()
+        for _ in range(2):
+            drawn = self.pc.wallets["holder"].drawn
+            self.pc.register(dry_run=True)
+            self.pc.change(SECOND, weight=2, dry_run=True)
+            self.pc.leave(SECOND, dry_run=True)
+        self.assertEqual(self.pc.wallets["holder"].drawn, drawn)
+
     def test_payload_has_an_ip_address_only_if_it_is_given(self) -> None:
         address = FIRST.rpartition(":")[2]
         for node, size in (FIRST, 48), (address, 48), (f"203.0.113.1:6969:{address}", 54):

@@ -53,6 +53,8 @@ class Transaction:
 class Wallet:
     # All its scripts begin with this, so it is all that a backup needs.
     seed: str
+    # How many addresses it has given out.
+    drawn: int = 0
     labels: dict[str, str] = field(default_factory=dict)
     locks: set[CoinId] = field(default_factory=set)
     # Its transactions that it has given up.
@@ -270,6 +272,7 @@ class CoinNode(Rpc):
         return facts | ({"unlocked_until": 0} if self.wallet.needs_passphrase else {})
 
     def getrawchangeaddress(self) -> str:
+        self.wallet.drawn += 1
         return f"{self.wallet.seed}{next(self.computer.numbers):038x}"
 
     def getnewaddress(self, label: str) -> str:
@@ -278,6 +281,13 @@ class CoinNode(Rpc):
 
     def setlabel(self, address: str, label: str) -> None:
         self.wallet.labels[address] = label
+
+    def listreceivedbyaddress(self, *_: object) -> list[Json]:
+        outputs = [(txid, script) for txid in self.computer.sent for script, _ in self.computer.made[txid].outputs]
+        return [
+            {"address": address, "label": label, "txids": [txid for txid, script in outputs if script == address]}
+            for address, label in self.wallet.labels.items()
+        ]
 
     def getaddressinfo(self, address: str) -> Json:
         return {"ismine": address.startswith(self.wallet.seed), "labels": [self.wallet.labels.get(address, "")]}
