@@ -86,8 +86,7 @@ function OldBoardQuestion({ masternode, change, onChoose }) {
 function Question({ kind, ...props }) {
   const { masternode, change, onChoose } = props;
   if (kind === "reward") {
-    return html`<${TextQuestion} name="reward" label="Your new address for rewards" onChoose=${onChoose} />
-      ${masternode.wallet && hint("Take it from another wallet than the collateral's, or spending a reward may spend the collateral.")}`;
+    return html`<${TextQuestion} name="reward" label="Your new address for rewards" onChoose=${onChoose} />`;
   }
 
   if (kind === "top_up") {

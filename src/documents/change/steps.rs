@@ -235,8 +235,8 @@ impl Planner<'_> {
         };
 
         let text = format!(
-            "One transaction spends the old collateral, and makes the new one. Your wallet adds the \
-             fee, and any coins that are missing. {SEND_ONCE}"
+            "One transaction spends the old collateral, and makes the new one. Your wallet adds any \
+             coins that are missing for that and the fee. {SEND_ONCE}"
         );
         let fields = command_field(format!("{TOOL} change --from {old} {words}"));
         let by_hand = Some(format!("{} Then send the new registration.", self.advise_spending()));
@@ -252,7 +252,7 @@ impl Planner<'_> {
     fn end_by_tool(&self, options: &str) -> ChangeStep {
         let data = self.data_to_end().unwrap_or_default();
         ChangeStep {
-            text: format!("This moves the collateral back into your usual wallet. {SEND_ONCE}"),
+            text: format!("This makes the collateral free to spend in your wallet. {SEND_ONCE}"),
             fields: command_field(format!("{TOOL} leave {options} {data}")),
             by_hand: Some(self.advise_spending()),
             ..self.new_end_step()
@@ -261,8 +261,7 @@ impl Planner<'_> {
 
     fn end_by_spending(&self) -> ChangeStep {
         let text = format!(
-            "{} If our tool has locked it, or put it into a wallet of its own, use the tool's \
-             command leave.",
+            "{} If you have registered with our tool, use its command leave.",
             self.advise_spending()
         );
         let node =
