@@ -68,7 +68,7 @@ def locate_node(network: Network, url: str | None, cookie: Path | None) -> Rpc:
     if port is None:
         port = RPC_PORTS[network.coin].get(conf.chain, 0)
     if not 0 < port < 2**16:
-        raise Failure(f"{conf.file} gives no valid port for the chain {conf.chain!r}; set its rpcport")
+        raise Failure(f"{conf.file} gives no valid port for the chain {conf.chain!r}; set rpcport, without quotes")
 
     rpc = Rpc(url or f"{host}:{port}", cookie or conf.file)
     if not cookie and rpc.url.netloc not in (f"{it}:{port}" for it in (host, "127.0.0.1", "localhost", "[::1]")):

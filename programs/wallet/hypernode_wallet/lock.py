@@ -125,7 +125,11 @@ def set_up_start_lock(network: Network, rpc: Rpc, *, is_agreed: bool) -> None:
 
     if not is_agreed and not start_lock.is_set_up:
         raise Failure(f"to prevent that by a line in {start_lock.conf.file}, run `lock` with --lock-at-start")
-    start_lock.add(network, rpc, name_of(rpc))
+    try:
+        start_lock.add(network, rpc, name_of(rpc))
+    except PermissionError:
+        folder = start_lock.conf.file.parent
+        raise Failure(f"to prevent that, run `lock` with --lock-at-start as the user who owns {folder}") from None
 
 
 def protect_new_collateral(options: HolderOptions, network: Network, rpc: Rpc, address: str | None) -> Json:
