@@ -47,7 +47,8 @@ export function AddressForm({ masternode: { given, transaction, register_with, w
     : html`${field("owner", owner, !register_with)}
         <${Fold} title="Reward address and IP address" open=${Boolean(given.reward || given.ip)}>
           ${field("reward", reward)}
-          <${Field} name="ip" defaultValue=${given.ip ?? ""} placeholder=${transaction?.ip} label="Public IP address of this board" />
+          <${Field} name="ip" defaultValue=${given.ip ?? ""} placeholder=${transaction?.ip_source === "peers" ? transaction.ip : "None"}
+            label="IP address to publish on the coin's chain, for ever" />
         <//>`;
   return html`<${GivenForm} id="addresses" onSaved=${onSaved}>${fields}<//>`;
 }
@@ -131,7 +132,7 @@ export function CoinTransaction({ wallet, weight = 1, offersTool = true }) {
 
 /** @param {Props & {transaction: Transaction}} props */
 function Send({ transaction, masternode: { wallet, link }, onSaved }) {
-  const { verdict, message, command, data, collateral, missing, ip } = transaction;
+  const { verdict, message, command, data, collateral, missing } = transaction;
   // With coins missing, a registration may still be accepted, but with less weight.
   const tone = verdict === "ok" && !missing ? "good" : UNJUDGED.includes(verdict) ? "idle" : "warn";
   const fields = wallet?.coin
@@ -140,7 +141,7 @@ function Send({ transaction, masternode: { wallet, link }, onSaved }) {
       ? html`<${Command} text=${command} wallet=${wallet} />`
       : html`<p>With your wallet, send 0 coins from that address to itself, with these two fields:</p><${WalletFields} ...${transaction} link=${link} />`;
   return html`<div id="transaction" class="stack" data-verdict=${verdict}>
-    <${Outcome} tone=${tone} text=${!(wallet && verdict === "ok" && ip !== "0.0.0.0") && message} />
+    <${Outcome} tone=${tone} text=${!(wallet && verdict === "ok") && message} />
     ${
       data === null
         ? html`<${GivenForm} id="ip" onSaved=${onSaved}><${Field} name="ip" required label="Your public IPv4 address, as your router shows it" /><//>`

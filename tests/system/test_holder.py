@@ -198,7 +198,7 @@ def lose_a_voter(coin):
     expect(coin.board, "quorum", state="safe")
     assert coin[4].request("/v1/masternode", {"owner": OWNER})["error"]["code"] == "configured"
     wait("the missed rounds", PATIENCE, lambda: answers(coin[4])["shares"]["week"]["missed_rounds"] >= 2)
-    assert "203.0.113.99" in reasons(coin[4])["registration_moved"]
+    assert "registration_moved" not in reasons(coin[4])
 
 
 def sell_and_return(coin, data):

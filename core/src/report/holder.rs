@@ -18,7 +18,7 @@ mod registry;
 mod stage;
 mod transaction;
 
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddrV4};
 
 use serde::{Deserialize, Serialize};
 
@@ -71,6 +71,10 @@ pub struct HolderStatus {
     /// What a change of the registration is planned from.
     #[serde(skip)]
     pub ledger_facts: Option<LedgerFacts>,
+    /// The IP and port of this node's next registration. `None` while the network needs an IP that
+    /// the node does not know.
+    #[serde(skip)]
+    pub next_endpoint: Option<SocketAddrV4>,
 }
 
 /// What an answer rests on.
@@ -174,6 +178,7 @@ impl HolderStatus {
             ledger: inputs.ledger_freshness(),
             quorum: inputs.quorum_margin(),
             ledger_facts: inputs.ledger_facts(),
+            next_endpoint: inputs.endpoint_to_register(entry),
             registry,
             registration,
             transaction,

@@ -12,6 +12,8 @@ use crate::types::clock::{Round, Slot, Timestamp};
 use crate::types::extension::inquiry::{LedgerReport, Question};
 
 const BOARD: Address = Address([255; 25]);
+/// The endpoint in the board's registration. Its peers see it at 8.8.8.8.
+const REGISTERED_AT: &str = "9.9.9.9:7000";
 
 /// The answers while a seal has so many members from block 10, and the readers know a registration
 /// of the board in the block `own`.
@@ -29,8 +31,19 @@ fn answers_in(
     own: Option<u64>,
     owner: Option<String>,
 ) -> HolderStatus {
-    let network = Network::main();
-    let entry = |address, since| Registered { since, ..Registered::member(address, None, 1) };
+    let intended = IntendedRegistration { owner, ..Default::default() };
+    answers_on(&Network::main(), status, members, own, &intended)
+}
+
+fn answers_on(
+    network: &Network,
+    status: &NodeStatus,
+    members: usize,
+    own: Option<u64>,
+    intended: &IntendedRegistration,
+) -> HolderStatus {
+    let at = REGISTERED_AT.parse().ok();
+    let entry = |address, since| Registered { since, ..Registered::member(address, at, 1) };
     let registry = vec![entry(Address([1; 25]), 10); members];
     let report = LedgerReport {
         question: Question::default(),
@@ -41,10 +54,10 @@ fn answers_in(
     };
     let (is_from_readers, is_fresh, is_balance_agreed) = (true, Some(true), true);
     let inputs = HolderInputs {
-        network: &network,
+        network,
         address: BOARD,
         status,
-        state: &SealedState { registry, ..genesis_state(&network) },
+        state: &SealedState { registry, ..genesis_state(network) },
         presence: &Presence::default(),
         is_back: &|_| false,
         is_mute: &|_| false,
@@ -52,7 +65,7 @@ fn answers_in(
         is_chain_full: false,
         seals_until_vote: None,
         are_heartbeats_lost: false,
-        intended: &IntendedRegistration { owner, ..Default::default() },
+        intended,
         view: Some(LedgerView { report, is_from_readers, is_fresh, is_balance_agreed }),
         own_tip: None,
         is_own_ledger_fresh: None,
@@ -131,4 +144,54 @@ fn node_that_earns_nothing_says_why() {
     assert_eq!(why(answers_with_owner(REGISTRY_MAX, Some(11), None)), "it waits for a place");
     // The entry's owner is not the one that was given.
     assert_eq!(why(answers(4, Some(11))), "another address than you gave gets the rewards");
+}
+
+/// A coin with today's rules, whose file ends with these lines.
+fn todays_coin(lines: &str) -> Network {
+    Network::parse(&format!("{}[rules]\n{lines}", include_str!("../../../networks/main.toml")))
+        .unwrap()
+}
+
+fn answers_with_ip(network: &Network, own: Option<u64>, typed: Option<&str>) -> HolderStatus {
+    let ip = typed.map(|it| it.parse().unwrap());
+    let intended = IntendedRegistration { ip, ..Default::default() };
+    answers_on(network, &fixture::status(), 4, own, &intended)
+}
+
+#[test]
+fn registration_has_only_a_typed_ip_unless_the_network_needs_one() {
+    for (network, typed, endpoint) in [
+        (todays_coin(""), None, "0.0.0.0:0"),
+        (todays_coin(""), Some("0.0.0.0"), "0.0.0.0:0"),
+        (todays_coin(""), Some("1.1.1.1"), "1.1.1.1:6969"),
+        (Network::main(), None, "8.8.8.8:6969"),
+    ] {
+        let status = answers_with_ip(&network, None, typed);
+        assert_eq!(status.transaction.unwrap().data, Some(format!("{endpoint}:{BOARD}")));
+        assert_eq!(status.warnings, []);
+    }
+}
+
+#[test]
+fn change_keeps_a_registered_ip_only_if_it_is_published_or_needed() {
+    let key = fixture::status().public_key;
+    let founder = format!("[[founders]]\npublic_key = '{key}'\nendpoint = '{REGISTERED_AT}'\n");
+    for (network, typed, endpoint) in [
+        (todays_coin(""), None, "0.0.0.0:0"),
+        (todays_coin(""), Some("1.1.1.1"), "1.1.1.1:6969"),
+        (todays_coin(&founder), None, REGISTERED_AT),
+        (Network::main(), None, REGISTERED_AT),
+    ] {
+        let next = answers_with_ip(&network, Some(11), typed).next_endpoint;
+        assert_eq!(next.unwrap().to_string(), endpoint);
+    }
+}
+
+#[test]
+fn new_ip_is_worth_a_warning_only_where_the_network_needs_one() {
+    let warns = |network: Network| {
+        answers_with_ip(&network, Some(11), None).warnings.iter().any(|it| it.code == "ip_differs")
+    };
+    assert!(warns(Network::main()));
+    assert!(!warns(todays_coin("")));
 }

@@ -1,7 +1,7 @@
 //! The transactions that register and unregister this node, and warnings if what is registered is
 //! not what its operator wants. Anybody can register any node, and keep its rewards.
 
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddrV4};
 
 use serde::{Deserialize, Serialize};
 
@@ -10,12 +10,12 @@ use crate::rules::registration::{IpRule, Registration, Verdict};
 use crate::rules::registry::Registry;
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
-use crate::types::endpoint::is_public;
+use crate::types::endpoint::{Endpoint, is_public};
 use crate::types::network::Network;
 use crate::types::pow::{COIN, Order, OrderKind, PowAddress, coins};
 
-const WITHOUT_IP: &str =
-    " 0.0.0.0 stands for no IPv4 address. The node needs none to be found and to earn.";
+/// What a registration has in place of an IP and a port.
+const NO_ENDPOINT: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 0);
 
 /// What a registration meets when the registry has no room.
 pub const NETWORK_IS_FULL: &str = "The network is full: it has room for 4,096 members. A \
@@ -28,13 +28,15 @@ pub struct RegisterTransaction {
     /// The owner, who must send it.
     pub from: Option<String>,
     pub operation: String,
-    /// Null while no IP is known.
+    /// Null only on a network of the older form, while the node does not know its IP.
     pub data: Option<String>,
     /// The command that sends it, for a coin whose wallet cannot.
     pub command: Option<String>,
+    /// 0.0.0.0 with port 0 stands for none.
     pub ip: Option<Ipv4Addr>,
     pub port: u16,
-    /// `given` if the operator has named the IP, and `peers` if the node has found it out.
+    /// `given` if the operator has named the IP, and `peers` if the network needs one and the node
+    /// has found it out.
     pub ip_source: Option<String>,
     /// What the owner must hold for each unit of weight.
     pub collateral: String,
@@ -102,15 +104,12 @@ impl HolderInputs<'_> {
         // other coins, the transaction itself decides both.
         let is_by_wallet = self.network.registers_by_operation();
 
-        let known_ip = intended.ip.or(self.observed_ip);
-        // Where the IP is only a hint, a node that does not know its own registers 0.0.0.0. But a
-        // node with IPv4 first waits until it has heard of the ledger, since it may still learn it.
-        let goes_without = self.is_ip_a_hint() && (self.has_only_ipv6 || self.view.is_some());
-        let ip = known_ip.or(goes_without.then_some(Ipv4Addr::UNSPECIFIED));
+        let endpoint = self.endpoint_to_register(None);
+        let ip = endpoint.map(|it| *it.ip());
 
         let reward = intended.reward.as_ref().filter(|_| is_by_wallet);
         let option = reward.map(|it| format!(",reward={it}")).unwrap_or_default();
-        let data = ip.map(|ip| format!("{ip}:{}:{}{option}", self.port, self.address));
+        let data = endpoint.map(|it| format!("{it}:{}{option}", self.address));
 
         let fee = data.as_deref().filter(|_| is_by_wallet).map(registration_fee);
         let balance = self.owner_balance().filter(|_| is_by_wallet);
@@ -126,8 +125,9 @@ impl HolderInputs<'_> {
             command: program.zip(data.as_ref()).map(|(program, data)| format!("{program} {data}")),
             data,
             ip,
-            port: self.port,
-            ip_source: known_ip
+            port: endpoint.map_or(self.port, |it| it.port()),
+            ip_source: ip
+                .filter(|ip| !self.is_left_out(*ip))
                 .map(|_| if intended.ip.is_some() { "given" } else { "peers" }.to_owned()),
             collateral: self.network.collateral().to_string(),
             fee: fee.map(coins),
@@ -138,16 +138,40 @@ impl HolderInputs<'_> {
             message: String::new(),
         };
 
-        let (verdict, mut message) = match self.judge(&transaction) {
+        let (verdict, message) = match self.judge(&transaction) {
             ("ok" | "unchecked", _) if self.is_full(0) => {
                 ("registry_full", NETWORK_IS_FULL.to_owned())
             }
             judged => judged,
         };
-        if ip.is_some_and(|ip| self.is_left_out(ip)) {
-            message += WITHOUT_IP;
-        }
         RegisterTransaction { verdict: verdict.to_owned(), message, ..transaction }
+    }
+
+    /// The IP and port for a registration that follows `present`. The coin's chain keeps them for
+    /// ever, beside the holder's coins, so the node adds none of its own unless the network needs it.
+    pub(super) fn endpoint_to_register(
+        &self,
+        present: Option<&Registered>,
+    ) -> Option<SocketAddrV4> {
+        let at_own_port = |ip| SocketAddrV4::new(ip, self.port);
+        let registered = present.map(|it| SocketAddrV4::new(it.ip, it.port));
+        if !self.is_ip_a_hint() {
+            return registered.or(self.intended.ip.or(self.observed_ip).map(at_own_port));
+        }
+
+        Some(match self.intended.ip {
+            Some(ip) if ip.is_unspecified() => NO_ENDPOINT,
+            Some(ip) => at_own_port(ip),
+            None => registered.filter(|it| self.is_in_network_file(*it)).unwrap_or(NO_ENDPOINT),
+        })
+    }
+
+    /// Whether the maintainer has published this endpoint for our node, as a founder or a reader.
+    fn is_in_network_file(&self, endpoint: SocketAddrV4) -> bool {
+        let founders = self.network.founders.iter().map(|it| (it.public_key, it.endpoint));
+        let readers = self.network.readers().iter().map(|it| (it.key, it.host.endpoint()));
+        let listed = Endpoint { ip: (*endpoint.ip()).into(), port: endpoint.port() };
+        founders.chain(readers).any(|it| it == (self.status.public_key, Some(listed)))
     }
 
     pub(super) fn leave_transaction(&self, entry: &Registered) -> Option<LeaveTransaction> {
@@ -187,9 +211,7 @@ impl HolderInputs<'_> {
         }
 
         let public_ip = self.observed_ip.filter(|ip| is_public((*ip).into()));
-        let has_moved = |ip: &Ipv4Addr| {
-            *ip != entry.ip && !self.is_left_out(*ip) && !self.is_left_out(entry.ip)
-        };
+        let has_moved = |ip: &Ipv4Addr| *ip != entry.ip && !self.is_ip_a_hint();
         if let Some(ip) = public_ip.or(self.intended.ip).filter(has_moved) {
             let message = format!("This node is registered at {}, but is now at {ip}.", entry.ip);
             let action = "Members still find it, and it earns as before. Only newcomers dial the \
@@ -238,7 +260,11 @@ impl HolderInputs<'_> {
         }
 
         let message = format!("{ip} is a private address, which the internet cannot reach.");
-        Some(Warning::new("ip_private", message, "Give the public IP that your router shows."))
+        let action = match self.is_ip_a_hint() {
+            true => "Leave the IP empty, since the network needs none.",
+            false => "Give the public IP that your router shows.",
+        };
+        Some(Warning::new("ip_private", message, action))
     }
 
     /// Whether the ledger would accept the transaction: a code and a sentence.

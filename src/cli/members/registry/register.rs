@@ -1,6 +1,6 @@
 //! `registry register`: builds and checks the PoW transaction that registers a member.
 
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
@@ -31,6 +31,8 @@ use crate::documents::{GivenChange, bis_link};
 use crate::settings::pow_address::has_bad_checksum;
 use crate::units::number::parse_unsigned;
 
+const NO_IP: &str = "0.0.0.0";
+
 /// Print what to send to the PoW ledger to register a member, and check it. Without --address, the
 /// running node does that for itself, and remembers owner, reward address and IP.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -44,11 +46,12 @@ pub(crate) struct Register {
     #[argh(option)]
     pub address: Option<String>,
 
-    /// its public IP address; a running node finds that out itself
+    /// an IP address to publish on the coin's chain, for ever; none by default, since the network
+    /// needs none
     #[argh(option)]
     pub ip: Option<String>,
 
-    /// its port; 6969 by default
+    /// the port that goes with --ip; 6969 by default
     #[argh(option)]
     pub port: Option<String>,
 
@@ -136,7 +139,7 @@ impl Register {
         let action = match network.as_ref().and_then(Coin::of) {
             Some(coin) => format!(
                 "give only --reward and --weight, or run `hypernode-wallet register --reward \
-                 ADDRESS {} IP:PORT:NODE`",
+                 ADDRESS {} 0.0.0.0:0:NODE`",
                 tool_options(coin, "FILE")
             ),
             None if self.weight.is_some() => "leave out --weight".to_owned(),
@@ -160,7 +163,11 @@ impl Register {
         let network = self.network_of(global, address)?;
         let ip = self.ip_in_data(&network)?;
         let reward = self.reward.as_ref().map(|it| format!(",reward={it}")).unwrap_or_default();
-        let data = format!("{ip}:{}:{address}{reward}", self.port.as_deref().unwrap_or("6969"));
+        // Under today's rules, 0.0.0.0 stands for an IP that is left out.
+        let may_leave_out = begins_with_todays_rules(&network);
+        let is_left_out = may_leave_out && ip == NO_IP;
+        let port = self.port.as_deref().unwrap_or(if is_left_out { "0" } else { "6969" });
+        let data = format!("{ip}:{port}:{address}{reward}");
         let order = Order { height: 0, sender: owner.clone(), kind: OrderKind::Register, data };
 
         // The report begins as accepted. The checks below add warnings, and may change its verdict.
@@ -184,12 +191,12 @@ impl Register {
             warnings: Vec::new(),
         };
 
-        // Under today's rules, 0.0.0.0 stands for an IP that is left out.
-        let is_left_out = |ip: IpAddr| ip.is_unspecified() && begins_with_todays_rules(&network);
-        if ip.parse().is_ok_and(|ip| !is_public(ip) && !is_left_out(ip)) {
-            report
-                .warnings
-                .push(format!("{ip} is private: give the public IP that your router shows"));
+        if ip.parse().is_ok_and(|ip| !is_public(ip)) && !is_left_out {
+            let advice = match may_leave_out {
+                true => "leave out --ip",
+                false => "give the public IP that your router shows",
+            };
+            report.warnings.push(format!("{ip} is private: {advice}"));
         }
         if let Some(command) = network.register_command() {
             report.warnings.push(format!("on this coin, register with: {command} {}", order.data));
@@ -222,7 +229,7 @@ impl Register {
             Ok(ip) if network.register_command().is_none() => format!("[{ip}]"),
             Err(_) if !typed.is_empty() => typed.to_owned(),
             // A coin's own command has room only for IPv4.
-            Ok(_) | Err(_) => "0.0.0.0".to_owned(),
+            Ok(_) | Err(_) => NO_IP.to_owned(),
         })
     }
 

@@ -121,10 +121,10 @@ pub(super) fn founder_title(network: &Network, founder: &Founder) -> String {
     title(founder.name, &network.address_of(&founder.public_key).to_string())
 }
 
-/// The data with which a founder registers. It has placeholders if the file gives no IPv4 endpoint.
+/// The data with which a founder registers. It has an IP only if the file gives an IPv4 endpoint.
 pub(super) fn registration_data(network: &Network, founder: &Founder) -> String {
     let endpoint = founder.endpoint.filter(|endpoint| endpoint.ip.is_ipv4());
-    let missing = if begins_with_todays_rules(network) { "0.0.0.0:6969" } else { "IP:PORT" };
+    let missing = if begins_with_todays_rules(network) { "0.0.0.0:0" } else { "IP:PORT" };
     let endpoint = endpoint.map_or(missing.to_owned(), |endpoint| endpoint.to_string());
     format!("{endpoint}:{}", network.address_of(&founder.public_key))
 }

@@ -11,6 +11,7 @@ use hypernode_core::internal::registry::ledger::LedgerFollower;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::{Slot, Timestamp};
 use hypernode_core::types::compact::{CollectTree, CompactSort};
+use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::network::{Founder, Network};
 
 use super::launch_check::{Risk, founder_title, registration_data};
@@ -257,7 +258,8 @@ fn check_founder(
         return Some(Risk::new("founder_unregistered", "founders", message, action));
     };
 
-    if let Some(listed) = founder.endpoint.filter(|it| it.ip.is_ipv4() && *it != entry.endpoint()) {
+    let differs = |listed: &Endpoint| !entry.ip.is_unspecified() && *listed != entry.endpoint();
+    if let Some(listed) = founder.endpoint.filter(|it| it.ip.is_ipv4()).filter(differs) {
         let message = format!("{who} is registered at {}, not at {listed}", entry.endpoint());
         let action = format!(
             "correct the endpoint, and see in `{explain_command}` that the owner is the right one"

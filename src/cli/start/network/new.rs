@@ -198,7 +198,7 @@ impl New {
         if global.json {
             let document = NewNetworkDocument {
                 outcome,
-                registrations: self.is_public().then(|| FounderRegistration::list(&network)),
+                registrations: self.is_public().then(|| self.registrations(&network)),
                 warnings: review::find_errors_and_warnings(&network.to_toml()).1,
             };
             out.json("network.new", &document)?;

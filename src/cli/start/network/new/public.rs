@@ -31,19 +31,19 @@ pub(super) struct FounderRegistration {
     data: String,
 }
 
-impl FounderRegistration {
-    pub(super) fn list(network: &Network) -> Vec<FounderRegistration> {
-        let of = |it: &Founder| FounderRegistration {
-            name: it.name,
-            data: registration_data(network, it),
-        };
-        network.founders.iter().map(of).collect()
-    }
-}
-
 impl New {
     pub(super) fn is_public(&self) -> bool {
         self.collateral.is_some() || self.ledger.is_some()
+    }
+
+    /// What each founder has to register. The first one's IP is in it only if it was typed.
+    pub(super) fn registrations(&self, network: &Network) -> Vec<FounderRegistration> {
+        let describe = |(number, founder): (usize, &Founder)| {
+            let endpoint = founder.endpoint.filter(|_| number > 0 || self.public.is_some());
+            let data = registration_data(network, &Founder { endpoint, ..founder.clone() });
+            FounderRegistration { name: founder.name, data }
+        };
+        network.founders.iter().enumerate().map(describe).collect()
     }
 
     /// Fails if an option is given that only a public network has.
@@ -119,7 +119,7 @@ impl New {
         let path = shell_quote(file);
         let ledger = self.ledger.as_ref().map_or("FILE".to_owned(), shell_quote);
         out.line("\nBefore it begins:")?;
-        print_registrations(network, &path, out)?;
+        print_registrations(network, &self.registrations(network), &path, out)?;
         out.line(format_args!(
             "2. Check the launch once they are mined: hypernode network check {path} --ledger {ledger}"
         ))?;
@@ -153,7 +153,12 @@ impl New {
 }
 
 /// Prints the first step of a launch. `path` is that of the network file.
-fn print_registrations(network: &Network, path: &str, out: &mut Output) -> Result<(), Failure> {
+fn print_registrations(
+    network: &Network,
+    registrations: &[FounderRegistration],
+    path: &str,
+    out: &mut Output,
+) -> Result<(), Failure> {
     let (source, how) = match Coin::of(network) {
         Some(coin) => (
             "a wallet",
@@ -168,8 +173,8 @@ fn print_registrations(network: &Network, path: &str, out: &mut Output) -> Resul
         "1. Register each founder on the ledger, from {source} of its own that holds {} coins plus the fee:",
         network.collateral()
     ))?;
-    for founder in &network.founders {
-        let (who, data) = (founder_title(network, founder), registration_data(network, founder));
+    for (founder, FounderRegistration { data, .. }) in network.founders.iter().zip(registrations) {
+        let who = founder_title(network, founder);
         out.verbatim(format_args!("     {who}: {how} {data}"))?;
     }
     if Coin::of(network).is_some() {
