@@ -143,10 +143,7 @@ impl Situation {
         // `since` 0, and is no registration.
         let sealed = state.registered(&node.address()).filter(|it| it.since > 0).copied();
         let own = facts.map_or(sealed, |it| it.entry).map(|it| reader.read_own(&it));
-        let data = match &holder.transaction {
-            Some(new) => new.ip.map(|ip| format!("{ip}:{}:{}", new.port, holder.address)),
-            None => own.as_ref().map(|it| it.data.clone()),
-        };
+        let data = holder.next_endpoint.map(|it| format!("{it}:{}", holder.address));
 
         let ledger = facts.zip(holder.ledger.height).map(|(facts, height)| LedgerNow {
             height,
