@@ -1,14 +1,10 @@
 //! What the binary knows of its own making: target, commit and date, for `version` and for the
 //! clock. A release also gets the options that make it smaller, if its linker knows them.
-//! The wallet tool is bundled here, so that the page can serve it.
 
 #![allow(
     clippy::disallowed_methods,
     reason = "cargo speaks to build scripts through the environment"
 )]
-
-#[path = "programs/wallet/bundle.rs"]
-mod wallet;
 
 use std::path::Path;
 use std::process::Command;
@@ -20,7 +16,6 @@ fn main() {
     println!("cargo:rerun-if-changed=boards/no-unwinding.ld");
     println!("cargo:rerun-if-changed=boards/old-glibc.c");
     println!("cargo:rerun-if-env-changed=SOURCE_DATE_EPOCH");
-    bundle_wallet_tool();
     let target = std::env::var("TARGET").expect("cargo names the target");
     println!("cargo:rustc-env=HYPERNODE_TARGET={target}");
     // Only a release names its commit: a development build would be made again after every commit.
@@ -45,15 +40,6 @@ fn main() {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
     let built = built.parse::<u64>().ok().filter(|built| *built <= now).unwrap_or(0);
     println!("cargo:rustc-env=HYPERNODE_BUILT={built}");
-}
-
-/// Writes the file that `src/shell/http/page.rs` includes.
-fn bundle_wallet_tool() {
-    println!("cargo:rerun-if-changed={}", wallet::PACKAGE);
-    let directory = std::env::var("OUT_DIR").expect("cargo names the directory");
-    wallet::bundle()
-        .and_then(|text| std::fs::write(Path::new(&directory).join("bitcoin_ledger.py"), text))
-        .expect("the wallet tool can be bundled");
 }
 
 /// Merges identical functions, packs relocations, and drops the tables for unwinding: a panic ends

@@ -3,20 +3,20 @@
 //! A zip archive would run too, but people should be able to read what they let near their wallets.
 //! So each module's text goes into `template.py` unchanged, as a raw string.
 //!
-//! `build.rs` uses this file as a module, and the script `bundle` compiles it as a program.
+//! The script `bundle` compiles and runs this file.
 
 use std::fs;
 use std::io::{self, Write};
 use std::path::Path;
 
 /// The package's folder, relative to the repository's root.
-pub(crate) const PACKAGE: &str = "programs/wallet/hypernode_wallet";
+const PACKAGE: &str = "programs/wallet/hypernode_wallet";
 const TEMPLATE: &str = include_str!("template.py");
 const PLACEHOLDER: &str = "# bundle.rs puts the modules here.";
 const QUOTES: &str = "'''";
 
 /// Returns the text of the single file. The same modules always give the same text.
-pub(crate) fn bundle() -> io::Result<String> {
+fn bundle() -> io::Result<String> {
     let (head, tail) = TEMPLATE.split_once(PLACEHOLDER).expect("the template has the placeholder");
     let mut text = head.to_owned();
     for name in list_modules()? {
@@ -45,7 +45,6 @@ fn list_modules() -> io::Result<Vec<String>> {
     Ok(names)
 }
 
-#[allow(dead_code, reason = "build.rs has its own main")]
 fn main() -> io::Result<()> {
     io::stdout().write_all(bundle()?.as_bytes())
 }

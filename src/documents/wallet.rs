@@ -20,8 +20,8 @@ use super::join_line;
 
 /// Stands for a reward address of which this node has only the hash.
 pub(crate) const UNKNOWN_PAYEE: &str = "an address that this node does not know";
-/// How a holder runs the file that the page offers.
-pub(super) const TOOL: &str = "python3 bitcoin_ledger.py";
+/// How a holder runs the file of the release. A download is not executable.
+pub(super) const TOOL: &str = "python3 hypernode-wallet";
 
 /// How to register and to leave on a coin whose wallet is not like Bismuth's.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -37,6 +37,18 @@ pub(crate) struct WalletDocument {
     pub leave_command: Option<String>,
     /// The text of the network file, unless the commands have the join line in its place.
     pub network_file: Option<String>,
+    /// Where the tool is. Null if this machine knows no web address of releases.
+    #[serde(default)]
+    pub release: Option<ReleaseAddress>,
+}
+
+/// Where releases are served, each with the file `hypernode-wallet`.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ReleaseAddress {
+    /// The web address of the directory, without a slash at the end.
+    pub url: String,
+    /// The publishers' public keys of minisign.
+    pub keys: Vec<String>,
 }
 
 /// The registration with one weight.
@@ -101,6 +113,7 @@ impl WalletDocument {
             leave_command: entry
                 .map(|it| format!("{TOOL} leave {options} {}:{}:{node}", it.ip, it.port)),
             network_file: line.is_none().then(|| network.to_toml()),
+            release: None,
         })
     }
 }

@@ -92,15 +92,34 @@ function WalletFields({ operation, data, link }) {
   `;
 }
 
+/** Where to get the wallet tool, and how to check it. @param {{release?: NonNullable<Masternode["wallet"]>["release"]}} props */
+function ToolSource({ release }) {
+  const [tool, description, signatures] = ["hypernode-wallet", "release.toml", "release.toml.minisig"].map((name) =>
+    release ? html`<a href="${release.url}/${name}" target="_blank" rel="noreferrer">${name}</a>` : html`<code>${name}</code>`,
+  );
+  return html`<p id="tool-source">
+      Download ${tool} from the coin's release${release ? html` at <code>${release.url}</code>` : ", which the coin's own site links to"}.
+    </p>
+    <${Fold} id="tool-check" title="Check its signature"><div class="stack">
+      <p>Download ${description} and ${signatures} into the same folder. Take the publishers' keys from the coin's own site.</p>
+      <${WalletField} id="verify" label="This must succeed with one of them as KEY" rows=${2} text="minisign -Vm release.toml -P KEY && sha256sum hypernode-wallet" />
+      <p>The sum that it prints must be the <code>wallet_sha256</code> in release.toml.</p>
+      ${release && html`<p class="soft small">This board knows these keys: ${release.keys.map((key) => html`<code>${key}</code> `)}</p>`}
+    </div><//>`;
+}
+
 /** A command, with the files that it needs. @param {{text: string, wallet: Masternode["wallet"]}} props */
 export function Command({ text, wallet }) {
   const file = wallet?.network_file;
   const name = /[\w.-]+\.toml/.exec(text)?.[0] ?? "coin.toml";
+  // A network file may name a command that is not our tool.
+  const toolName = /hypernode-wallet|bitcoin_ledger\.py/.exec(text)?.[0];
   return html`
-    <a class="button" href="page/bitcoin_ledger.py" download="bitcoin_ledger.py">Download the tool</a>
+    ${toolName && html`<${ToolSource} release=${wallet?.release} />`}
+    ${toolName === "bitcoin_ledger.py" && hint("Then rename it to bitcoin_ledger.py, as the network file calls it.")}
     ${file && html`<button id="network-file" onClick=${() => download(name, file)}>Download ${name}</button>`}
     <${WalletField} id="command" label="Run this where your wallet is" rows=${5} text=${text} />
-    ${hint("It needs Python 3.11, and server=1 in the wallet's .conf file. Where needed, --rpc and --cookie name its port and .cookie file.")}
+    ${toolName && hint("It needs Python 3.11, and server=1 in the wallet's .conf file. Where needed, --rpc and --cookie name its port and .cookie file.")}
   `;
 }
 
@@ -113,7 +132,7 @@ export function CoinTransaction({ wallet, weight = 1, offersTool = true }) {
   const { amount, payload, command } = wallet.choices[Number(chosen)];
   const options = wallet.choices.map((it) => ({ title: `Weight ${it.weight}` }));
   const tool = html`<${Fold} id="tool" title="Or let our tool do it"><div class="stack">
-    <p>It moves the collateral into a new wallet of yours, which <b>needs a backup of its own</b>.</p>
+    <p>The collateral stays in your wallet, where the tool locks it.</p>
     <${Command} text=${command} wallet=${wallet} />
     ${hint("For a cold or watch-only wallet, add --psbt FILE. Sign that file offline, and send it with your wallet.")}
   </div><//>`;

@@ -14,10 +14,9 @@ use crate::harness::process::{PATIENCE, free_endpoint, text, wait_for};
 use crate::harness::village::RunningFriends;
 
 /// Every route that reads, and whether it is open to all.
-const READS: [(&str, bool); 31] = [
+const READS: [(&str, bool); 30] = [
     ("/", true),
     ("/page/index.html", true),
-    ("/page/bitcoin_ledger.py", true),
     ("/health", true),
     ("/metrics", true),
     ("/overview", true),

@@ -269,7 +269,7 @@ function publicStates(village) {
       network_file: 'name = "coin"',
     },
     given: { owner: null },
-    transaction: { command: `python3 bitcoin_ledger.py register ${DATA}` },
+    transaction: { command: `python3 hypernode-wallet register ${DATA}` },
   };
   const guest = holder();
   guest.overview.access = "none";

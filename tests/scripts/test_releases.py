@@ -24,6 +24,7 @@ mkdir -p DEBIAN usr/bin usr/share/{doc/,}hypernode
 printf '%s\n' 'Package: hypernode' "Version: $version-1" "Architecture: $1" >DEBIAN/control
 printf '%s\n' 'Maintainer: nobody' 'Description: stand-in' >>DEBIAN/control
 touch usr/bin/hypernode usr/share/doc/hypernode/copyright
+echo "print('$version')" >usr/bin/hypernode-wallet
 gzip </dev/null >usr/share/doc/hypernode/licenses.gz
 cp "$HYPERNODE_PUBLISHERS" usr/share/hypernode/publishers.toml
 dpkg-deb -Znone --build . ~/"hypernode_${version}_$1.deb" >&2 && rm -r "$tree"
@@ -53,7 +54,7 @@ class Maintainer:
         checkout.copy("boards/guards.py", "boards/publishers.py", "boards/served.py")
         checkout.copy("src/shell/disk/lmdb.rs", "src/shell/disk/sign_state_file/page.rs")
         checkout.add_script("boards/deb", PACK)
-        for unused in "programs/wallet/bundle", "bin/jq", "bin/xz", "bin/hypernode":
+        for unused in "bin/jq", "bin/xz", "bin/hypernode":
             checkout.add_script(unused, "")
         (checkout.root / "bin/python3").symlink_to(sys.executable)
         checkout.run("touch README.md LICENSE-{MIT,APACHE}; printf '## [Unreleased]\\nFaster.\\n' >CHANGELOG.md")
@@ -155,6 +156,23 @@ def test_coin_takes_only_the_keys_that_its_address_serves(maintainer):
         assert "trust other keys" in maintainer.coin(2, 1, names, code=1)
     assert "trust other keys" in maintainer.coin(2, 1, "abd", f"--not-served {maintainer.address(1)}", code=1)
     assert "warning" not in maintainer.coin(2, "1/", "cab")
+
+
+def test_holder_checks_the_wallet_tool_as_the_manual_says(maintainer):
+    manual = (Path(__file__).parents[2] / "docs/use/pow-ledger.md").read_text()
+    commands = re.findall(r"```sh\n(minisign.*?)```", manual, re.DOTALL)[0]
+    signed = maintainer.read("www/1/release.toml")["wallet_sha256"]
+    first, second, stranger = (f"set -e; cd www/1; {commands.replace('KEY', it)}" for it in maintainer.keys("abd"))
+    assert maintainer.run(first).count(signed) == 2
+    maintainer.run(stranger, code=1)
+    maintainer.run("sed -i 1,4d www/1/release.toml.minisig")
+    assert maintainer.run(second).count(signed) == 2
+
+
+def test_release_is_signed_and_renewed_only_with_the_wallet_tool_of_its_packages(maintainer):
+    maintainer.run("release renew again 1; cmp {1,again}/hypernode-wallet")
+    maintainer.edit("again/release.toml", '^wallet_sha256 = "', 'wallet_sha256 = "0')
+    assert "another wallet tool" in maintainer.run("release sign again a", code=1)
 
 
 def test_coin_finds_the_keys_in_the_package_or_beside_it(maintainer):

@@ -20,6 +20,19 @@ pub(crate) const FILE_BYTES_MAX: u64 = 64 * 1024;
 pub(crate) struct Publishers {
     pub state: PublishersState,
     pub signers: Vec<Publisher>,
+    /// The web address or the directory of their releases.
+    #[serde(skip)]
+    source: String,
+}
+
+/// What the page needs of a file with publishers.
+#[derive(Default, Deserialize)]
+struct Listed {
+    #[serde(default)]
+    source: String,
+    keys: Vec<String>,
+    #[serde(default)]
+    names: Vec<String>,
 }
 
 /// Whether this machine gets updates, or why not.
@@ -51,7 +64,12 @@ impl Publishers {
 
     fn read(trusted: &Path, packaged: &Path) -> Publishers {
         let is_trusted = trusted.exists();
-        let signers = read_signers(if is_trusted { trusted } else { packaged }).unwrap_or_default();
+        let Listed { source, keys, names } =
+            read_listed(if is_trusted { trusted } else { packaged }).unwrap_or_default();
+        let mut names = names.into_iter();
+        let signers =
+            Vec::from_iter(keys.into_iter().map(|key| Publisher { name: names.next(), key }));
+
         let state = if is_trusted {
             PublishersState::Trusted
         } else if !signers.is_empty() {
@@ -61,7 +79,14 @@ impl Publishers {
         } else {
             PublishersState::NoPackage
         };
-        Publishers { state, signers }
+        Publishers { state, signers, source }
+    }
+
+    /// The address of the releases, if a browser can open it and it holds no login.
+    pub(crate) fn web_address(&self) -> Option<&str> {
+        let url = self.source.trim().trim_end_matches('/');
+        let is_web = ["https://", "http://"].iter().any(|it| url.starts_with(it));
+        (is_web && !url.contains(['@', '?'])).then_some(url)
     }
 }
 
@@ -72,20 +97,10 @@ pub(crate) fn is_secret_key(key: &str) -> bool {
 }
 
 /// `None` if the file cannot be read. The updater reports why.
-fn read_signers(path: &Path) -> Option<Vec<Publisher>> {
-    #[derive(Deserialize)]
-    struct Listed {
-        keys: Vec<String>,
-        #[serde(default)]
-        names: Vec<String>,
-    }
+fn read_listed(path: &Path) -> Option<Listed> {
     let bytes = read_up_to(File::open(path).ok()?, FILE_BYTES_MAX).ok()?;
-    let Listed { keys, names } = toml::from_str(&text_encoding::decode(bytes).ok()?).ok()?;
-    if keys.iter().any(|it| is_secret_key(it)) {
-        return None;
-    }
-    let mut names = names.into_iter();
-    Some(keys.into_iter().map(|key| Publisher { name: names.next(), key }).collect())
+    let listed: Listed = toml::from_str(&text_encoding::decode(bytes).ok()?).ok()?;
+    (!listed.keys.iter().any(|it| is_secret_key(it))).then_some(listed)
 }
 
 #[cfg(test)]
@@ -93,6 +108,21 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn only_a_web_address_without_a_login_is_shown() {
+        let dir = tempfile::tempdir().unwrap();
+        let packaged = dir.path().join("packaged");
+        for (source, shown) in [
+            ("https://example.org/1/", Some("https://example.org/1")),
+            ("https://anna:secret@example.org/1", None),
+            ("/media/stick", None),
+            ("javascript:alert(1)", None),
+        ] {
+            std::fs::write(&packaged, format!("source = '{source}'\nkeys = ['a']")).unwrap();
+            assert_eq!(Publishers::read(&dir.path().join("none"), &packaged).web_address(), shown);
+        }
+    }
 
     #[test]
     fn roots_settings_come_before_those_of_the_package() {

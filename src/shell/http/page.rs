@@ -88,9 +88,6 @@ static PAGES: LazyLock<[(&str, String); 5]> = LazyLock::new(|| {
     ]
 });
 
-/// The package in `programs/wallet` as one file, which `build.rs` makes.
-static WALLET_TOOL: &str = include_str!(concat!(env!("OUT_DIR"), "/bitcoin_ledger.py"));
-
 /// The HTML that loads the script `name`. `fallback` is for browsers without JavaScript.
 fn frame(name: &str, title: &str, styles: &str, fallback: &str) -> String {
     let link = |it| format!(r#"<link rel="stylesheet" href="page/{it}.css" />"#);
@@ -115,8 +112,6 @@ pub(crate) fn file(path: &str) -> Option<(&'static str, &'static str)> {
         "/" => "index.html",
         "/status" => "status.html",
         PUBLIC_LIST_PATH => "list.html",
-        // As `text/plain`, some browsers would save it with the ending `.txt`.
-        "/page/bitcoin_ledger.py" => return Some(("text/x-python; charset=utf-8", WALLET_TOOL)),
         _ => path.strip_prefix("/page/")?,
     };
     let pages = PAGES.iter().map(|(name, html)| (*name, html.as_str()));

@@ -13,7 +13,7 @@ use super::Lines;
 use crate::base::text::output::shell_quote;
 use crate::base::text::wrap::keep_whole;
 use crate::documents::change::ChangeDocument;
-use crate::documents::wallet::WeightChoice;
+use crate::documents::wallet::{ReleaseAddress, WeightChoice};
 use crate::documents::{MasternodeDocument, SharesDocument};
 use crate::units::duration::words;
 
@@ -158,6 +158,11 @@ pub(crate) fn add_registration(
     if let Some(change) = find_open_change(document) {
         lines.add_change(change);
     }
+
+    let is_to_register = document.coin_wallet().is_some_and(|it| !it.choices.is_empty());
+    if is_to_register || find_open_change(document).is_some() {
+        document.coin_wallet().iter().for_each(|it| lines.add_tool(it.release.as_ref()));
+    }
 }
 
 fn add_what_to_send(
@@ -233,9 +238,26 @@ impl Lines {
         self.add("send", &outputs, true);
         self.add_unwrapped("payload", payload);
         self.add_unwrapped("or run", command);
-        let advice = "This node's page has that tool at /page/bitcoin_ledger.py. For a cold \
-                      wallet, add --psbt FILE. Its command `leave` ends the registration.";
+        let advice =
+            "For a cold wallet, add --psbt FILE. The command `leave` ends the registration.";
         self.add("", advice, true);
+    }
+
+    /// Adds where to get the wallet tool, and how to check it.
+    fn add_tool(&mut self, release: Option<&ReleaseAddress>) {
+        let place = release.map_or("the coin's release, which its own site links to", |it| &it.url);
+        let source = format!(
+            "Download hypernode-wallet, release.toml and release.toml.minisig from {place}"
+        );
+        self.add("tool", &source, true);
+        self.add_unwrapped(
+            "check",
+            "minisign -Vm release.toml -P KEY && sha256sum hypernode-wallet",
+        );
+        let meaning = "One of the publishers' keys on the coin's own site must fit, and \
+                       release.toml must have that sum as wallet_sha256.";
+        self.add("", meaning, true);
+        release.iter().flat_map(|it| &it.keys).for_each(|key| self.add_unwrapped("key", key));
     }
 
     fn add_transaction(&mut self, transaction: &RegisterTransaction) {

@@ -15,10 +15,12 @@ use super::answer::{ApiResult, ask_core, ok};
 use super::request::ApiRequest;
 use super::service::ApiState;
 use crate::documents::change::{ChangeDocument, Situation};
+use crate::documents::wallet::ReleaseAddress;
 use crate::documents::{
     GivenChange, GivenDocument, LedgerDocument, MasternodeDocument, SharesDocument,
 };
 use crate::settings::pow_address::{parse_owner, parse_reward};
+use crate::shell::disk::publishers::Publishers;
 use crate::shell::engine::Engine;
 
 pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
@@ -111,10 +113,20 @@ pub(super) fn describe(
     let mut document = MasternodeDocument::new(node, engine.network(), holder, given, shares);
     document.change = ChangeDocument::find(&situation, goal);
     document.old_boards = situation.old_boards;
+    if let Some(wallet) = &mut document.wallet {
+        wallet.release = find_release();
+    }
     if let Some(turns) = engine.turns(request.now().wall) {
         document.add_turns(&turns, request.now().wall);
     }
     Some(document)
+}
+
+/// Where holders get the wallet tool. A node never serves it, since it gets the wallet's login.
+fn find_release() -> Option<ReleaseAddress> {
+    let publishers = Publishers::of_this_machine();
+    let url = publishers.web_address()?.to_owned();
+    Some(ReleaseAddress { url, keys: publishers.signers.into_iter().map(|it| it.key).collect() })
 }
 
 /// Reads the shares only after a new seal, or on a new day. They are empty if the read fails.
