@@ -338,10 +338,10 @@ fn one_command_replaces_the_old_board_on_bitcoins_relatives() {
     let new = format!("--reward {PAYEE} --weight 2 --network LINE {}", data_of(2));
 
     let old = data_of(1);
-    assert_eq!(command(&situation), format!("python3 bitcoin_ledger.py change --from {old} {new}"));
+    assert_eq!(command(&situation), format!("python3 hypernode-wallet change --from {old} {new}"));
 
     situation.old_boards.clear();
-    assert_eq!(command(&situation), format!("python3 bitcoin_ledger.py register {new}"));
+    assert_eq!(command(&situation), format!("python3 hypernode-wallet register {new}"));
 }
 
 #[test]
