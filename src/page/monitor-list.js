@@ -100,8 +100,12 @@ export function NoMonitors() {
   const { public: isPublic, reasons } = useOverview();
   if (reasons.some((it) => it.code === "restoring"))
     return softText("Any monitors that you had come back when this board has caught up with its network.");
+  if (isPublic)
+    return softText(
+      "A coin's network takes no monitors, since anybody could read their targets. A network among friends does.",
+    );
   return softText(
-    `None yet. The ${isPublic ? "members" : "homes"} can watch a website, a device or a nightly job for you, and tell you when it fails.`,
+    "None yet. The homes can watch a website, a device or a nightly job for you, and tell you when it fails.",
   );
 }
 

@@ -33,7 +33,7 @@ export function Monitors({ route }) {
 
 /** This member's monitors and those of the others, kept up to date. */
 function MonitorCards() {
-  const { canWrite, time } = useOverview();
+  const { canWrite, time, public: isPublic } = useOverview();
   const { answer, error } = usePolled("v1/monitors", 5);
   /** @type {Monitor[]} */
   const all = answer?.monitors ?? [];
@@ -56,7 +56,8 @@ function MonitorCards() {
     <${Card} id="monitors" title="Your monitors" aside=${countStates(own)}>
       ${own.length === 0 && html`<${NoMonitors} />`}
       <p class="spread">
-        ${canWrite && html`<a class="button primary" href="#/monitors/add">Add a monitor</a><a href="#/monitors/file">Export or import</a>`}
+        ${canWrite && !isPublic && html`<a class="button primary" href="#/monitors/add">Add a monitor</a>`}
+        ${canWrite && (!isPublic || own.length > 0) && html`<a href="#/monitors/file">Export or import</a>`}
         ${all.some((it) => it.definition.public) && html`<a href="status">Status page</a>`}
       </p>
       ${own.length > 0 && [!answer.is_probing && caution(NO_PROBES), !answer.has_contact && noContact]}

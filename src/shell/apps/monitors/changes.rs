@@ -2,9 +2,11 @@
 
 use hypernode_core::contract::event::WriteOrder;
 use hypernode_core::types::hex;
+use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::network::Source;
 use hypernode_core::types::record::MONITORS_TOPIC;
 use hypernode_monitors::MonitorRecord;
-use hypernode_monitors::definition::MonitorId;
+use hypernode_monitors::definition::{Check, Definition, MonitorId};
 use hypernode_monitors::file::{Change, OwnMonitor};
 use hypernode_monitors::request::RequestContext;
 
@@ -22,6 +24,10 @@ pub(super) async fn commit(
     changes: &[Change],
 ) -> Result<(), ApiError> {
     let own_key = handle.engine().public_key();
+    if handle.engine().network().source == Source::Ledger {
+        refuse_new_targets(&*app.host()?, &own_key, changes)?;
+    }
+
     let (mut texts, mut coming) = (Vec::new(), Vec::new());
     for change in changes {
         let record = match change.clone() {
@@ -59,6 +65,34 @@ pub(super) async fn commit(
     Ok(())
 }
 
+/// Fails if a change would add a monitor, or give one another target. On a public network anybody
+/// could read that for ever, with any secret in its URL.
+fn refuse_new_targets(
+    host: &MonitorHost,
+    owner: &PublicKey,
+    changes: &[Change],
+) -> Result<(), ApiError> {
+    for change in changes {
+        let Change::Set(monitor) = change else { continue };
+        let Definition { name, check, .. } = &monitor.0;
+        let present = host.machine.definition(&MonitorId::new(owner, name));
+        if is_new_target(present.map(|it| &it.check), check) {
+            let message = format!(
+                "a public network takes no new monitors or targets, since anybody could read them \
+                 for ever; {name} is not written"
+            );
+            let action = "run a second node in a private network, and add it there: \
+                          hypernode network new --for friends --name home --dir DIRECTORY --listen 6971";
+            return Err(ApiError::conflict("public_network", &message, action));
+        }
+    }
+    Ok(())
+}
+
+fn is_new_target(present: Option<&Check>, wanted: &Check) -> bool {
+    present.is_none_or(|it| it.to_string() != wanted.to_string())
+}
+
 /// The order to write a record of the monitors' topic.
 pub(super) fn write_order(content: String) -> WriteOrder {
     WriteOrder { topic: MONITORS_TOPIC.to_owned(), content, number: None, key: None }
@@ -77,4 +111,32 @@ pub(super) fn request_context(handle: &NodeHandle) -> Result<RequestContext, Api
         own_zone: own_zone.iana_name().unwrap_or("UTC").to_owned(),
         find_zone: |name| time_zone::parse_name(name).ok()?,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn web_check(url: &str, certificate_days: u16) -> Check {
+        let (url, statuses) = (url.to_owned(), vec![(200, 299)]);
+        let (insecure, has_headers) = (false, false);
+        Check::Http {
+            url,
+            keyword: None,
+            absent: None,
+            json: None,
+            statuses,
+            insecure,
+            certificate_days,
+            has_headers,
+        }
+    }
+
+    #[test]
+    fn existing_monitor_can_change_all_but_its_target() {
+        let present = web_check("https://example.org/", 14);
+        assert!(is_new_target(None, &present));
+        assert!(is_new_target(Some(&present), &web_check("https://example.org/?token=1", 14)));
+        assert!(!is_new_target(Some(&present), &web_check("https://example.org/", 7)));
+    }
 }
