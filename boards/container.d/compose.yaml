@@ -1,5 +1,5 @@
 # Runs a node of hypernode. Load the image first, with `docker load --input hypernode-VERSION-ARCHITECTURE-container.tar.gz`.
-# Then run `docker compose up --detach`, and open http://THIS-MACHINE:8080 within an hour.
+# Then run `docker compose up --detach`, and open the link that `docker compose logs` shows.
 name: hypernode
 services:
   hypernode:

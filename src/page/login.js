@@ -50,9 +50,12 @@ function HowToClaim({ is_card }) {
   return html`${is_card && card}
     <p class="soft">
       In a terminal, <code>hypernode page</code> prints a link that logs you in,
-      and <code>sudo hypernode page --reset-password</code> lets you choose a password here.
+      and <code>sudo hypernode page --reset-password</code> one that lets you choose a password.
     </p>`;
 }
+
+/** Whether this visitor may set the password. @param {Login} login */
+const mayClaim = (login) => login.has_claim_link || login.claim_seconds_left !== null;
 
 /**
  * Claims the board or logs in. One form does both, so that its error stays if somebody else has claimed the board first.
@@ -60,13 +63,16 @@ function HowToClaim({ is_card }) {
  */
 function LoginForm({ login }) {
   const { has_password, claim_seconds_left: seconds } = login;
-  const isClaim = seconds !== null;
+  const isClaim = mayClaim(login);
   if (!isClaim && !has_password) {
-    return html`<p>This board has no password yet. It accepts one only for an hour, and only from its own wifi or router.</p>
+    const how = login.is_card
+      ? "It accepts one only for an hour, and only from its own wifi or router."
+      : "If it has printed a link at its start, as a container does in its log, open that.";
+    return html`<p>This board has no password yet. ${how}</p>
       <${HowToClaim} ...${login} />`;
   }
   return html`<${PasswordForm} path=${isClaim ? "claim" : "login"} button=${isClaim ? "Set the password" : "Log in"}>
-      ${isClaim && softText(`Whoever sets the password first owns this board. You have ${duration(seconds * 1000)} for that.`)}
+      ${seconds !== null && softText(`Whoever sets the password first owns this board. You have ${duration(seconds * 1000)} for that.`)}
       <${PasswordField} name="password" label=${isClaim ? "New password" : "Password of this board"} isNew=${isClaim} />
     <//>
     ${!isClaim && html`<${Fold} class="small" title="Forgot the password?"><${HowToClaim} ...${login} /><//>`}`;
@@ -75,7 +81,7 @@ function LoginForm({ login }) {
 /** @param {{login: Login | null}} props */
 export function LoginCard({ login }) {
   if (!login) return null;
-  const title = login.claim_seconds_left === null ? "Log in" : "Choose a password";
+  const title = mayClaim(login) ? "Choose a password" : "Log in";
   return html`<${Card} id="login" title=${title}><${LoginForm} login=${login} /><//>`;
 }
 
@@ -84,13 +90,19 @@ export function LogIn() {
   return html`<${LoginCard} login=${usePolled("login", 5).answer} />`;
 }
 
+/** Asks for a password at once if the visitor has come by a link that may set one. */
+export function ClaimByLink() {
+  const login = usePolled("login", 60).answer;
+  return login?.has_claim_link && html`<${LoginCard} login=${login} />`;
+}
+
 export function Password() {
   const { canWrite } = useOverview();
   const login = usePolled("login", 5).answer;
   const [isChanged, setChanged] = useState(false);
   function content() {
     if (!login) return null;
-    if (login.claim_seconds_left !== null || !login.has_password) return html`<${LoginForm} login=${login} />`;
+    if (mayClaim(login) || !login.has_password) return html`<${LoginForm} login=${login} />`;
     if (!canWrite) return softText("This login can only look.");
     return html`<${PasswordForm} path="v1/password" button="Change the password" onDone=${() => setChanged(true)}>
       ${softText("A new password logs out all other browsers, and ends all login links. The tokens of programs stay valid.")}

@@ -11,7 +11,7 @@ import { History } from "./history.js";
 import { Home } from "./home.js";
 import { Store } from "./keys.js";
 import { OverviewContext, useLive, useOverview } from "./live.js";
-import { LogIn } from "./login.js";
+import { ClaimByLink, LogIn } from "./login.js";
 import { MasternodeHome } from "./masternode.js";
 import { Monitors } from "./monitors.js";
 import { NetworkState } from "./network-state.js";
@@ -110,6 +110,7 @@ function Page({ route, token }) {
     <//>
     <${Main} view="${route} ${token !== null}" isNarrow=${!["home", "monitors", "node", "settings"].includes(view)}>
       ${session.isRevoked && html`<p class="note warn" id="revoked" role="alert">Your login has ended. Please log in again.</p>`}
+      ${canWrite && view === "home" && html`<${ClaimByLink} />`}
       ${overview && view === "home" && !live.error && html`<${Changing} overview=${overview} />`}
       ${
         overview && view === "home"

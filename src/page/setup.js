@@ -43,8 +43,11 @@ let sent = null;
 
 async function update() {
   const before = { sent, token: session.token };
-  const { host, now, progress, publishers } = await ask("setup");
-  const login = progress ? null : await ask("login");
+  const { host, now, progress: known, publishers } = await ask("setup");
+  const answer = await ask("login");
+  // Whoever comes by the printed link chooses a password first.
+  const login = !known || answer.has_claim_link ? answer : null;
+  const progress = login ? null : known;
   // An answer from before the visitor's last action would undo that action.
   if (before.sent !== sent || before.token !== session.token) return;
   const isClockRight = Math.abs(now - Date.now()) < CLOCK_DIFFERENCE_MAX_MS;

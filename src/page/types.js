@@ -32,7 +32,7 @@
  *   state: "new" | "up" | "away" | "void", since: number | null, version: string | null, ips: Array<string>, cold_key: {public_key: Hex32,
  *   orders: number, wanted: Hex32 | null} | null, followed: boolean, shown_as: string, owner: string | null, reward: string | null,
  *   registered_ip: string | null, present: number | null, blocks: number | null, slots: number | null}} Listed
- * @typedef {{has_password: boolean, claim_seconds_left: number | null, is_card: boolean}} Login
+ * @typedef {{has_password: boolean, claim_seconds_left: number | null, has_claim_link: boolean, is_card: boolean}} Login
  * @typedef {{address: string,
  *   registration: {stage: "unknown" | "not_sent" | "refused" | "seen" | "counted" | "active" | "ending" | "ended" | "founder",
  *   title: string, message: string, next: string | null, next_at: number | null, cause: string | null, height: number | null,
@@ -54,9 +54,10 @@
  *   shares_since: number | null, message: string} | null, next_payout: {plan: {first_round: number, rounds: number, amount: string | null,
  *   per_round: string | null, earliest_end: number}, to: number, due_at: number, overdue_at: number, is_overdue: boolean,
  *   message: string} | null, income: Income | null}, wallet: {coin: string | null, unit: string, choices: Array<{weight: number,
- *   amount: string, payload: string, command: string}>, leave_command: string | null, network_file: string | null} | null,
- *   large_payees: Array<string>, link: string | null, change: Change | null, old_boards: Array<{address: string, data: string,
- *   weight: number, reward: string | null, is_registered: boolean, is_running: boolean}>}} Masternode
+ *   amount: string, payload: string, command: string}>, leave_command: string | null, network_file: string | null, release: {url: string,
+ *   keys: Array<string>} | null} | null, large_payees: Array<string>, link: string | null, change: Change | null,
+ *   old_boards: Array<{address: string, data: string, weight: number, reward: string | null, is_registered: boolean,
+ *   is_running: boolean}>}} Masternode
  * @typedef {{name: string, state: "new" | "up" | "away" | "void", unknown: boolean, silent: boolean, since: number | null, votes: boolean,
  *   own: boolean, connected: boolean, round_trip_ms: number | null}} Member
  * @typedef {{members: Array<Listed>, public: boolean, total: number, matching: number, follow_missing: Array<string>,

@@ -1,6 +1,7 @@
 //! `setup`: the page on which the owner of a new board says what network it is for.
 //!
-//! It listens where the node's page will be. The first visitor from the home network sets the
+//! It listens where the node's page will be. On a card, the first visitor from the home network is
+//! the owner. Anywhere else it is whoever has the link that this prints. The owner sets the
 //! password, and then says which network to join, or names a new one. Password and tokens are files
 //! in the node's data directory, so the node has them when it takes the address over.
 //!
@@ -11,6 +12,7 @@
 //!
 //! May import: `first_boot`.
 
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -28,8 +30,11 @@ use crate::base::input::file;
 use crate::base::text::output::print_stderr;
 use crate::settings::value::HttpPortConfig;
 use crate::shell::disk::directory::{self, Lock};
+use crate::shell::disk::tokens::TokenFile;
+use crate::shell::host::clock::SystemClock;
 use crate::shell::host::container;
 use crate::shell::host::process::{Control, ControlSignals};
+use crate::shell::http::login::LoginFile;
 use crate::shell::net::discovery::route;
 use crate::shell::net::tcp;
 use routes::SetupRoutes;
@@ -102,7 +107,7 @@ impl SetupPage {
                 .action("end the other `hypernode setup`, or name another directory with --dir")
         })?;
 
-        let cannot_listen = |error: std::io::Error| {
+        let cannot_listen = |error: io::Error| {
             Failure::new(Exit::Later, "listen", format!("cannot listen on {at}"))
                 .with_cause(&error)
                 .action(how_to_change_address())
@@ -110,11 +115,10 @@ impl SetupPage {
         let mut signals = ControlSignals::new().map_err(cannot_listen)?;
         let listener = tcp::bind(at).and_then(TryInto::try_into).map_err(cannot_listen)?;
         file::replace(&dir.join(ADDRESS_FILE), at.to_string().as_bytes(), 0o600)?;
-        open_first_claim(dir)?;
 
         let routes = SetupRoutes::new(self);
         let server = Server::new(&self.port, dir, &routes);
-        print_stderr(format_args!("there is no node yet: set it up at {}", port_url(at)));
+        print_stderr(format_args!("there is no node yet: set it up at {}", self.admit_owner()?));
 
         let made = async {
             match maker {
@@ -128,6 +132,27 @@ impl SetupPage {
             Ok(Ending::Stopped)
         };
         smol::block_on(server.serve_during(listener, made.or(stopped)))
+    }
+
+    /// Opens the owner's way in, and returns the address at which it begins.
+    fn admit_owner(&self) -> Result<String, Failure> {
+        let (dir, url) = (&self.data_dir, port_url(self.port.at));
+        let is_card = self.commands.is_none();
+        if is_card {
+            return open_first_claim(dir).map(|()| url);
+        }
+
+        let logins = LoginFile::in_dir(dir);
+        if logins.read().is_ok_and(|it| it.password_hash.is_some()) {
+            return Ok(url);
+        }
+        let token = TokenFile::in_dir(dir).replace_setup_link(SystemClock::start().now().wall);
+        let token =
+            token.map_err(|it| file::write_failure(dir, &io::Error::other(it.to_string())))?;
+        logins
+            .reserve_claim(TokenFile::digest(&token))
+            .map_err(|it| file::write_failure(dir, &it))?;
+        Ok(format!("{url}/#token={token}"))
     }
 
     async fn wait_for_node(&self) -> Result<(), Failure> {

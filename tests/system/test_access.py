@@ -62,6 +62,11 @@ def start_gateway(network, hosts, token):
     wait("the gateway", 60, lambda: ask(GATEWAY, "/v3/kv/range", "own", DOOR)[0] == 200)
 
 
+def reset_password(node):
+    """Returns the token that may set a new one."""
+    return json.loads(node.run("page", "--reset-password", "--json"))["link"].split("#token=")[1]
+
+
 def test_no_route_shows_a_secret_to_a_reader(network):
     node = start(found_alone(network, log="debug", contact=f"http://127.0.0.1:9/{SECRET}"))
     sender = network.directory / "send"
@@ -114,8 +119,7 @@ def check_full_disk(node, disk):
     def works(token):
         return {200: True, 401: False}[ask(HTTP, "/v1/settings", token)[0]]
 
-    node.run("page", "--reset-password")
-    phone, laptop = (log_in(path, password="the first") for path in ("/claim", "/login"))
+    phone, laptop = log_in("/claim", reset_password(node), password="the first"), log_in("/login", password="the first")
     lost, later, kept = (new_token(node, name, "--write") for name in ("lost", "later", "kept"))
     assert "No space" in run("dd", "if=/dev/zero", f"of={disk}/filler", "bs=4k", fails=True)
     node.run("token", "revoke", "lost")
@@ -123,8 +127,7 @@ def check_full_disk(node, disk):
     assert [works(it) for it in (lost, phone, laptop)] == [False, False, True]
     second = log_in("/v1/password", laptop, old_password="the first", password="the second")
     assert not works(laptop)
-    node.run("page", "--reset-password")
-    third = log_in("/claim", password="the third")
+    third = log_in("/claim", reset_password(node), password="the third")
     node.kill()
     node.run("token", "revoke", "later")
 
@@ -219,7 +222,7 @@ def test_nginx_serves_tls_as_the_manual_says(network):
     # With its defaults, nginx looks like a local client.
     wait("nginx", 60, lambda: ask(bare, "/v3/kv/put", token, DOOR)[0] == 200)
     assert all("user name is empty" in ask(host, "/v3/kv/put", None, DOOR)[1] for host in (bare, STORE))
-    node.run("page", "--reset-password")
+    (node.directory / "data/login.json").write_text('{"claim_ms_left": 3600000}')
     password = {"password": "the first"}
     assert ask(bare, "/claim", None, password)[0] == 403
     assert ask(HTTP, "/claim", new_token(node, "owner", "--write"), password)[0] == 200

@@ -9,6 +9,7 @@ import json
 import shutil
 import time
 
+from lib.boards import open_first_claim
 from lib.commands import run
 from lib.homes import Homes
 from lib.namespaces import PORT
@@ -311,6 +312,7 @@ def test_holder_needs_no_answer_from_an_absent_stranger(network):
     file = post("/v1/backup", password, post("/claim", password)["token"])["file"]
     holder.kill()
     shutil.rmtree(holder.directory)
+    open_first_claim(holder.directory)
     words = ["setup", "--dir", holder.directory, "--http", holder.http, "--listen", f"{holder.ip}:{PORT}"]
     network.spawn_here("new-card", "env", "HYPERNODE_PORT_MAPPING=off", network.program, *words)
     token = wait("the page", 60, lambda: post("/claim", password))["token"]

@@ -36,7 +36,7 @@ def test_name_from_the_page_ends_the_warning_and_heals_a_new_address(network, re
     anna, ben = homes.gather(mailbox="off")
     wait("a warning", 60, lambda: all("anna's home" in hints(it).get("mailbox_off", "") for it in (anna, ben)))
     assert "hypernode reconnect --mailbox on" in hints(anna)["mailbox_off"]
-    anna.run("page", "--reset-password")
+    (anna.directory / "data/login.json").write_text('{"claim_ms_left": 3600000}')
     phone, name = Phone(anna, request.config.getoption("--pictures")), homes.update_name(anna)
     claim(phone)
     # These come late, and move what is below them.

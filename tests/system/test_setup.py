@@ -3,6 +3,8 @@
 tests/system/run test_setup.py
 """
 
+import re
+
 from lib.boards import HTTP_PORT, kill
 from lib.commands import REPOSITORY
 from lib.phone import Phone
@@ -26,17 +28,25 @@ def power_on(board):
     return visitor
 
 
+def printed_token(board):
+    """The token in the newest link that the setup has printed."""
+    log = (board.network.directory / f"{board.name}.log").read_text()
+    return re.findall(r"set it up at http://\S+/#token=(\S+)", log)[-1]
+
+
 def claim(board):
     owner = power_on(board)
+    owner.token = printed_token(board)
     owner.token = owner.ask("/claim", PASSWORD)["token"]
     return owner
 
 
-def test_only_the_first_visitor_within_the_hour_owns_a_board(network):
+def test_only_the_visitor_with_the_printed_link_owns_a_board(network):
     anna = network.add_home("anna")
     first, second = power_on(anna), Visitor(anna)
     wish = {"network": "village", "name": "anna"}
-    assert 3500 < first.ask("/login", Host="anna.fritz.box")["claim_seconds_left"] <= 3600
+    assert first.ask("/login", Host="anna.fritz.box")["claim_seconds_left"] is None
+    assert first.refusal("/claim", PASSWORD) == "claim_closed"
     for path, body in [("/claim", PASSWORD), ("/setup", wish)]:
         assert first.refusal(path, body, Origin="http://example.org") == "foreign_origin"
         assert first.refusal(path, body, Host="example.org") == "foreign_host"
@@ -44,15 +54,18 @@ def test_only_the_first_visitor_within_the_hour_owns_a_board(network):
     assert first.refusal("/claim", PASSWORD, **{"X-Forwarded-For": "203.0.113.9"}) == "foreign_client"
     assert first.refusal("/setup", wish) == "no_token"
 
-    # A restart does not bring the hour back, but the owner's command does.
-    kill(anna.node)
-    (anna.directory / "data/login.json").write_text('{"claim_ms_left": 0}')
-    assert power_on(anna).refusal("/claim", PASSWORD) == "claim_closed"
+    # A restart prints another link, and so does the owner's command.
+    first.token = printed_token(anna)
+    assert first.ask("/login")["has_claim_link"]
+    power_on(anna)
+    assert first.refusal("/claim", PASSWORD) == "claim_closed"
     second.token = anna.ask("page", "--read-only")["link"].split("#token=")[1]
     assert second.refusal("/setup", wish) == "no_token"
     first.token = anna.ask("page", "--config", anna.directory)["link"].split("#token=")[1]
     assert first.ask("/setup")["progress"] == {"state": "new"}
-    assert anna.ask("page", "--reset-password")["link"] == f"http://{anna.ip}:{HTTP_PORT}/"
+    assert first.refusal("/claim", PASSWORD) == "claim_closed"
+    address, first.token = anna.ask("page", "--reset-password")["link"].split("#token=")
+    assert address == f"http://{anna.ip}:{HTTP_PORT}/"
     assert first.ask("/claim", PASSWORD)["token"]
 
     assert second.refusal("/claim", {"password": "another one"}) == "claim_closed"
@@ -119,8 +132,11 @@ def test_board_joins_a_public_network_by_a_large_file(network):
 
 def test_page_shows_whom_a_public_network_trusts_and_then_joins_it(network, pytestconfig):
     anna = network.add_home("anna")
-    token, phone = claim(anna).token, Phone(anna, pytestconfig.getoption("pictures"))
-    phone.order("open", f"http://{anna.ip}:{HTTP_PORT}/#token={token}")
+    power_on(anna)
+    phone = Phone(anna, pytestconfig.getoption("pictures"))
+    phone.order("open", f"http://{anna.ip}:{HTTP_PORT}/#token={printed_token(anna)}")
+    phone.type("#login [name=password]", PASSWORD["password"])
+    phone.tap("#login .primary")
     phone.type("#invitation", JOIN_LINE[:300])
     phone.sees("[role=alert]", "The join line is cut off: it has 300 of")
     phone.look("cut-line")

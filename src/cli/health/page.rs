@@ -38,8 +38,7 @@ pub(crate) struct Page {
     #[argh(switch)]
     pub read_only: bool,
 
-    /// print no login link, but let the first visitor from the home network set a new password
-    /// within an hour
+    /// a link that may also set a new password, once
     #[argh(switch)]
     pub reset_password: bool,
 
@@ -59,13 +58,17 @@ struct PageReport {
 
 #[derive(Serialize)]
 struct ResetReport {
-    /// Where the new password is set.
+    /// The link with which the new password is set.
     link: String,
 }
 
 impl Page {
     /// Makes a token, and prints the link with it.
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        if self.reset_password && (global.api.is_some() || self.read_only) {
+            return Err(Failure::usage("--reset-password goes with neither --api nor --read-only"));
+        }
+
         let store = match waiting_setup(global)? {
             Some(layers) => TokenStore::File(TokenFile::in_dir(&layers.data_dir()), layers.into()),
             None => TokenStore::via_api_or_file(global)?,
@@ -87,17 +90,21 @@ impl Page {
             .action(NO_HTTP_PORT_ADVICE)
         })?;
 
-        if self.reset_password {
-            return self.open_claim(global, at, out);
-        }
-
         let made = add_link_token(&store, &known.tokens, !self.read_only)?;
+        if self.reset_password {
+            reserve_claim(global, &made.token)
+                .inspect_err(|_| drop(store.revoke(&made.known.name)))?;
+        }
 
         // A browser does not send what follows the #, so no log has the token.
         let link = format!("{}/#token={}", self.base_url(at), made.token);
         let report = PageReport { link, name: made.known.name, write: made.known.write };
         if global.json {
-            return out.json("page", &report).map(|()| Exit::Done);
+            match self.reset_password {
+                true => out.json("page.reset", &ResetReport { link: report.link })?,
+                false => out.json("page", &report)?,
+            }
+            return Ok(Exit::Done);
         }
 
         if matches!(store, TokenStore::File(..)) && waiting_setup(global)?.is_none() {
@@ -109,6 +116,9 @@ impl Page {
         if at.ip.is_unspecified() && report.link.starts_with("http://127.") {
             print_stderr("this machine's address is unknown: for a phone, give it with --url");
         }
+        if self.reset_password {
+            print_stderr("open it, and choose a password there, which ends the link");
+        }
         print_stderr(format_args!(
             "keep it secret; `hypernode token revoke {}` ends it",
             report.name
@@ -117,29 +127,6 @@ impl Page {
         let code = QrCode::encode_text(&report.link, QrCodeEcc::Low).ok();
         code.iter().flat_map(qr_lines).try_for_each(|row| out.verbatim(row))?;
         out.line(report.link).map(|()| Exit::Done)
-    }
-
-    /// Lets the next visitor set the password. No route does that: only whoever can write the data
-    /// directory may, since the password guards the cold key.
-    fn open_claim(&self, global: &GlobalOptions, at: Endpoint, out: &mut Output) -> CommandResult {
-        if global.api.is_some() || self.read_only {
-            return Err(Failure::usage("--reset-password goes with neither --api nor --read-only"));
-        }
-
-        let waiting = waiting_setup(global)?;
-        let data_dir = waiting.map_or_else(|| Layers::read(global.config()), Ok)?.data_dir();
-        let opened = LoginFile::in_dir(&data_dir).open_claim();
-        opened.map_err(|error| file::write_failure(&data_dir, &error))?;
-
-        let link = format!("{}/", self.base_url(at));
-        if global.json {
-            return out.json("page.reset", &ResetReport { link }).map(|()| Exit::Done);
-        }
-        self.say_how_to_open_to_home(global, at);
-        print_stderr(
-            "for one hour, the first visitor from the home network can set a new password:",
-        );
-        out.line(link).map(|()| Exit::Done)
     }
 
     fn say_how_to_open_to_home(&self, global: &GlobalOptions, at: Endpoint) {
@@ -169,6 +156,15 @@ impl Page {
             None => port_url(at),
         }
     }
+}
+
+/// Lets this token set the password. No route does that: only whoever can write the data directory
+/// may, since the password guards the cold key.
+fn reserve_claim(global: &GlobalOptions, token: &str) -> Result<(), Failure> {
+    let waiting = waiting_setup(global)?;
+    let data_dir = waiting.map_or_else(|| Layers::read(global.config()), Ok)?.data_dir();
+    let reserved = LoginFile::in_dir(&data_dir).reserve_claim(TokenFile::digest(token));
+    reserved.map_err(|error| file::write_failure(&data_dir, &error))
 }
 
 /// Makes the token of a new link, numbered after the links among `tokens`. Revokes the oldest link if

@@ -26,8 +26,8 @@ use crate::units::number::parse_positive;
 /// Where the page is if nothing else is said. Ports below 1024 need privileges.
 const DEFAULT_HTTP: &str = "home:8080";
 
-/// Wait on a web page until its first visitor has set a password, and has pasted an invitation or
-/// started a network. Then run the node at the same address. If the node exists, only run it.
+/// Print the link to a web page on which you set a password, and paste an invitation or start a
+/// network. Then run the node at the same address. If the node exists, only run it.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "setup")]
 pub(crate) struct Setup {
@@ -55,8 +55,8 @@ pub(crate) struct Setup {
     #[argh(option, from_str_fn(parse_clock_source))]
     pub clock: Option<ClockSource>,
 
-    /// as on a card: leave making and starting the node to `first-boot --join`, and end when it
-    /// exists
+    /// for a card: let the first visitor from the home network set the password, leave making and
+    /// starting the node to `first-boot --join`, and end when it exists
     #[argh(switch)]
     pub page_only: bool,
 }

@@ -1,6 +1,7 @@
-//! The hash of the page's password, and the time in which a visitor may set a new one.
+//! The hash of the page's password, and who may set a new one: a card's first visitor for some
+//! time, or whoever has a certain login link.
 //!
-//! Both are in one file, so that a claim sets the password and ends that time in one step.
+//! All is in one file, so that a claim sets the password and ends both rights in one step.
 //!
 //! Release 0.2.0 ignores `login.json` and `settings.json`. A node that goes back to it has no
 //! password, and no contact from the page.
@@ -9,6 +10,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::hash::Hash;
 use serde::{Deserialize, Serialize};
 
 use super::json_file;
@@ -37,6 +39,9 @@ pub(crate) struct LoginRecord {
     /// How much longer a visitor may claim the node. The server counts this down while it runs. A
     /// date would not do: a new board's clock jumps when it first gets the time.
     pub claim_ms_left: u64,
+    /// The digest of the token in the link that may set the password.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub claim_token: Option<Hash>,
     /// When the last backup before this password was made. An earlier password locks that one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub earlier_backup: Option<Timestamp>,
@@ -52,6 +57,12 @@ impl LoginFile {
     /// password works until then. A damaged file is replaced.
     pub(crate) fn open_claim(&self) -> io::Result<()> {
         self.write(&LoginRecord { claim_ms_left: CLAIM_MS, ..self.read().unwrap_or_default() })
+    }
+
+    /// Lets whoever has the token with this digest set the password, once. The present password
+    /// works until then. A damaged file is replaced.
+    pub(crate) fn reserve_claim(&self, token: Hash) -> io::Result<()> {
+        self.write(&LoginRecord { claim_token: Some(token), ..self.read().unwrap_or_default() })
     }
 
     /// Whether a password was ever set, or a claim opened. A bad card can lose this file, so any
@@ -71,7 +82,7 @@ impl LoginFile {
     pub(crate) fn new_record(&self, password_hash: String) -> LoginRecord {
         let last = self.path.parent().and_then(|data_dir| LastBackup::read(data_dir).ok());
         let earlier_backup = last.and_then(|it| it.made_at);
-        LoginRecord { password_hash: Some(password_hash), claim_ms_left: 0, earlier_backup }
+        LoginRecord { password_hash: Some(password_hash), earlier_backup, ..LoginRecord::default() }
     }
 
     pub(crate) fn read(&self) -> io::Result<LoginRecord> {

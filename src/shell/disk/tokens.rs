@@ -156,6 +156,16 @@ impl TokenFile {
         }
     }
 
+    /// Makes the token of the link that `hypernode setup` prints, and returns its secret. The link
+    /// of an earlier start ends.
+    pub(crate) fn replace_setup_link(&self, created: Timestamp) -> Result<String, TokenError> {
+        let name = format!("{LINK_NAME_PREFIX}0");
+        self.change(|all| {
+            all.retain(|it| it.token.name != name);
+            self.push(all, Token { name, write: true, write_data: false, created })
+        })
+    }
+
     /// Deletes the tokens of all logins and links.
     pub(crate) fn revoke_logins(&self) -> Result<(), TokenError> {
         self.revoke_if(|it| it.login_number().or(it.number_after(LINK_NAME_PREFIX)).is_some())?;

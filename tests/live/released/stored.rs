@@ -241,7 +241,12 @@ fn restore_backup(old: &mut OldNode, ways: &[&str]) {
     let [port, listen] = [free_endpoint(), free_endpoint()];
     old.spawn(&format!("setup --dir new --http {port} --listen {listen}"), &[]);
     let header = "Content-Type: application/json";
-    let (_, login) = request(&port, "/claim", header, r#"{"password": "that of the new board"}"#);
+    let link = wait_for("the link", || {
+        Some(old.read("log").split_once("#token=")?.1.split_once('\n')?.0.to_owned())
+    });
+    let with_link = format!("{header}\r\nAuthorization: Bearer {link}");
+    let (_, login) =
+        request(&port, "/claim", &with_link, r#"{"password": "that of the new board"}"#);
     let header = format!("{header}\r\nAuthorization: Bearer {}", login["token"].as_str().unwrap());
 
     let (file, password) = (old.read("node.hnbackup"), "the password of the release");

@@ -176,6 +176,14 @@ def print_ends_of_logs(directory, most=None):
         print(f"-- {log}", *log.read_text(errors="replace").splitlines()[-8:], sep="\n")
 
 
+def open_first_claim(directory):
+    """Lets the first visitor set the password of an empty board, as a card's first boot does."""
+    data = directory / "data"
+    if not (directory / "hypernode.toml").exists() and not data.exists():
+        data.mkdir(mode=0o700, parents=True)
+        (data / "login.json").write_text('{"claim_ms_left": 3600000}')
+
+
 def kill(process):
     """Ends a process of `spawn` and its children at once."""
     if process.returncode is None:
@@ -232,6 +240,7 @@ class Board:
         """Starts as a new card does, and waits for its owner on its page. Call `start_watch` once it is set up."""
         short = [] if self.network.has_defaults else ["--slot", f"{SHORT_SLOT_SECONDS}s", "--slots", str(SHORT_SLOTS)]
         words = ["setup", "--dir", self.directory, "--http", f"home:{HTTP_PORT}", "--clock", "local", *short]
+        open_first_claim(self.directory)
         self.node = self.network.spawn(self.machine, self.name, self.program, *words)
         wait(f"the page of {self}", 60, lambda: self.fetch("/")[0] == 200)
 

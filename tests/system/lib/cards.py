@@ -7,7 +7,7 @@ import os
 from pathlib import Path
 
 from lib import internet
-from lib.boards import kill
+from lib.boards import kill, open_first_claim
 from lib.commands import run
 from lib.namespaces import PORT, address
 from lib.waiting import wait
@@ -74,6 +74,7 @@ class Card:
         return [self.network.program, *words, "--config", self.directory]
 
     def claim(self):
+        open_first_claim(self.directory)
         self.start()
         self.token = self.do("/claim", PASSWORD)["token"]
 

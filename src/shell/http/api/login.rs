@@ -11,6 +11,7 @@ use hyper::StatusCode;
 use hyper::header::CONTENT_TYPE;
 use hyper::http::request::Parts;
 use hypernode_core::types::clock::{Monotonic, words};
+use hypernode_core::types::hash::Hash;
 use hypernode_http::RequestSender;
 use serde::{Deserialize, Serialize};
 
@@ -52,6 +53,8 @@ pub(crate) struct Login {
 pub(crate) struct Visitor {
     id: u32,
     pub is_at_home: bool,
+    /// The digest of the token that came with the request, which may be no valid one.
+    token: Option<Hash>,
 }
 
 /// The body of `POST /login` and `POST /claim`.
@@ -65,8 +68,10 @@ pub(crate) struct PasswordOrder {
 #[derive(Debug, Serialize)]
 pub(crate) struct LoginDocument {
     pub has_password: bool,
-    /// Null if this visitor cannot claim the node.
+    /// Null unless this is a card that waits for its first visitor, and this visitor is at home.
     pub claim_seconds_left: Option<u64>,
+    /// Whether this visitor's token is that of a link which may set the password.
+    pub has_claim_link: bool,
     /// Whether the node runs our card image, on which a file can reset the password.
     pub is_card: bool,
 }
@@ -81,13 +86,15 @@ pub(crate) struct SessionDocument {
 impl Visitor {
     /// A client of the Unix socket. It is not at home, so it cannot claim: the socket's group must
     /// not get the password, which guards the cold key.
-    pub(crate) const ON_SOCKET: Visitor = Visitor { id: 0, is_at_home: false };
+    pub(crate) const ON_SOCKET: Visitor = Visitor { id: 0, is_at_home: false, token: None };
 
     /// The sender of a request from the address `client` to our address `own`.
     pub(crate) fn new(request: &Parts, client: IpAddr, own: IpAddr) -> Visitor {
         // A proxy in the home network connects for the whole world.
-        let is_direct = !RequestSender::new(request).is_forwarded();
-        Visitor { id: client_id(client), is_at_home: is_direct && is_in_home_network(client, own) }
+        let sender = RequestSender::new(request);
+        let is_at_home = !sender.is_forwarded() && is_in_home_network(client, own);
+        let token = sender.bearer_token().map(TokenFile::digest);
+        Visitor { id: client_id(client), is_at_home, token }
     }
 }
 
@@ -127,33 +134,26 @@ impl Login {
     ) -> Result<LoginDocument, ApiError> {
         let record = self.file.read().map_err(file_error)?;
         let seconds = self.claim_ms_left(&record, now).div_ceil(1_000);
+        let has_claim_link = match record.claim_token.filter(|it| Some(*it) == visitor.token) {
+            Some(token) => self.tokens.find(token)?.is_some(),
+            None => false,
+        };
         Ok(LoginDocument {
+            has_claim_link,
             has_password: record.password_hash.is_some(),
             claim_seconds_left: Some(seconds).filter(|it| *it > 0 && visitor.is_at_home),
             is_card: card::runs_card_image(),
         })
     }
 
-    /// Sets the password for the first visitor from the home network, while a claim is open.
+    /// Sets the password for whoever has the link for that, or for the first visitor from the home
+    /// network while a card's claim is open.
     pub(crate) async fn claim(
         &self,
         visitor: Visitor,
         password: &str,
     ) -> Result<SessionDocument, ApiError> {
-        if !visitor.is_at_home {
-            let message = "only a visitor from the home network can set the password";
-            let action = "connect to the same wifi or router as the board, without a proxy";
-            return Err(ApiError::forbidden("foreign_client", message, action));
-        }
-
-        let require_open = || match self.state(visitor, self.clock.now().mono)?.claim_seconds_left {
-            Some(_) => Ok(()),
-            None => {
-                let message = "somebody has set the password already, or the hour for that is over";
-                Err(ApiError::forbidden("claim_closed", message, NEW_CLAIM_ADVICE))
-            }
-        };
-        require_open()?;
+        self.require_right_to_claim(visitor)?;
         check_new_password(password)?;
 
         self.count_attempt(visitor)?;
@@ -161,7 +161,7 @@ impl Login {
         self.attempts.borrow_mut().refund(visitor.id);
 
         // Another visitor may have been faster.
-        require_open()?;
+        self.require_right_to_claim(visitor)?;
         log::info!("a visitor has claimed this node, and set the page's password");
         self.replace_password(hash)
     }
@@ -218,6 +218,23 @@ impl Login {
         Ok(hash)
     }
 
+    fn require_right_to_claim(&self, visitor: Visitor) -> Result<(), ApiError> {
+        let state = self.state(visitor, self.clock.now().mono)?;
+        if state.has_claim_link || state.claim_seconds_left.is_some() {
+            return Ok(());
+        }
+
+        if !visitor.is_at_home {
+            let message =
+                "without a link, only a visitor from the home network can set a card's password";
+            let action = "connect to the same wifi or router as the board, without a proxy, or open \
+                          the link that `hypernode page --reset-password` prints";
+            return Err(ApiError::forbidden("foreign_client", message, action));
+        }
+        let message = "only a new card lets its first visitor set the password, within an hour";
+        Err(ApiError::forbidden("claim_closed", message, NEW_CLAIM_ADVICE))
+    }
+
     fn claim_ms_left(&self, record: &LoginRecord, now: Monotonic) -> u64 {
         record.claim_ms_left.saturating_sub(now.since(self.counted_until.get()))
     }
@@ -246,7 +263,7 @@ impl Login {
     }
 }
 
-const NEW_CLAIM_ADVICE: &str = "to set one, see \"Log in\" in the manual";
+const NEW_CLAIM_ADVICE: &str = "to set one, open the link that `hypernode page --reset-password` prints, or see \"Log in\" in the manual";
 
 /// Refuses a body that a form of another site could have sent. Old browsers name no `Origin` for
 /// forms, but no form can send JSON's media type.

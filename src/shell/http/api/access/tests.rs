@@ -186,6 +186,35 @@ fn only_the_first_visitor_from_home_claims_and_only_while_a_claim_is_open() {
 }
 
 #[test]
+fn link_claims_once_and_from_anywhere_and_opens_nothing_to_others() {
+    let board = Board::new();
+    let new_link = || {
+        let token = board.service.tokens().unwrap().replace_setup_link(Timestamp(0)).unwrap();
+        LoginFile::in_dir(board.dir.path()).reserve_claim(TokenFile::digest(&token)).unwrap();
+        bearer(&json!({ "token": token }))
+    };
+    let claim = |client, headers: &str| {
+        board.ask(client, "POST /claim", headers, json!({"password": PASSWORD}))
+    };
+
+    let revoked = new_link();
+    board.service.tokens().unwrap().revoke("page-0").unwrap();
+    assert_eq!(code(&claim(HOME, &revoked)), "claim_closed");
+
+    let (earlier, link) = (new_link(), new_link());
+    for headers in [JSON, &earlier, &board.token("program", true, false)] {
+        assert_eq!(board.ask(HOME, "GET /login", headers, Value::Null)["has_claim_link"], false);
+        assert_eq!(code(&claim(HOME, headers)), "claim_closed");
+    }
+    assert!(!board.is_logged_in(&earlier));
+
+    assert_eq!(board.ask(HOME, "GET /login", &link, Value::Null)["has_claim_link"], true);
+    assert!(board.is_logged_in(&bearer(&claim("203.0.113.9", &link))));
+    assert_eq!(code(&claim(HOME, &link)), "claim_closed");
+    assert!(!board.is_logged_in(&link));
+}
+
+#[test]
 fn claim_ends_after_an_hour_of_running_although_the_board_restarts() {
     let dir = tempfile::tempdir().unwrap();
     LoginFile::in_dir(dir.path()).open_claim().unwrap();
